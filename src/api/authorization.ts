@@ -48,8 +48,8 @@ export interface Authorizer {
    */
   rulesOf(identity: Identity, namespace: string): EffectiveRules;
   /**
-   * A promise that resolves once the roles are loaded. The property then becomes undefined. While the roles are
-   * loading, the authorizer may wrongly deny requests.
+   * Set only while the roles are loading, and resolves once they are loaded. Until then, the authorizer may wrongly
+   * deny requests.
    */
   readonly loading?: Promise<void> | undefined;
 }

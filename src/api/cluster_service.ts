@@ -103,7 +103,8 @@ export const GrantedToken = z.object({ token: z.string(), expiresAt: z.string() 
 export type GrantedToken = z.infer<typeof GrantedToken>;
 
 /**
- * The basic response to a join: the new member's ID and the cluster's current members. A witness receives only this.
+ * The part of a join response that every new member gets: its ID and the cluster's current members. A witness gets
+ * nothing more.
  */
 export const MemberGrant = z.object({ clusterId: IdText, memberId: IdText, members: z.array(MemberText) });
 export type MemberGrant = z.infer<typeof MemberGrant>;
@@ -135,8 +136,8 @@ export const ClusterMembers = z.object({
       /** When the connection was lost (RFC 3339). Set only for a disconnected member. */
       missingSince: z.string().optional(),
       /**
-       * True if the responding server has not reached this member since starting. `missingSince` is then the responding
-       * server's start time.
+       * True if the responding server has never connected to this member since the server started. In that case,
+       * `missingSince` is the server's start time.
        */
       missingSinceStart: z.boolean().optional(),
       /** The directory that needs free space. Set only if the member's disk is full. */

@@ -57,8 +57,8 @@ export async function loadCa(pki: Pki, options: CredentialOptions): Promise<KeyP
   if (typeof stored === "object") return stored;
   const { disk, dataDir } = options;
   const files = pathsOf(dataDir, "ca");
-  // Do not create a new CA if clients may already trust the old one. An existing server certificate also indicates
-  // this, because it is issued only after the CA has been written.
+  // Do not create a new CA if clients may already trust an old one. That is possible if either the CA certificate or
+  // the server certificate exists, because the server certificate is issued only after the CA has been written.
   if ((await disk.exists(files.certificate)) || (await disk.exists(pathsOf(dataDir, "apiserver").certificate)))
     throw new CaError(
       `Cannot use the cluster's certificate authority: ${files.certificate} ${stored === "mismatch" ? `does not belong to ${files.key}` : `or ${files.key} is missing`}. ` +
@@ -74,8 +74,8 @@ export async function loadCa(pki: Pki, options: CredentialOptions): Promise<KeyP
 export async function createCa(pki: Pki, commonName: string): Promise<KeyPair> {
   const created = await pki.createCa(commonName, caValidityDays);
   const createdMs = (await pki.inspect(created.certificatePem)).notAfter - caValidityDays * dayMs;
-  // A host without a real-time clock boots in 1970. A CA created then would already have expired when the clock is set,
-  // and a CA is never replaced.
+  // A host without a real-time clock boots in 1970. A CA created at that time would expire as soon as the clock is set.
+  // The cluster would not recover, because its CA is never replaced automatically.
   if (createdMs < earliestPlausibleTimeMs)
     throw new CaError(
       `Cannot create the cluster's certificate authority: this host's clock is set to ${new Date(createdMs).toISOString().slice(0, 10)}. ` +
@@ -135,8 +135,9 @@ export async function loadServerCertificate(
     ipAddresses: [...new Set(["127.0.0.1", "::1", ...names.nodeIps, names.serviceIp, ...extraIps])],
     usages: ["server"] as const,
   };
-  // Record the configured extra names in a file, to detect when one is removed. Comparing with the certificate would
-  // not work: a surplus address there could also be a node IP that the host has lost only temporarily.
+  // To detect that the user has removed an extra name, compare with the list that was saved last time. The certificate
+  // alone cannot show this: an address that is no longer requested might be a node IP that the host has lost only
+  // temporarily.
   const listPath = `${dataDir}/pki/apiserver.names`;
   const recordedNames = (await disk.exists(listPath)) ? new TextDecoder().decode(await disk.readFile(listPath)) : "";
   const isStale = recordedNames !== extra.join("\n");

@@ -39,7 +39,6 @@ const maxCost = 2 ** 64;
 const capped = (value: number) => Math.min(value, maxCost);
 
 export const costs = {
-  // The cost of reading a variable.
   name: 1,
   select: 1,
   list: 10,

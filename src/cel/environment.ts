@@ -23,8 +23,8 @@ import { noSuchOverload, type Value } from "./values.ts";
 /** The cost limit of one expression. Reaching it takes about a tenth of a second. */
 const maxExpressionCost = 1_000_000;
 /**
- * The limit for the combined cost of an object's CRD rules, or of one admission policy's validations. Reaching it takes
- * about a second.
+ * The limit on the total cost of all CRD validation rules for one object, or of all validations in one admission
+ * policy. Reaching it takes about a second.
  */
 export const maxRequestCost = 10_000_000;
 

@@ -150,7 +150,8 @@ test("the estimate of every library function matches Kubernetes", () => {
   const actual = estimates.map(([rule]) => {
     const program = compileRuleList([{ rule: String(rule) }], type)[0]?.program;
     const cost = typeof program === "object" ? program.estimate(sizesOf(type)).max : -1;
-    // A cost of -1 means that the rule did not compile. The test data records an unbounded cost as 2 ** 64.
+    // A cost of -1 means that the rule did not compile. A cost above 1e15 is effectively unbounded, which the test data
+    // records as 2 ** 64.
     return [rule, cost > 1e15 ? 2 ** 64 : cost];
   });
   expect<unknown>(actual).toEqual(estimates);

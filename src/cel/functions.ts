@@ -78,8 +78,8 @@ export class Library {
 }
 
 /**
- * Adapts an implementation to `Overload.call`. Every operator goes through here, so calls with one or two arguments
- * avoid the spread for speed.
+ * Adapts an implementation to `Overload.call`. Calls with one or two arguments avoid the slower spread syntax, because
+ * every CEL operator is called through this adapter.
  */
 function adaptImplementation(parameterCount: number, implementation: Implementation): Overload["call"] {
   // Safe cast: the evaluator calls an overload only with values that `accepts` has matched to its parameters.

@@ -123,7 +123,10 @@ class JsonMap extends MapValue {
   }
 }
 
-/** Limits the output of `toJson`, because small nested lists that share their items can expand to a huge tree. */
+/**
+ * The maximum number of values that `toJson` outputs. A list can contain the same nested list many times, so a value
+ * that is small in memory can expand to huge JSON.
+ */
 const maxValues = 1_000_000;
 
 /**

@@ -7,7 +7,10 @@ import { int } from "./types.ts";
 /** The value of the variable `o` in the expressions below. */
 const object = fromJson({ x: 1, s: "text", m: { k: [1, 2] }, half: 1.5, nothing: null, "a-b": true });
 
-/** Expressions and their results according to the language definition (cel-spec). A leading "!" marks an error. */
+/**
+ * Expressions and their results according to the language definition (cel-spec). An expected result that starts with
+ * "!" is an error message.
+ */
 const cases: Readonly<Record<string, readonly (readonly [string, unknown])[]>> = {
   integers: [
     ["-9223372036854775808 < 0", true],

@@ -151,7 +151,8 @@ class Parser {
       token.type === "literal" &&
       (typeof token.value === "bigint" || typeof token.value === "number")
     ) {
-      // The sign is part of the literal, so that the smallest int can be written.
+      // Fold the minus sign into the literal. Otherwise the smallest int, -2^63, could not be written, because 2^63 is
+      // out of range.
       const { value } = token;
       this.#position++;
       const operand = this.#suffixes({ op: "literal", at, value: -value });
@@ -235,7 +236,10 @@ class Parser {
     return { op: "name", at, name };
   }
 
-  /** Parses expressions up to `close`. A trailing comma is allowed in a list, but not in a call. */
+  /**
+   * Parses comma-separated expressions up to `close`. A trailing comma is allowed in a list, but not in a call. In the
+   * result, `optional` holds the indexes of the items that start with "?".
+   */
   #items(close: ")" | "]"): { items: Expr[]; optional: Set<number> } {
     const items: Expr[] = [];
     const optional = new Set<number>();

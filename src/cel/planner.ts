@@ -69,8 +69,8 @@ class Planner {
       case "name":
         return this.#name(expr, expr.name);
       case "select":
-        // The checker may have resolved `a.b` as one qualified name. It is then not a local variable, so no name is
-        // passed.
+        // The checker may have resolved `a.b` as one qualified name instead of a field selection. The empty name is
+        // harmless, because that argument is used only to look up local variables, whose names are never qualified.
         return this.#checked.references.has(expr) ? this.#name(expr, "") : this.#select(expr);
       case "call":
         return this.#call(expr);

@@ -89,7 +89,7 @@ class RuleChecker {
     }
     for (const [index, { rule, program, messageProgram, readsOldSelf }] of compileRuleList(rules, type).entries()) {
       const path = `${at}[${index}]`;
-      // A string in place of a program is a compile error.
+      // If compilation failed, `program` holds the error message.
       if (typeof program === "string") this.errors.push(invalidRuleError(`${path}.rule`, rule, program));
       else
         this.#recordCost(
@@ -162,7 +162,7 @@ function maxChildOccurrences(schema: RuleSchema, count: number): number | undefi
 
 /**
  * Returns how many values of this type fit in a request of the maximum size (3 MiB). Each value takes its smallest JSON
- * encoding plus a comma. This bounds a list or map that has no size limit.
+ * encoding plus a comma. The cost estimate uses this number if an enclosing list or map has no size limit.
  */
 function maxOccurrencesPerRequest(type: SchemaType): number {
   return Math.floor((3 * 1024 * 1024) / (type.minJsonBytes + 1));

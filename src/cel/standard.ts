@@ -68,8 +68,9 @@ const listConcatCost: CostRule = {
 };
 
 /**
- * The maximum nesting depth of concatenated list views. A deeper list is copied into a flat list, and the copy counts
- * against the evaluation's work limit.
+ * Concatenation normally creates a JoinedList, which refers to its two operands without copying them. This is how
+ * deeply JoinedLists may be nested. A deeper list is copied into a flat list, and the copy counts against the
+ * evaluation's work limit.
  */
 const maxConcatDepth = 32;
 

@@ -49,7 +49,8 @@ export interface List {
   readonly at: number;
   readonly items: readonly Expr[];
   /**
-   * The indexes of the items that are written as `?item`. Such an item is an optional, and is left out if it is empty.
+   * The indexes of the items that are written as `?item`. Such an item has CEL's optional type, and is left out of the
+   * list if it has no value.
    */
   readonly optional: ReadonlySet<number>;
 }
@@ -68,9 +69,9 @@ export interface Struct {
 }
 
 /**
- * A comprehension: the loop that results from expanding a macro such as `all` or `filter`. The accumulator variable
- * starts as `init`. For each item of `range`, it is set to `step`, for as long as `condition` holds. `result` computes
- * the final value.
+ * A comprehension: the loop that a macro such as `all` or `filter` expands to. The accumulator variable starts as
+ * `init`. For each item of `range`, the loop evaluates `step` and assigns the value to the accumulator. The loop stops
+ * early if `condition` is false. Finally, `result` computes the loop's value.
  */
 export interface Fold {
   readonly op: "fold";

@@ -42,8 +42,8 @@ export interface CliEnv {
   /** Wherry's version, such as "0.1.0". */
   readonly version: string;
   /**
-   * Returns the data directory of the node that is running on this host. Returns undefined if no node is running, or if
-   * the node belongs to neither root nor the current user.
+   * Returns the data directory of the node that is running on this host. Returns undefined if no node is running. Only
+   * a node that belongs to root or to the current user is considered.
    */
   runningNodeDataDir(): Promise<string | undefined>;
   /** Inspects this host's files and free space before a cluster is restored here. */
@@ -112,7 +112,7 @@ export interface Cli {
   readonly flags: GlobalFlags;
   /** The arguments after "--". Undefined if there is no "--". */
   readonly afterDash: readonly string[] | undefined;
-  /** The built-in kinds, and custom resources after `discoverCustomKinds` has run. */
+  /** The built-in kinds. After `discoverCustomKinds` has run, the registry also contains custom resources. */
   readonly kinds: KindRegistry;
   /** Connects to the cluster of the current kubeconfig context. */
   session(): Promise<Session>;

@@ -18,8 +18,8 @@ import { openSession } from "./session.ts";
 import { suggestionsFor } from "./suggestions.ts";
 
 /**
- * These commands are not in the command table, because they import that table. Shell completion scripts call
- * `__complete`.
+ * Commands that import the command table, and therefore cannot be listed in it. `__complete` is called by the shell
+ * completion scripts.
  */
 const metaCommands = [
   { name: "__complete", summary: "", load: () => import("./commands/cluster/complete.ts") },
@@ -117,13 +117,16 @@ async function execute(
   } catch (error) {
     if (error instanceof CommanderError && error.code === "commander.helpDisplayed")
       return await terminal.write(renderHelp(commandPage(path, resolved.entry, command), textWidth(terminal)));
-    // After any parsing error, look for flags that only kubectl supports. Commander may have reported a missing
-    // required flag instead of the unknown flag, which it leaves in `args`.
+    // If the arguments have a flag that only kubectl supports, report that flag instead of Commander's error. Do this
+    // for every parsing error, because Commander may report a missing required flag before an unknown one. Unknown
+    // flags remain in `command.args`.
     if (error instanceof CommanderError)
       for (const arg of command.args.filter((argument) => !cli.afterDash?.includes(argument))) {
         const kubectlOnlyError = kubectlOnlyFlagError(resolved.path, /^(--[^=]+|-\w)/.exec(arg)?.[0] ?? "");
         if (kubectlOnlyError !== undefined) throw kubectlOnlyError;
       }
+    // An unknown kind may be a custom resource, so run discovery and retry. If `generation` is above 1, discovery has
+    // already run.
     if (!(error instanceof UnknownKindError) || kinds.generation > 1) throw error;
     const { discoverCustomKinds } = await import("./client/custom_kinds.ts");
     await discoverCustomKinds(cli);
@@ -133,6 +136,7 @@ async function execute(
   }
 }
 
+/** Thrown to make `runCommandLine` run the command again with the discovered custom resource types. */
 class CustomKindsDiscovered extends Error {}
 
 /** Finds the command in the arguments. Global flags may precede it. */

@@ -56,8 +56,8 @@ const initialEventsEndAnnotation = "k8s.io/initial-events-end";
  * - Writes send the object's resourceVersion, and fail with 409 Conflict if it is stale.
  *
  * The transport supplies the caller's identity. For components that run only on the leader, it also attaches the
- * leadership term, so that a former leader's writes are rejected. Every request goes through the transport, so wrap it
- * to intercept writes.
+ * leadership term, so that a former leader's writes are rejected. To intercept writes, wrap the transport: every
+ * request goes through it.
  */
 export class Client {
   readonly #transport: Transport;

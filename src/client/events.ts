@@ -39,8 +39,8 @@ const maxBurstEvents = 25;
 const refillMs = 300_000;
 const maxCacheEntries = 4096;
 /**
- * How many distinct messages an object's events may have for one reason before the events are combined. The count is
- * reset after `similarWindowMs` without such an event. Matches client-go.
+ * If an object gets this many events with the same reason but different messages, further such events are combined into
+ * one. The count is reset after `similarWindowMs` without such an event. Matches client-go.
  */
 const combineThreshold = 10;
 const similarWindowMs = 600_000;

@@ -11,8 +11,8 @@ import { type AnyObserved, asAnyObserved, keyOf } from "./object.ts";
  * A cache of one kind, kept up to date by list and watch. It guarantees:
  * - The cache holds a state that the server once had. It lags and may skip states, but never goes back in time.
  * - Handlers are called one at a time, after the cache has been updated. Each object's events arrive in order. If the
- *   server has compacted the history, the differences are delivered as add, update and delete; a `delete` then carries
- *   the last known state.
+ *   server has compacted the history, the informer lists again and reports each difference from its cache as an add,
+ *   update or delete. Such a `delete` carries the last known state.
  * - `synced` resolves when the first complete list is in the cache and its `add` events have been delivered.
  *
  * Objects are shared, so never modify them. A consumer may not see its own writes yet, and informers of different kinds

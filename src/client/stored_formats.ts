@@ -32,8 +32,8 @@ export const storedFormats = {
 
 export const formatsConfigMap = { namespace: "kube-system", name: "wherry-stored-formats" } as const;
 /**
- * Set only during an upgrade. The value is the oldest version that a node could end up running, for example after a
- * rollback.
+ * This annotation is set on the ConfigMap only during an upgrade. Its value is the oldest version that a node could end
+ * up running, for example after a rollback.
  */
 const pinAnnotation = "wherry.io/upgrade-oldest-version";
 
@@ -81,8 +81,9 @@ export async function checkVersion(client: Client, version: string): Promise<voi
 }
 
 /**
- * Like `checkVersion`, but also blocks formats newer than `version` until `unpinFormats` is called. This function and
- * `markFormatInUse` write the same ConfigMap, so if they race, one of them gets a conflict and checks again.
+ * Like `checkVersionSupportsFormats`, but also blocks formats newer than `version` until `unpinFormats` is called. This
+ * function and `markFormatInUse` write the same ConfigMap, so if they race, one of them gets a conflict and checks
+ * again.
  */
 export function pinFormats(client: Client, version: string): Promise<void> {
   return updateFormatsConfigMap(client, async (stored) => {

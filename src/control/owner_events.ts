@@ -16,9 +16,11 @@ export interface EnqueueOwnersOptions<Owner extends KubeObject, Owned extends Ku
 }
 
 /**
- * Registers event handlers that enqueue an owner when it changes, or when a related object changes. Related objects are
- * its current dependents, those it has just lost, and orphans it may adopt. Returns a function that enqueues the owners
- * of a given object.
+ * Registers event handlers that enqueue an owner whenever one of these objects changes:
+ * - the owner itself
+ * - an object that the owner controls, or controlled until this change
+ * - an orphan that the owner may adopt
+ * Returns a function that enqueues the owners of a given object.
  */
 export function enqueueOwnersOnChange<Owner extends KubeObject, Owned extends KubeObject>(
   options: EnqueueOwnersOptions<Owner, Owned>,

@@ -83,9 +83,9 @@ export function planOwnership<T extends AnyObserved>(
 }
 
 /**
- * Performs the planned adoptions and releases. Returns false if there was nothing to do. On true, the caller should end
- * its reconcile, because the resulting watch events trigger a new one. Before adopting, this checks with the API server
- * that the owner has not been deleted. `finalizer` is added on adoption and removed on release.
+ * Performs the planned adoptions and releases. Before adopting, it checks with the API server that the owner has not
+ * been deleted. `finalizer` is added on adoption and removed on release. Returns true if the plan had anything to adopt
+ * or release. The caller should then end its reconcile, because watch events will trigger a new one.
  */
 export async function applyOwnershipPlan<Owner extends KubeObject, T extends KubeObject>(
   client: Client,

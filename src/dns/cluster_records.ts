@@ -21,8 +21,8 @@ export interface ClusterRecords {
   /** Host entries: the user-defined entries and the nodes' names. */
   readonly hosts?: readonly HostEntry[];
   /**
-   * Aliases that each map one exact name to another name. They apply in every zone, but a matching rewrite in `rules`
-   * takes precedence.
+   * Aliases, each of which maps one exact name to another name. They apply in every zone, but a matching rewrite in
+   * `rules` takes precedence.
    */
   readonly aliases?: readonly NameAlias[];
   readonly rules?: readonly RuleBlock[];

@@ -26,7 +26,7 @@ const records: ClusterRecords = {
       ports: [http, { name: "talk", protocol: "udp", port: 53 }],
       endpoints: [unnamedEndpoints],
     },
-    // The next three Services are headless, and "six" has an IPv6 cluster IP.
+    // "head", "portless" and "nobody" are headless Services. "six" has an IPv6 cluster IP.
     { namespace: "default", name: "head", ports: [http], endpoints: [namedEndpoints] },
     { namespace: "default", name: "portless", ports: [], endpoints: [{ ...unnamedEndpoints, ports: [] }] },
     { namespace: "default", name: "nobody", ports: [http], endpoints: [] },

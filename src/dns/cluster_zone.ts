@@ -30,8 +30,8 @@ export class ClusterZone {
   readonly #namespaces: ReadonlySet<string>;
   readonly #services = new Map<string, DnsService>();
   /**
-   * A Service can have extra DNS names (`otherNames`), which come from an annotation. This maps each such
-   * "NAME.NAMESPACE" to its addresses.
+   * The addresses for the extra DNS names (`otherNames`) that an annotation can give a Service. The key is
+   * "NAME.NAMESPACE".
    */
   readonly #addressesByOtherName = new Map<string, string[]>();
   #namesByAddress: ReadonlyMap<string, readonly string[]> | undefined;
@@ -112,8 +112,9 @@ export class ClusterZone {
   }
 
   /**
-   * Checks that the namespace exists, then calls `resolveInNamespace` to resolve the labels under it. `labels` are the
-   * labels before "svc" or "pod", so the last label is the namespace.
+   * Answers a query under "svc" or "pod". `labels` is the part of the name before that label: ["web", "shop"] for
+   * web.shop.svc.cluster.local. This method checks that the namespace exists, and `resolveInNamespace` resolves the
+   * rest.
    */
   #answerInNamespace(labels: string[], type: number, resolveInNamespace: () => ZoneAnswer): ZoneAnswer {
     const namespace = labels.at(-1);

@@ -97,7 +97,8 @@ function serverBlockRecords(server: Directive): Partial<StaticRecords> {
   if (server.block.length === 0) throw new DirectiveError('expected a server block, such as "example.com { ... }"');
   const zones = server.words.flatMap((word) => word.split(",").filter((zone) => zone !== "")).map(zoneOf);
   const records = recordsOfBlock(server.block, zones);
-  // A zone that is not forwarded contains only the names that its block defines.
+  // If the block does not forward one of its zones, add a forward without servers. That zone then resolves only the
+  // names that the block defines.
   const localOnlyZones = zones.filter(
     (zone) => zone !== "." && !records.forwards.some((forward) => forward.zone === zone),
   );
@@ -107,8 +108,8 @@ function serverBlockRecords(server: Directive): Partial<StaticRecords> {
 function recordsOfBlock(block: readonly Directive[], zones: readonly string[]): StaticRecords {
   const directives = block.filter(({ words }) => words[0] === "rewrite" || words[0] === "template");
   const records = block.map((directive) => readOrMarkIgnored(directive, () => directiveRecords(directive, zones)));
-  // Add an entry for the block even if it has no rewrites or templates. The empty entry stops its zones from inheriting
-  // a parent zone's rules.
+  // A block for a zone other than the root gets a `rules` entry even if it has no rewrites or templates. Otherwise the
+  // zone would inherit the rules of a parent zone.
   const rules = directives.length > 0 || zones.some((zone) => zone !== ".") ? [{ zones, directives }] : [];
   return { ...mergeRecords(records), rules };
 }

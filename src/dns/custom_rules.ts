@@ -85,7 +85,8 @@ export class CustomRules {
   }
 
   /**
-   * True if a template has records of any type for the name. The name then exists, so no query for it may get NXDOMAIN.
+   * Whether a template has records of any type for the name. If so, the name exists, and a query for another record
+   * type must not get NXDOMAIN.
    */
   hasTemplateRecords(name: string): boolean {
     return this.#rulesFor(name)?.templates.some((template) => template.hasRecordsFor(name)) ?? false;

@@ -42,9 +42,10 @@ describe("Forwarder", () => {
   });
 
   /**
-   * Sends the query from `clients` clients at once. Returns the responding server's number and the elapsed ms, such as
-   * "2 after 410". On failure, the response code replaces the number, and "code undefined" means that there was no
-   * response.
+   * Sends the same query from `clientCount` clients at once, and describes the result and the elapsed ms:
+   * - "2 after 410": server 2 answered.
+   * - "code 2 after 20": the response had error code 2.
+   * - "code undefined after 3000": there was no response.
    */
   async function resolveName(name = "a.example", clients = 1): Promise<string> {
     const query = readQuery(queryOf(name, "A"));

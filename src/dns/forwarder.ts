@@ -40,13 +40,13 @@ const retryDelayMs = 400;
  */
 const timeoutMs = 3000;
 /**
- * The shorter timeout that applies while no upstream server is reachable (`#isOffline`). The query continues in the
- * background, so a late response still ends the offline state.
+ * How long the client waits while no upstream server is reachable (`#isOffline`). After this time, the upstream query
+ * continues in the background, so that a late response can still clear `#isOffline`.
  */
 const offlineTimeoutMs = 300;
 /** The maximum number of concurrent queries, each of which holds a few sockets. Further queries fail immediately. */
 const maxQueriesInFlight = 256;
-/** For how long an unresponsive server is tried last. */
+/** After a server fails to respond, it moves to the end of the server list for this long. */
 const unresponsivePenaltyMs = 10_000;
 
 /**

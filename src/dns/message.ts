@@ -38,8 +38,8 @@ export type ResourceRecord = { readonly name: string; readonly ttl: number } & (
   | { readonly type: "TXT"; readonly text: string }
   | { readonly type: "SRV"; readonly weight: number; readonly port: number; readonly target: string }
   | { readonly type: "SOA"; readonly server: string; readonly mailbox: string; readonly serial: number }
-  // Any other type, identified by its code. The record's data (RDATA) is split around the domain names that it
-  // contains: `before` and `after` are the raw bytes on either side of `names`.
+  // Any other record type, identified by its numeric code. The record's data (RDATA) consists of the raw bytes
+  // `before`, then the domain names in `names`, then the raw bytes `after`.
   | {
       readonly type: "other";
       readonly code: number;

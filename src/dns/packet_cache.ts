@@ -3,7 +3,10 @@ import { byteAt, headerBytes, recordType, uint16 } from "./message.ts";
 interface Entry {
   readonly query: Uint8Array;
   readonly reply: Uint8Array;
-  /** The location of the address records to rotate for round robin: start offset, record size and end offset. */
+  /**
+   * The address records in `reply`, which are rotated for round robin. `start` and `end` are byte offsets, and `size`
+   * is the length of one record.
+   */
   readonly rotation: { readonly start: number; readonly size: number; readonly end: number } | undefined;
   readonly expiresAtMs: number;
 }
@@ -83,6 +86,7 @@ function rotationOf(reply: Uint8Array, start: number): Entry["rotation"] {
   const size = type === recordType.A ? 16 : 28;
   const end = start + count * size;
   if (count < 2 || (type !== recordType.A && type !== recordType.AAAA) || end > reply.length) return undefined;
+  // Each record must have the same type, and its name must be a compression pointer (0xc000) to the queried name.
   for (let position = start; position < end; position += size)
     if (uint16(reply, position) !== (0xc000 | headerBytes) || uint16(reply, position + 2) !== type) return undefined;
   return { start, size, end };

@@ -103,8 +103,8 @@ export class Resolver {
     else if (localAnswer === undefined && ruleResult === undefined) reply = this.#forward(query, maxBytes);
     else
       reply = andThen(this.#resolve(query, query.name, ruleResult, 0), (found) => writeReply(query, found, maxBytes));
-    // A reply that is not purely local may contain upstream records, whose TTL counts down, so cache it for only a
-    // second.
+    // Cache a reply that is not purely local for only one second, because it may contain upstream records whose TTL
+    // must count down.
     if (transport === "udp" && !(reply instanceof Promise))
       this.#packetCache.put(query.bytes, query.questionEnd, reply, isPurelyLocal ? undefined : nowMs + 1000);
     return reply;
@@ -155,7 +155,8 @@ export class Resolver {
     const answers = reply?.code === responseCode.NOERROR ? (reply.answers ?? []) : [];
     const addresses = answers.flatMap((record) => {
       if (record.type === "A") return record.address;
-      // Upstream records are not decoded. They have the type "other", and `before` holds their raw data.
+      // The data of an upstream record is not decoded. Such a record has the type "other", and its raw bytes are in the
+      // field `record.before`.
       const isAddress = record.type === "other" && record.code === recordType.A && record.before.length === 4;
       return isAddress ? Array.from(record.before).join(".") : [];
     });

@@ -7,8 +7,8 @@ import type { PatternCompiler } from "./name_pattern.ts";
 type NameRewriter = (name: string) => string | undefined;
 
 /**
- * A rewrite of the records in a response. The part "name" is a record's own name, and "value" is a domain name in its
- * data, such as a CNAME target.
+ * Rewrites one part of the records in a response. If `part` is "name", it rewrites the record's own name. If `part` is
+ * "value", it rewrites a domain name in the record's data, such as a CNAME target.
  */
 export interface ResponseRewrite {
   readonly part: "name" | "value";
@@ -86,8 +86,8 @@ function regexRewriter(source: string, replacement: string, patterns: PatternCom
 }
 
 /**
- * Parses the `answer` options. `isAuto` is set by "answer auto", which undoes the query's rewrite in the response.
- * `explicit` has the "answer name" and "answer value" rewrites.
+ * Parses the `answer` options. In the result, `isAuto` is true for "answer auto", which changes the rewritten name back
+ * to the original in the response. `explicit` lists the rewrites from "answer name" and "answer value".
  */
 function parseAnswerRules(words: readonly string[], patterns: PatternCompiler) {
   const explicit: ResponseRewrite[] = [];

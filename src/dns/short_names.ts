@@ -74,8 +74,8 @@ export class ShortNames {
       haveCommonNetwork(clientService, service),
     );
     const inClientNamespace = visible.filter(({ service }) => service.namespace === clientService.namespace);
-    // Resolve dotted names only within the client's namespace. Any namespace can join a shared network, and could
-    // otherwise hijack a name such as example.com.
+    // Resolve a name that contains a dot only within the client's namespace. Any namespace can join a shared network,
+    // so without this rule it could hijack a name such as example.com for everyone on that network.
     const found = inClientNamespace.length > 0 || shortName.includes(".") ? inClientNamespace : visible;
     return [...new Set(found.flatMap(({ addresses }) => addresses))];
   }

@@ -35,7 +35,7 @@ export class StaticZone {
     return records && { code: responseCode.NOERROR, answers: records.filter((one) => typeCode(one) === type) };
   }
 
-  /** The closest configured zone that contains the name. */
+  /** Returns the most specific forwarded zone that contains the name. */
   zoneOf(name: string): string | undefined {
     return this.#forwards.find((forward) => isInZone(name, forward.zone))?.zone;
   }

@@ -74,8 +74,8 @@ export function readUpstreamReply(bytes: Uint8Array): UpstreamReply | undefined 
   }
   const isAnswer = code === responseCode.NOERROR && answerCount > 0;
   const isNegative = !isAnswer && (code === responseCode.NOERROR || code === responseCode.NXDOMAIN);
-  // If there is an SOA record, apply the negative TTL even if there are answers. Such a response is a CNAME chain whose
-  // last name has no record of the requested type.
+  // If the response has an SOA record, the negative TTL limits caching. This also applies to a response with answer
+  // records: those form a CNAME chain whose last name has no record of the requested type.
   const limitSeconds = negativeTtlSeconds ?? (isAnswer ? ttlSeconds : defaultNegativeTtlSeconds);
   const trimmed = new Uint8Array(bytes.subarray(0, end));
   const authorityCount = ttlOffsets.length - answerEnds.length;

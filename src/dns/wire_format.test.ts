@@ -159,7 +159,8 @@ describe("properties", () => {
             }
             expect([...reply.subarray(0, 2)]).toEqual([...query.subarray(0, 2)]);
             expect(reply.length).toBeLessThanOrEqual(protocol === "udp" ? 1232 : 65_535);
-            // Byte 5 counts the questions, and byte 11 the additional records. Parsing strips the 11-byte OPT record.
+            // Check that the whole reply can be parsed, if it has a question (QDCOUNT is in byte 5). The parser strips
+            // the OPT record, which is 11 bytes long, so add its length back (ARCOUNT is in byte 11).
             if (reply[5] === 1) expect(parseReply(reply).bytes.length + 11 * (reply[11] ?? 0)).toBe(reply.length);
           }
         },

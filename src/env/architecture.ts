@@ -30,8 +30,8 @@ export function parseArchitecture(name: string): Architecture | undefined {
 }
 
 /**
- * Returns the architecture of this process. Throws if the architecture is unsupported, because Wherry has no kernel
- * constants for it.
+ * Returns the architecture of this process. Throws on an unsupported architecture, for which Wherry lacks the Linux ABI
+ * constants that its system calls need.
  */
 export function processArchitecture(): Architecture {
   const architecture = parseArchitecture(process.arch);

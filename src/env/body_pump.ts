@@ -1,7 +1,7 @@
 /**
  * Lets a server write a streamed body by calling the stream's producer function (its "pump") directly, instead of
- * reading the ReadableStream. This saves the promises that each read allocates, which would take a third of the CPU
- * time needed to send a watch event.
+ * reading the ReadableStream. Each read of a ReadableStream allocates promises, and those allocations would take a
+ * third of the CPU time needed to send a watch event.
  */
 
 /** Accepts a chunk. If it returns a promise, the next chunk must not be produced before that promise resolves. */

@@ -40,8 +40,8 @@ export function sleep(clock: Clock, delayMs: number, signal?: AbortSignal): Prom
  */
 export function untilNextTickMs(clock: Clock, intervalMs: number): number {
   const remainingMs = intervalMs - (clock.monotonicMs() % intervalMs);
-  // If the next tick is almost due, the caller's timer for that tick fired slightly early, so skip to the following
-  // tick.
+  // A timer can fire slightly early, so the caller may have just woken for a tick that is still a moment away. Skip
+  // that tick, so that the caller does not run twice for it.
   return remainingMs < intervalMs / 100 ? remainingMs + intervalMs : remainingMs;
 }
 

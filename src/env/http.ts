@@ -60,10 +60,10 @@ export interface ProtocolSwitch {
 const valueSeparator = "\u001f";
 
 /**
- * Joins the values of a repeated header with `valueSeparator`, for storage in Headers. Headers itself would join them
- * with commas, which is ambiguous for a value such as "cn=ops,o=example". Wherry's HTTP clients split the result and
- * send one header line per value. Its HTTP servers pass repeated `Impersonate-` headers to the handler in the joined
- * form.
+ * Joins the values of a repeated header with `valueSeparator`, for storage in a `Headers` object. `Headers.append`
+ * would join them with commas, which is ambiguous for a value such as "cn=ops,o=example".
+ * - Wherry's HTTP clients split a joined value, and send one header line per part.
+ * - Wherry's HTTP servers join repeated `Impersonate-` headers in this way before they call the handler.
  */
 export function joinHeaderValues(values: readonly string[]): string {
   return values.join(valueSeparator);
@@ -130,7 +130,7 @@ export function abortResponse(response: Response): void {
 
 export interface ListenOptions {
   readonly address: string;
-  /** With the address "0.0.0.0": also listen on every IPv6 address, if the host has IPv6. */
+  /** If true and `address` is "0.0.0.0", the server also listens on all IPv6 addresses that the host has. */
   readonly dualStack?: boolean;
   /** 0 picks a free port. */
   readonly port: number;
@@ -196,8 +196,10 @@ export interface OutboundLimits {
   /** The maximum number of attempts, including the first. */
   readonly attempts: number;
   /**
-   * Which failures are retried. "always": network errors, timeouts and the statuses 408, 429, 500, 502, 503 and 504.
-   * "unprocessed": only failures to connect, 429 and 503. The default is "always" for idempotent methods, else "never".
+   * Which failures are retried:
+   * - "always": network errors, timeouts, and the statuses 408, 429, 500, 502, 503 and 504.
+   * - "unprocessed": only failures to connect, and the statuses 429 and 503.
+   * The default is "always" for idempotent methods, and "never" for other methods.
    */
   readonly retry: "never" | "unprocessed" | "always";
   /**

@@ -50,7 +50,10 @@ const defaultLimits: Omit<OutboundLimits, "retry"> = {
   stream: false,
 };
 const firstBackoffMs = 500;
-/** The longest delay before a retry. If Retry-After requests a longer delay, the response is returned to the caller. */
+/**
+ * The longest delay before a retry. If a Retry-After header asks for more, the request is not retried and the caller
+ * gets that response.
+ */
 const longestRetryDelayMs = 60_000;
 const maxRedirects = 10;
 const logIntervalMs = 60_000;
@@ -102,7 +105,8 @@ export function outboundClient(options: OutboundOptions): HttpClient {
         throw error;
       } finally {
         deadline.cancel();
-        // Aborting the finished call removes its listener from the caller's signal, which may live much longer.
+        // The call has finished, so this abort only cleans up. It removes the controller's listener from the caller's
+        // signal, which may live much longer than the call.
         if (!isStreaming) abort.abort();
       }
     },

@@ -95,8 +95,8 @@ export interface PeerStatus {
   /** Whether the last dial reached the peer, but the peer did not admit this member. */
   readonly deniedAdmission: boolean;
   /**
-   * Set if another process is already connected to the peer using this member's key, so the peer has just rejected this
-   * member.
+   * Set if the peer has just rejected this member as a clone, because another process with this member's key is already
+   * connected to the peer.
    */
   readonly hasOurKey?: true;
   /**

@@ -6,7 +6,7 @@ export interface KeyPair {
   readonly privateKeyPem: string;
 }
 
-/** The contents of a certificate to issue. This is not a PKCS#10 signing request. */
+/** The contents of a certificate to issue. */
 export interface CertificateRequest {
   readonly commonName: string;
   /** The subject's organisations, which Kubernetes treats as the user's groups. */

@@ -1,4 +1,7 @@
-/** Finds "closed routes": Ingresses that return 503 because their access control cannot be enforced. */
+/**
+ * Finds "closed routes". If Wherry cannot enforce an Ingress's access control, the Ingress fails closed and returns
+ * 503.
+ */
 
 import type { ClosedRoute } from "../additions/wherry_api/networking/closed_route.ts";
 import { configMapKind } from "../kinds/core/config_map.ts";

@@ -41,7 +41,7 @@ export function apiServerBackend({ objects, report }: Pick<AnnotationContext, "o
 
 /**
  * Ensures that the console's hostnames (`reservedHosts`) serve only the console. Their entries in `hosts` are replaced
- * with the entries from `consoleTables`.
+ * with `consoleHostEntries`.
  */
 export function withConsoleHosts(
   hosts: readonly HttpHost[],

@@ -31,9 +31,9 @@ function compareRegexes({ path: a }: HttpRoute, { path: b }: HttpRoute): number 
 }
 
 /**
- * Builds one routing table for each host. The proxy consults only the most specific table, so matching wildcard rules
- * and host-less rules are copied into each table. A host can be owned by a namespace. Rules from elsewhere are then
- * copied only if the owner allows it. `fallbacks`, such as default backends, come after all rules.
+ * Builds one routing table for each host. The proxy consults only the most specific table, so each table also gets a
+ * copy of the matching wildcard rules and host-less rules. If a namespace owns the host, rules from other namespaces
+ * are copied only if the owner allows it. `fallbacks`, such as default backends, come after all rules.
  */
 export function ingressHosts(
   rules: readonly HostRoute[],
@@ -49,8 +49,8 @@ export function ingressHosts(
   for (const { host } of fallbacks) if (!byHost.has(host)) byHost.set(host, []);
   for (const routes of byHost.values()) routes.sort((a, b) => compareRoutes(a, b) || compareRegexes(a, b));
   const fallbacksByHost = Map.groupBy(fallbacks, ({ host }) => host);
-  // Also check owned hosts that have no Ingress rules. If another namespace's route would match such a host, the host
-  // gets its own table without that route.
+  // An owned host may need a table even if it has no Ingress rules. Without one, its requests could match a wildcard or
+  // host-less route that the owner does not allow.
   return [...new Set([...byHost.keys(), ...owners.hosts()])].sort().flatMap((name) => {
     const candidates = [...new Set([name, name.replace(/^[^.]+/, "*"), ""])];
     const routes = [

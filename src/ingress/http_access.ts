@@ -63,7 +63,7 @@ export interface AuthBackend {
   readonly protocol: "http" | "https" | "h2c" | "h2";
 }
 
-/** Fields marked "template" may contain the variables of auth_variables.ts. */
+/** If a field's comment says "template", its value may contain the variables that auth_variables.ts defines. */
 export interface AuthSubrequest {
   readonly method: string;
   /** Template: path and query. */
@@ -121,8 +121,8 @@ export interface RateLimit {
 export interface ClientCertificate {
   readonly type: "clientCertificate";
   /**
-   * The trusted CA certificates, in PEM format. A large `ca` or `crl` is stored once in `HttpState.sharedPems`, and the
-   * field then holds its key.
+   * The trusted CA certificates, in PEM format. If the PEM text is large, it is stored once in `HttpState.sharedPems`,
+   * and this field holds the lookup key instead. The same applies to `crl`.
    */
   readonly ca: string;
   /** The certificate revocation lists, in PEM format. */

@@ -1,6 +1,6 @@
 /**
- * The types in the ingress proxy's configuration that implement ingress-nginx features which the Gateway API lacks or
- * defines differently.
+ * Configuration types for the ingress proxy's ingress-nginx features. The Gateway API lacks these features, or defines
+ * them differently.
  */
 
 /** Text with nginx variables. */

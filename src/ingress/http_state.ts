@@ -21,15 +21,18 @@ export interface HttpState {
   readonly sharedPems?: Readonly<Record<string, string>>;
   /** Overrides for the default settings. */
   readonly settings?: Partial<HttpSettings>;
-  /** Set if a Gateway has a TCP or UDP listener. The node then reports IngressReady even if it has no HTTP port. */
+  /**
+   * Set if a Gateway has a TCP or UDP listener. Such ports are not in `listeners`, so this flag makes the node report
+   * its IngressReady condition even if `listeners` is empty.
+   */
   readonly hasForwardedPorts?: true;
   /** The Service addresses and ports that the proxy must never connect to. */
   readonly restrictedFrontends?: RestrictedFrontends;
 }
 
 /**
- * The frontends (Service addresses and ports) that lead to pods with a NetworkPolicy. The proxy must not connect to
- * these frontends, because that would bypass the policy.
+ * The frontends (Service addresses and ports) whose pods are protected by a NetworkPolicy. The proxy must not connect
+ * to these frontends, because that would bypass the policy.
  */
 export interface RestrictedFrontends {
   /** Frontends with a specific address, as "ADDRESS:PORT". */
@@ -56,8 +59,8 @@ export interface HttpListener {
   /** The TLSRoutes of a port with `tls`. The most specific name that matches the client's SNI applies. */
   readonly tlsRoutes?: readonly TlsRoute[];
   /**
-   * The reason why the proxy must not open this port. Set if the port is reserved for another process, even if that
-   * process is not listening right now. The proxy reports this text as the port's problem.
+   * If set, the proxy must not open this port, and reports this text as the reason. Used for a port that is reserved
+   * for another process, even while that process is not listening.
    */
   readonly unavailable?: string;
 }
@@ -78,7 +81,10 @@ export interface TlsRoute {
 }
 
 export interface HttpCertificate {
-  /** Set for a client certificate, which the proxy presents to backends. `hosts` is then empty. */
+  /**
+   * Set only for a client certificate, which the proxy presents to backends. `HttpBackend.tls.clientCertificate` refers
+   * to this ID. A client certificate has no `hosts`.
+   */
   readonly id?: string;
   /** The hostnames, in lower case. "*.example.com" matches one label. */
   readonly hosts: readonly string[];
@@ -157,7 +163,10 @@ export interface HttpBackend {
   readonly weight: number;
   /** Only the ready endpoints. */
   readonly endpoints: readonly { readonly address: string; readonly port: number }[];
-  /** A host outside the cluster, in place of `endpoints`. The proxy resolves the name and follows changes. */
+  /**
+   * An external host to connect to instead of `endpoints`. The proxy resolves the name, and picks up changes to its DNS
+   * records.
+   */
   readonly dnsName?: { readonly name: string; readonly port: number };
   /** The TLS settings for the protocols "https" and "h2". Without `verify`, any certificate is accepted. */
   readonly tls?: {

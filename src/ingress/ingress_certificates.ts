@@ -73,9 +73,9 @@ export class HostCertificates {
   }
 
   /**
-   * True if the host has a certificate, so that HTTP can be redirected to HTTPS. Normally, the certificate must come
-   * from a namespace that may serve the host. If an Ingress lists the host under `tls`, a wildcard certificate from any
-   * namespace is enough.
+   * True if the host has a certificate, so that HTTP can be redirected to HTTPS. There are two ways to qualify:
+   * - A namespace that may serve the host offers a matching certificate.
+   * - Any namespace offers a matching wildcard certificate, and an Ingress lists the host under `tls`.
    */
   hasCertificateFor(host: string): boolean {
     const [exactNamespaces = [], wildcardNamespaces = []] = [host, host.replace(/^[^.]+/, "*")].map((name) => [

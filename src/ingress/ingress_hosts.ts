@@ -3,9 +3,10 @@ import type { IngressRoutes } from "./ingress_routes.ts";
 import { isChallengePath, tlsOf } from "./managed_tls.ts";
 
 /**
- * Returns the hosts of the served Ingresses. A host is left out if the Ingress's namespace may not use it.
- * - `all`: every host. A wildcard TLSRoute does not apply to these.
- * - `withTls`: the hosts that are served over HTTPS. No TLSRoute may use these, even by exact name.
+ * Returns the hosts of the Ingresses that Wherry serves. A host is omitted if its Ingress is in a namespace that is not
+ * allowed to use the host.
+ * - `all`: every host. A TLSRoute can match these hosts by exact name at most, never by wildcard.
+ * - `withTls`: the hosts that are served over HTTPS. A TLSRoute cannot match these hosts at all.
  */
 export function ingressHostsOf({ served, owners, reservedHosts, certificates }: IngressRoutes) {
   const certificateHosts = new Set(certificates.flatMap(({ hosts }) => hosts));

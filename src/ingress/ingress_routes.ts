@@ -65,8 +65,8 @@ export interface IngressRoutes {
 
 /**
  * Translates Ingresses to routes. The order of the input does not matter. `nowMs` is used to detect expired
- * certificates. `owners` determines which namespace owns each hostname. By default, it is computed from `objects` alone
- * and ignores the ownership recorded on Namespaces.
+ * certificates. `owners` determines which namespace owns each hostname. If `owners` is omitted, ownership is derived
+ * from `objects` alone, without the ownership records on the Namespaces.
  */
 export function ingressRoutes(
   objects: IngressObjects,

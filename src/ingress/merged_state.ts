@@ -51,8 +51,9 @@ function mergeHosts(fromIngresses: readonly HttpHost[], fromGateways: readonly H
 }
 
 /**
- * Merges two route lists while preserving the order of each. Sorting them together could move a rule without a host
- * ahead of the host's own rules, and so bypass their access control.
+ * Merges two route lists while preserving the order within each. An Ingress list can end with catch-all rules, which
+ * specify no host. Sorting could move such a rule ahead of the host's own rules, and requests would then bypass the
+ * access control of those rules.
  */
 function interleaveRoutes(fromIngresses: readonly HttpRoute[], fromGateways: readonly HttpRoute[]): HttpRoute[] {
   const routes: HttpRoute[] = [];

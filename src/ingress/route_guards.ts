@@ -2,9 +2,10 @@ import { accessFilterTypes } from "./http_access.ts";
 import type { HttpFilter, HttpRoute } from "./http_state.ts";
 
 /**
- * Whether the filter is a "guard", which restricts access to a route. Access-control filters are guards. So are
- * "answer" filters (fixed responses) with an error status: for example, a route responds with 503 if its access control
- * cannot be enforced.
+ * Whether the filter is a "guard", meaning that it restricts access to a route. There are two kinds of guard:
+ * - An access-control filter.
+ * - A fixed response (type "answer") with an error status, such as the 503 of a route whose access control cannot be
+ *   enforced.
  */
 export function isGuard(filter: HttpFilter): boolean {
   return accessFilterTypes.includes(filter.type) || (filter.type === "answer" && filter.status >= 400);

@@ -81,8 +81,8 @@ export interface ValidationContext<T> {
   /** Milliseconds since the epoch. */
   readonly nowMs: number;
   /**
-   * Collects warnings. If an update leaves an invalid value unchanged, the failure is added here instead of rejecting
-   * the update.
+   * Collects warnings. If a value was already invalid and the update does not change it, the validator adds the error
+   * here instead of rejecting the update.
    */
   readonly warnings?: string[];
 }
@@ -118,8 +118,8 @@ export interface CustomResource {
   /** The CustomResourceDefinition's name. */
   readonly crdName: string;
   /**
-   * Set if the CRD ships with Wherry. Such a CRD is served until a user creates one with the same name. Its validation
-   * code is loaded on demand, so await `prepareValidation` before each write.
+   * Set if the CRD ships with Wherry. A user can override a built-in CRD by creating a CRD with the same name. The
+   * validation code of a built-in CRD is loaded on demand, so await `prepareValidation` before each write.
    */
   readonly builtIn?: { prepareValidation(): Promise<void> };
   /** The object's schema in OpenAPI v2 or v3. `objectFields` are the schemas of apiVersion, kind and metadata. */
@@ -144,8 +144,9 @@ export interface Versions {
   /** The version that controllers use if the storage version is not served. */
   readonly controllerVersion?: string;
   /**
-   * Converts the objects to `apiVersion`, keeping their order. Objects that already have that version are passed in
-   * too, and may be returned unchanged. It is asynchronous if it calls a webhook. A StatusError reaches the client.
+   * Converts the objects to `apiVersion`, keeping their order. The input may include objects that already have that
+   * version, which can be returned unchanged. The method returns a promise if it calls a webhook. If it throws a
+   * StatusError, the client receives that error.
    *
    * The input is shared and must not be modified, and the result may share parts of it. In the metadata, only labels
    * and annotations may change. Results are cached per input object, so the same input must always give the same
@@ -241,8 +242,8 @@ export interface KindDefinition<T extends KubeObject> {
   /** If set, a completed DELETE returns the deleted object instead of a Status. */
   readonly returnsDeletedObject?: true;
   /**
-   * Setting this makes a DELETE without a propagation policy orphan the dependents. The value is the warning to return
-   * in that case, or "" for no warning.
+   * If this field is set, a DELETE that specifies no propagation policy orphans the object's dependents. The field's
+   * value is the warning that the client then gets. Use "" to orphan without a warning.
    */
   readonly orphanByDefaultWarning?: string;
   /** Returns the reason why the object may not be deleted (the text after `is forbidden: `), or undefined if it may. */

@@ -2,9 +2,9 @@ import { type AnyKind, isPrimaryVersion } from "./kind.ts";
 import { qualifiedResource } from "./meta/status_error.ts";
 
 /**
- * Looks up kinds by URL path, by apiVersion and kind, or by a name that a user types. Built-in kinds are always
- * present. Custom kinds are added and removed with their CRDs (`setCustom`), and do not slow down lookups of built-in
- * kinds.
+ * Looks up kinds by URL path, by apiVersion and kind, or by a name that a user types. The constructor registers the
+ * built-in kinds. Custom kinds are added and removed with their CRDs (`setCustom`), and do not slow down lookups of
+ * built-in kinds.
  */
 export class KindRegistry {
   readonly #builtIn: readonly AnyKind[];

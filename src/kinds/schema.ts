@@ -74,9 +74,9 @@ export interface Field<T extends Type = Type, Required extends boolean = boolean
   readonly of: T | (() => T);
   readonly required: Required;
   /**
-   * The protobuf field number, as a path from the enclosing message. A field of a struct that Go inlines in JSON has
-   * several numbers: [2, 1] is field 1 inside field 2. The path is empty for fields that are not in the protobuf
-   * message, such as apiVersion and kind.
+   * The protobuf field number, as a path from the enclosing message. The path usually has one element. It is longer for
+   * a field of an embedded Go struct, which is inlined in JSON but nested in protobuf: [2, 1] is field 1 inside field
+   * 2. The path is empty for fields that are not in the protobuf message, such as apiVersion and kind.
    */
   readonly number: readonly number[];
   readonly options: FieldOptions;

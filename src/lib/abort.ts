@@ -1,7 +1,7 @@
 /**
- * Returns a child controller that is aborted when `signal` is aborted. Use it instead of `AbortSignal.any` for
- * long-lived signals. On Bun, a signal from `AbortSignal.any` keeps its listeners until it is aborted, so the listeners
- * leak if it is never aborted. This happens, for example, when a simulation test kills a simulated process.
+ * Returns a child controller that is aborted when `signal` is aborted. Use this function instead of `AbortSignal.any`
+ * for long-lived signals. On Bun, a signal from `AbortSignal.any` releases its listeners only when it is aborted. The
+ * listeners therefore leak if the abort never comes, for example when a test kills a simulated process.
  */
 export function childAbortController(signal: AbortSignal): AbortController {
   const child = new AbortController();

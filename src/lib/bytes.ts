@@ -1,6 +1,6 @@
 /**
- * Concatenates byte arrays into a plain Uint8Array. Unlike with `Buffer.concat`, calling `slice` on the result makes a
- * copy instead of a view.
+ * Concatenates byte arrays into a plain Uint8Array. `Buffer.concat` would return a Buffer, whose `slice` method shares
+ * memory instead of copying.
  */
 export function concatBytes(parts: readonly Uint8Array[]): Uint8Array<ArrayBuffer> {
   const bytes = new Uint8Array(parts.reduce((length, part) => length + part.length, 0));

@@ -1,8 +1,9 @@
 /**
  * A map of in-flight operations, keyed by numbers that usually increase. Use it instead of a Map that has thousands of
- * insertions and deletions per second. JavaScriptCore's Map and Set retain deleted entries until the next full garbage
- * collection. That keeps the memory of finished requests alive. Minor collections then free almost nothing and get
- * slower each time.
+ * insertions and deletions per second.
+ *
+ * JavaScriptCore's Map and Set retain deleted entries until the next full garbage collection. With a Map, finished
+ * requests would therefore stay in memory, and minor collections would free almost nothing and keep getting slower.
  */
 export class InFlightMap<Item> {
   #keys: number[] = [];

@@ -29,8 +29,8 @@ type Operand =
   | { readonly type: "value"; readonly value: unknown };
 
 /**
- * A part of a parsed template. Paths store no root, because outside a filter both "@" and "$" mean the current value,
- * as in kubectl. Inside a {range}, the current value is the current item.
+ * A part of a parsed template. Unlike a filter's `Operand`, a path here does not record whether it starts with "@" or
+ * "$". As in kubectl, both mean the current item inside a {range}, and the whole document elsewhere.
  */
 type TemplateNode =
   | { readonly type: "text"; readonly text: string }

@@ -5,9 +5,7 @@ type Replacement = readonly [secret: string, placeholder: string];
 
 /** Hides secret values in logs and messages. */
 export class SecretMasker {
-  /**
-   * Sorted longest first. If one secret contains a shorter secret, the longer secret is then still masked completely.
-   */
+  /** Sorted longest first, so that a secret that contains a shorter secret is masked completely. */
   readonly #replacements: readonly Replacement[];
 
   /**

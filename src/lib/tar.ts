@@ -55,8 +55,8 @@ export function tarHeader(entry: TarHeader): Uint8Array {
   const mode = entry.type === "symlink" ? 0o777 : entry.mode;
   const longNameBlocks: Uint8Array[] = [];
   /**
-   * Adds a GNU long-name entry for a path ("L") or link target ("K") that does not fit in the header. Returns "", which
-   * the caller writes into the regular header field.
+   * Adds a GNU long-name entry for a path ("L") or link target ("K") that does not fit in the header. Returns the value
+   * for the regular header field, which is left empty.
    */
   const addLongName = (kind: "L" | "K", text: string) => {
     const bytes = encoder.encode(`${text}\0`);

@@ -81,8 +81,8 @@ export class GracefulShutdown {
   }
 
   /**
-   * Terminates ordinary pods, then critical pods. If `graceSeconds` is less than the configured period, both phases are
-   * shortened proportionally.
+   * Terminates ordinary pods, then critical pods. `graceSeconds` is the time that systemd allows. If that is less than
+   * `settings.graceSeconds`, both phases are shortened proportionally.
    */
   async #terminatePods(graceSeconds: number, signal: AbortSignal): Promise<void> {
     const { settings, clock } = this.#options;

@@ -77,7 +77,10 @@ export interface PodFiles {
    * even if the host's root mount is private.
    */
   shareMounts(path: string): Promise<void>;
-  /** Whether a container that mounts `path` can see mounts that the host creates below `path` later. */
+  /**
+   * Whether new mounts that the host creates below `path` become visible in a running container that has mounted
+   * `path`.
+   */
   receivesMountPropagation(path: string): Promise<boolean>;
   /** Moves a directory together with the mounts below it. A missing directory is not an error. */
   moveDirectory(from: string, to: string): Promise<void>;
@@ -118,9 +121,10 @@ export interface Dialer {
 /** Detects and delays a host shutdown. */
 export interface ShutdownInhibitor {
   /**
-   * Resolves when the host starts to shut down, and delays the shutdown until `release` is called, for at most
-   * `seconds`. The result's `seconds` is the granted delay, which can be shorter. Resolves to undefined if the host
-   * does not announce shutdowns, or if `signal` is aborted.
+   * Resolves when the host starts to shut down. The shutdown is then delayed until `release` is called, or until the
+   * granted delay has passed. The argument `seconds` is the requested delay. The result's `seconds` is the granted
+   * delay, which can be shorter. Resolves to undefined if the host does not announce shutdowns, or if `signal` is
+   * aborted.
    */
   waitForShutdown(
     seconds: number,

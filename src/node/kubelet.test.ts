@@ -21,8 +21,8 @@ describe("a pod that is bound to the node", () => {
     await node.createPod("web", { containers: [web] });
     const before = node.clock.monotonicMs();
     await node.until(() => node.isReady("web"), "a ready pod");
-    // The pod must start within the time of one sandbox start plus one container start, because the rest of its setup
-    // runs in parallel with those two steps.
+    // The limit leaves time only to start the sandbox and then the container. The rest of the pod's setup must run in
+    // parallel with those two steps.
     expect(node.clock.monotonicMs() - before).toBeLessThan(350);
     const status = node.pod("web")?.status;
     expect(status?.phase).toBe("Running");

@@ -53,8 +53,8 @@ export interface Kubelet {
 }
 
 /**
- * Creates the kubelet. Its components refer to each other through callbacks. The callbacks are not called before `run`,
- * so they may refer to components that are created later.
+ * Creates the kubelet. Its components call each other through callbacks. A callback may refer to a component that is
+ * created further down, because no callback is invoked before `run`.
  */
 export function createKubelet(options: KubeletOptions): Kubelet {
   const { client, clock, files, hostInfo, settings, nodeName, policies = noPolicyGate } = options;
@@ -64,7 +64,8 @@ export function createKubelet(options: KubeletOptions): Kubelet {
   const metrics = new KubeletOperationMetrics(clock);
   const runtime = meteredRuntime(options.runtime, clock, metrics.runtime);
   const ready = Promise.withResolvers<void>();
-  // The signal that was passed to `run`. Until `run` is called, an aborted signal is the placeholder.
+  // The signal that was passed to `run`. Before `run` is called, this variable holds a placeholder that is already
+  // aborted.
   let runSignal = AbortSignal.abort();
   let runtimeProblem: string | undefined = "container runtime is down: it has not responded yet";
 

@@ -212,7 +212,7 @@ describe("after a failure on the host, the kubelet", () => {
     expect(warnings()).toHaveLength(2);
     node.network.restoreError = undefined;
     await node.until(() => problemCondition() === undefined, "no condition", 10_000);
-    // The Service proxy reports its problems through `endpointGate`. They set the same condition.
+    // `endpointGate` stands in for the Service proxy. A problem in the proxy also sets the NetworkProblem condition.
     node.endpointGate = { ...node.endpointGate, problem: () => "Cannot update Service rules" };
     await node.until(
       () => problemCondition()?.message === "Cannot update Service rules",

@@ -44,8 +44,8 @@ export interface KubeletOptions {
   readonly pods: Informer<Pod>;
   readonly runtime: ContainerRuntime;
   /**
-   * Returns the last monotonic time at which the pod was frozen. A pod is frozen if it uses a volume whose lease this
-   * node has lost, so that it cannot write to that volume. Failed probes do not kill a frozen pod.
+   * Returns the last monotonic time at which the pod was frozen. When this node loses the lease on a volume, it freezes
+   * the pods that use the volume, so that they cannot write to it. Failed probes do not kill a frozen pod.
    */
   readonly lastFrozenMs?: (podUid: string) => number | undefined;
   /** Tracks the containers that a backup or a snapshot has paused, so that their probes do not fail. */
@@ -72,7 +72,7 @@ export interface KubeletOptions {
   readonly policies?: PolicyGate;
   /** Absent if there are no other nodes to fetch images from. */
   readonly imagePeers?: ImagePeers;
-  /** The record of pulled images, which the backup code also uses. */
+  /** Records which images this node has pulled. The kubelet shares this record with the backup code. */
   readonly imageOrigins?: ImageOrigins;
   /**
    * A client for watching all Nodes, which is needed to set up routes to their pods. The node's own client is not
@@ -96,7 +96,7 @@ export interface KubeletOptions {
   readonly clusterDomain: string;
   readonly settings: NodeSettings;
   readonly shutdownInhibitor: ShutdownInhibitor;
-  /** Metrics about the API requests of the kubelet's clients. */
+  /** Additional metrics for the kubelet to serve: those of its API clients and of the ingress proxy. */
   readonly apiClientMetrics: () => readonly MetricFamily[] | Promise<readonly MetricFamily[]>;
   /** Statistics of the connections between this node's pods. Absent if they are not collected. */
   readonly traffic?: TrafficStatsReader;

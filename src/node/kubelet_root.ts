@@ -48,8 +48,8 @@ export class KubeletRoot {
     for (const directory of [this.pluginsDir, this.pluginRegistryDir, this.devicePluginsDir, this.podResourcesDir])
       await files.makeDirectory(directory, 0o750);
     const sharingMounts = files.shareMounts(this.path);
-    // Defer an error from `shareMounts` until the end. That error only stops drivers from mounting volumes, and the
-    // tmpfs is still needed to keep Secrets off the disk.
+    // If `shareMounts` fails, mount the tmpfs anyway and throw the error afterwards. The failure affects only CSI
+    // drivers, and the tmpfs is still needed to keep Secrets off the disk.
     await sharingMounts.catch(() => undefined);
     await files.makeDirectory(this.#tmpfsDir, 0o700);
     await files.mountTmpfs(this.#tmpfsDir, undefined);

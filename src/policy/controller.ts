@@ -186,6 +186,10 @@ export class PolicyController {
     }
   }
 
+  /**
+   * Returns the inputs for the firewall rules. If there are no policies, stops watching the referenced objects and
+   * returns undefined.
+   */
   #inputs(): PolicyInputs | undefined {
     const policies = this.#policies.list();
     if (policies.length === 0 || this.#referencedObjects === undefined) {

@@ -26,7 +26,8 @@ const pod = (lastOctet: number, namespace: string, labels: Record<string, string
 });
 
 // Wherry generates a NetworkPolicy for each Compose service. If a user's policy selects the same pod, the generated
-// policy allows only the pods that share both a Compose network and the namespace.
+// policy is narrowed. It then allows only peers that are in the same namespace and on one of the service's Compose
+// networks.
 test.each([
   ["db-networks", serviceLabels],
   ["db-run-1", oneOffLabels],

@@ -1,7 +1,8 @@
 /**
- * Narrows the NetworkPolicies that Wherry generates for Compose services. Policies are additive, so a generated policy
- * could allow traffic that a user's policy is meant to block. So if both select a pod, the generated policy allows only
- * peers that are in the same namespace and on one of the service's Compose networks.
+ * Narrows the NetworkPolicies that Wherry generates for Compose services. NetworkPolicies are additive, so a generated
+ * policy could allow traffic that the user's own policy is meant to block. To limit this, if a user's policy selects
+ * the same pod, the generated policy allows only pods in the same namespace that share a Compose network with the
+ * service.
  */
 
 import { composeProjectLabel, runLabel } from "../additions/wherry_api/deploy/compose_label.ts";

@@ -60,8 +60,9 @@ const knownControllers = [
 ];
 
 /**
- * Whether the peer's selectors match the pod. `ownNamespace` is the policy's namespace. The pod may be one of
- * `knownControllers`, whose namespace need not exist. In that case, typical namespace labels are assumed.
+ * Whether the peer's selectors match the pod. `policyNamespace` is the NetworkPolicy's namespace. The pod may be an
+ * imaginary one from `knownControllers`, so its namespace may not exist. A missing namespace is assumed to have the
+ * usual name labels.
  */
 export function selectsPod(
   { namespaceSelector, podSelector = {} }: Peer,
@@ -85,7 +86,7 @@ export function selectedControllers(peer: Peer, ownNamespace: string, namespaces
 
 /**
  * Converts an egress rule into the nft rules that allow traffic to the proxy. `namespace` is the policy's namespace.
- * The ordinary nft rules are built in rule_text.ts.
+ * rule_text.ts builds the nft rules for all other destinations.
  */
 export function proxyRuleText({ peers, ports }: PolicyRule, namespace: string, inputs: ProxyInputs): string[] {
   const allowsPort = (wanted: number | string) =>

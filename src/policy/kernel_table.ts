@@ -38,9 +38,9 @@ function gateways({ podCidr, clusterCidr }: NodeNetwork): { readonly own: string
  * Renders the base chains. Established connections and their replies are accepted, so a new policy does not break
  * existing connections.
  *
- * Masquerading hides a connection's real source from the destination pod's node. For a masqueraded connection, this
- * node therefore checks the destination pod's ingress rules itself. It then uses its gateway IP as the source, which
- * tells the other node that the rules were already checked.
+ * If this node masquerades a connection to a pod on another node, the other node cannot see the real source. This node
+ * therefore checks the pod's ingress rules itself, and then sets the source to its own gateway IP. The other node
+ * treats traffic from a gateway IP as already checked.
  *
  * The set "selves" lets a pod reach its own IP. The chain "to_names" handles DNS queries, and the set "nameless" lists
  * the pods that may not use DNS.

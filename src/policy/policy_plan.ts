@@ -37,7 +37,10 @@ export interface PolicyInputs {
   readonly node: NodeNetwork;
   /** The cluster DNS address, if the nodes serve DNS. */
   readonly clusterDns?: string | undefined;
-  /** Where Ingresses and Gateways are served. If absent, egress rules do not consider the ingress proxy. */
+  /**
+   * The addresses and ports on which the ingress proxy serves Ingresses and Gateways. If this is absent, no egress
+   * rules are generated for traffic to the proxy.
+   */
   readonly frontends?: readonly Frontend[] | undefined;
   readonly policies: readonly DeepReadonly<NetworkPolicy>[];
   readonly pods: readonly PolicyPod[];

@@ -1,7 +1,7 @@
 /**
  * The desired nftables state for NetworkPolicies. The sets and maps depend on the pods, and the chains depend on the
- * policies. Each chain is named after a hash of its rules, and most sets after a hash of their selector. An update
- * therefore never edits a chain: it only adds or removes chains, sets and set elements.
+ * policies. Most sets are named after a hash of their selector. Each chain is named after a hash of its rules, so
+ * changed rules produce a new chain. An update therefore only adds or removes chains, sets and set elements.
  */
 export interface PolicyView {
   readonly node: NodeNetwork;

@@ -48,9 +48,10 @@ export class Balancer<E extends EndpointAddress = EndpointAddress> {
   }
 
   /**
-   * Replaces the endpoints. An `affinitySeconds` of 0 disables session affinity. Returns the latest time at which a
-   * removed endpoint can have been picked, which is the time of the last `pick`. Returns -Infinity if no endpoint was
-   * removed.
+   * Replaces the endpoints. An `affinitySeconds` of 0 disables session affinity.
+   *
+   * If any endpoint was removed, returns the time of the last `pick`, because that call may have chosen a removed
+   * endpoint. Otherwise returns -Infinity.
    */
   setEndpoints(endpoints: readonly E[], affinitySeconds = 0): number {
     const previousEndpoints = this.#endpoints;

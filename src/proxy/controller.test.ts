@@ -26,7 +26,8 @@ class FakeLink implements ProxyLink {
   readonly states: ProxyState[] = [];
   acknowledgedGeneration = 0;
   /**
-   * Whether a state is acknowledged immediately ("prompt"), only after `release` ("hold"), or not at all ("reject").
+   * How `apply` responds: "prompt" acknowledges the state immediately, "hold" acknowledges it when `release` is called,
+   * and "reject" throws.
    */
   mode: "prompt" | "hold" | "reject" = "prompt";
   #held: (() => void)[] = [];

@@ -36,8 +36,8 @@ export interface ProxyControllerOptions extends RuleOptions {
   /** The settings of the ingress proxy. If absent, the defaults apply. */
   readonly httpSettings?: HttpSettings;
   /**
-   * If true, the controller does not configure the proxy until `setRestrictedPods` has been called. An earlier
-   * configuration would bypass NetworkPolicies.
+   * If true, the controller does not configure the proxy until `setRestrictedPods` has been called. Before that call,
+   * the controller does not know the NetworkPolicies, so the proxy would let traffic bypass them.
    */
   readonly hasNetworkPolicies?: boolean;
   /** The TCP ports on which this server listens. Pods cannot use them as host ports. */
@@ -109,9 +109,7 @@ const listeningPortsPollMs = 30_000;
 interface DrainWaiter {
   readonly address: string;
   readonly podUid: string | undefined;
-  /**
-   * The value of `#observedChanges` when the address stopped being a ready endpoint. Undefined while it is still ready.
-   */
+  /** The value of `#changeCount` when the address stopped being a ready endpoint. Undefined while it is still ready. */
   notReadySinceChange: number | undefined;
   resolve(): void;
 }
@@ -132,7 +130,7 @@ class Controller implements ProxyController {
   #markReady: () => void = () => {};
   /** The number of changes observed so far. */
   #observedChanges = 1;
-  /** The value of `#observedChanges` for the last state that the proxy acknowledged. */
+  /** The value of `#changeCount` for the last state that the proxy acknowledged. */
   #acknowledgedChanges = 0;
   #generation = 0;
   #appliedState: ProxyState | undefined;
@@ -335,7 +333,7 @@ class Controller implements ProxyController {
     this.#setRoutedEndpoints(routedEndpoints(routes?.forwardedPorts ?? [], serviceCidr));
     const services = this.#observedServices.current();
     const podHostPorts = await this.#syncHostPorts(services.wildcardListeners);
-    // These ports belong to host processes, so the proxy must not forward them.
+    // `keptPorts` are the ports that stay with host processes. The proxy must not forward them.
     const keptPorts = podHostPorts.exemptPorts;
     this.#reportServiceProblems(services.problems);
     const dnsState = this.#dns?.current(services.dnsRecords, this.#ownDnsAddresses());

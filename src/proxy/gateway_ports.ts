@@ -14,8 +14,8 @@ import type { EndpointAddress } from "./state.ts";
 export type RoutedEndpoints = ReadonlyMap<string, ReadonlyMap<string, readonly EndpointAddress[]>>;
 
 export function routedEndpoints(ports: readonly ForwardedPort[], serviceCidr: string): RoutedEndpoints {
-  // An endpoint that rejects every connection. It uses the first address of the Service CIDR, which is never assigned.
-  // The kernel rejects traffic to unassigned addresses in that CIDR.
+  // An endpoint at which every connection is rejected. The kernel rejects traffic to unassigned addresses in the
+  // Service CIDR, and the CIDR's first address is never assigned.
   const rejectEndpoint = { address: serviceCidr.split("/")[0] ?? "", port: 9 };
   const byService = new Map<string, Map<string, readonly EndpointAddress[]>>();
   for (const port of ports) {

@@ -25,8 +25,8 @@ export interface HostPortOptions {
   /** The sockets on which host processes listen. */
   readonly listeningPorts?: readonly HostListeningPort[] | undefined;
   /**
-   * Service listeners that use their port on all addresses of the node. If a host process listens on the same port,
-   * that process keeps its traffic.
+   * The listeners of Services that are exposed on all addresses of the node. They never take traffic away from a host
+   * process that listens on the same port.
    */
   readonly wildcardListeners?: readonly Listener[] | undefined;
 }

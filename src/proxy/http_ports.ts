@@ -77,8 +77,8 @@ export function withHttpPortStatus(link: ProxyLink, options: HttpPortsOptions, s
 }
 
 /**
- * Returns a function that lists the ports of host processes. The proxy's own HTTP ports are left out, because a pod or
- * Service is allowed to take them over. This lets users run another Ingress controller.
+ * Returns a function that lists the ports on which host processes listen, except for the proxy's own HTTP ports. A pod
+ * or Service may take over those HTTP ports, so that users can run another Ingress controller.
  */
 export function portsOfOtherProcesses(
   listeningPorts: () => Promise<readonly HostListeningPort[]>,

@@ -19,8 +19,8 @@ import type { HealthCheck, Listener } from "./state.ts";
 export interface ServicesView {
   readonly listeners: readonly Listener[];
   /**
-   * Additional listeners that use their port on all addresses of the node. If a host process listens on the same port,
-   * that process keeps its traffic.
+   * Additional listeners that publish a Service's ports on all addresses of the node. If a host process already listens
+   * on such a port, the traffic still goes to that process.
    */
   readonly wildcardListeners: readonly Listener[];
   /** The IPs of the endpoints on this node. */
@@ -144,8 +144,8 @@ export class ObservedServices {
       this.#sortedKeys.length !== this.#configsByService.size ||
       this.#sortedKeys.some((key) => !this.#configsByService.has(key))
     )
-      // A listener's key starts with its Service's key and a colon. Sort with that colon, so that the concatenated
-      // listeners are sorted too.
+      // A listener's key has the form "SERVICE_KEY:...". Append the colon when sorting the Service keys, so that
+      // concatenating the Services' listeners gives a list that is sorted by listener key.
       this.#sortedKeys = [...this.#configsByService.keys()].sort((a, b) => (`${a}:` < `${b}:` ? -1 : 1));
     const oldView = this.#view;
     const concatField = <P extends keyof ServicesView>(field: P): ServicesView[P][number][] => {

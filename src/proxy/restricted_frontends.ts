@@ -1,7 +1,8 @@
 /**
- * Finds the Service addresses and node ports that forward to restricted pods (pods selected by a NetworkPolicy). A
- * policy always admits traffic from the node, where the ingress proxy runs. The ingress proxy must therefore check the
- * client against the policy before it connects to one of these frontends.
+ * Finds the frontends (Service addresses and node ports) that forward to restricted pods, meaning pods that a
+ * NetworkPolicy selects. NetworkPolicies always allow traffic from the node, so a client could bypass them through the
+ * ingress proxy, which runs on the node. To prevent this, the ingress proxy checks the client against the policies
+ * before it connects to one of these frontends.
  */
 import type { RestrictedFrontends } from "../ingress/http_state.ts";
 import type { EndpointAddress, Listener } from "./state.ts";
@@ -27,8 +28,8 @@ export class RestrictedFrontendIndex {
         this.#podsByFrontend.set(`${frontend.address}:${frontend.port}`, inside);
       } else {
         nodePorts.push(frontend.port);
-        // Record the pods only for a real node port, whose key ends in "/node". A host port has the same frontend type,
-        // but forwards to a different pod on each node.
+        // Host ports also have the frontend type "nodePort", but only a Service's node port has a key that ends in
+        // "/node". Do not record the pods of a host port, because it forwards to a different pod on each node.
         if (key.endsWith("/node")) this.#podsByFrontend.set(`${frontend.port}`, inside);
       }
     }

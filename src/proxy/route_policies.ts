@@ -14,12 +14,15 @@ export function applyRoutePolicies(
   admittedClients: AdmittedClients,
   frontends?: RestrictedFrontendIndex,
 ): HttpState {
+  // An endpoint can be a "frontend" (a Service address or node port). If it forwards to pods with a policy, use those
+  // pods instead.
   const podsOf = ({ endpoints }: HttpBackend) =>
     endpoints.flatMap((endpoint) => frontends?.podsBehind(endpoint) ?? endpoint);
   const restrictFilter = (filter: HttpFilter): HttpFilter => {
     if (!("backend" in filter)) return filter;
-    // The filter sends an authentication subrequest on the client's behalf. Restrict its backend too, so that the
-    // auth-url annotation cannot be used to bypass a pod's policy.
+    // A filter with a backend either mirrors requests or sends an authentication subrequest on the client's behalf.
+    // Restrict an authentication backend like any other backend, so that the auth-url annotation cannot bypass a pod's
+    // policy.
     if (filter.type !== "mirror") return { ...filter, backend: restrictBackend(filter.backend) };
     // The proxy does not check the client's IP when it mirrors a request, so mirror only to pods without a policy.
     const endpoints = podsOf(filter.backend).filter(

@@ -260,8 +260,8 @@ describe("serviceListeners", () => {
     const web = service("web", { type: "NodePort", ports: [{ port: 80, nodePort: 30080 }] });
     const isForwarded = (...reservations: string[]) =>
       proxyListeners([web], [], { reservedPorts: new Set(reservations) }).some(({ key }) => key.endsWith("/node"));
-    // "http:PORT" reserves a port for Ingresses and Gateways. "http:PORT@NAMESPACE" exempts a namespace that used it
-    // first.
+    // The reservation "http:PORT" gives a port to Ingresses and Gateways. "http:PORT@NAMESPACE" is an exception for a
+    // namespace that was already using the port.
     expect(isForwarded("http:30080/TCP", "http:30080/TCP@other")).toBe(false);
     expect(isForwarded("http:30080/TCP", "http:30080/TCP@default")).toBe(true);
   });
@@ -344,6 +344,7 @@ describe("serviceListeners", () => {
       proxyListeners([annotated], slices, options)[0]?.endpoints.map(({ address }) => address);
     expect(usedAddresses()).toEqual(["10.42.0.2", "10.42.0.3"]);
     expect(restrictedPodProblems(annotated, slices, options)).toEqual([]);
+    // This annotation moves the Service from in-kernel forwarding to the userspace proxy.
     annotated.metadata.annotations = { "wherry.io/balance": "least-connections" };
     expect(usedAddresses()).toEqual(["10.42.0.3"]);
     expect(restrictedPodProblems(annotated, slices, options)).toEqual([
@@ -478,6 +479,7 @@ test("a host port is rejected if a host process listens on it, unless that proce
       status: { phase: "Running", podIP: "10.42.0.5" },
     };
     const listeningPorts = [{ protocol: "TCP", address, port: 22 }] as const;
+    // `exemptPorts` lists the sockets of host processes that keep their traffic although a pod has the same host port.
     const { listeners, rejected, exemptPorts } = hostPorts([pod], { serviceCidr: "10.43.0.0/16", listeningPorts });
     expect(listeners).toHaveLength(1 - rejected.length);
     return [...rejected.map(({ reason }) => reason), ...exemptPorts.map((socket) => `exempt: ${socket.address}`)];

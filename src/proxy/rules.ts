@@ -28,8 +28,8 @@ export interface RuleOptions extends NodeTopology {
   /** The server's TCP ports on this node. A Service that intercepted them would make the API unreachable. */
   readonly serverPorts?: readonly number[] | undefined;
   /**
-   * The ports that are reserved for Wherry's servers, Ingresses and Gateways. The leader records them on the
-   * `kubernetes` Service, after it has granted all other Services their ports. Undefined until then.
+   * The ports that are reserved for Wherry's servers, Ingresses and Gateways. The leader first decides which ports
+   * every other Service may use, and then records the reserved ports on the `kubernetes` Service. Undefined until then.
    */
   readonly reservedPorts?: ReadonlySet<string> | undefined;
   /**
@@ -74,9 +74,9 @@ export function serviceListeners(
  * Implements the annotation wherry.io/all-addresses: returns listeners that publish the Service's ports on all
  * addresses of this node, as Docker does.
  *
- * Returns none unless this node's IP is one of the Service's load balancer IPs, because only then are the ports known
- * to be free. Ports without endpoints are skipped. Their listeners would reject all connections, even those to a host
- * process on loopback.
+ * This requires the node's IP to be one of the Service's load balancer IPs, because only then are the ports known to be
+ * free. A port without endpoints gets no listener. Such a listener would reject every connection to that port, even
+ * connections to a host process on loopback.
  */
 export function allAddressListeners(
   service: Observed<Service>,
@@ -95,8 +95,9 @@ export function allAddressListeners(
 }
 
 /**
- * The placeholder port of an `otherPorts` listener, which forwards all ports that the Service does not list. It is a
- * valid port number (9, the discard port), so that the proxy of an earlier release can still read the saved state.
+ * The port number in an `otherPorts` listener. Such a listener forwards all ports that the Service does not list, so
+ * the number is only a placeholder. It must still be a valid port, so that the proxy of an earlier release can read the
+ * saved state. Port 9 is the discard port.
  */
 const placeholderPort = { port: 9 };
 
@@ -118,8 +119,9 @@ function otherPortsListener(
 }
 
 /**
- * Removes the pods that NetworkPolicies restrict. The userspace proxy hides the source IP, so those policies could not
- * be enforced. `inside` lists the endpoints for in-cluster clients.
+ * Removes the pods that NetworkPolicies restrict from both endpoint lists: `endpoints`, and `inside`, which is for
+ * in-cluster clients. The listener uses the userspace proxy, which hides the source IP, so those policies could not be
+ * enforced.
  */
 function withoutRestrictedPods(listener: Listener, { isRestricted = () => false }: RuleOptions): Listener {
   const { endpoints, inside } = listener;
@@ -237,8 +239,9 @@ function grantChecker(service: Observed<Service>, options: RuleOptions): IsGrant
   return (address, port) => {
     const [name, isLoadBalancerIp] = [formatPort(port), loadBalancerIps.includes(address)];
     if (isServerPort(name, options) && (!isLoadBalancerIp || address === apiServer?.address)) return false;
-    // The Service's status may not list granted ports, for example if the leader runs an earlier release. In that case,
-    // allow load balancer IPs. Allow external IPs only if the leader has not recorded the reserved ports either.
+    // The Service's status lists no granted ports. Load balancer IPs are allowed anyway. External IPs are allowed only
+    // if `reservedPorts` is missing too, which means that no leader has granted any ports yet, for example because it
+    // runs an earlier release.
     if (grantedPorts === undefined) return isLoadBalancerIp || reservedPorts === undefined;
     return grantedPorts.has(heldPortEntry(address, name)) || (isLoadBalancerIp && grantedPorts.has(name));
   };
@@ -274,7 +277,10 @@ function loadBalancerAddresses({ spec, status }: Observed<Service>): string[] {
 
 const isIpv4 = (address: string) => /^\d+\.\d+\.\d+\.\d+$/.test(address);
 
-/** Whether a slice lists `address` (or the pod `podUid` at that address) as ready and not terminating. */
+/**
+ * Whether a slice lists `address` as ready and not terminating. If `podUid` is given, an endpoint that refers to a
+ * different pod does not count.
+ */
 export function hasReadyEndpoint(
   slices: Iterable<Observed<EndpointSlice>>,
   address: string,

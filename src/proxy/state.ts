@@ -9,7 +9,10 @@ import type { HttpMetrics } from "./http_metrics.ts";
  */
 export interface ProxyState {
   readonly version: 1;
-  /** Increases with each state during one run of the control plane. Used only for logs and acknowledgements. */
+  /**
+   * A sequence number that increases with each new state, and starts over when the control plane restarts. It is used
+   * only in logs and acknowledgements.
+   */
   readonly generation: number;
   readonly serviceCidr: string;
   /**
@@ -68,8 +71,9 @@ export interface Listener {
   readonly key: string;
   readonly protocol: "TCP" | "UDP";
   /**
-   * The address and port that clients connect to. The type "clusterIP" means any single address, not only a ClusterIP.
-   * The type "nodePort" means every address of the node.
+   * The address and port that clients connect to. The type names are broader than in Kubernetes:
+   * - "clusterIP": a port on one specific address, such as a ClusterIP or an external IP.
+   * - "nodePort": a port on every address of the node.
    */
   readonly frontend:
     | { readonly type: "clusterIP"; readonly address: string; readonly port: number }

@@ -35,11 +35,11 @@ export interface InjectedBugs {
   readonly votesTwice?: boolean;
   /** The leader commits an entry of an earlier term by counting replicas (§3.6.2). */
   readonly commitsEarlierTerms?: boolean;
-  /** The witness does not update its mark (the last log position that it acknowledged). */
+  /** The witness does not record the last log position that it acknowledged. */
   readonly witnessForgetsMark?: boolean;
   /** The leader's lease never expires. */
   readonly leaseForEver?: boolean;
-  /** Voters forget that they have confirmed a lease. */
+  /** Voters grant votes to other candidates while the leader's lease is still valid. */
   readonly votersIgnoreLease?: boolean;
   /** A member applies each batch of committed entries in reverse order. */
   readonly appliesOutOfOrder?: boolean;
@@ -80,7 +80,6 @@ class Member {
   raft: Raft | undefined;
   /** The write in flight. */
   pendingWrite: Ready | undefined;
-  /** Whether its disk is hung. */
   isDiskHung = false;
   appliedIndex = 0;
   lastVoteRequest: Message | undefined;
@@ -96,8 +95,8 @@ class Member {
 }
 
 /**
- * A witness and its pending operations. A witness process runs the operations in order. If the witness is a shared
- * register, each member runs its own operations, so they can interleave in any order.
+ * A witness and the messages that it has yet to process. A witness process handles them in order. A register has no
+ * process: each sender reads and updates the shared record itself, so these steps can interleave in any order.
  */
 class Witness {
   record: WitnessRecord = emptyWitnessRecord;
@@ -126,7 +125,7 @@ export class Cluster {
   readonly members = new Map<MemberId, Member>();
   readonly witnesses = new Map<MemberId, Witness>();
   network: Message[] = [];
-  /** The entry that was first applied at each index. */
+  /** For each log index, a description of the entry that was applied there. All members must apply the same entry. */
   readonly committed: string[] = [];
   readonly #leaders = new Map<number, MemberId>();
   readonly #reads = new Map<number, { readonly minIndex: number; readonly memberId: MemberId }>();

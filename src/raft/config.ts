@@ -1,5 +1,6 @@
 import type { ConfState, Entry, HardState, MemberId } from "./types.ts";
 
+/** Section numbers, such as §3.4, refer to Ongaro's Raft thesis. */
 export interface RaftConfig {
   readonly id: MemberId;
   readonly conf: ConfState;
@@ -9,13 +10,13 @@ export interface RaftConfig {
   /** The entries on disk after the snapshot. */
   readonly entries: readonly Entry[];
   /**
-   * The maximum bytes of entry data that one `Ready` (a batch of work for the caller) asks to write. At least one entry
-   * is always included.
+   * Raft hands work to its caller in batches of type `Ready`. This is the maximum size of the entries to write in one
+   * batch. A batch always includes at least one entry, even if that entry is larger.
    */
   readonly maxReadyBytes: number;
-  /** The maximum number of entries that one `Ready` asks to apply. At least one entry is always included. */
+  /** The maximum number of entries to apply in one batch. At least one entry is always included. */
   readonly maxAppliedEntries: number;
-  /** The maximum bytes of entry data that one `Ready` asks to apply. At least one entry is always included. */
+  /** The maximum size of the entries to apply in one batch. At least one entry is always included. */
   readonly maxAppliedBytes: number;
   /** The election timeout before randomization. Must be the same on all members. */
   readonly electionTicks: number;
@@ -37,9 +38,9 @@ export interface RaftConfig {
    */
   readonly reads?: "readIndex" | "lease";
   /**
-   * The safety margin of a lease, which lasts `electionTicks - leaseMarginTicks` ticks (default margin: a third of
-   * `electionTicks`). The margin must be at least 1, because a follower may count its first tick right after a
-   * heartbeat arrives.
+   * A safety margin that shortens the leader's lease to `electionTicks - leaseMarginTicks` ticks. The default is a
+   * third of `electionTicks`. The margin must be at least 1, because a follower may count its first tick right after a
+   * heartbeat arrives, so its election timeout can expire almost one tick early.
    *
    * Leases are safe if the members' clock rates differ by at most a factor of (electionTicks - 1) / (electionTicks -
    * leaseMarginTicks). With 10 election ticks and the default margin, that factor is 1.5.

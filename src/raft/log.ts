@@ -144,7 +144,7 @@ export class RaftLog {
     if (index > this.#compactedIndex) this.compactTo(index);
   }
 
-  /** Restarts the log after a snapshot from the leader (§5.1). */
+  /** Discards all entries, so that the log continues from a snapshot that the leader sent (§5.1). */
   restore(snapshot: SnapshotMeta): void {
     this.#entries = [];
     this.#placeholderCount = 0;

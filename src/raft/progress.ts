@@ -1,5 +1,5 @@
 /**
- * The leader's view of a follower's log (§3.5), and its flow control:
+ * The leader's view of a follower's log (§3.5 of the Raft thesis). Flow control has three states:
  * - probe: one message at a time, until a response shows where the logs match;
  * - replicate: messages are pipelined, within the in-flight limits (§10.2.2);
  * - snapshot: nothing is sent until the snapshot has arrived or failed (§5).
@@ -15,15 +15,14 @@ export class Progress {
   probeSent = false;
   /** In replicate state: whether to send an empty append, to find out whether the messages in flight arrived. */
   needsEmptyAppend = false;
-  /** In snapshot state: the snapshot's index. */
   pendingSnapshot = 0;
   /** The last commit index sent to the follower. */
   sentCommit = 0;
   /** Whether the follower has been heard from since the last quorum check (§6.2). */
   recentActive = false;
   /**
-   * The leader numbers its heartbeats by round. This is the round in which the follower was last unreachable. A
-   * response to this round or an earlier round does not prove that the follower is back.
+   * The heartbeat round in which the follower was last unreachable. (The leader numbers its heartbeats, and each number
+   * is a "round".) Only a response to a later round proves that the follower is back.
    */
   lastUnreachableRound = 0;
   /** The newest heartbeat round that the follower has acknowledged (§6.4). */
@@ -40,7 +39,10 @@ export class Progress {
   #sentRound = 0;
   #silentTicks = 0;
   #matchAtLastTick = 0;
-  /** The target of the current catch-up round (§4.2.1): the leader's last index when the round began. */
+  /**
+   * The index that an out-of-sync follower must reach in its current attempt to catch up (§4.2.1). It is the leader's
+   * last index at the start of the attempt.
+   */
   #catchUpGoal = 0;
   #catchUpTicks = 0;
 
@@ -69,7 +71,7 @@ export class Progress {
 
   /** Starts searching for the point at which the logs match (§3.5). */
   becomeProbe(): void {
-    // A delivered snapshot may be ahead of the acknowledged match index.
+    // After a snapshot, continue from the snapshot's index, even if the follower has not acknowledged that index yet.
     const next = this.state === "snapshot" ? Math.max(this.match, this.pendingSnapshot) + 1 : this.match + 1;
     this.#enter("probe");
     this.next = next;
@@ -174,8 +176,8 @@ export class Progress {
   }
 
   /**
-   * Updates `inSync`. A follower falls out of sync after `timeoutTicks` of silence, or after being stuck for that long.
-   * It is in sync again once it completes a catch-up round within `timeoutTicks` (§4.2.1).
+   * Updates `inSync`. A follower falls out of sync if it is silent or stuck for `timeoutTicks`. It is in sync again if
+   * it reaches `#catchUpGoal` within `timeoutTicks`. If it takes longer, it gets a new goal (§4.2.1).
    */
   tick(lastIndex: number, timeoutTicks: number): void {
     this.#silentTicks++;

@@ -1,6 +1,9 @@
 import type { ConfState, MemberId } from "./types.ts";
 
-/** Whether this is a joint configuration, which needs two majorities (§4.3). */
+/**
+ * Whether this is a joint configuration, which needs a majority of both the old and the new voters (§4.3). Section
+ * numbers refer to Ongaro's Raft thesis.
+ */
 export function isJoint(conf: ConfState): boolean {
   return conf.votersOutgoing.length > 0;
 }

@@ -90,8 +90,8 @@ export class Raft {
   /** The index up to which the log has been verified against this term's leader since startup (§3.5). */
   #verifiedIndex = 0;
   /**
-   * This member's match index, as reported by this term's leader. It may reflect acknowledgements from before a
-   * restart, so it can reveal lost entries.
+   * The highest index that this term's leader says this member has acknowledged (its match index). The acknowledgement
+   * may predate a restart. If the log no longer has that entry, the disk has lost data.
    */
   #reportedMatch = 0;
   #hasLostData = false;
@@ -332,16 +332,19 @@ export class Raft {
   }
 
   /**
-   * Appends an entry on the leader (§3.5), or forwards it to the leader. Membership changes are never forwarded.
-   * "forwarded" guarantees nothing. "refused" means that nothing happened, because there is no leader, a transfer is in
-   * progress, too much is uncommitted, or another membership change is pending.
+   * Proposes an entry, and returns what happened to it:
+   * - "appended": this member is the leader, and appended the entry to its log (§3.5).
+   * - "forwarded": the entry is queued for the leader, but may never arrive. Membership changes are never forwarded.
+   * - "refused": nothing happened, because there is no leader, a leadership transfer is in progress, too many bytes are
+   *   uncommitted, or the membership change is not allowed here and now.
    *
-   * The driver interprets the `data` of a membership change (see conf_change.ts). Empty data leaves a joint
-   * configuration (§4.3).
+   * The driver interprets the `data` of a membership change (see conf_change.ts). A membership change with empty `data`
+   * ends a joint configuration (§4.3).
    */
   propose(data: Uint8Array, type: EntryType = "normal"): "appended" | "forwarded" | "refused" {
     if (this.#role === "leader") return this.#tryAppendProposal(type, data) ? "appended" : "refused";
-    // A follower's membership may be outdated, so a change based on it could be more than a single step (§4.1).
+    // Never forward a membership change. A follower's view of the membership may be outdated, so its change could
+    // differ from the current membership by more than one member, which is unsafe (§4.1).
     if (this.#leader === noMember || type === "confChange") return "refused";
     this.#proposalsToForward.push({ type, data });
     return "forwarded";
@@ -517,8 +520,8 @@ export class Raft {
   }
 
   /**
-   * Returns what to write (§3.8), send and apply (§3.5). If it has a `hardState`, the driver must write it and call
-   * `advance` once it is durable.
+   * Returns what the driver must write (§3.8), send and apply (§3.5). If the result has a `hardState`, the driver must
+   * perform the write, and call `advance` once the write is durable.
    */
   ready(mayApply = true): Ready {
     this.#batchMessages();
@@ -618,7 +621,7 @@ export class Raft {
     for (const message of toOthers) this.#messages.push(message);
   }
 
-  /** Reports that the write of the last Ready with a hard state is durable. */
+  /** Reports that the pending write is durable. That write came from the last Ready that had a `hardState`. */
   advance(): void {
     const write = this.#pendingWrite;
     if (write === undefined) throw new Error("No write was in progress");
@@ -923,7 +926,8 @@ export class Raft {
       if (to === this.id) continue;
       if (kind === "preElection")
         this.#messages.push({ type: "requestPreVote", from: this.id, to, term, ...log, transfer: false });
-      // Send after the write, because entries that are not durable must not win a vote.
+      // Send the request only after the log is written, so that this member cannot win a vote with entries that it
+      // could still lose.
       else this.#sendAfterAppend(to, { type: "requestVote", ...log, transfer: kind === "transfer" });
     }
   }
@@ -971,7 +975,8 @@ export class Raft {
     if (this.#role === "leader" || commit <= this.log.commit || this.log.term(commit) !== commitTerm) return;
     const previousCommit = this.log.commit;
     this.log.commit = commit;
-    // The membership may have changed, so campaign again after applying it.
+    // The newly committed entries change the membership, so abandon this campaign. This member can campaign again after
+    // it has applied them.
     if (this.#role !== "follower" && this.log.hasConfChange(previousCommit, commit))
       this.#becomeFollower(this.#term, noMember);
   }
@@ -990,7 +995,10 @@ export class Raft {
     else if (result === "won") this.#becomeLeader();
   }
 
-  /** Takes over as leader (§3.4). Its empty entry commits the entries of earlier terms (§3.6.2, §6.4). */
+  /**
+   * Takes over as leader (§3.4), and appends an empty entry. Committing that entry also commits the entries of earlier
+   * terms (§3.6.2, §6.4).
+   */
   #becomeLeader(): void {
     this.#reset(this.#term);
     this.#role = "leader";
@@ -1005,7 +1013,8 @@ export class Raft {
     this.#pingWitness();
     this.#uncommittedBytes = this.log.bytesBetween(this.log.commit, this.log.lastIndex);
     this.#appendEntry("normal", noData);
-    // Block membership changes until this term's first entry is applied, because earlier entries may include one.
+    // Block membership changes until this term's first entry is applied, because the log may still hold an unapplied
+    // membership change from an earlier term.
     this.#pendingConfIndex = this.log.lastIndex;
     for (const context of this.#forwardedReads.takeAll()) this.#leaderRead(this.id, context);
   }
@@ -1036,8 +1045,8 @@ export class Raft {
     if (bytes > 0 && this.#uncommittedBytes > 0 && this.#uncommittedBytes + bytes > this.#config.maxUncommittedBytes)
       return false;
     if (type === "confChange") {
-      // Only one change may be pending (§4.1). In a joint configuration, only the empty entry that leaves it is allowed
-      // (§4.3).
+      // Only one change may be pending (§4.1). In a joint configuration, the only allowed change is the empty entry
+      // that ends the joint configuration (§4.3).
       if (this.#pendingConfIndex > this.log.applied || isJoint(this.#conf) !== (bytes === 0)) return false;
     }
     this.#appendEntry(type, data);
@@ -1053,7 +1062,10 @@ export class Raft {
     this.#replicateWanted = true;
   }
 
-  /** Whether the leader should now propose leaving the joint configuration, because it has been applied (§4.3). */
+  /**
+   * Whether the leader should now propose leaving the joint configuration. It does so once the entry that began that
+   * configuration has been applied (§4.3).
+   */
   #shouldLeaveJoint(): boolean {
     if (!this.#conf.autoLeave || !isJoint(this.#conf)) return false;
     return this.#transferee === noMember && this.#pendingConfIndex <= this.log.applied;
@@ -1257,7 +1269,7 @@ export class Raft {
     const advanced = progress.acknowledge(message.index);
     if (this.#isWitness(message.from)) progress.probeSent = false;
     else if (progress.state === "probe" && (advanced || progress.match === message.index)) progress.becomeReplicate();
-    // The follower may also have caught up without the snapshot. Either way, replication resumes from its position.
+    // The follower has caught up, with or without the snapshot, so resume replication from its position.
     else if (progress.state === "snapshot" && progress.match + 1 >= this.log.firstIndex && advanced) {
       progress.becomeProbe();
       progress.becomeReplicate();
@@ -1265,7 +1277,10 @@ export class Raft {
     if (advanced) this.#maybeCommit();
   }
 
-  /** Commits by counting replicas only for entries of the current term. Earlier entries commit with them (§3.6.2). */
+  /**
+   * Advances the commit index to the highest entry that a quorum has, but only if that entry is from the current term.
+   * Entries of earlier terms are committed indirectly, together with that entry (§3.6.2).
+   */
   #maybeCommit(): void {
     const index = quorumValue(this.#conf, (id) => this.#progress.get(id)?.match ?? 0);
     if (index <= this.log.commit || this.log.term(index) !== this.#term) return;
@@ -1299,10 +1314,10 @@ export class Raft {
   }
 
   /**
-   * Replicates to a witness by sending it only a log position, called the mark (§3.5). The leader sends a mark only if
-   * the witness's acknowledgement is all that the entry still needs to commit. The entry must be from this term
-   * (§3.6.2), and durable on the rest of a quorum. This ensures that the witness can still vote for those members if
-   * the leader crashes before the response arrives.
+   * Replicates to a witness by sending it only a log position, called the mark (§3.5). The marked entry must be from
+   * this term (§3.6.2). It must also be durable on enough data members that the witness completes a quorum. The reason
+   * is that a witness does not vote for a member whose log is behind its mark. If the leader crashes before the
+   * response arrives, the witness can therefore still vote for those data members.
    */
   #sendMark(id: MemberId, progress: Progress): void {
     if (!this.#witnessNeeded || progress.probeSent) return;

@@ -365,9 +365,9 @@ export interface DiskRollbackScenario {
 }
 
 /**
- * Partitions one member so that it falls behind, then rolls back the disk of another member (often the leader). Some
- * committed entries may then be missing from both. Checks that no committed entry is lost and that the cluster makes
- * progress. Returns how many ticks that took.
+ * Partitions one member so that it falls behind, then rolls back the disk of another member (often the leader). Both
+ * members may then lack some committed entries. Checks that the cluster still loses no committed entry. Returns the
+ * number of ticks until the cluster commits new entries again.
  */
 export function ticksToRecoverFromRollback({
   seed,

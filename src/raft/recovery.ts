@@ -11,14 +11,14 @@ const logStart: LogPosition = { term: 0, index: 0 };
 /** The maximum number of messages held during recovery. Senders resend the ones that are dropped. */
 const maxHeldMessages = 64;
 
-/** Whether a log that ends at `end` is at least as up to date as one that ends at `point` (§3.6.1). */
+/** Whether a log that ends at `end` is at least as up to date as a log that ends at `otherEnd` (§3.6.1). */
 function isAtLeastAsUpToDate(end: LogPosition, point: LogPosition): boolean {
   return end.term > point.term || (end.term === point.term && end.index >= point.index);
 }
 
 /**
- * Whether a recovery response proves that `member` has lost writes: the peer has seen it campaign or acknowledge
- * entries, but its disk has no record of that (§3.8).
+ * Whether a peer's recovery response proves that `member` has lost writes (§3.8). That is the case if the peer saw the
+ * member campaign or acknowledge entries, and the member's disk has no record of having done so.
  */
 export function provesLostWrites(
   { term, vote, match, matchTerm }: Extract<Message, { readonly type: "recoveryResponse" }>,
@@ -68,8 +68,9 @@ export class Recovery {
   }
 
   /**
-   * Whether the peer `id` resends any entries that this member has lost. A peer does so if it is the only other voter.
-   * That peer's heartbeats may still be based on acknowledgements from before this member's restart (§3.8).
+   * Whether the peer `id` will resend any entries that this member has lost. A peer does so if it is the only other
+   * voter. If a heartbeat from such a peer commits entries that this member lacks, this member need not stop: the
+   * heartbeat may rely on acknowledgements from before the restart, and the entries will be resent (§3.8).
    */
   resendsLostEntries(id: MemberId): boolean {
     return this.#resendingPeers.has(id);
@@ -87,8 +88,8 @@ export class Recovery {
   }
 
   /**
-   * Records a response (§3.8). A witness (a voter without a log) reports the last entry that it acknowledged
-   * (witness.ts).
+   * Records a peer's recovery response (§3.8). A witness is a voter without a log, so instead of the end of its log it
+   * reports the last entry that it acknowledged (see witness.ts).
    */
   recordResponse(response: Extract<Message, { readonly type: "recoveryResponse" }>, now: number): void {
     this.#firstMessageAt ??= now;
@@ -115,11 +116,11 @@ export class Recovery {
   }
 
   /**
-   * Whether this member may vote for a candidate with this last log position (§3.6.1). The check uses the other
-   * members' reports, because this member's own log may have lost entries. The candidate must have all reported
-   * commits, as every valid leader does. For the first four election timeouts, it must also match the longest reported
-   * log. This second requirement expires, because only one member may have that log, and its failure must not block
-   * elections forever.
+   * Whether this member may vote for a candidate whose log ends at the given position (§3.6.1). This member's own log
+   * may have lost entries, so the candidate's log is compared with what the other members reported:
+   * - It must include the highest reported commit, as the log of every valid leader does.
+   * - It must be as up to date as the longest reported log. This rule ends four election timeouts after recovery. The
+   *   longest log might exist on a single member, and the failure of that member must not block elections forever.
    */
   allowsVoteFor(lastTerm: number, lastIndex: number, now: number): boolean {
     const end = { term: lastTerm, index: lastIndex };

@@ -91,7 +91,10 @@ export type Message = Envelope &
         readonly type: "requestVote" | "requestPreVote";
         readonly lastIndex: number;
         readonly lastTerm: number;
-        /** The leader requested this election, so voters ignore their lease (§3.10). */
+        /**
+         * Whether this election is a leadership transfer (§3.10). If so, members vote even if they have recently heard
+         * from the leader.
+         */
         readonly transfer: boolean;
         /** The sender's commit index. It lets the receiver learn that a membership change has been committed. */
         readonly commit: number;
@@ -128,7 +131,7 @@ export type Message = Envelope &
     | { readonly type: "propose"; readonly entries: readonly { readonly type: EntryType; readonly data: Uint8Array }[] }
     | { readonly type: "readIndex"; readonly context: number }
     | { readonly type: "readIndexResponse"; readonly context: number; readonly index: number }
-    /** A starting member's query for the receiver's state (recovery.ts). */
+    /** Sent by a member that is starting, to request the receiver's state (recovery.ts). */
     | { readonly type: "recovery"; readonly context: number }
     | {
         readonly type: "recoveryResponse";
@@ -136,7 +139,8 @@ export type Message = Envelope &
         /** The sender's vote in its current term. */
         readonly vote: MemberId;
         /**
-         * The index of the sender's last entry. A witness reports its last acknowledged entry, here and in `commit`.
+         * The index of the sender's last entry. A witness has no log, so it sets both `lastIndex` and `commit` to the
+         * last index that it acknowledged.
          */
         readonly lastIndex: number;
         readonly lastTerm: number;
@@ -150,7 +154,8 @@ export type Message = Envelope &
         /** The term of the entry at `match`, or 0 if it is no longer known. */
         readonly matchTerm: number;
         /**
-         * True if the sender and the receiver are the only voters. Any data that the receiver has lost is then resent.
+         * True if the responding member and the recovering member are the only two voters. The responding member then
+         * resends any entries that the recovering member has lost.
          */
         readonly pair: boolean;
       }
@@ -159,7 +164,8 @@ export type Message = Envelope &
 /**
  * A batch of work that Raft's caller must do now. The order matters:
  * - Persist `snapshot` first, and then `entries` and `hardState`. Afterwards, send `messagesAfterAppend` and call
- *   `advance()`. Until that call, later batches leave these four fields empty, and new writes accumulate.
+ *   `advance()`. Until `advance()` is called, Raft holds back new writes, so these four fields are empty in later
+ *   batches.
  * - `messages` may be sent in parallel with the write (§10.2.1), because they promise nothing about this member's disk.
  * - `committedEntries` are already durable. Apply them immediately, once and in order.
  * - Respond to each of the `readStates` when its index is applied.

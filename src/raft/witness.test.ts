@@ -182,7 +182,7 @@ describe("A witness's register", () => {
         await Promise.resolve();
         await Promise.resolve();
       }
-      // The term and the last acknowledged entry (the mark) never decreased.
+      // The term and the last acknowledged entry never decreased.
       let before = emptyWitnessRecord;
       for (const record of register.history) {
         expect(record.term).toBeGreaterThanOrEqual(before.term);
@@ -203,7 +203,7 @@ describe("A witness's register", () => {
         }
         if (reply.type === "appendEntriesResponse" && !reply.reject) {
           acknowledgements++;
-          // The register's mark is at or beyond every acknowledged entry.
+          // The final record is at or beyond every entry that the witness acknowledged.
           expect(isAtOrBeyond(register.record, { lastTerm: reply.term, lastIndex: reply.index })).toBe(true);
         }
       }

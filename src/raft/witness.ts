@@ -1,8 +1,9 @@
 import { type MemberId, type Message, noMember } from "./types.ts";
 
 /**
- * The entire state of a witness, which is a voter that holds no data. `lastTerm` and `lastIndex` identify the last
- * entry that it has acknowledged, called its mark. The witness votes only for a candidate that has the marked entry.
+ * The entire state of a witness, which is a voter that holds no data. The witness's "mark" is the position (`lastTerm`
+ * and `lastIndex`) of the last log entry that it acknowledged. The witness votes only for a candidate whose log has
+ * that entry. The § numbers in this file refer to the Raft thesis.
  */
 export interface WitnessRecord {
   readonly term: number;
@@ -56,7 +57,8 @@ export function stepWitness(id: MemberId, record: WitnessRecord, message: Messag
         reply: {
           ...envelope,
           type: "requestPreVoteResponse",
-          // The pre-candidate is still in the previous term.
+          // A pre-vote request carries the term that the sender would campaign in, so the sender's actual term is
+          // `message.term - 1`.
           term: grant ? message.term : Math.max(message.term - 1, record.term),
           reject: !grant,
           commit: 0,
@@ -100,8 +102,9 @@ export function stepWitness(id: MemberId, record: WitnessRecord, message: Messag
         reply: { ...envelope, type: "heartbeatResponse", term: message.term, context: message.context },
       };
     case "recovery": {
-      // A restarted member is asking for the witness's state. Report the marked entry as committed (§3.8). It is
-      // committed, because the leader asks the witness only for the last acknowledgement that a quorum needs.
+      // A restarted member is asking for the witness's state. Report the marked entry as committed (§3.8). That is
+      // correct, because the leader sends an entry to the witness only if the witness's acknowledgement completes the
+      // quorum for that entry.
       const { term, vote, lastIndex, lastTerm } = record;
       const mark = { lastIndex, lastTerm, commit: lastIndex, commitTerm: lastTerm };
       const { context } = message;

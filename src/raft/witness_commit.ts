@@ -8,9 +8,10 @@ import { majoritySize, quorumValue, votersOf } from "./quorum.ts";
 import type { ConfState, Entry, MemberId } from "./types.ts";
 
 /**
- * Whether commits need the witness (§3.5). They do only while too few of the other voters are in sync to form a quorum.
- * If the witness always took part, its mark could be ahead of the follower's log when the leader fails. The follower
- * could then not be elected, so a single failure would stop the cluster.
+ * Whether commits need the witness's acknowledgement (§3.5). They need it only while the in-sync voters that store data
+ * cannot form a quorum by themselves. The witness is left out at other times for this reason: with a leader, a follower
+ * and a witness, the witness's mark could get ahead of the follower's log. If the leader then failed, the witness would
+ * not vote for the follower, so a single failure would stop the cluster.
  */
 export function needsWitness(conf: ConfState, isInSync: (id: MemberId) => boolean): boolean {
   const lacksQuorum = (voters: readonly MemberId[]): boolean => {

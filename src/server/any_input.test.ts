@@ -157,7 +157,10 @@ const textParsers: Readonly<Record<string, Parser<string>>> = {
   },
 };
 
-/** Runs the first step of a two-step parser and ignores its errors, because only the second step is under test. */
+/**
+ * Returns the result of `read`, or undefined if it throws. It wraps YAML or JSON decoding where only the code that
+ * consumes the decoded value is under test.
+ */
 function ignoringErrors(read: () => unknown): unknown {
   try {
     return read();

@@ -6,7 +6,7 @@ import { join } from "node:path";
 const hasNamespaces = spawnSync("unshare", ["-n", "true"]).status === 0;
 const scenario = join(import.meta.dirname, "testdata", "firewall_scenario.ts");
 
-// "nft-dnat" accepts every DNATed connection, as firewalld does.
+// The "nft-dnat" backend is an nftables firewall that accepts every DNATed connection, as firewalld does.
 for (const backend of ["nft", "nft-dnat", "iptables", "iptables-legacy"]) {
   const hasTool = spawnSync(backend.replace("-dnat", ""), ["--version"]).status === 0;
   test.skipIf(!hasNamespaces || !hasTool)(

@@ -1,9 +1,11 @@
 import type { Store } from "../store/store.ts";
 
 /**
- * Calls `work` once per Raft term while this server is the leader. The calls never overlap. Resolves when `signal` is
- * aborted and the last call has finished. `work` receives a separate signal that is aborted when its term ends or
- * `signal` is aborted. It must then return, and it must never throw.
+ * Calls `work` once for each Raft term in which this server is the leader. The calls never overlap. Resolves when
+ * `signal` is aborted and the last call has finished.
+ *
+ * `work` receives its own signal, which is aborted when the term ends or `signal` is aborted. `work` must return once
+ * its signal is aborted, and must never throw.
  */
 export async function runWhileLeader(
   store: Pick<Store, "onLeadership">,

@@ -12,7 +12,8 @@ interface Closer {
 }
 
 /**
- * Tracks a server's components, and stops them in order: stop callbacks, listeners, background tasks, and the store.
+ * Tracks a server's components. On shutdown, it calls the `onStop` callbacks, closes the network listeners, waits for
+ * the background tasks, and finally closes resources such as the store.
  */
 export class Lifecycle {
   readonly #env: Pick<Env, "clock" | "log">;

@@ -44,8 +44,8 @@ export async function startWithAutoRejoin(
       if (restartedServer === undefined) throw error;
       return restartedServer;
     }
-    // `stop` may have been called while the components were starting. In that case, stop again to cover the components
-    // that started after that call.
+    // If `stop` was called while the components were starting, it missed the components that started later. Stop those
+    // now.
     if (isStopped) await attemptLifecycle.stop();
     server.ready.then(ready.resolve, (error: unknown) => hasLostMembership || ready.reject(error));
     membershipLost.promise.then(restart).then(

@@ -32,11 +32,11 @@ export interface ServerEnv extends ApiAddressEnv, ApiPortEnv, EmbeddedDatastoreE
   readonly containerRuntime: (clusterUid: string) => ContainerRuntime;
   /** Manages Docker volumes. Absent if the runtime is not Docker. */
   readonly dockerVolumes?: (clusterUid: string) => DockerVolumes;
-  /** Runs restic for volume backups. Absent in the simulator, which cannot run subprocesses. */
+  /** Runs restic for volume backups. */
   readonly restic?: Restic;
-  /** Loads the code that runs git. Absent in the simulator. */
+  /** Loads the code that runs git. */
   readonly git?: () => Promise<Git>;
-  /** Loads the code that runs image builds. Absent in the simulator. */
+  /** Loads the code that runs image builds. */
   readonly builderHost?: () => Promise<BuilderHost>;
   /**
    * Triggers garbage collection during a large transfer, to limit memory use. Call it with the size of each transferred
@@ -47,7 +47,7 @@ export interface ServerEnv extends ApiAddressEnv, ApiPortEnv, EmbeddedDatastoreE
   readonly freezer?: Freezer;
   /** The file operations for restoring volumes. Absent if `restic` is absent. */
   readonly restoreFiles?: RestoreFiles;
-  /** Upgrades this node's executable. Absent in the simulator. */
+  /** Upgrades this node's executable. If absent, the node does not take part in upgrades. */
   readonly installation?: NodeUpgradeHandler;
   readonly dialer: Dialer;
   readonly webSocketClient: WebSocketClient;
@@ -65,7 +65,7 @@ export interface ServerEnv extends ApiAddressEnv, ApiPortEnv, EmbeddedDatastoreE
   /** The btrfs file system that stores replicated volumes. */
   readonly pool: Pool;
   readonly storageDirectories: StorageDirectories;
-  /** Loads the code that copies volumes between nodes. Absent in the simulator. */
+  /** Loads the code that copies volumes between nodes. */
   readonly loadDirectoryCopier?: () => Promise<DirectoryCopier>;
   readonly readHostInfo: () => Promise<HostInfo>;
   readonly kernelFiles: KernelFiles;

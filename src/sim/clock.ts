@@ -22,8 +22,9 @@ function drainMicrotasks(): Promise<void> {
 }
 
 /**
- * Virtual time, which passes only in `advance`, `runUntil` and `complete`. Timers fire by due time, then in the order
- * in which they were scheduled, and all microtasks run between two timers. A seed therefore always gives the same run.
+ * A clock whose time passes only during `advance`, `runUntil` and `complete`. Timers fire in order of due time, and
+ * timers with the same due time fire in the order in which they were scheduled. All pending microtasks run before the
+ * next timer fires. A simulation therefore always runs the same way for the same random seed.
  */
 export class VirtualClock implements Clock {
   #elapsedMs = 0;

@@ -7,7 +7,7 @@
 export const simulationTimeoutMs = 1_800_000;
 
 /**
- * The range of random seeds to run, from the environment variable `SEEDS=A..B`. Some tests run only a few seeds. Those
- * tests always start at 1, and use only `lastSeed`, as an upper limit.
+ * The range of random seeds to run, from the environment variable `SEEDS=A..B`. Tests that run only a few seeds ignore
+ * `firstSeed`: they start at 1, and never go beyond `lastSeed`.
  */
 export const [firstSeed = 1, lastSeed = 200] = (process.env.SEEDS ?? "1..200").split("..").map(Number);

@@ -141,7 +141,7 @@ test("a power cut during a rollout loses no acknowledged write and restarts no c
 
     const acknowledged: string[] = [];
     await setImage("nginx:2");
-    // Advance into the rollout, with writes that are still in flight when the power is cut.
+    // Let the rollout make progress while creating ConfigMaps, so that there are recent writes when the power is cut.
     let failedWrites = 0;
     for (let index = 0; index < 20; index++) {
       const metadata = { namespace: "default", name: `before-the-cut-${index}` };
@@ -246,8 +246,8 @@ test("a node with ten idle pods writes almost nothing in half an hour", () =>
     await clock.advance(120_000);
     const { bytesWritten, syncCount } = node.disk;
     await clock.advance(30 * 60_000);
-    // Measured: 20,960 bytes in 16 fsync calls. The Node's status is written every five minutes and its Lease every
-    // ten. A third of the bytes are metadata.managedFields.
+    // When this test was written, the node wrote 20,960 bytes in 16 fsync calls. A third of those bytes were
+    // metadata.managedFields. The Node's status is written every five minutes, and its Lease every ten minutes.
     expect(node.disk.bytesWritten - bytesWritten).toBeLessThan(25_000);
     expect(node.disk.syncCount - syncCount).toBeLessThan(20);
   }));

@@ -360,9 +360,9 @@ export class SimulatedNode {
   }
 
   /**
-   * Kills the process and discards unsynced data. Unlike in a real power cut, containers keep running. This tests the
-   * harder case, in which the restarted node must adopt existing containers. Call `docker.restart()` to stop the
-   * containers too.
+   * Kills the process and discards unsynced data. Containers are deliberately left running, although a real power cut
+   * would stop them, so that tests cover a restarted node that adopts existing containers. To stop the containers too,
+   * call `docker.restart()`.
    */
   cutPower(): void {
     this.isPowered = false;

@@ -1,8 +1,11 @@
 /**
  * Simulates a store cluster in virtual time. It runs the real Raft, write-ahead log and state machine on simulated
- * disks and a simulated network. A witness is a member that votes but stores no data. A "register witness" has no
- * process: it is only a record in external storage. A "slot" is what a new member needs in order to join: the cluster
- * ID, its member ID and the member list.
+ * disks and a simulated network.
+ *
+ * Terms:
+ * - Witness: a member that votes but stores no data.
+ * - Register witness: a witness without a process. The other members keep its state in external storage.
+ * - Slot: the data that a new member needs in order to join: the cluster ID, its member ID and the member list.
  */
 import type { Clock, Timer } from "../env/clock.ts";
 import type { Disk } from "../env/disk.ts";

@@ -116,8 +116,8 @@ const scratch = new Uint8Array(8);
 const scratchView = new DataView(scratch.buffer);
 
 /**
- * Reads what ByteWriter wrote. Reading past the end throws a RangeError. The error does not name a file, so the caller
- * may want to add that.
+ * Reads data in ByteWriter's format. Reading past the end throws a RangeError. The reader does not know which file the
+ * data came from, so the caller may want to add the file name to the error.
  */
 export class ByteReader {
   readonly #bytes: Uint8Array;

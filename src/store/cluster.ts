@@ -80,7 +80,7 @@ export interface ClusterStore extends Store {
    * - Most other voters reject its connections. This can be temporary while those voters start.
    */
   wasRemoved(): boolean;
-  /** Whether this member has applied its own removal. Unlike `wasRemoved`, this is final. */
+  /** Whether this member has applied its own removal. Unlike `appearsRemoved`, this is final. */
   hasAppliedRemoval(): boolean;
   /** The current state of the connection to each other member. */
   connections(): readonly MemberConnection[];
@@ -89,9 +89,9 @@ export interface ClusterStore extends Store {
   /** Explains why there is no leader: which members are unreachable, for how long, and what to do. */
   noLeaderReason(): string;
   /**
-   * Adds a member, and removes any existing member with the same key in the same step. A host rejoins only after losing
-   * its data, so it can no longer honor the votes and acknowledgements of its old ID. Replacing the old member also
-   * makes a join safe to retry.
+   * Adds a member. If an existing member has the same key, that member is removed in the same step. This happens when a
+   * host rejoins after losing its data: the host has forgotten its votes and acknowledgements, so its old ID must not
+   * stay in the cluster. Replacing the old member also makes a join safe to retry.
    */
   memberAdd(member: NewMember): Promise<Member>;
   /** Promotes a learner to a voter. Fails with InvalidArgument if the member lags or is not a learner. */

@@ -162,7 +162,7 @@ async function startFromDisk(options: EmbeddedStoreOptions): Promise<ClusterStor
     snapshot = await createInitialSnapshot(options);
   } else {
     // The previous process may have been killed between renaming the snapshot and syncing the directory. Sync now,
-    // because the rename must be durable before any WAL segments are deleted in favor of the snapshot.
+    // because the rename must be durable before the WAL segments that the snapshot covers are deleted.
     await disk.syncDirectory(directory);
   }
   if (!hasLog && snapshot.state.index > bootstrapIndex) {
@@ -285,7 +285,8 @@ class EmbeddedStore implements ClusterStore {
       snapshot,
       walContents,
     );
-    // A register is external storage that acts as the witness (a voter without data).
+    // `cluster.witness` is set if the witness (a voter without data) is a record in external storage instead of a
+    // process. Such a record is called a witness register.
     const hasWitnessRegister = cluster?.witness !== undefined;
     const guardRename = cluster?.guardRename;
     this.#memberChanges = new MemberChanges({ replica: this.#replica, clock, random, hasWitnessRegister, guardRename });
@@ -421,7 +422,8 @@ class EmbeddedStore implements ClusterStore {
     const members = this.members();
     const ownKey = this.#options.cluster?.publicKey;
     const isOwn = ({ id, publicKey }: Member) => id === this.#replica.memberId || publicKey === ownKey;
-    // Require `#isCaughtUp`, because a member that is still joining is not in its own member list either.
+    // A member that is still joining is also missing from its own member list. Require `#isCaughtUp`, so that such a
+    // member is not mistaken for a removed member.
     return this.#isCaughtUp && members.length > 0 && !members.some(isOwn);
   }
 
@@ -596,8 +598,8 @@ class EmbeddedStore implements ClusterStore {
   }
 
   /**
-   * Runs the quota check, the corruption check and compaction. A leader is active once it has applied an entry of its
-   * own term.
+   * Runs the quota check, the corruption check and compaction, but only on an active leader. A leader is active once it
+   * has applied an entry of its own term.
    */
   #runMaintenance(isActiveLeader: boolean): void {
     if (isActiveLeader) {

@@ -58,8 +58,8 @@ class Model {
 type Step =
   | { readonly type: "put"; readonly key: string; readonly value: string }
   | { readonly type: "delete"; readonly from: string; readonly to: string };
-// For "compact" and "read", `back` is the number of revisions before the current one. A transaction's `guard` is a
-// comparison on a key's mod revision. Its `back` is subtracted from the correct value, so the guard passes only if
+// For "compact" and "read", `back` selects a revision: 0 is the current revision, 1 is the one before, and so on. A
+// transaction's `guard` compares a key's mod revision with its actual value minus `back`, so the guard passes only if
 // `back` is 0.
 type Action =
   | {

@@ -43,8 +43,8 @@ export interface Store {
 export interface KeyValue {
   readonly key: Uint8Array;
   /**
-   * The key as a Latin-1 string. Set only if the store keeps keys in that form. Prefer it for lookups, because reading
-   * `key` may allocate.
+   * `key` decoded as a Latin-1 string. Set only if the store holds its keys as such strings. Prefer this field for
+   * lookups, because reading `key` may allocate.
    */
   readonly name?: string;
   readonly value: Uint8Array;
@@ -56,7 +56,10 @@ export interface KeyValue {
   readonly lease: bigint;
 }
 
-/** The keys in [key, end). Without `end`, only `key`. If `end` is [0], every key from `key` on. */
+/**
+ * The keys in the half-open range [key, end). If `end` is absent, the range contains only `key`. If `end` is a single
+ * zero byte, the range has no upper bound.
+ */
 export interface KeyRange {
   readonly key: Uint8Array;
   readonly end?: Uint8Array;

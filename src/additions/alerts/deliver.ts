@@ -91,8 +91,8 @@ async function sendRequest(
   init: RequestInit,
 ): Promise<void> {
   const { host } = new URL(url);
-  // `stream` returns the response without waiting for its body, because a 2xx status already confirms delivery. To
-  // avoid duplicate alerts, a POST is retried only if the target did not process it.
+  // A POST is retried only if the target did not process it, to avoid duplicate alerts. The `stream` option makes
+  // `fetch` return without waiting for the body, because a 2xx status already confirms delivery.
   const retry = init.method === "GET" ? "always" : "unprocessed";
   const limits = { totalMs: deliveryTimeoutMs, attempts: 3, maxBytes: 1 << 20, stream: true, retry } as const;
   const response = await httpClient.fetch(url, { ...init, isExternal: true, limits }).catch((error: unknown) => {

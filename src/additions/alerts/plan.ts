@@ -14,8 +14,8 @@ export interface Message {
 }
 
 /**
- * If a message is being sent anyway, it also includes pending alerts of at least this age. Younger alerts are left out,
- * because they may be transient.
+ * An alert is normally pending until it has lasted for `settings.for`. If a message is being sent anyway, pending
+ * alerts of at least this age are included early. Younger alerts are left out, because they may be transient.
  */
 const minGroupAgeMs = 30_000;
 

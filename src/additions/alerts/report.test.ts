@@ -4,7 +4,8 @@ import { readReport, reportData } from "./report.ts";
 import { readSettings, settingsKey } from "./settings.ts";
 import { noAlerts } from "./state.ts";
 
-// Earlier releases read these keys, so they must not change. report.ts maps them to the field names in memory.
+// These fixtures use the stored key names, such as `gravity` for the severity and `told` for the deliveries. The keys
+// must not change, because earlier releases read them.
 const storedAlert = {
   key: "NodeNotReady n2",
   gravity: "high",

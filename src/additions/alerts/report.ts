@@ -7,7 +7,10 @@ import { z } from "zod";
 import { jsonWithStoredKeys } from "../../lib/rename_keys.ts";
 import { AlertState } from "./state.ts";
 
-/** Setting this annotation on the wherry-alerts Secret requests a test message (called a "trial" in stored names). */
+/**
+ * Setting this annotation on the wherry-alerts Secret requests a test message. Here and in the ConfigMap key
+ * `trial.json`, "trial" means test.
+ */
 export const testAlertAnnotation = "wherry.io/alerts-trial";
 
 /** The result of a test message. */
@@ -27,7 +30,10 @@ export interface AlertReport {
   readonly testResult: TestAlertResult | undefined;
 }
 
-/** These fields are stored under their original keys, so that earlier releases can read the report. */
+/**
+ * Maps the field names in the code (left) to the older keys in the stored JSON (right). The older keys are still used
+ * so that earlier releases can read the report.
+ */
 const reportJson = jsonWithStoredKeys({
   severity: "gravity",
   resolvedAtMs: "goneMs",

@@ -151,7 +151,8 @@ export class InvalidSettingsError extends Error {
 export function readSettings(data: Readonly<Record<string, string>> | undefined): AlertSettings {
   const encoded = data?.[settingsKey];
   if (encoded === undefined) throw new InvalidSettingsError(`the Secret has no key ${settingsKey}`);
-  // Normalize line endings. With bare carriage returns, the whole file would be parsed as part of its first comment.
+  // Normalize line endings, because the YAML parser does not end a comment at a bare carriage return. The first comment
+  // would swallow the rest of the file.
   const text = Buffer.from(encoded, "base64").toString().replaceAll(/\r\n?/g, "\n");
   let value: unknown;
   try {

@@ -197,7 +197,8 @@ describe("a backup directory", () => {
     }
     await disk.writeFileAtomic("/backups/letter", bytes("mine"));
     const pruneOptions = { schedule: { keep: 2 }, owner, storeClusterId: "1", latestBackup: latest };
-    // `unadoptedCount` counts this cluster's backups from other schedules, which must not be pruned.
+    // `unadoptedCount` is the number of backups that were left alone because another schedule of this cluster wrote
+    // them.
     expect(await prune(destinationOn(disk), pruneOptions, new AbortController().signal)).toEqual({ unadoptedCount: 0 });
     expect((await listBackups(destinationOn(disk))).map(({ created }) => created)).toEqual([
       "2026-11-23T12:02:00Z",

@@ -32,8 +32,8 @@ export function directoryDestination(disk: Disk, path: string): Destination {
 
     contains: (file) =>
       disk.exists(pathOf(file)).catch((error: unknown) => {
-        // The file may be inside the restic repository for volume data, which only root can read. If access is denied,
-        // check only that the file's top-level directory exists.
+        // The file may be inside the restic repository that holds the volume data, and only root can read that
+        // repository. If access is denied, assume that the file exists if its top-level directory does.
         if (error instanceof DiskError && error.code === "EACCES") return disk.exists(pathOf(file.replace(/\/.*/, "")));
         throw error;
       }),

@@ -5,7 +5,10 @@ import { createHash } from "node:crypto";
 export interface Owner {
   /** A hash of the cluster's UID, which stays the same when the cluster is restored. */
   readonly cluster: string;
-  /** A hash of the schedule's ID and the store's cluster ID. It changes when the cluster is restored. */
+  /**
+   * Identifies the schedule. It is a hash of the schedule's ID and the datastore's cluster ID. A restore generates a
+   * new datastore ID, so this hash changes.
+   */
   readonly writer: string;
 }
 

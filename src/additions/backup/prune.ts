@@ -7,7 +7,10 @@ import type { BackupSchedule } from "./schedule.ts";
 
 export interface PruneOptions {
   readonly schedule: Pick<BackupSchedule, "keep" | "retention" | "adopted" | "released">;
-  /** The cluster and schedule hashes in the names of this schedule's backups. */
+  /**
+   * Identifies this cluster and this schedule by two hashes, which appear in the name of each backup that the schedule
+   * writes.
+   */
   readonly owner: Owner;
   /** The store's cluster ID, which changes with every restore. */
   readonly storeClusterId: string;

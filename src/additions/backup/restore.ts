@@ -75,7 +75,8 @@ export async function restoreBackup(backup: Backup, options: RestoreOptions, env
       await disk.writeFileAtomic(`${dataDir}/pki/${file}`, credentials[file], { mode: 0o600 });
     for (const [name, content] of Object.entries(options.files ?? {}))
       await disk.writeFileAtomic(`${dataDir}/${name}`, content, { mode: 0o600 });
-    // Generate a new key pair for Raft peer connections, because the original server may still be running.
+    // Generate a new key pair for Raft peer connections. The original server may still be running, and the two servers
+    // must not share an identity.
     const identity = await loadPeerIdentity(env.pki, "restored", { ...env, dataDir });
     const [stagingDirectory, directory] = [`${dataDir}/store.restoring`, `${dataDir}/store`];
     for (const path of [stagingDirectory, `${stagingDirectory}/wal`])

@@ -55,8 +55,8 @@ export function restorableObjects(objects: readonly BackedUpObject[]): Restorabl
     .filter(({ plural, object }) => {
       const metadata = asRecord(object.metadata);
       const owners = Array.isArray(metadata.ownerReferences) ? metadata.ownerReferences.map(asRecord) : [];
-      // Skip an object if its controller will re-create it. PersistentVolumeClaims are an exception, because a
-      // re-created claim would be empty. Only the claims of ephemeral volumes, which a pod owns, are skipped.
+      // Skip an object if its controller will re-create it. Do not skip a PersistentVolumeClaim for that reason,
+      // because the new claim would be empty, unless a pod owns the claim (an ephemeral volume).
       const willBeRecreated =
         !hasGeneratedData(plural) &&
         owners.some(
@@ -97,8 +97,9 @@ function targetKey({ apiVersion, kind, name }: AnyRecord): string {
 }
 
 /**
- * Gives one replica to a workload that an autoscaler had scaled to zero. The restored autoscaler loses its ScaledToZero
- * condition. At zero replicas, it would assume that a user had paused the workload, and would never scale it up.
+ * Gives one replica to a workload that an autoscaler had scaled to zero. A restore drops the autoscaler's status,
+ * including its ScaledToZero condition. If the workload still had zero replicas, the autoscaler would assume that a
+ * user had paused it, and would never scale it up.
  */
 const withOneReplica = (object: AnyRecord): AnyRecord => ({
   ...object,

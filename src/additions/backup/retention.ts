@@ -9,9 +9,9 @@ export const policyOf = ({ keep, retention }: RetentionFields): RetentionPolicy 
   retention ?? { last: keep, daily: 0, weekly: 0, monthly: 0 };
 
 /**
- * Converts a policy to the schedule's fields. Older releases ignore `retention` and keep only the newest `keep`
- * backups. If the policy retains daily, weekly or monthly backups, `keep` is therefore set very high. Otherwise a
- * leader on an older release would delete those backups.
+ * Converts a policy to the schedule's `keep` and `retention` fields. A leader on an older Wherry release ignores
+ * `retention`, and deletes all but the newest `keep` backups. To stop it from deleting the daily, weekly and monthly
+ * backups, `keep` is set very high if the policy has any.
  */
 export function retentionFields(policy: RetentionPolicy): RetentionFields {
   return policy.daily + policy.weekly + policy.monthly === 0 ? { keep: policy.last } : { keep: 1e6, retention: policy };

@@ -55,8 +55,8 @@ export function s3Destination(
     name,
     list: () => list(""),
     async contains(file) {
-      // Files in subdirectories are written only by restic, which collapses repeated slashes in the prefix. Do the same
-      // here.
+      // Only restic writes files to subdirectories, and it collapses repeated slashes in the prefix. Collapse them here
+      // too, so that its files are found.
       const directory = file.includes("/") ? prefix.replace(/\/+/g, "/") : prefix;
       return (await list(file, directory)).some((found) => found.name === file);
     },
@@ -112,8 +112,8 @@ async function uploadParts(
       }
     const body = `<CompleteMultipartUpload>${partElements.join("")}</CompleteMultipartUpload>`;
     await client.send({ method: "POST", key, query: { uploadId }, body }).catch((error: unknown) => {
-      // Ignore NoSuchUpload. It occurs if the first attempt completed the upload but its response was lost, so the
-      // request was retried. The caller verifies the object by reading it back.
+      // Ignore NoSuchUpload. A retry gets this error if the first attempt completed the upload but its response was
+      // lost. Ignoring it is safe, because the caller verifies the object by reading it back.
       if (!(error instanceof S3Error && error.code === "NoSuchUpload")) throw error;
     });
   } catch (error) {

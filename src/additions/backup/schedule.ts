@@ -23,12 +23,9 @@ export const VolumeSettings = z.object({
    * releases.
    */
   bindMounts: z.boolean().optional(),
-  /**
-   * The maximum duration of a pod's backup command, such as pg_dump. A pod cannot override this limit with a higher
-   * one.
-   */
+  /** The maximum duration of a pod's backup command, such as pg_dump. A pod cannot raise this limit. */
   commandLimitMs: z.int().positive().optional(),
-  /** The maximum size of a backup command's output. A pod cannot override this limit with a higher one. */
+  /** The maximum size of a backup command's output. A pod cannot raise this limit. */
   dumpLimitBytes: z.int().positive().optional(),
 });
 export type VolumeSettings = z.infer<typeof VolumeSettings>;
@@ -61,12 +58,12 @@ export const BackupSchedule = z.object({
    * copy of a volume or other data.
    */
   released: z.array(z.string()).optional(),
-  /** Other backups in the destination that the user has allowed this schedule to prune (`wherry backup adopt`). */
+  /** Backups that this schedule did not write, but may prune because the user ran `wherry backup adopt`. */
   adopted: z
     .object({
       /** The store's cluster ID at the time of the adoption. A restore changes that ID, which cancels the adoption. */
       clusterId: z.string(),
-      /** A cutoff time (RFC 3339). This cluster's scheduled backups are adopted up to and including that time. */
+      /** This cluster's scheduled backups count as adopted if they were taken at or before this time (RFC 3339). */
       until: z.string().optional(),
       /** Further adopted backups, by file name. */
       files: z.array(z.string()),
@@ -132,7 +129,10 @@ export const BackupState = z.object({
   volumeProblem: z.string().optional(),
   /** The time of the last successful integrity check of the volume data. */
   checked: z.string().optional(),
-  /** Integrity checks cycle through the volume data, one numbered part at a time. This is the last part that passed. */
+  /**
+   * Each integrity check covers one part of the volume data, in rotation. This is the number of the last part that
+   * passed.
+   */
   checkedPart: z.string().optional(),
   /** The error of the latest check of the volume data, if it failed. */
   checkProblem: z.string().optional(),
@@ -167,7 +167,9 @@ export function publicSettingsOf({ configuredAt, to, volumes }: BackupSchedule) 
   };
 }
 
-/** These fields are stored under their original keys, so that earlier releases can read the schedule. */
+/**
+ * Maps field names to the older JSON keys under which they are stored, so that earlier releases can read the schedule.
+ */
 const scheduleJson = jsonWithStoredKeys({ configuredAt: "set", encryption: "seal", clusterId: "incarnation" });
 
 export const serializeSchedule = (schedule: BackupSchedule): string => scheduleJson.stringify(schedule);

@@ -67,16 +67,16 @@ function changedVolumeSettings(
   { volumes, volumeSettings }: ScheduleChange,
   remembered: RememberedSettings,
 ): Pick<BackupSchedule, "volumes" | "pausedVolumes"> {
-  // A new schedule backs up bind mounts by default. A schedule from an earlier release does so only if the user opts
-  // in, because bind mounts can be very large (a media library, for example).
+  // A new schedule backs up bind mounts by default. An existing schedule keeps its settings, even if it predates bind
+  // mount backups. Its user must opt in, because bind mounts can be very large (a media library, for example).
   const settings =
     current === undefined
       ? overlay<VolumeSettings>({ bindMounts: true }, remembered.volumes)
       : current.volumes || current.pausedVolumes;
   if (volumes ?? (current === undefined || Boolean(current.volumes)))
     return { volumes: overlay(settings ?? {}, volumeSettings) };
-  // Volume backups are off, so reject volume settings. Only `bindMounts: false` is allowed, because it does not
-  // conflict.
+  // Volume backups are off, so reject volume settings, which would have no effect. `bindMounts: false` is still
+  // allowed, because it only turns something off.
   const { bindMounts, ...limits } = volumeSettings ?? {};
   if (bindMounts === true || Object.values(limits).some((value) => value !== undefined))
     throw new BackupError("bind mounts and limits have no effect on a schedule that saves no volumes: add --volumes");

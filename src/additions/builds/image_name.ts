@@ -4,8 +4,8 @@ import { builtImagePrefix } from "../wherry_api/deploy/built_images.ts";
 export { builtImagePrefix };
 
 /**
- * The number of hex digits in a tag. Tags must be unguessable, because any pod can run an image that is on its node if
- * it knows the image's name.
+ * The number of hex digits in a tag. Tags must be unguessable, because a user who knows an image's full name can run
+ * that image on any node that has it.
  */
 const tagLength = 32;
 

@@ -105,8 +105,8 @@ export const downloadBuiltImage = {
 } as const;
 
 /**
- * Removes built images, except those whose ID is in `keptIds`. `inUse` lists the images that the node kept, for any
- * reason.
+ * Removes the listed images, except those whose ID is in `keptIds`. The result's `inUse` lists every image that was not
+ * removed, whether or not a container uses it.
  */
 export const removeImages = {
   name: "build-remove-images",

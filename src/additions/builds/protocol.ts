@@ -7,8 +7,8 @@ export const buildsPath = "/wherry/v1/builds";
 export const maxContextBytes = 1_000_000_000;
 export const maxContextEntries = 200_000;
 /**
- * The context is uploaded in pieces, and this is the size of one piece before compression. It must be small enough to
- * upload over a slow link within the API's 60-second deadline.
+ * The size of one upload piece before compression. The build context is uploaded in pieces, and each piece must get
+ * through a slow link within the API's 60-second deadline.
  */
 export const pieceBytes = 512 * 1024;
 /** The maximum size of a request to a build route. */

@@ -44,7 +44,8 @@ export async function containerOf(
   return {
     name: context.objectNames.get(service),
     image: builtImage?.image ?? imageOf(context, service, spec),
-    // Built images always use IfNotPresent. They never change, but a node may have to fetch them from a server.
+    // An image that Wherry built never changes, so Always is unnecessary. Never would not work, because a node may have
+    // to fetch the image from a server.
     imagePullPolicy: builtImage === undefined ? pullPolicy(context, service, spec) : "IfNotPresent",
     ...command,
     ...fieldIfSet("workingDir", spec.working_dir),
@@ -118,8 +119,8 @@ function containerPorts({ ports = [] }: ServiceSpec, hostPorts: readonly PortSpe
 }
 
 /**
- * Names the given port with the constant `imagePortName`, so that a Service can target it by name. Adds the port if it
- * is not listed.
+ * Gives `containerPort` the name `imagePortName`, so that a Service can target it by name. Adds the port if `ports`
+ * does not contain it.
  */
 function withNamedPort(ports: Fields[], containerPort: number | undefined): Fields[] {
   if (containerPort === undefined) return ports;

@@ -94,6 +94,9 @@ export function selectorOf(context: ConversionContext, service: string): Readonl
   return { ...context.labels, "app.kubernetes.io/name": context.objectNames.get(service) ?? service };
 }
 
-/** A command argument that contains a credential is moved to a Secret-backed environment variable with this prefix. */
+/**
+ * If a command argument contains a credential, the container gets that argument through an environment variable that is
+ * read from a Secret. The names of these variables have this prefix.
+ */
 export const hiddenArgumentPrefix = "WHERRY_SECRET_";
 export const holdsSecretArgument = (variable: string): boolean => variable.startsWith(hiddenArgumentPrefix);

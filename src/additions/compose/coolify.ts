@@ -76,8 +76,9 @@ export interface Domain {
 }
 
 /**
- * The domain that `variable` refers to. If it is unset, a related variable is used, such as SERVICE_FQDN_APP for
- * SERVICE_URL_APP. A value is a comma-separated list of hostnames or URLs.
+ * Returns the domain that `variable` refers to. If that variable is unset, the domain comes from a related variable.
+ * For example, SERVICE_URL_APP falls back to SERVICE_FQDN_APP. A variable's value is a comma-separated list of
+ * hostnames or URLs.
  */
 export function domainOf(variable: string, values: Values): Domain | undefined {
   const [, , id, port] = domainVariablePattern.exec(variable) ?? [];
@@ -100,8 +101,8 @@ export function domainOf(variable: string, values: Values): Domain | undefined {
   return {
     hosts: urls.map(([, , name = ""]) => name.toLowerCase()),
     path: path.replace(/\/+$/, ""),
-    // For a value without a scheme, use plain HTTP on sslip.io, nip.io and localhost. Those usually resolve to a
-    // private address and cannot get a certificate.
+    // If the value has no scheme, use plain HTTP for names under sslip.io, nip.io and localhost. These names usually
+    // resolve to a private address, so no certificate can be issued for them.
     isPlainHttp:
       scheme === undefined ? /(^|\.)(sslip\.io|nip\.io|localhost)$/.test(host) : scheme.toLowerCase() === "http",
   };

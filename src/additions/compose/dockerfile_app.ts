@@ -18,8 +18,8 @@ export interface DockerfileApp extends DomainOptions {
 }
 
 /**
- * Returns the app as a Compose project. It declares no volumes, because nodes already persist the data under each
- * VOLUME of a Compose service's image.
+ * Returns the app as a Compose project. The project needs no volumes: if the image declares a VOLUME path, the node
+ * persists that path automatically, as it does for every Compose service.
  */
 export function dockerfileProject(app: DockerfileApp): Project {
   const name = normalisedProjectName(app.name);
@@ -48,9 +48,9 @@ export function dockerfileProject(app: DockerfileApp): Project {
 }
 
 /**
- * Returns the image's TCP ports. Ports that the Dockerfile itself exposes take precedence, because the app may not
- * listen on ports that are inherited from the base image. If the image is not built yet, returns the Dockerfile's
- * ports.
+ * Returns the TCP ports that the app may listen on. Prefers the ports in the Dockerfile's own EXPOSE lines, because the
+ * app may not use ports inherited from the base image. Falls back to all ports of the built image. If the image is not
+ * built yet, only the Dockerfile is read.
  */
 function exposedPorts({ dockerfile, images }: DockerfileApp): number[] {
   const dockerfilePorts = (dockerfile.text.match(/^[ \t]*EXPOSE[ \t].*/gim) ?? [])

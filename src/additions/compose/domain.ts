@@ -74,8 +74,9 @@ function webService(specs: DomainContext["specs"], host: string): string {
 }
 
 /**
- * Chooses the domain's port. Returns undefined if the service declares no port and its image's ports are not known yet.
- * In that case, the node that runs the pod reports the port that the image exposes.
+ * Chooses the domain's port from the ports that the service declares, or else from the ports that its image exposes.
+ * Returns undefined if the image's ports are needed but not known yet. They are then reported later, by the node that
+ * runs the pod.
  */
 function defaultPort({ builtImages, note }: DomainContext, service: string, spec: ServiceSpec): number | undefined {
   const declared = declaredTcpPorts(spec);

@@ -96,8 +96,8 @@ function normalizeText(text: string, path: string): string {
 }
 
 /**
- * Rejects a value with invalid UTF-8, which decoding has replaced with U+FFFD. The replacement is harmless in a
- * comment, but would corrupt a password.
+ * Rejects a value that contains invalid UTF-8, which the decoder has replaced with U+FFFD. The check covers values
+ * rather than the entire file, because a replaced character is harmless in a comment but would corrupt a password.
  */
 function requireUtf8(value: string, name: string, path: string): string {
   if (value.includes("\uFFFD")) throw new ComposeError(`${path}: the value of ${name} is not UTF-8: save it as UTF-8`);

@@ -92,15 +92,16 @@ export class Environment {
       environment.fromEnvFiles = Object.keys(envFileValues).filter(
         (name) => envFileValues[name] !== "" && !Object.hasOwn(spec.environment ?? {}, name),
       );
-    // `environment` overrides the env files. If it lists a bare name that the shell and .env do not set, the variable
-    // stays unset.
+    // The service's `environment` key overrides the env files. This includes an entry without a value, such as `-
+    // DEBUG`: if neither the shell nor .env sets DEBUG, it stays unset, even if an env file sets it.
     for (const [name, value] of Object.entries({ ...envFileValues, ...Object.fromEntries(inlineEntries) })) {
       if (value === undefined) continue;
       const isInComposeFile = typeof spec.environment?.[name] === "string";
       const isSubstituted = project.substituted?.has(value) || project.substituted?.has(`${name}=${value}`);
       environment.#values.set(name, { value, isSecret: !isInComposeFile || isSubstituted === true });
     }
-    // Templates for the Coolify platform expect generated values for variables such as SERVICE_PASSWORD_DB.
+    // Reject an empty variable such as SERVICE_PASSWORD_DB. Compose templates for the Coolify platform leave such
+    // variables unset, because they expect a password to be generated.
     for (const [name, resolution] of resolutions)
       if (resolution === "blank" && coolifyGeneratorOf(name)?.type === "secret")
         context.reject(
@@ -145,8 +146,9 @@ export class Environment {
   }
 
   /**
-   * Adds the Secret to the project, and returns the container's `env`. The Secret is named after its contents, so a
-   * changed value replaces the pods, and a rollback brings the old values back.
+   * Adds the Secret to the project, and returns the container's `env`. The Secret's name includes a digest of its
+   * contents. Changing a value therefore changes the pod template, so the pods are replaced and a rollback brings the
+   * old values back.
    */
   async buildEnvAndSecret(): Promise<Fields[]> {
     const { addObject, labels, objectNames, project } = this.#context;

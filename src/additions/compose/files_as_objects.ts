@@ -76,6 +76,7 @@ export function filesToSecretOrConfigMap(
 
 /** Converts a file path to a ConfigMap or Secret key, which may contain only letters, digits, "-", "_" and ".". */
 function keyOf(path: string, index: number): string {
+  // The path is empty if the mount is a single file.
   if (path === "") return "content";
   const key = path.replaceAll(/[^\w.-]+/g, "_");
   return key === path ? key : `${index}-${key}`.slice(0, 250);

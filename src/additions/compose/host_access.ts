@@ -4,8 +4,9 @@ import { ComposeError } from "./compose_error.ts";
 import type { DeviceRequestSpec, ServiceSpec } from "./service_spec.ts";
 
 /**
- * A placeholder hostPath volume that is never mounted. It is added to a pod whose settings need host access, so that
- * Pod Security admission can detect that and deny the pod.
+ * A placeholder hostPath volume, which is never mounted. Pod Security admission does not understand the Docker settings
+ * in this file, but it does restrict hostPath volumes. This volume is therefore added to a pod whose settings need host
+ * access.
  */
 export const hostAccessVolume = { name: "raised-ulimits-or-devices", hostPath: { path: "/dev/null" } };
 

@@ -75,8 +75,8 @@ export function interpolate(text: string, context: InterpolationContext, where: 
 }
 
 /**
- * Returns the index of the brace that closes an expression, whose default value may contain braces too. If the braces
- * are unbalanced, returns the index of the last closing brace.
+ * Returns the index of the brace that closes a `${...}` expression. Nested braces, as in a default value, are skipped.
+ * If the braces are unbalanced, returns the index of the last closing brace, or -1 if there is none.
  */
 function closingBraceIndex(text: string, from: number): number {
   let depth = 1;

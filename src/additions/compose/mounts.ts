@@ -5,8 +5,8 @@
 import * as z from "zod/mini";
 
 /**
- * Identifies a mount's data as Docker would. It does not depend on generated names, or on the host where a command
- * runs.
+ * Identifies a mount's data in Docker's terms: by volume name or by path. The identity does not depend on the names of
+ * the generated Kubernetes objects, or on the host from which the project is deployed.
  */
 export const DataIdentity = z.union([
   /**
@@ -44,8 +44,8 @@ export const Mount = z.object({
   subPath: z.optional(z.string()),
   isWritable: z.boolean(),
   /**
-   * Identifies the mounted data. Undefined only for a mount that was reconstructed from live Kubernetes objects, if
-   * they do not reveal its source.
+   * Identifies the mounted data. It can be undefined if this description was reconstructed from live Kubernetes
+   * objects, because those do not always show where the data came from.
    */
   identity: z.optional(DataIdentity),
   backing: Backing,
@@ -63,8 +63,9 @@ export interface ServiceInfo {
   /** All mounts except tmpfs mounts, devices and system paths such as /etc/localtime. */
   readonly mounts: readonly Mount[];
   /**
-   * For each variable that the service interpolates or passes through: true if it has a non-empty value. A default
-   * counts as a value, unless the variable is a credential.
+   * Whether each environment variable that the service uses has a non-empty value. This covers variables that are
+   * interpolated in the Compose file or passed through to the container. A default, as in `${VAR:-default}`, counts as
+   * a value, unless the variable's name suggests a credential.
    */
   readonly variables: Readonly<Record<string, boolean>>;
   /** The variables that get a value from an `env_file`. Undefined if the service has no `env_file`. */

@@ -96,8 +96,8 @@ function peersIn({ name, isShared }: Network) {
 }
 
 /**
- * Returns the service's NetworkPolicy. `selector` selects the service's pods. `publishedPorts` are the container ports
- * that any client may reach.
+ * Returns a list with the service's NetworkPolicy, or an empty list if the service uses the host's network. `selector`
+ * selects the service's pods. `publishedPorts` are the container ports that any client may reach.
  */
 export function policyOf(
   context: ConversionContext,

@@ -20,8 +20,8 @@ import { type Workload, workloadOf } from "./workload.ts";
 export interface ConvertedProject {
   readonly project: string;
   /**
-   * The namespace to use if the project is deployed to a dedicated namespace. The objects themselves do not specify a
-   * namespace.
+   * The name of the project's dedicated namespace. The caller may choose another namespace, because the objects do not
+   * specify one.
    */
   readonly ownNamespace: string;
   /** The objects, in the order in which to apply them: a service's dependencies come first. */
@@ -43,11 +43,14 @@ export interface ConvertedProject {
 
 export interface ConversionOptions extends DomainOptions {
   /**
-   * If true, accepts unsupported settings that would lose data or weaken security. For callers that do not apply the
-   * objects.
+   * If true, the conversion accepts unsupported settings that would lose data or weaken security. Set it only if the
+   * objects will not be applied.
    */
   readonly isLenient?: boolean | undefined;
-  /** The images that the cluster has built. Any other service with `build` uses the tag that Compose would give it. */
+  /**
+   * The images that the cluster has built. If a service has `build` but no entry here, it uses the image tag that
+   * Docker Compose would give it.
+   */
   readonly images?: BuiltImages | undefined;
 }
 
@@ -158,8 +161,8 @@ function inDependencyOrder(specs: ReadonlyMap<string, ServiceSpec>): [string, Se
     ordered.set(name, spec);
   };
   for (const name of specs.keys()) visit(name, []);
-  // If several services share a pod, the pod takes the position of the last of those services, so that it follows all
-  // of their dependencies.
+  // Several services can share a pod. Sort each pod by whichever of its services comes last, so that the pod comes
+  // after the dependencies of all its services.
   const podServices = [...ordered.keys()].map((service) => mainServiceOf(specs, service));
   return [...ordered]
     .filter(([service]) => podServices.includes(service))

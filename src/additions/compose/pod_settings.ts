@@ -16,7 +16,10 @@ type Members = readonly (readonly [string, ServiceSpec])[];
 const defaultGraceSeconds = 10;
 const supportedNetworkModes = ["", "host", "none", "bridge", "default"];
 
-/** The pod-level fields and the /etc/hosts settings. `members` are the services in the pod, starting with `service`. */
+/**
+ * Returns the pod-level spec fields and the /etc/hosts settings. `podServices` are the Compose services that share the
+ * pod. The first of them is the main service, `service`.
+ */
 export function podSettings(
   context: ConversionContext,
   service: string,
@@ -26,8 +29,8 @@ export function podSettings(
   const [spec = {}] = specs;
   for (const [member, memberSpec] of members) checkLinuxNamespaces(context, member, memberSpec, spec);
   const sysctls = Object.entries(Object.assign({}, ...specs.map((serviceSpec) => serviceSpec.sysctls)));
-  // supplementalGroups applies to every container of a pod. It is therefore not used if several services share the pod:
-  // their groups are stored in the Compose settings annotation instead.
+  // Use supplementalGroups only if the pod has a single service, because the field applies to every container. If
+  // several services share the pod, their groups are stored in the Compose settings annotation instead.
   const groups = members.length > 1 ? [] : (spec.group_add ?? []).filter((group) => /^\d+$/.test(group)).map(Number);
   const security = {
     seccompProfile: { type: "RuntimeDefault" },
@@ -48,7 +51,8 @@ export function podSettings(
     if (ip !== null && /^[\d.]+$|^[\da-f.]*:[\da-f.:]+$/i.test(ip)) return [[name, ip] as const];
     throw new ComposeError(`services.${service}.extra_hosts: ${name} is "${ip}", which is not an IP address`);
   });
-  // Kubernetes rejects upper-case letters and underscores in hostAliases, so such names go in `otherHosts`.
+  // Kubernetes rejects upper-case letters and underscores in hostAliases. Such names go in the Compose settings
+  // annotation (`otherHosts`), from which the node adds them to /etc/hosts.
   const invalidAliasEntries = fixedHosts.filter(([name]) => /^[\w.-]+$/.test(name) && /[A-Z_]/.test(name));
   const aliases = fixedHosts
     .filter((one) => !invalidAliasEntries.includes(one))

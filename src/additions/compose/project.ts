@@ -54,9 +54,9 @@ export interface Project {
   readonly otherKeys: readonly string[];
   /** The variables from the shell and from .env. */
   readonly environment: Readonly<Record<string, string | undefined>>;
-  /** The strings in the Compose files into which a variable's value was substituted. */
+  /** The strings in the Compose files that contained a variable, as they read after interpolation. */
   readonly substituted?: ReadonlySet<string>;
-  /** The values of the substituted variables whose names suggest a password or a key. */
+  /** The values of the referenced variables whose names suggest a secret, such as DB_PASSWORD or API_KEY. */
   readonly credentials?: readonly string[];
   /** The variables that each service and config references, by a key such as "services.web". */
   readonly uses?: ReadonlyMap<string, VariableResolutions>;
@@ -126,8 +126,8 @@ export async function readProject(sources: readonly Source[], options: ProjectOp
   const sections = Object.fromEntries(
     sectionNames.map((sectionName) => [sectionName, section(combined, sectionName)]),
   ) as Pick<Project, (typeof sectionNames)[number]>;
-  // Decide whether `formerName` can apply. Older Wherry versions read COMPOSE_PROJECT_NAME only from the shell, and had
-  // no --env-file flag.
+  // Older Wherry versions also honoured a COMPOSE_PROJECT_NAME from the shell, so such a name has not changed. They had
+  // no --env-file flag, so a project that is read with that flag has no former name either.
   const mayHaveFormerName = !shell.COMPOSE_PROJECT_NAME && !options.envFiles?.length;
   const services = activeServices(sections.services, profiles);
   return {

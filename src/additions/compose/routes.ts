@@ -153,13 +153,16 @@ function routesInFile(context: ConversionContext, service: string, spec: Service
 }
 
 /**
- * Returns the container port that serves the `--host` domain, or undefined if that port cannot be targeted by name. The
- * port gets the name `imagePortName`. A name is preferred to a number, because Kubernetes resolves it separately for
- * each pod. The old pods therefore keep serving during a rollout that changes the port number.
+ * Returns the number of the container port that serves the `--host` domain, if the Service can target that port by
+ * name. The port is then named "image-port" (`imagePortName`). Otherwise returns undefined.
+ *
+ * A named target port is preferable, because Kubernetes resolves the name separately for each pod. The old pods
+ * therefore keep receiving traffic during a rollout that changes the port number.
  */
 export function namedDomainPort(context: ConversionContext, service: string, spec: ServiceSpec): number | undefined {
   if (context.domain?.service !== service || spec.network_mode !== undefined) return undefined;
-  // If a route in the file has no port, `imagePortName` is already in use for the image's lowest port.
+  // The name "image-port" is not available if a route in the Compose file specifies no port. Such a route already uses
+  // that name for the lowest port that the image exposes.
   return routesInFile(context, service, spec).some(targetsPortByName) ? undefined : context.domain.port;
 }
 
@@ -193,7 +196,8 @@ export function routesOf(context: ConversionContext, service: string, spec: Serv
     ...(spec.ports ?? []).map(({ target }) => target),
     ...(spec.expose ?? []).map((text) => Number.parseInt(text, 10)),
   ]);
-  // Nodes report an image's exposed ports only for a pod's main service, not for services that share its network.
+  // Compose services that share a network namespace run in one pod. The node reports the exposed ports only for the
+  // image of the pod's main service, so the other services cannot fall back to their image's port.
   const canUseImagePort = mainServiceOf(specs, service) === service;
   const routes = parsedRoutes.map((route) => {
     const port = route.port ?? (declaredPorts.size > 0 ? Math.min(...declaredPorts) : undefined);
@@ -207,8 +211,8 @@ export function routesOf(context: ConversionContext, service: string, spec: Serv
         route.unsupportedReason ?? proxyConflict ?? (port || canUseImagePort ? undefined : "no port is given"),
     };
   });
-  // If any route is unsupported, create none. That route may restrict access, and another route to the same host would
-  // bypass the restriction.
+  // If any route is unsupported, create no routes at all. The unsupported route may restrict access to a host, and
+  // clients could bypass that restriction through the remaining routes.
   const unsupportedRoutes = routes.filter(({ unsupportedReason }) => unsupportedReason !== undefined);
   if (unsupportedRoutes.length === 0) return routes;
   if (domain !== undefined)

@@ -26,8 +26,8 @@ export function inactiveGuests({ inactive = {} }: Project): string[] {
 }
 
 /**
- * Enables the inactive guests that are already running. Docker Compose would leave their containers running, but here
- * they would be dropped from the pod unless they are enabled.
+ * Enables guest services that are running although their profile is inactive. Otherwise, the deploy would remove their
+ * containers from the shared pod, whereas Docker Compose leaves such containers running.
  */
 export function withRunningGuests(project: Project, runningServiceNames: readonly string[]): Project {
   const guests = inactiveGuests(project).filter((name) => runningServiceNames.includes(objectName(name)));

@@ -48,7 +48,10 @@ function resolveBuildSecret(project: Project, name: string, id: string): BuildSe
   return value === undefined ? { id, problem: `set the variable ${variable} for secrets.${name}` } : { id, value };
 }
 
-/** Shortens an image name, so that "docker.io/library/shop:latest" equals "shop". */
+/**
+ * Removes the default registry and tag, so that equivalent image names compare equal. For example,
+ * "docker.io/library/shop:latest" becomes "shop".
+ */
 export const shortImageName = (image: string): string =>
   image.replace(/^docker\.io\/(library\/)?/, "").replace(/:latest$/, "");
 

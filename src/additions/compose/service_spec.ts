@@ -83,7 +83,8 @@ const HealthCheck = z.object({
   interval: text.optional(),
   timeout: text.optional(),
   retries: number.optional(),
-  // `start_period` is accepted but has no effect, because Wherry always ignores failures until the check first passes.
+  // `start_period` is accepted but has no effect. Wherry needs no such grace period, because it ignores all failures
+  // until the health check has passed once.
   start_period: text.optional(),
   start_interval: text.optional(),
   disable: boolean.optional(),

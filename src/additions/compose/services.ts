@@ -23,10 +23,12 @@ interface ExposedPort {
 }
 
 /**
- * Builds the Kubernetes Services, the NetworkPolicy and the Ingresses for a Compose service's pod. As in a Compose
- * network, all ports are reachable, even if a Service does not list them. Ingresses and `port-forward` need listed
- * ports, so the Services list those that the Compose file declares or that `configText` mentions. `configText` is the
- * text of the project's settings and configuration files.
+ * Builds the Kubernetes Services, the NetworkPolicy and the Ingresses for a Compose service's pod.
+ *
+ * As in a Compose network, every port of the pod is reachable through its Service, whether or not the Service lists
+ * that port. Ingresses and `port-forward`, however, work only with listed ports. The Services therefore list each port
+ * that the Compose file declares, or that appears as NAME:PORT in `configText` (the text of the project's settings and
+ * configuration files).
  */
 export function networkObjectsOf(
   context: ConversionContext,
@@ -37,7 +39,7 @@ export function networkObjectsOf(
   const { objectNames, labels, specs, note } = context;
   const name = objectNames.get(service) ?? service;
   const selector = selectorOf(context, service);
-  // The pod's "members" are this service and the services that share its network.
+  // The pod's "members" are this service and the services that share its network namespace through `network_mode`.
   const members = servicesInPod(specs, service);
   const routes = members.map(([member, memberSpec]) => [member, routesOf(context, member, memberSpec)] as const);
   const routedPorts = routes.flatMap(([, memberRoutes]) => memberRoutes.flatMap(({ port }) => port ?? []));
@@ -81,7 +83,7 @@ export function networkObjectsOf(
     },
     spec: {
       type: "LoadBalancer",
-      // A node port would publish the service on a port that the file does not list.
+      // Disable node ports, because they would publish the service on ports that the Compose file does not list.
       allocateLoadBalancerNodePorts: false,
       selector,
       ports: loadBalancerPorts.map(({ target, published: port = target, protocol }) =>

@@ -41,8 +41,8 @@ export const unsupportedKeys: Readonly<Record<string, string>> = {
 const singleNetworkAdvice = "all pods use the cluster network and get their IP addresses from it";
 
 /**
- * Advice for unsupported nested keys. Each pattern is matched against the key's path, with entry names and list indexes
- * removed. The first match applies.
+ * Advice for unsupported nested keys. Each pattern is matched against the key's path without user-chosen names and list
+ * indexes. For example, "depends_on.db.restart" is matched as "depends_on.restart". The first match applies.
  */
 const nestedKeyAdvice: readonly (readonly [RegExp, string])[] = [
   [/^build\.cache_(from|to)$/, "each node has its own build cache"],

@@ -30,7 +30,10 @@ type Fields = Readonly<Record<string, unknown>>;
 
 export interface Workload {
   readonly object: ComposedObject;
-  /** The environment values and commands of its services, which may refer to other services' ports. */
+  /**
+   * The environment values and commands of the workload's services, joined into one string. The string is searched for
+   * the ports of other services, such as "db:5432".
+   */
   readonly configText: string;
   readonly services: readonly ServiceInfo[];
 }

@@ -1,4 +1,7 @@
-/** Unquoted YAML numbers, as Compose's YAML library reads them: with YAML 1.1's octals, and with 64-bit integers. */
+/**
+ * Parses unquoted YAML numbers as Compose's YAML library does. A leading zero means octal, as in YAML 1.1, and integers
+ * have 64 bits.
+ */
 
 export class YamlNumber {
   /** The original text in the file. */

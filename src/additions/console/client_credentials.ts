@@ -14,8 +14,9 @@ const formEncoded = (text: string) => new URLSearchParams({ _: text }).toString(
 const basicCredentials = (id: string, secret: string) => btoa(`${formEncoded(id)}:${formEncoded(secret)}`);
 
 /**
- * Returns the credentials to try, in order: one for each secret-based authentication method in `methods`, which the
- * issuer supplies. The result is empty if there is no such method. A client without a secret sends only its ID.
+ * Returns the credentials to try, in order. `methods` are the authentication methods that the issuer supports. The
+ * result has one entry for each of them that sends the client secret, so it can be empty. A client without a secret
+ * sends only its ID.
  */
 export function clientCredentials({ clientId, clientSecret }: OAuthClient, methods: readonly string[]): Credentials[] {
   if (clientSecret === undefined) return [{ fields: { client_id: clientId } }];

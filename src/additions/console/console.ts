@@ -1,4 +1,7 @@
-/** Serves the console's page and sign-in, in front of the API handler. DESIGN.md lists the guarantees. */
+/**
+ * Wraps the API handler to also serve the web console's page and sign-in routes. DESIGN.md lists the security
+ * guarantees.
+ */
 import { z } from "zod";
 import type { HttpHandler, Peer } from "../../env/http.ts";
 import type { AppFiles } from "./app_files.ts";
@@ -35,7 +38,8 @@ export interface ConsoleOptions extends CookieKeyOptions {
 const maxBodyLength = 64 * 1024;
 
 const SignInRequest = z.union([
-  // `page` is a random ID of the browser's page load. It lets that page retry with the same one-time code.
+  // `page` is a random ID that the browser generates on each page load. A retry with the same ID may reuse the one-time
+  // code.
   z.object({ code: z.string(), page: z.string().optional() }),
   z.object({ token: z.string().trim().min(1) }),
 ]);
@@ -45,7 +49,8 @@ export function withConsole(options: ConsoleOptions): HttpHandler {
   const cookie = sessionCookie(options);
   const codes = new SignInCodes(options.clock, options.random);
   const routes = new ConsoleRoutes(options, cookie, codes);
-  // Replaces a valid session (the cookie plus its session key) with the user's bearer token.
+  // A browser proves its session with two values: the cookie, and the session key that it received at sign-in. If both
+  // are valid, replace them with the user's bearer token.
   const applySession = (request: Request, key: string | undefined) => {
     const token = cookie.tokenOf(request, key);
     if (token === undefined) return;

@@ -1,6 +1,7 @@
 /**
  * OpenID Connect sign-in: the authorization code flow (OpenID Connect Core 1.0, 3.1) with PKCE (RFC 7636), for a public
- * or a confidential client. The server redeems the code, so scripts never see a token or the client secret.
+ * or a confidential client. The server redeems the code, so JavaScript in the browser never sees a token or the client
+ * secret.
  */
 import { createHash } from "node:crypto";
 import { z } from "zod";
@@ -130,7 +131,8 @@ export class OidcSignIn {
 
   /**
    * Exchanges the code for tokens. Tries each client authentication method in turn, because an issuer may list several
-   * methods but accept only the one that this client is registered with. A rejected attempt does not use up the code.
+   * methods but accept only the one that this client is registered with. The code stays valid if the issuer rejects a
+   * method.
    */
   async #redeem(discovery: z.infer<typeof Discovery>, grant: Readonly<Record<string, string>>) {
     const { issuer } = this.#options;

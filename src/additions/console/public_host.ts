@@ -9,8 +9,8 @@ import { isConsolePath, messageResponse, pathOf, sessionKeyOfRequest, sessionKey
 import type { SessionCookie } from "./session_cookie.ts";
 
 /**
- * The routes that nodes use to join and connect. They are blocked even with a session. A join token is enough to sign
- * in, so its holder could otherwise reach these routes from the internet.
+ * The routes that nodes use to join and connect. They are blocked even for signed-in users, because a join token can
+ * also be used to sign in. Anyone with a join token could otherwise join a node from the internet.
  */
 const nodeRoutes = /\/wherry\/+v1\/+(join|agent)\b/;
 

@@ -19,8 +19,8 @@ export function sessionKeyOfWebSocket(request: Request): string | undefined {
 export function stripSessionCredentials(request: Request): void {
   const { headers } = request;
   headers.delete("cookie");
-  // Keep the header, but with a dummy value. The API server recognises console requests by this header, and compresses
-  // more kinds of responses for them.
+  // Keep the session key header, but with a dummy value. The API server recognises console requests by this header, and
+  // compresses more kinds of responses for them.
   if (headers.has(sessionKeyHeader)) headers.set(sessionKeyHeader, "1");
   const protocols = protocolsOf(request).filter((protocol) => !protocol.startsWith(sessionKeyProtocolPrefix));
   if (protocols.length === 0) headers.delete(protocolsHeader);

@@ -45,7 +45,7 @@ export class ServedFiles {
   }
 }
 
-/** Compresses the text if the client accepts gzip. */
+/** Returns a response with `text` as its body, compressed if the client accepts gzip. */
 export async function textResponse(
   text: string,
   headers: Readonly<Record<string, string>>,

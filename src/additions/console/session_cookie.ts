@@ -15,8 +15,8 @@ export class SessionCookie {
   readonly #random: Random;
 
   constructor(options: CookieKeyOptions) {
-    // Earlier Wherry releases do not check the session key, so they must not accept this cookie. The encryption key is
-    // derived from `purpose`, and those releases use a different `purpose`, so they cannot decrypt the cookie.
+    // The cookie's encryption key is derived from `purpose`. The value differs from that of earlier Wherry releases, so
+    // that they cannot decrypt this cookie. They would otherwise accept it without checking the session key.
     const spec = { purpose: "wherry console session 2", maxAgeSeconds: 12 * 3600, content: Session };
     this.#cookie = new EncryptedCookie({ ...spec, name: "__Host-wherry", sameSite: "Strict" }, options);
     this.#random = options.random;

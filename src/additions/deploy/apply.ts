@@ -30,8 +30,8 @@ export interface ApplyBundleOptions extends PreviewOptions, Omit<ExecuteOptions,
   /** Whether to wait until the rolling updates of Compose services have stopped their old pods. */
   readonly awaitsReplacement?: boolean | undefined;
   /**
-   * Called after the first checks have passed, before anything is written. The inherited `mustRecreate` callback is
-   * called again afterwards, so this hook may change its result.
+   * Called after the first checks have passed, before anything is written. `PreviewOptions.mustRecreate` is evaluated
+   * again afterwards, so this hook can still mark workloads for re-creation.
    */
   readonly onPreviewed?: ((preview: Preview) => Promise<void>) | undefined;
   /** Called after all checks have passed and the namespaces exist, before any other object is applied. */
@@ -112,8 +112,8 @@ async function checkAndExecute(
       event.type === "object" && isCreated(keyOf(event.object)) ? undefined : context.report(event);
     const onRecorded = async () => recorder?.start(checked);
     const record = await execute({ ...lockedContext, report }, checked, { ...options, onRecorded });
-    // Start recording the release if `execute` has not done so. It skips `onRecorded` if an image pull fails or nothing
-    // changes.
+    // `execute` does not call `onRecorded` if an image pull fails or nothing changes. Call it here, so that the release
+    // recorder is also started in those cases.
     await onRecorded();
     return { checked, preview, record };
   };
@@ -139,7 +139,7 @@ async function checkAndExecute(
       step.type === "apply" && action !== "unchanged" ? keyOf(refOf(step.manifest)) : [],
     );
     // A plan can apply an object twice, so use each object's last manifest. Skip a Compose project's LoadBalancer
-    // Services, because `reportServices` checks them.
+    // Services, because `reportComposeServices` checks them.
     const lastManifestByKey = new Map(manifestsOf(checked).map((one) => [keyOf(refOf(one)), one]));
     const exposedObjects = [...lastManifestByKey.values()].filter(
       (one) => !(isComposeProject && isLoadBalancerService(one)),
@@ -192,8 +192,8 @@ async function needsRecreation(checked: CheckedPlan, { mustRecreate }: PreviewOp
 }
 
 /**
- * Corrects the `last` preview so that it shows `createdNamespaces` as new. That preview was computed after these
- * namespaces were created, so it shows them as existing.
+ * Returns `finalPreview` with `createdNamespaces` shown as new. `finalPreview` was computed after these namespaces were
+ * created, so their changes are taken from `firstPreview`.
  */
 function withCreatedNamespaces(last: Preview, first: Preview, createdNamespaces: readonly Manifest[]): Preview {
   const keys = createdNamespaces.map((one) => keyOf(refOf(one)));

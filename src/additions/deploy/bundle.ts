@@ -37,13 +37,17 @@ export interface Bundle {
    */
   readonly generated?: Readonly<Record<string, string>> | undefined;
   /**
-   * Whether stateless Compose services start their new pod before the old pod stops (see plan/rolling_updates.ts).
-   * - true: yes. If the project is new, the setting is also saved for later deploys.
-   * - "ifNew": like true for a new project, but has no effect on an existing project.
-   * - "asRunning": only for the services that are already updated this way.
+   * Whether stateless Compose services get rolling updates, in which the new pod starts before the old pod stops (see
+   * plan/rolling_updates.ts).
+   * - true: they do. If the project is new, this also becomes its default for later deploys.
+   * - "ifNew": like true for a new project. An existing project keeps its default.
+   * - "asRunning": only the services that already have rolling updates keep them.
    */
   readonly overlapsVersions?: boolean | "ifNew" | "asRunning" | undefined;
-  /** The workloads whose running pods listen on their declared port (see `assumedPort` in plan/rolling_updates.ts). */
+  /**
+   * The workloads whose running pods were found to listen on their declared port, so that a rolling update can safely
+   * probe that port (see `assumedPort` in plan/rolling_updates.ts).
+   */
   readonly listeningWorkloads?: readonly string[] | undefined;
   /**
    * The names of the variables whose saved value would be replaced by a value from .env. The user must confirm each
@@ -62,7 +66,10 @@ export interface Bundle {
   readonly services: readonly ServiceInfo[];
   /** The object names of all Compose services, including those in inactive profiles. Empty for plain manifests. */
   readonly declared: readonly string[];
-  /** Differences from Docker Compose that nearly every project has. They are shown only at the first deploy. */
+  /**
+   * Notes about differences from Docker Compose that apply to nearly every project. They are shown only at the first
+   * deploy.
+   */
   readonly generalNotes?: readonly string[] | undefined;
   readonly notes: readonly string[];
 }

@@ -20,8 +20,8 @@ const Status = z.object({ conditions: z.array(z.object({ type: z.string(), statu
 const [pollMs, maxAttempts] = [200, 150];
 
 /**
- * Returns the API resources that discovery will list after the object is applied. The result is empty unless the object
- * is a CRD.
+ * If the object is a CRD, returns the API group and resources that it will add to discovery once it is applied. Returns
+ * an empty list for any other object.
  */
 export function definedResources({ object }: { readonly object: AnyObject }): DiscoveredGroup[] {
   const { data } = Definition.safeParse(object);

@@ -134,8 +134,8 @@ class DryRun {
     const changes = this.#changesOf(results);
     const decisions = new Map<Step, Decision>();
     for (const [step, { decision }] of resultsByStep) if (decision !== undefined) decisions.set(step, decision);
-    // The deployment record lists what earlier deploys applied. Treat an empty record as a first deploy too, because a
-    // failed first image build leaves an empty record.
+    // `observed.record` lists what earlier deploys applied. If it is missing or empty, this is the first deploy. It can
+    // be empty because a first attempt failed while building an image.
     const isFirstDeploy = !observed.record?.objects.length && !observed.record?.services.length;
     const generalNotes = isFirstDeploy ? (bundle?.generalNotes ?? []) : [];
     const preview: Preview = {
@@ -183,8 +183,9 @@ class DryRun {
     try {
       if (step.type === "apply") return await this.#checkApply(step);
       if (step.type === "delete") return await this.#checkDelete(step.target);
-      // A "close" step removes old ports or routes from a Service or an Ingress, without adding the new ones yet. A
-      // "release" step removes owner references from a PVC.
+      // Two more step types need a check:
+      // - "close" removes old ports or routes from a Service or an Ingress, without adding the new ones yet.
+      // - "release" removes owner references from a PVC.
       if (step.type === "close") {
         const live = liveObject(this.#planToCheck.observed, step.manifest);
         await applyObject(this.#context, step.manifest, { ...this.#dryRunOptions(step.manifest), live });
@@ -325,7 +326,8 @@ class DryRun {
 
   /**
    * Whether the dry run failed only because a prerequisite from the same bundle does not exist yet. It is safe to
-   * ignore a "namespace not found" error, because the server has already authorized and validated the request by then.
+   * ignore a "namespace not found" error, because the server reports it only after it has authorized and validated the
+   * request.
    */
   #isCausedByPendingPrerequisite({ kind }: Manifest, error: unknown): boolean {
     if (!(error instanceof StatusError) || describeRbacDenial(error) !== undefined) return false;

@@ -122,8 +122,8 @@ export async function readWithGenerated(
 const placeholderRandom: Random = { bytes: (length) => new Uint8Array(length), fraction: () => 0 };
 
 /**
- * Reads the files with placeholders for generated values. The real values depend on the project's name, which is known
- * only after the files are read.
+ * Reads the files. If that fails and they use generated variables, reads them again with placeholder values. The real
+ * values cannot be used yet: they are stored under the project's name, which is known only after the files are read.
  */
 export async function readWithPlaceholders(
   read: (variables: Values) => Promise<ReadResult>,

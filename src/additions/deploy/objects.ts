@@ -21,8 +21,9 @@ export interface ApplyOptions {
   readonly manager?: string | undefined;
   readonly fieldValidation?: string;
   /**
-   * Whether to restore the manifest's version of an environment variable that a user switched between `value` and
-   * `valueFrom` in the live object. `kubectl apply` fails on such a variable.
+   * A user may have switched an environment variable of the live object from `value` to `valueFrom`, or the reverse.
+   * `kubectl apply` fails in that case. If this option is set, the variable is reset to its definition in the manifest
+   * instead.
    */
   readonly resetsVariables?: boolean;
   /** Deletes a Secret key that was removed from the manifest's `stringData`. kubectl leaves such a key in place. */

@@ -15,7 +15,10 @@ export interface Change {
 export interface Preview {
   readonly namespace: string;
   readonly project?: string | undefined;
-  /** The planned change for each object. An object that failed its check may be missing from this list. */
+  /**
+   * The planned change for each object. If the preview found a problem with an object, that object may be missing from
+   * this list.
+   */
   readonly changes: readonly Change[];
   readonly notes: readonly string[];
   /** Missing permissions, invalid objects and unconfirmed hazards. The deploy proceeds only if this list is empty. */
@@ -33,7 +36,8 @@ export interface Preview {
 
 export interface PreviewOptions extends PlanOptions {
   /**
-   * The digest of an earlier preview. The apply computes the preview again, and is rejected if the digest has changed.
+   * The digest of an earlier preview. If set, the deploy computes the preview again before applying, and fails if the
+   * two digests differ.
    */
   readonly digest?: string | undefined;
   /** Whether a workload's pods must be re-created even if it is unchanged, for example after its image was rebuilt. */

@@ -35,7 +35,8 @@ export async function applyRemoval(
     if (name !== undefined && checkedPlan.plan.record !== undefined)
       await recordPodStates(lockedContext, checkedPlan.plan.record.id);
     const record = await execute(lockedContext, checkedPlan, options);
-    // `forgets` asks to also delete the project's saved files, variables and deployment record.
+    // `request.forgets` means that the removal is permanent: it also deletes the project's saved files, variables and
+    // deployment record.
     const isFullyRemoved = request.forgets && !request.workloads && record === undefined && errors.length === 0;
     if (name !== undefined && isFullyRemoved && !mayHaveData(checkedPlan))
       await deleteGeneratedValues(lockedContext.api, { namespace, name });
@@ -69,7 +70,7 @@ function mayHaveData({ observed: { record } }: CheckedPlan): boolean {
   // If there is no deployment record, assume that data remains: an earlier removal deleted the record and deliberately
   // kept the generated values.
   if (record === undefined) return true;
-  // "copy" is a read-only copy of files, and "none" is a file that is not mounted.
+  // Two types of mount hold no data: "copy" is a read-only copy of files, and "none" is a file that is not mounted.
   const isData = ({ backing }: RecordedMount) => backing.type !== "copy" && backing.type !== "none";
   const { objects, services } = record;
   return (

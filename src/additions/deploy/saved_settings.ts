@@ -1,6 +1,7 @@
 /**
- * The flags of `wherry deploy` that later commands reuse. They are stored in a Secret that is one of the project's
- * objects, so a rollback restores them together with the services. The console and Git sources update them.
+ * The flags of `wherry deploy` that later commands reuse. They are stored in a Secret that belongs to the project, so a
+ * rollback restores them together with the services. Deploys from the console and from Git sources also update these
+ * settings.
  */
 import { z } from "zod";
 import { type RestClient, resourcePath } from "../../client/rest/api_connection.ts";
@@ -77,8 +78,8 @@ export async function readSettings(api: RestClient, { name, namespace }: Project
 }
 
 /**
- * Drops the settings that a rollback has undone. If the restored release had no settings Secret, the newer Secret
- * remains as an orphan. Only its `directories` field is then still valid.
+ * Discards the settings if a rollback has undone them. A rollback to a release without a settings Secret does not
+ * delete the current Secret, but marks it as an orphan. In that case, this function keeps only `directories`.
  */
 export async function withoutRolledBackSettings(
   api: RestClient,
@@ -91,8 +92,8 @@ export async function withoutRolledBackSettings(
 }
 
 /**
- * Reads the settings from the last release, because `compose down` deletes a settings Secret that has no variables.
- * Releases are kept as long as the project has data.
+ * Reads the settings from the last saved release. This is the fallback for a missing settings Secret: `compose down`
+ * deletes that Secret if it has no variables, but keeps the releases as long as the project has data.
  */
 async function settingsOfLastRelease(api: RestClient, project: ProjectRef): Promise<SavedSettings | undefined> {
   const id = { type: "compose", ...project } as const;

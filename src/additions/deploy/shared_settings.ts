@@ -21,9 +21,10 @@ interface DeployedSettings extends DomainOptions {
 }
 
 /**
- * Adds the settings Secret to the objects that a deploy applies. For a Compose project without a domain, an existing
- * Secret is updated, but no new Secret is created. This lets `wherry compose up` keep reading variables from .env.
- * Nothing is added if the user may not read Secrets.
+ * Adds the settings Secret to the objects that a deploy applies. Nothing is added if the user may not read Secrets.
+ *
+ * For a Compose project without a domain, the Secret is only updated, never created. Saved variables override .env, so
+ * a new Secret would make `wherry compose up` ignore later edits to their values in .env.
  */
 export async function withSettings(
   api: RestClient,

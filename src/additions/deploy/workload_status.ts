@@ -27,7 +27,6 @@ export function replicaCountsOf(workload: AnyObject, kind = workload.kind): Repl
 export const isStatusCurrent = (workload: AnyObject): boolean =>
   fieldOf(workload, "status", "observedGeneration") === workload.metadata?.generation;
 
-/** Whether the condition of this type is true. */
 export const hasCondition = (object: AnyObject | undefined, type: string): boolean =>
   listAt(object, "status", "conditions").some(
     (one) => fieldOf(one, "type") === type && fieldOf(one, "status") === "True",

@@ -69,8 +69,10 @@ export function appHealth(input: HealthInput): Health {
     isBatch || replicas === undefined
       ? Math.max(active.length, kind === "Pod" && input.pods.some(hasFailed) ? 1 : 0)
       : Math.max(0, replicas - completedCount);
-  // Whether a failed pod can be ignored. For a batch app, a later Job must have succeeded. For other apps, enough pods
-  // must be ready and the failure must not be recent, unless no pods are wanted.
+  // Whether a failed pod can be ignored:
+  // - For a batch app, it can if a Job has succeeded since the pod was created.
+  // - For an app that wants no pods, it always can.
+  // - For any other app, it can if enough pods are ready and the failure is not recent.
   const isSuperseded = (pod: Observed<Pod>) =>
     isBatch
       ? lastJob !== undefined && lastJob.failure === undefined && createdAtMs(pod) <= lastJob.endedMs
@@ -116,7 +118,8 @@ export function appHealth(input: HealthInput): Health {
     input.pods.some(({ metadata }) => isWithinGrace(metadata.deletionTimestamp, nowMs));
   const hasPodProblem =
     failureDetail !== undefined || (active.length < wanted && !awaitsPods && failingOrStartingPods.length === 0);
-  // A failing pod of an operator counts as degraded, not down, because the operator's other pods may still be serving.
+  // If the app is a single pod that has a controller (such as an operator), a failure counts as degraded rather than
+  // down. The controller's other pods may still be serving.
   const isOperatorPod =
     kind === "Pod" && input.pods.some(({ metadata }) => metadata.ownerReferences?.some(isController));
   const isRunning = ({ status }: Observed<Pod>) => status.containerStatuses?.every(({ state }) => state?.running);
@@ -188,8 +191,8 @@ function podProblem(pod: Observed<Pod>): string {
 const firstPodGraceMs = 60_000;
 
 /**
- * Whether the Job should have a pod but has none. This happens if the API server rejects the Job's pods, and no Job
- * condition reports that.
+ * Whether the Job should have a pod but has none. This detects that the API server rejects the Job's pods, which the
+ * Job's conditions do not show.
  */
 function hasNoPodYet({ spec, status }: Observed<Job>): boolean {
   const expectsNoPods = spec.suspend === true || spec.parallelism === 0 || spec.managedBy !== undefined;

@@ -7,7 +7,10 @@ export interface Diagnosis {
   readonly namespace: string | undefined;
   /** A summary such as "0 of 2 pods ready". */
   readonly state: string;
-  /** True if no problem was found. Unlike `health`, this is also set for a node or a deleted object. */
+  /**
+   * True if no problem was found. Every diagnosis has this field, whereas `health` is absent for a node or a deleted
+   * object.
+   */
   readonly healthy: boolean;
   /**
    * The app's health, as `wherry status`, `wherry doctor` and the console report it. Absent for a node or a deleted

@@ -66,11 +66,15 @@ export interface Subject {
 export interface WorkloadView extends Subject {
   readonly uid: string;
   readonly createdAt?: string | undefined;
-  /** Undefined for kinds without a replica count, such as DaemonSets and Jobs. */
+  /** The desired number of pods. Undefined if there is no such number, as for a Job. */
   readonly replicas: number | undefined;
   readonly template: DeepReadonly<PodSpec>;
+  /** The labels of the pod template. */
   readonly labels: Readonly<Record<string, string>>;
-  /** The names of its ReplicaSets, Jobs and similar dependents, whose events count as the workload's. */
+  /**
+   * The names of the workload's dependents, such as ReplicaSets and Jobs. Their events are treated as events of the
+   * workload.
+   */
   readonly dependentNames: readonly string[];
   /** Its pod templates, from the oldest to the current one. Empty if the kind has no revision history. */
   readonly revisions: readonly Revision[];
@@ -90,8 +94,8 @@ export interface Revision {
   readonly number: number;
   readonly atMs: number;
   /**
-   * True if `atMs` is only a lower bound. This can happen after a rollback, which reuses an older revision together
-   * with its creation time.
+   * True if the revision may have been rolled out later than `atMs`. A rollback reuses an old revision without updating
+   * its creation time, so the time of a rollback may be unknown.
    */
   readonly isTimeUnknown?: boolean;
   readonly template: DeepReadonly<PodSpec>;

@@ -21,8 +21,8 @@ const stallTimeoutMs = 120_000;
 const progressing: RolloutStatus = { state: "progressing", reason: "its pods are being replaced" };
 
 /**
- * Returns the state of the workload's rollout. The state "held" means that the rollout waits on purpose. Returns
- * undefined if the rollout is complete, or if this kind has no rollouts.
+ * Returns the state of the workload's rollout. The state "held" means that the rollout is paused or uses the OnDelete
+ * strategy. Returns undefined if the rollout is complete, or if this kind has no rollouts.
  */
 export function rolloutOf(
   kind: string,
@@ -45,8 +45,8 @@ function deploymentRollout({ spec, status }: Observed<Deployment>, nowMs: number
   const { replicas = 0, updatedReplicas = 0, conditions = [] } = status;
   if (updatedReplicas >= (spec.replicas ?? 1) && replicas <= updatedReplicas) return undefined;
   if (spec.paused === true) return { state: "held", reason: "its rollout is paused" };
-  // Trust the controller's condition even if there are fewer replicas than desired. This happens with a one-shot
-  // Compose service, whose pod exits and is not replaced.
+  // If the controller reports the rollout as complete, believe it even if there are fewer replicas than desired. That
+  // is normal for a one-shot Compose service, whose pod exits and is not replaced.
   const isComplete =
     conditions.some(({ reason }) => reason === "NewReplicaSetAvailable") && replicas <= updatedReplicas;
   const failure = conditions.find(({ type, status }) => type === "ReplicaFailure" && status === "True");

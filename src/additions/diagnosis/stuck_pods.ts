@@ -56,7 +56,8 @@ export function stuckPodFindings(state: StorageState): Finding[] {
  */
 function stuckPodsByNode(state: StorageState) {
   const { nodes, pods: allPods, volumes = [] } = state;
-  // The pods whose replicated volume has its writable data on a lost node.
+  // A replicated volume's "holder" is the node that has its writable data. These pods use a volume whose holder is
+  // lost.
   const podsOfLostVolumes = lostHolderProblems(state).flatMap(({ pods }) => pods);
   const nodeLocalVolumes = localVolumes(volumes);
   return nodes.filter(isUnreachable).flatMap(({ metadata: { name: node } }) => {

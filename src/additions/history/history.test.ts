@@ -70,8 +70,8 @@ class HistoryFixture {
   }
 
   /**
-   * Returns the history as "MESSAGE TOTAL_COUNT" strings. An entry's `before` field counts the earlier Events that were
-   * merged into it.
+   * Returns the history as "MESSAGE TOTAL_COUNT" strings. An entry can merge several similar Events: `count` is the
+   * count of the newest Event, and `before` is the sum for the earlier ones.
    */
   async read(sinceMs = 0) {
     const all = await this.clock.complete(

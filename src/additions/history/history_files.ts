@@ -25,8 +25,8 @@ interface Segment {
 }
 
 /**
- * The current day's files are compacted once there are more than `maxSegmentsPerDay`. A day is not compacted if one of
- * its files reaches `maxCompactedInputBytes`, because decompressing that file takes too much memory.
+ * The current day is compacted once it has more than `maxSegmentsPerDay` files. A day is never compacted if one of its
+ * files has a size of `maxCompactionInputBytes` or more, because decompressing that file takes too much memory.
  */
 const [maxSegmentsPerDay, maxCompactedInputBytes] = [24, 256 * 1024];
 /** The limit on a file's decompressed size. It is far more than is ever written. */
@@ -44,7 +44,10 @@ function segmentOf(file: string): Segment | undefined {
 }
 const fileOf = ({ from, to, revision }: Omit<Segment, "file">) => `v1-${from}-${to}-${revision}.jsonl.gz`;
 
-/** Whether `other` has already been merged into `compacted`. Only a compacted file spans a range of time. */
+/**
+ * Whether `other` has already been merged into `compacted`. A compacted file is recognised by its time range: in all
+ * other files, `from` equals `to`.
+ */
 const supersedes = (compacted: Segment, other: Segment) =>
   compacted.file !== other.file &&
   compacted.from <= other.from &&

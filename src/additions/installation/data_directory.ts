@@ -81,8 +81,8 @@ const identifyingPathGroups = [
 /** Matches the files in pki/ that a node writes while it joins a cluster. */
 const joinKeyPattern = /^(peer\.(key|crt)|node\.key|ca\.sha256)$/;
 /**
- * The entries that uninstall removes last, in this order, so that the directory is still recognized after an
- * interrupted uninstall.
+ * The entries that uninstall removes last, in this order. They identify a data directory, so an interrupted uninstall
+ * can be run again.
  */
 const removedLast = ["pki", "cluster-uid", installationRecordFile];
 
@@ -135,7 +135,10 @@ async function saveKeptPaths(disk: Disk, dataDir: string, paths: readonly string
   else await disk.writeFileAtomic(`${dataDir}/${keepFile}`, new TextEncoder().encode(`${paths.join("\n")}\n`));
 }
 
-/** Removes missing paths from the keep file, so that uninstall deletes what the node later creates there. */
+/**
+ * Updates the keep file by dropping the paths that no longer exist. If the node later creates such a path, the path
+ * belongs to the node, and uninstall must remove it.
+ */
 async function forgetMissingPaths(disk: Disk, dataDir: string): Promise<void> {
   const listed = await keptPathsIn(disk, dataDir);
   const present: string[] = [];
@@ -179,7 +182,7 @@ export async function protectExistingEntries(disk: Disk, dataDir: string): Promi
   const entries = await entriesWithWherryNames(disk, dataDir).catch(() => []);
   if (entries.length === 0 || (await isDataDirectory(disk, dataDir, entries))) return undefined;
   const existing: string[] = [];
-  // Skip the files that the node overwrites, because they belong to the node afterwards.
+  // Do not protect these three files. The node overwrites them, so uninstall can treat them as the node's own.
   for (const name of entries.filter((entry) => !["lock", "kubeconfig.yaml", installationRecordFile].includes(entry))) {
     const files = await disk.list(`${dataDir}/${name}`).catch(() => undefined);
     const isEmpty = files?.every((file) => file === "lost+found");

@@ -54,8 +54,8 @@ export async function findLocalNode(
     flags.dockerHost ??
     (environment.WHERRY_DOCKER_HOST ||
       settings["docker-host"] ||
-      // Use the shell's DOCKER_HOST only if installation.json describes no node. An installed node without a
-      // docker-host setting uses the default socket.
+      // Use the shell's DOCKER_HOST only if no node is recorded in installation.json. A recorded node that has no
+      // docker-host setting uses the default socket, whatever the shell says.
       (record?.role === undefined && environment.DOCKER_HOST) ||
       defaultDockerHost);
   return { dataDir, dockerHost, settings, record, isService };

@@ -103,8 +103,8 @@ export function isNestedIn(inner: UngroupedItem, outer: UngroupedItem): boolean 
 }
 
 /**
- * Returns exclude patterns for the excluded mounts inside `outer`, such as a media library. Otherwise they would be
- * backed up as part of their parent directory.
+ * Returns an exclude pattern for each mount that is inside `outer` and is excluded from backups, such as a media
+ * library. Without the pattern, that mount would still be backed up as part of `outer`.
  */
 function nestedExcludePatterns(outer: UngroupedItem, items: readonly UngroupedItem[]): string[] {
   return items
@@ -120,8 +120,9 @@ export function mountAnnotationProblems(workload: Workload): string[] {
   const { namespace, name, annotations, spec } = workload;
   const writableNames = writableMounts(workload).flatMap(({ names }) => names);
   const mounts = [...spec.containers, ...(spec.initContainers ?? [])].flatMap(({ volumeMounts = [] }) => volumeMounts);
-  // Two kinds of entries have no effect but are not errors: a PVC in the include list, and a read-only host path in the
-  // skip list. This function returns the names of either the host paths (`true`) or the PVCs (`false`).
+  // Returns every name by which an annotation can refer to a host path (if `isHostPath` is true) or to a PVC (if it is
+  // false). These names let the check accept two kinds of harmless entries: a PVC in the include list, and a read-only
+  // host path in the skip list.
   const volumeNamesOf = (isHostPath: boolean) =>
     (spec.volumes ?? [])
       .filter(({ hostPath, persistentVolumeClaim }) => (isHostPath ? hostPath : persistentVolumeClaim) !== undefined)

@@ -22,7 +22,8 @@ type Volume = Observed<PersistentVolume>;
 type Claim = Observed<PersistentVolumeClaim>;
 
 /**
- * Whether the volume is bound to the claim. This checks `claimRef`, because any user can write a claim's `volumeName`.
+ * Whether the volume is bound to the claim, according to the volume's `claimRef`. The claim's `volumeName` is not used,
+ * because a user can set it to any volume.
  */
 export function isBoundTo({ metadata }: Claim, { spec: { claimRef } }: Volume): boolean {
   if (claimRef?.namespace !== metadata.namespace || claimRef?.name !== metadata.name) return false;
@@ -114,8 +115,9 @@ export function volumeItems(
     if (claim === undefined) return [{ ...common, kind: "volume", id: `volume/${metadata.name}` }];
     if (imageVolume === undefined)
       return [{ ...common, kind: "claim", id: claimItemId(namespace ?? "", claim.metadata.name) }];
-    // Each replica of a service has its own image volumes, so add the replica's rank to the ID. The oldest replica gets
-    // no suffix, and the others get #1, #2 and so on. `slot` identifies a replica, and sorts by age.
+    // Each replica of a service has its own image volumes, so the ID must tell the replicas apart. The oldest replica
+    // gets no suffix, and the others get #1, #2 and so on. `slot` is the replica's ID, and an older replica has a lower
+    // ID.
     const rank = claimedImageVolumes.filter(
       (other) => isSameService(other, imageVolume) && other.path === imageVolume.path && other.slot < imageVolume.slot,
     ).length;

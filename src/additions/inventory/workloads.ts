@@ -42,8 +42,8 @@ export interface Workload {
   /** Absent for a template. */
   readonly pod?: Observed<Pod>;
   /**
-   * True if the workload has no pod and that is normal. This applies to CronJobs, DaemonSets and scaled-down
-   * controllers.
+   * True if the workload has no pod and is not expected to have one at all times. This applies to CronJobs, DaemonSets
+   * and scaled-down controllers.
    */
   readonly isIdle: boolean;
 }

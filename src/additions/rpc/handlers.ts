@@ -35,8 +35,8 @@ export class NodeRpcServer implements OperationHandlers {
   }
 
   /**
-   * Makes requests fail with 503 and this reason, unless the operation is marked `isAlwaysAvailable`. Used on a server
-   * without a kubelet, because the other operations need the kubelet's volumes.
+   * Makes requests fail with 503 and this reason, unless the operation is marked `isAlwaysAvailable`. A server that
+   * runs no kubelet calls this, because all operations without that mark need the kubelet's volumes.
    */
   disable(reason: string): void {
     this.#unavailableReason = reason;

@@ -19,13 +19,16 @@ import type { SourceStatus, Trial } from "./source.ts";
 import type { StoredSource } from "./stored_source.ts";
 
 /**
- * Returns the trial for a commit that is about to be applied. A trial is the period after a deploy in which a failure
- * causes a rollback to an earlier release, the "fallback". A possible data migration prevents that rollback. If the
- * previous commit's trial is still open, there are three cases:
- * - The previous commit is not healthy yet. Its trial continues, so that the fallback remains a release that worked.
- * - The new commit changes no workload, Service or Ingress. The trial continues, because its pods can still fail.
- * - Otherwise a new trial starts. It stores the old trial as `interrupted`, and also watches that trial's workloads.
- * Returns undefined if there is nothing to watch.
+ * Returns the trial for a commit that is about to be applied, or undefined if there is nothing to watch.
+ *
+ * A trial is the period after a deploy in which a failure causes a rollback to an earlier release, the "fallback".
+ * There is no rollback if the deploy may have migrated the app's data.
+ *
+ * If the previous commit's trial has not ended, there are three cases:
+ * - If the previous commit is not healthy yet, the old trial continues, so that the fallback remains a working release.
+ * - If the new commit changes no workload, Service or Ingress, the old trial continues, because the same pods keep
+ *   running and can still fail.
+ * - Otherwise a new trial starts. It saves the old trial as `interrupted`, and also watches the old trial's workloads.
  */
 export async function nextTrial(
   attempt: AttemptContext,
@@ -49,8 +52,8 @@ export async function nextTrial(
     const { startedAt, fallback } = trial;
     return { startedAt, fallback, migration, interrupted, workloads: watchedObjects(trial.workloads, changes) };
   }
-  // Only the latest release can be the fallback, and only if it succeeded and was the last thing applied. A failed
-  // release or an unrecorded apply may have migrated the data, so going further back is unsafe.
+  // The fallback is the latest release, provided that it succeeded and nothing was applied after it. Otherwise there is
+  // no fallback, because a failed release, or an apply that was not recorded as a release, may have migrated the data.
   const isRecorded = applied === undefined || applied.hasRelease === true;
   const fallback = isRecorded && releases[0]?.outcome === "deployed" ? releases[0] : undefined;
   if (workloads.length === 0) return undefined;
@@ -108,7 +111,8 @@ export async function markTrialReleases(
   if (deployment === undefined || trial === undefined) return;
   const isAffected = ({ source, restores, at, commit }: Release, isCurrent: boolean) =>
     source === name &&
-    // Skip a release that a rollback created, unless it restored a release newer than the fallback.
+    // A rollback also creates a release, and `restores` is the number of the release that it went back to. Skip
+    // rollbacks to the fallback or to an even older release.
     (restores === undefined || restores > (trial.fallback ?? restores)) &&
     at >= trial.startedAt &&
     (outcome === "failed" || (isCurrent && commit?.id === applied?.commit.id));

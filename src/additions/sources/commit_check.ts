@@ -28,8 +28,9 @@ export class NeedsApproval extends SourceError {
 }
 
 /**
- * Throws if the preview has problems other than hazards. The message lists `switchHazards` (see `projectSwitchHazards`)
- * first, because renaming a project causes follow-on errors such as invalid selectors.
+ * Throws if the preview has problems other than hazards. `switchHazards` are the hazards of switching to a different
+ * project (see `projectSwitchHazards`). The error message lists them first, because such a switch is often the cause of
+ * the other problems, such as invalid selectors.
  */
 export function requireNoProblems({ problems, hazards }: Preview, switchHazards: readonly Hazard[] = []): void {
   const texts = hazards.map(hazardText);
@@ -42,7 +43,10 @@ export function requireNoProblems({ problems, hazards }: Preview, switchHazards:
   );
 }
 
-/** Throws NeedsApproval if any hazard's ID is not in `allow`. `nextStep` tells the user how to confirm the hazards. */
+/**
+ * Throws NeedsApproval if any hazard's ID is not in `confirmedIds`. `nextStep` tells the user how to confirm the
+ * hazards.
+ */
 export function requireConfirmed(hazards: readonly Hazard[], allow: readonly string[], nextStep: string): void {
   const unconfirmed = hazards.filter(({ id }) => !allow.includes(id));
   if (unconfirmed.length === 0) return;
@@ -87,8 +91,8 @@ export function unrecordedOwnerHazards(bundle: Bundle, others: readonly StoredSo
 
 /**
  * Returns a hazard if a new source omits settings, such as `--host`, that an earlier deploy saved for the project. The
- * source does not inherit those settings, because any editor of the namespace can change them, and the source may have
- * more permissions than that editor.
+ * source does not inherit saved settings, because that would allow privilege escalation: any user who can edit the
+ * namespace can change them, and the source may deploy with more permissions than that user has.
  */
 export function droppedSettingsHazards(
   { project }: Bundle,

@@ -35,8 +35,8 @@ export interface SourceContext {
   readonly random: Random;
   readonly log: Log;
   /**
-   * A client with administrator permissions. It is used only for the Secrets that store sources and the list of
-   * built images, never for a repository's objects.
+   * A client with administrator permissions. It is used only to access the Secrets that store sources, and to access
+   * the list of built images. It is never used for the objects in a repository.
    */
   readonly client: Client;
   readonly signingKey: Uint8Array;

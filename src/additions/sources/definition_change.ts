@@ -18,10 +18,10 @@ export function withChange(before: DraftDefinition, change: SourceChange): Draft
   const { url = spec.url, ref = spec.ref, path = spec.path, profiles = spec.profiles, prune = spec.prune } = change;
   const { intervalSeconds = spec.intervalSeconds, autoRollback = spec.autoRollback } = change;
   const { host = spec.host, tls = spec.tls, port = spec.port, buildsNamedImages = spec.buildsNamedImages } = change;
-  // Without a domain, drop the stored TLS mode. But keep a mode that this change sets, so that `resolveDomain` reports
-  // it as an error.
+  // The TLS mode needs a domain (`host`), so drop the stored mode if there is none. If the change itself sets a mode
+  // without a domain, keep the mode so that `resolveDomain` rejects it.
   const dropsTls = !host && change.tls === undefined;
-  // Likewise drop a Compose project's port, because it is only used for the domain.
+  // Treat a Compose project's port in the same way, because the port only selects where the domain's traffic goes.
   const dropsPort = !host && !before.isDockerfileApp && change.port === undefined;
   const optionalSettings = {
     ...(autoRollback === undefined ? {} : { autoRollback }),
@@ -51,8 +51,8 @@ function serverOf(url: string): string {
 }
 
 /**
- * Returns the stored credentials that still apply after the change. They are used for another host, port or protocol
- * only if `keepCredentials` is set.
+ * Returns the stored credentials that still apply after the change. If the new URL has a different host, port or
+ * protocol, the credentials are kept only if `keepCredentials` is true.
  */
 function keptCredentials({ spec, credentials }: DraftDefinition, url: string, change: SourceChange): Credentials {
   if (change.keepCredentials !== undefined) return change.keepCredentials ? credentials : {};

@@ -94,8 +94,8 @@ function overrideOf(
         const message = `its variable ${overridingVariable.name} was set in the cluster, and overrides the value in Git`;
         return { field: field(`env[${overridingVariable.name}]`), message, command: unsetCommand };
       }
-      // Skip these fields for a bare Pod. They are immutable there, so a difference comes from admission and not from a
-      // manual edit.
+      // Do not compare `command` and `args` for a bare Pod. They are immutable in a Pod, so any difference comes from
+      // admission and not from a manual edit.
       const keys = manifest.kind.kind === "Pod" ? [] : (["command", "args"] as const);
       const overridingField = keys.find((key) => container[key]?.length && inGit[key] === undefined);
       if (overridingField !== undefined) {
@@ -114,8 +114,8 @@ function workloadPodSpec(object: AnyObject) {
 type Container = NonNullable<ReturnType<typeof podSpecOf>>["containers"][number];
 
 /**
- * Returns the names of the variables that the container gets through `envFrom` from Secrets and ConfigMaps in the same
- * commit.
+ * Returns the names of the variables that the container gets through `envFrom`. Only the Secrets and ConfigMaps in
+ * `manifests` are considered.
  */
 function envFromVariableNames(
   { envFrom }: Container,

@@ -15,7 +15,10 @@ import type { RecordedObject } from "../deploy/record/record.ts";
 import type { LiveWorkload } from "../deploy/releases/workloads.ts";
 import type { AwaitedJob, Rollout } from "./source.ts";
 
-/** How long to wait for a deleted Job's event, which the controller writes shortly after the Job's status. */
+/**
+ * How long to wait for the Event that gives a deleted Job's result. The Job controller writes that Event shortly after
+ * it updates the Job's status.
+ */
 const eventDelayMs = 15_000;
 
 /** Returns the applied Jobs that have `ttlSecondsAfterFinished` and whose result is not known yet. */
@@ -53,11 +56,11 @@ export async function checkExpiringJobs(
     const workload = workloads.find((one) => keyOf(one.ref) === keyOf(object));
     const live = workload?.object;
     if (live !== undefined) {
-      // Keep tracking the Job until it succeeds. A failure needs no entry yet, because the caller reports it for as
-      // long as the Job exists.
+      // Keep tracking the Job until it succeeds. A failed Job gets no entry in `rollouts` here, because the caller
+      // reports failed Jobs itself for as long as they exist.
       if (!isFinished(live) || fieldOf(live, "status", "completionTime") === undefined) awaited.push(job);
-      // Report a pending result if the Job looks unfinished but has no active pod. Its status may be stale, because it
-      // was read before the pods.
+      // If the Job looks unfinished but has no active pod, report that its result is not known yet. The Job was read
+      // before its pods, so it may have finished in between.
       const hasNoActivePod = workload?.health?.pods.every(({ status }) =>
         /^(Succeeded|Failed)$/.test(status.phase ?? ""),
       );

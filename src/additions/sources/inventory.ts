@@ -1,7 +1,7 @@
 /**
- * The inventory of a Git source: the list of objects that it has applied. The inventory can be trusted, because it is
- * stored in the source's Secret. A similar list in the app's namespace (the deployment record) can be edited by that
- * namespace's users.
+ * The inventory of a Git source: the list of objects that it has applied. An entry has a `uid` only if the source
+ * created the object. The deployment record has a similar list, but is stored in the app's namespace, where users can
+ * edit it. The inventory is stored in the source's Secret, so it can be trusted.
  */
 import { keyOf, objectReference } from "../deploy/manifest.ts";
 import type { Change } from "../deploy/preview.ts";

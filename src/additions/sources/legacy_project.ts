@@ -15,9 +15,9 @@ import type { SourceObject } from "./source.ts";
 import type { StoredSource } from "./stored_source.ts";
 
 /**
- * Fills in the missing UIDs of objects that no one but this source has written. UIDs can be missing after an
- * interrupted apply, or after the source was removed and added again. (In older releases, that was the only way to
- * change its URL.)
+ * Fills in missing UIDs from the live objects, but only for objects that no other field manager has written. UIDs can
+ * be missing after an interrupted apply, or after the source was removed and added again, which older releases required
+ * for changing its URL.
  */
 export async function withCreatedUids({ api, manager }: AttemptContext, objects: Inventory): Promise<Inventory> {
   const found = await observeObjects(
@@ -52,8 +52,8 @@ export async function recordWithoutCommit(
 }
 
 /**
- * Returns the running Compose project if `bundle` would replace it with a differently named deployment. `project` may
- * be the original name or its normalized label value.
+ * Returns the ID of the Compose project `project`, which an older release deployed, if `bundle` would replace it under
+ * a different name. `project` may be the project's original name or the normalized name from its label.
  */
 export function replacedLegacyProject(project: string | undefined, bundle: Bundle): DeploymentId | undefined {
   if (project === undefined || [bundle.project, bundle.projectName].includes(project)) return undefined;

@@ -43,8 +43,8 @@ export interface RejectedCommit {
 }
 
 /**
- * A source definition whose namespace may be unknown. While a source is being added, the namespace can depend on its
- * files.
+ * A source definition whose namespace may not be known yet. The namespace of a new source can depend on the
+ * repository's files, which must be read first.
  */
 export type DraftDefinition = Omit<Definition, "namespace"> & { readonly namespace: string | undefined };
 
@@ -135,7 +135,8 @@ async function readCommit(
   const { spec, variables, namespace, type, isDockerfileApp } = draft;
   const { profiles, host, tls, port, buildsNamedImages } = spec;
   const input = { type, isDockerfileApp, profiles, host, tls, port, buildsNamedImages, defaultProject: name };
-  // A "guest" is a Compose service that runs in another service's pod.
+  // A "guest" is a Compose service that runs in another service's pod. Keep the guests that are already running, even
+  // if the current profiles do not select them.
   const reader = withRunningGuestsPreserved(api, context.inputReader ?? readInThisProcess, namespace);
   const readWith = (values: DraftDefinition["variables"], images?: Images) =>
     files.read(reader, { ...input, variables: values, images });

@@ -23,8 +23,9 @@ const storeRetryDelayMs = 5000;
 /** The maximum interval between workload health checks, regardless of the repository's poll interval. */
 const workloadCheckIntervalMs = 60_000;
 /**
- * The health check interval during a trial, the period in which a new commit can be rolled back. It is short so that
- * crashes are not missed: a container that restarts immediately is reported as failing for only ten seconds.
+ * The health check interval while a new commit is on "trial", meaning that it can still be rolled back. The interval
+ * must be short to notice every crash, because a container that restarts immediately is reported as failing for only
+ * ten seconds.
  */
 const trialCheckIntervalMs = 5000;
 
@@ -132,8 +133,8 @@ export class Poller {
     let nextPollMs = clock.monotonicMs();
     let progressChecks = 0;
     while (!signal.aborted) {
-      // Give each iteration its own signal. Aborting it afterwards frees the signals that the iteration's requests
-      // derived from it.
+      // Each request derives a child signal, which stays in memory until its parent is aborted. So use a separate
+      // parent signal for each iteration, and abort it afterwards.
       const poll = childAbortController(signal);
       const seenCount = sync.trigger.count;
       const isDue = nextPollMs <= clock.monotonicMs();
@@ -151,8 +152,8 @@ export class Poller {
       const waitMs = progressChecks === 0 ? intervalMs : Math.min(progressChecks * 200, 5000);
       const untilPollMs = nextPollMs - clock.monotonicMs();
       await sync.trigger.sleep(clock, Math.max(0, Math.min(waitMs, untilPollMs)), seenCount, signal);
-      // Poll next if the trigger fired, or if the sleep was meant to last until the next poll. Set the time explicitly,
-      // because a timer may fire slightly early.
+      // Make the next iteration a poll if a poll was triggered, or if the loop has just slept until the poll time. In
+      // the second case, `nextPollMs` may still be in the future, because a timer can fire slightly early.
       if (untilPollMs <= waitMs || sync.trigger.count !== seenCount) nextPollMs = clock.monotonicMs();
     }
   }

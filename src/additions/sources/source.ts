@@ -101,14 +101,14 @@ export const SourceChange = z
     port: Port.nullable(),
     credentials: Credentials,
     /**
-     * Applies if `url` points to a different server: true sends the stored credentials to that server, and false
-     * deletes them.
+     * Used only if the change points `url` at a different Git server. If true, the stored credentials are kept and sent
+     * to the new server. If false, they are deleted.
      */
     keepCredentials: z.boolean(),
     variables: z.record(variableName, z.string().nullable()),
     /** Confirms that a source created by another user will run with the caller's permissions from now on. */
     takeOver: z.boolean(),
-    /** The IDs of the hazards that are confirmed, for the newest commit only. */
+    /** The IDs of the hazards that the user confirms. The confirmation applies only to the newest commit. */
     allow: hazardIds,
   })
   .partial();
@@ -135,7 +135,7 @@ export type NewSource = z.infer<typeof NewSource>;
 /** The body of a POST to NAME/approve. */
 export const Approval = z.strictObject({
   commit: z.string().regex(/^[0-9a-f]{7,64}$/, "must be at least the first 7 characters of a commit's ID"),
-  /** The IDs that the user has seen. The request is rejected if the commit has any other hazard. */
+  /** The IDs of the hazards that the user has seen. The request is rejected if the commit has any other hazard. */
   hazards: hazardIds.optional(),
   takeOver: z.boolean().optional(),
 });
@@ -177,8 +177,8 @@ const Drift = z.object({
   isMissing: z.boolean(),
   fields: z.array(z.string()),
   /**
-   * Set if the app is stopped, or if a setting in the cluster overrides Git. `command` reverts the override, because a
-   * sync alone might not.
+   * Set if the app is stopped, or if a setting in the cluster overrides Git. A sync might not undo such an override, so
+   * `command` gives the user a command that does.
    */
   override: z.object({ message: z.string(), command: z.string() }).optional(),
 });
@@ -212,11 +212,14 @@ const OpenTrial = z.object({
 });
 
 const Trial = OpenTrial.extend({
-  /** The previous commit's trial, if this commit was deployed before that trial ended. A rollback resumes it. */
+  /**
+   * The previous commit's trial, if it was still running when this commit was deployed. If this commit is rolled back,
+   * that trial resumes.
+   */
   interrupted: OpenTrial.optional(),
   /**
-   * True if the workloads run, but the apply had other errors. The trial is kept only so that the next commit can
-   * continue it.
+   * True if the workloads passed the trial, but the apply itself had errors. The trial then stays in the status, so
+   * that the next commit can continue it.
    */
   hasPassed: z.boolean().optional(),
   /** Why the applied commit failed. Cleared when the rollback finishes or the workloads recover. */
@@ -287,7 +290,9 @@ export const SourceStatus = z.object({
   isDriftUnknown: z.boolean().optional(),
   /** Objects that are no longer in the repository, but still exist. */
   removed: z.array(SourceObject).default([]),
-  /** The objects of the applied commit, and the removed ones. `uid` is set if this source created the object. */
+  /**
+   * The objects of the applied commit, plus the objects in `removed`. `uid` is set if this source created the object.
+   */
   objects: z.array(SourceObject.extend({ uid: z.string().optional() })).default([]),
   notes: z.array(z.string()).default([]),
 });
@@ -333,7 +338,7 @@ export const SourceList = z.object({ items: z.array(Source) });
 export const BuildLogPage = z.object({
   /** The build's ID, or "" if there is no log. If it is not the requested ID, `text` starts at the beginning. */
   build: z.string(),
-  /** Complete lines. They come from the repository's code, so they are untrusted. */
+  /** Complete log lines. They are untrusted, because the repository's build steps print them. */
   text: z.string(),
   offset: z.number(),
   isRunning: z.boolean(),
@@ -345,7 +350,7 @@ export const SourceInspection = z.object({
   name: z.string(),
   commit: Commit,
   detected: z.enum(["compose", "dockerfile", "manifests"]).optional(),
-  /** Why the files cannot be deployed with these settings. `variables` is valid even then. */
+  /** Why the files cannot be deployed with these settings. `variables` is filled in even if there is a problem. */
   problem: z.string().optional(),
   namespace: z.string().optional(),
   services: z.array(z.object({ name: z.string(), isBuilt: z.boolean() })),

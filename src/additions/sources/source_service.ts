@@ -1,8 +1,9 @@
 /**
  * Implements the API operations on Git sources (repositories that Wherry deploys from). Every method authorizes its
- * caller, and throws StatusError or SourceError on failure. A source runs with the permissions of its "user". A
- * "hazard" is a risky change in a commit that must be confirmed. A source's `revision` is a random token, and changing
- * it triggers a sync.
+ * caller, and throws StatusError or SourceError on failure. Terms:
+ * - A source's "user" is the identity whose permissions the source deploys with.
+ * - A "hazard" is a risky change in a commit. It must be confirmed before the commit is applied.
+ * - A source's `revision` is a random token, not a Git revision. Changing it triggers a sync.
  */
 
 import { nameSuffix } from "../../env/random.ts";
@@ -120,8 +121,9 @@ export class SourceService {
 
   async #draftOf(request: NewSource) {
     const { url, name = nameFromUrl(url), namespace, defaultNamespace = "default" } = request;
-    // Authorize before connecting to the repository. Without an explicit namespace, this check is preliminary:
-    // `#validateDraft` repeats it for the namespace that the files specify.
+    // Authorize the caller before connecting to the repository. If the request has no namespace, the repository's files
+    // determine it, so it is not known yet. For now, accept permission in either likely namespace: the one named after
+    // the source, or the default. `#validateDraft` checks the actual namespace later.
     if (namespace !== undefined) this.#authorize("create", namespace);
     else if (name === "" || !this.#isAllowed("create", name)) this.#authorize("create", defaultNamespace);
     parseRepositoryUrl(url);
@@ -156,13 +158,13 @@ export class SourceService {
   }
 
   /**
-   * Approves the commit that is waiting for approval. Only the hazards that the leader has already reported are
-   * confirmed.
+   * Approves the commit that is waiting for approval. This confirms only the hazards that are already listed in the
+   * source's status.
    */
   async approve(name: string, request: Approval): Promise<StoredSource> {
     const source = await this.getForUpdate(name);
-    // Keep the source's user if an administrator approves, so that the repository does not gain administrator
-    // permissions.
+    // The approver normally becomes the source's user. An administrator does so only with `takeOver`, so that the
+    // repository does not gain administrator permissions by accident.
     const keepsUser = this.#isAdmin() && request.takeOver !== true;
     const user = keepsUser ? source.definition.user : await this.#userAfterUpdate(source, request.takeOver);
     const { status, pausedBy } = source;
@@ -228,8 +230,8 @@ export class SourceService {
 
   pause(name: string): Promise<StoredSource> {
     return this.#modify(name, "patch", ({ revision, pausedBy, definition: { user } }) => {
-      // Only the source's user or an administrator may overwrite `pausedBy`. Otherwise anyone could gain the right to
-      // resume a source by pausing it a second time.
+      // The user named in `pausedBy` may resume the source. So if the source is already paused, only its user or an
+      // administrator may overwrite that name. Otherwise, a caller could gain the right to resume by pausing again.
       const mayReplace = this.#isAdmin() || this.#caller.name === user.name;
       return { control: { revision, pausedBy: (mayReplace ? undefined : pausedBy) ?? this.#caller.name } };
     });
@@ -301,12 +303,12 @@ export class SourceService {
           ? [...unrecordedOwnerHazards(bundle, others), ...droppedSettingsHazards(bundle, saved, draft)]
           : projectSwitchHazards(source.status.deployment, bundle);
       requireNoProblems(previewResult, sourceHazards);
-      // Skip the commit's hazards if the change does not affect the deployed objects, such as a new poll interval. The
-      // hazards stay unconfirmed, but do not block the change.
+      // Some settings, such as the poll interval, do not affect the deployed objects. Changing them is allowed even if
+      // the newest commit has hazards. Those hazards stay unconfirmed.
       const skipsHazardCheck =
         source !== undefined && allow.length === 0 && deploysSameObjects(source.definition, draft);
-      // Ignore unconfirmed data hazards for a Dockerfile app, because its volumes are not known until it is built. The
-      // leader checks them after the build.
+      // If the app is built from a Dockerfile alone, its volumes are not known until the image is built. So do not
+      // require confirmation of its data-loss hazards here. The leader checks for them after the build.
       const { isDockerfileApp, domain } = loaded;
       const knownHazards = previewResult.hazards.filter(
         ({ id, kind }) => !isDockerfileApp || kind !== "data" || allow.includes(id),
@@ -316,12 +318,13 @@ export class SourceService {
       const ids = hazards.map(({ id }) => id);
       const flags = ids.map((id) => `--allow ${id}`).join(" ");
       requireConfirmed(hazards, allow, `Nothing was changed. To accept that, add: ${flags}`);
-      // The newest commit renames the project but is not approved yet, so keep the stored project name.
+      // For an existing source, `sourceHazards` means that the newest commit switches to another project. That switch
+      // has not been confirmed, so keep the stored project name.
       if (skipsHazardCheck && sourceHazards.length > 0)
         return { ...source.definition, ...draft, namespace, approval: undefined };
       const approval = ids.length === 0 ? undefined : { commit: commit.id, revision, hazards: ids };
       const type = project === undefined ? "manifests" : "compose";
-      // Store the domain's service, so that a commit cannot move the domain to another service.
+      // Store the host as "SERVICE=HOSTNAME", so that a later commit cannot route the domain to another service.
       const spec =
         domain && !isDockerfileApp ? { ...draft.spec, host: `${domain.service}=${domain.host}` } : draft.spec;
       return { ...draft, spec, namespace, project, type, isDockerfileApp: isDockerfileApp || undefined, approval };

@@ -27,7 +27,10 @@ export class SourceSync {
   readonly trigger = new PollTrigger();
   readonly #state: SyncState;
   readonly #loader: CommitLoader;
-  /** True if the last poll failed before finishing its checks. Only the next full poll may then clear the error. */
+  /**
+   * True if the last poll failed before it finished its checks. `checkHealth` then does nothing, so the error stays in
+   * the status until the next poll.
+   */
   #hasPollFailed = false;
   #pollStartedAtMs = 0;
   /** True once the objects applied by an older Wherry release have been adopted. */
@@ -43,7 +46,7 @@ export class SourceSync {
     return this.#loader.runningLog ?? this.#state.builds.log;
   }
 
-  /** The time until a failed build is tried again, or infinity. */
+  /** The time until a failed build is retried. Infinity if no retry is pending. */
   get untilRetryMs(): number {
     const retryAtMs = Date.parse(this.#state.status.build?.retryAt ?? "");
     return retryAtMs > this.#pollStartedAtMs ? retryAtMs - this.#state.context.clock.now() : Number.POSITIVE_INFINITY;
@@ -97,8 +100,8 @@ export class SourceSync {
       const [wasProgressing, wasSettled] = [this.isProgressing, this.#isSettled];
       const workloads = await checkWorkloads(this.#state, attempt);
       await checkTrial(this.#state, source, attempt, workloads);
-      // Check for drift when the workloads settle, because they may look fine only because a user stopped or reverted
-      // them.
+      // The workloads may look healthy only because a user stopped or reverted them by hand. To detect that, compare
+      // them with the commit once they settle.
       const hasSettled = this.#isSettled && (!wasSettled || this.#state.status.isDriftUnknown);
       if (hasSettled || (wasProgressing && !this.isProgressing))
         await measureDrift(this.#state, source, attempt, workloads);
@@ -154,6 +157,7 @@ export class SourceSync {
       await work();
     } catch (cause) {
       error = failureOf(cause, this.#state.valuesToMask(source));
+      // The workloads' state is now unknown. Passing no live workloads keeps only the permanent failures.
       const failures = failuresOfDeletedWorkloads(this.#state.status.rollouts, []);
       this.#state.update({ rollouts: failures.length === 0 ? undefined : failures, isDriftUnknown: true });
     }

@@ -23,7 +23,10 @@ export function objectText({ kind, name, namespace }: SourceObject, sourceNamesp
   return `${kind.toLowerCase()}/${name}${where}`;
 }
 
-/** The default name of a source: "shop" for "https://example.com/team/Shop.git". Empty if there is none. */
+/**
+ * Derives a source's default name from its URL: "shop" for "https://example.com/team/Shop.git". Returns "" if the URL
+ * does not end in a usable name.
+ */
 export function nameFromUrl(url: string): string {
   const [last = ""] = /[^/:]*$/.exec(url.replace(/\/?(\.git)?\/?$/, "")) ?? [];
   return last

@@ -25,8 +25,8 @@ async function serviceAccountUid({ client }: SourceContext, user: User): Promise
 }
 
 /**
- * Returns the caller's identity as it is stored in a source. A ServiceAccount's UID is looked up, because an
- * impersonated request does not include it.
+ * Returns the caller's identity in the form that a source stores. For a ServiceAccount, the UID is read from the API,
+ * because an impersonated request does not include it.
  */
 export async function userToRecord(context: SourceContext, caller: User): Promise<User> {
   const uid = await serviceAccountUid(context, caller);

@@ -1,6 +1,7 @@
 /**
- * The stored form of a Git source (a repository that Wherry deploys from): one Secret. Its definition includes the user
- * that the source runs as, and is signed so that it cannot be forged.
+ * Stores each Git source (a repository that Wherry deploys from) in one Secret. The source's definition names the user
+ * whose permissions its deploys use. The definition is signed, so that editing the Secret cannot grant another user's
+ * permissions.
  */
 import { createHmac, hkdfSync, timingSafeEqual } from "node:crypto";
 import { z } from "zod";
@@ -25,7 +26,10 @@ const Definition = z.object({
   spec: SourceSpec,
   credentials: Credentials,
   variables: z.record(z.string(), z.string()),
-  /** The risky changes (hazards) that a user approved. Valid only for this commit and this revision of the source. */
+  /**
+   * The risky changes (hazards) that a user approved. The approval lapses when the Git commit or the source's
+   * `revision` token (see `SyncControl`) changes.
+   */
   approval: z.object({ commit: z.string(), revision: z.string(), hazards: z.array(z.string()) }).optional(),
 });
 /** The settings that determine what is applied, and with which user's permissions. */
@@ -55,8 +59,8 @@ export interface StoredSource extends SyncControl {
 }
 
 /**
- * Derives the signing key from the cluster CA's key, so it is the same on every server and after a restore. No API
- * object contains it.
+ * Derives the signing key from the cluster CA's private key. The signing key is therefore the same on every server and
+ * after a restore, and it never has to be stored in an API object.
  */
 export function deriveSigningKey(caKeyPem: string): Uint8Array {
   return new Uint8Array(hkdfSync("sha256", caKeyPem.trim(), "", "wherry git sources", 32));

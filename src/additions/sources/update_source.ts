@@ -8,8 +8,9 @@ import { readStoredSource, type StoredSource } from "./stored_source.ts";
 const maxAttempts = 10;
 
 /**
- * Reads the source, and writes the Secret keys that `plan` returns. A null value removes its key. Both steps are
- * repeated if the Secret has changed between them, for example because the leader has written a status.
+ * Reads the source, and writes the Secret keys that `computeChanges` returns. A null value removes its key. If the
+ * Secret changes between the read and the write (for example, because the leader writes a status), this function starts
+ * again.
  */
 export async function updateSource(
   client: Client,

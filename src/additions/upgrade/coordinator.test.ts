@@ -126,7 +126,8 @@ class FakeCluster {
       const { id, version } = request;
       this.restartedNodes.push(node.name);
       if (node.fault === "crashes") this.#restart(node, { attempt: { id, phase: "failed", error: "it exited" } });
-      // Another node on the same host has already installed the executable, so there is no trial run (`isUntried`).
+      // Another node on the same host has already installed the executable. This node therefore skips the "trying"
+      // phase, and reports `isUntried`.
       else if (node.fault === "shares its executable")
         this.#restart(node, { version, attempt: { id, phase: "installed", isUntried: true } });
       else this.#restart(node, { version, previous: status.version, crashes: 0, attempt: { id, phase: "trying" } });

@@ -14,8 +14,8 @@ import { chunkBytes, isUpgradeRunning, legacySoakTimeMs, type NodeProgress, type
 
 const pollMs = 500;
 /**
- * The soak time is how long a restarted node must stay ready before the upgrade continues. This short soak time applies
- * if the version is already known to work, as in a rollback.
+ * The soak time for a version that is already known to work, as in a rollback. The "soak time" is how long a restarted
+ * node must stay ready before the upgrade continues.
  */
 const shortSoakMs = 2000;
 /**
@@ -173,8 +173,8 @@ class UpgradeStep {
   }
 
   /**
-   * Checks that the upgraded nodes are still healthy. A release may fail after its soak time, and must then not be
-   * installed on more nodes.
+   * Checks that the upgraded nodes are still healthy. This stops the upgrade if the new release fails only after its
+   * soak time.
    */
   async #checkUpgradedNodes(): Promise<void> {
     const { id, archive, nodes } = this.#upgrade;

@@ -1,6 +1,8 @@
 /**
- * The upgrade requests that a server sends to one node. The server and the node may run different releases, so fields
- * may be added but never changed or removed.
+ * The upgrade requests that a server sends to one node. A node first runs a new executable without installing it (a
+ * "trial run"), and installs it only when the server confirms.
+ *
+ * The server and the node may run different releases, so fields may be added but never changed or removed.
  */
 import { z } from "zod";
 import { ArchiveChunk, ArchiveInfo, Sha256, UpgradeBackup } from "./status.ts";

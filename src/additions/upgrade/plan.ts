@@ -45,8 +45,8 @@ export async function planUpgrade(
   for (const { sha256, size } of uploadedArchives) {
     const inspectedArchitecture =
       archiveNodeStatus.architecture && (await cluster.call(archiveNode, { type: "inspect", sha256 })).data;
-    // If the archive's architecture is unknown, assume that it matches `archiveNode`. If that guess is wrong, the node
-    // rejects the executable later, when it fails to run.
+    // If the archive's architecture is unknown, assume that it is the architecture of `archiveNode`. A wrong guess is
+    // detected later: the executable fails to run, so the node rejects it.
     const architecture = inspectedArchitecture ?? architectureOf(archiveNodeStatus);
     if (archives.has(architecture))
       throw conflictError(
@@ -71,8 +71,8 @@ export async function planUpgrade(
     }
     const [from, architecture] = [status.version, architectureOf(status)];
     if (from === version) {
-      // The node already runs the new version. If an earlier run of this upgrade installed it, keep the original
-      // version from that run, so that the node can still be rolled back.
+      // The node already runs the new version. If an earlier attempt at this upgrade installed that version, carry over
+      // the version that the node ran before that attempt, so that the node can still be rolled back.
       const origin = lastUpgrade?.version === version ? versionBeforeUpgrade(lastUpgrade, node.name, status) : null;
       nodes.push({ ...node, from, to: from, state: "unchanged", architecture, origin });
       continue;

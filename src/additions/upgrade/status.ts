@@ -26,8 +26,8 @@ export const ArchiveChunk = ArchiveInfo.extend({
    */
   node: z.string().optional(),
   /**
-   * The checksums of the archives already uploaded for this upgrade. Writing the first chunk deletes all other
-   * archives.
+   * The checksums of the archives that were already uploaded for this upgrade. When the node receives the first chunk,
+   * it deletes the stored archives that are not listed here.
    */
   keep: z.array(Sha256).max(8).optional(),
 });
@@ -39,8 +39,8 @@ const UploadedArchive = ArchiveInfo.extend({ node: z.string() });
 export const defaultSoakSeconds = 20;
 
 /**
- * Returns the soak time to use if an older Wherry release started the upgrade. Older releases allow no extra time for
- * the soak, so it must fit within `timeoutMs`.
+ * Returns the soak time for an upgrade that an older Wherry release started. Older releases do not add the soak time to
+ * a node's timeout, so the node must both become ready and finish its soak within `timeoutMs`.
  */
 export const legacySoakTimeMs = (timeoutMs: number): number => Math.min(defaultSoakSeconds * 1000, timeoutMs / 3);
 
@@ -84,8 +84,8 @@ const NodeProgress = z.looseObject({
    */
   origin: z.string().nullable().optional(),
   /**
-   * The reason why a rollback skipped this node. The state stays "unchanged", because older releases reject unknown
-   * states.
+   * The reason why a rollback skipped this node. A skipped node has the state "unchanged". There is no "skipped" state,
+   * because older releases would reject it.
    */
   skipped: z.string().optional(),
 });

@@ -6,7 +6,9 @@ import { createNodeRpcClient } from "../rpc/client.ts";
 import type { NodeRpcClient } from "../rpc/operation.ts";
 import { nodeOperationPath } from "../wherry_api/storage/node_operations.ts";
 
-/** The dependencies for coordinating work on volumes. The CLI, a server and the console can each provide them. */
+/**
+ * The clients and the clock that volume operations need. These operations can run in the CLI, a server or the console.
+ */
 export interface VolumeCluster {
   readonly client: Client;
   readonly nodeRpc: NodeRpcClient;

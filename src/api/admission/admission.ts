@@ -34,8 +34,8 @@ export interface AdmissionRequest {
   /** The stored object before this request. Absent for CREATE and CONNECT. */
   readonly old: StoredObject | undefined;
   /**
-   * Preconditions on stored data that the admission decision depends on, like the compares of an etcd transaction. They
-   * are added to the write's transaction. If a precondition fails, admission runs again, so plugins must be idempotent.
+   * A plugin whose decision depends on stored data adds preconditions for that data here. They become the compares of
+   * the write's etcd-style transaction. If a precondition fails, admission runs again, so plugins must be idempotent.
    */
   readonly storeComparisons: Compare[];
   /** Warnings for the client. Duplicates are removed later. */

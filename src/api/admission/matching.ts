@@ -20,10 +20,10 @@ type Rule = DeepReadonly<RuleWithOperations & Pick<NamedRuleWithOperations, "res
 type Selector = DeepReadonly<LabelSelector> | undefined;
 
 /**
- * The identity that Wherry uses to prepare a cluster after restoring it from a backup. This happens before the API
- * accepts connections, so webhook pods cannot run yet, and no user can delete a webhook that blocks the restore. This
- * identity therefore bypasses webhooks. It is compared by object reference, so a client cannot obtain it through
- * credentials or impersonation.
+ * The identity that Wherry uses to prepare a cluster after restoring it from a backup. It bypasses webhooks, because
+ * they could block the restore forever: the API does not accept connections yet, so webhook pods cannot run and no user
+ * can delete a webhook. The identity is compared by object reference, so a client cannot obtain it through credentials
+ * or impersonation.
  */
 export const restoreIdentity: Identity = { name: "system:wherry", groups: ["system:masters", "system:authenticated"] };
 

@@ -37,7 +37,8 @@ export class MutatingWebhooks implements AdmissionPlugin {
     const passTracker = this.#reinvocation.beginPass(request);
     for (const [index, hook] of this.#source.hooks().entries()) {
       if (!passTracker.shouldRun(hook)) continue;
-      // If the webhook matches, this is the request converted to the API version that the webhook expects.
+      // `match` returns the request converted to the API version that the webhook expects, or undefined if the webhook
+      // does not apply.
       const convertedRequest = await this.#invoker.match(hook, request);
       if (convertedRequest === undefined) continue;
       const response = await this.#invoker.call(hook, convertedRequest, true);

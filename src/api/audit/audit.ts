@@ -60,7 +60,7 @@ export class AuditRecord {
   readonly #options: AuditOptions;
   readonly #decision: AuditDecision;
   readonly #event: Record<string, unknown>;
-  /** Annotations that admission adds. */
+  /** The audit annotations that admission plugins and webhooks add to the request. */
   readonly #annotations = new Map<string, string>();
 
   constructor(options: AuditOptions, decision: AuditDecision, event: Record<string, unknown>) {
@@ -90,7 +90,8 @@ export class AuditRecord {
   /** Records the response status. A stream may last for hours, so it also gets a ResponseStarted event. */
   recordResponse(code: number, isStream = false): void {
     this.#event.responseStatus = { metadata: {}, code };
-    // A webhook's patch reveals object contents, so the Metadata level omits it.
+    // A "patch.*" annotation holds a mutating webhook's patch. The Metadata level omits these annotations, because they
+    // reveal the object's contents.
     const loggedAnnotations = [...this.#annotations].filter(
       ([key]) => this.#decision.level !== "Metadata" || !key.startsWith("patch."),
     );

@@ -18,8 +18,9 @@ export interface AuthenticationOptions {
   /** Verifiers for tokens from external issuers. */
   readonly verifiers?: readonly TokenVerifier[];
   /**
-   * Whether the named control-plane server still runs an older Wherry release. Older releases use tokens to
-   * authenticate to other servers, and such a token is accepted only while this returns true. Default: always false.
+   * Whether the named control-plane server still runs an older Wherry release. Servers on older releases authenticate
+   * to each other with tokens. A server's token is accepted only while this function returns true for that server. If
+   * the option is absent, these tokens are rejected.
    */
   readonly runsOlderRelease?: (name: string) => Promise<boolean>;
 }

@@ -44,9 +44,9 @@ export function createTokenRequestHandler({
     const addError = (detail: string) => errors.push(invalidValue("spec.expirationSeconds", expirationSeconds, detail));
     if (expirationSeconds < minSeconds) addError("may not specify a duration less than 10 minutes");
     if (expirationSeconds > maxSeconds) addError("may not specify a duration larger than 2^32 seconds");
-    // Attestations are always rejected. They require a token that is bound to a webhook configuration, and Wherry has
-    // the feature gate for that binding turned off. A request without such a binding fails here, and a request with it
-    // fails in `resolveBoundObjects`.
+    // Attestations need a token that is bound to a webhook configuration, which is checked here. The feature gate for
+    // such bindings is off in Wherry, so `resolveBoundObjects` rejects them later. A request with attestations
+    // therefore always fails.
     const { attestations } = tokenRequest.spec;
     const detail = "attestations may only be specified with a webhook bound object reference";
     if (attestations && !boundObjectRef?.kind?.endsWith("WebhookConfiguration"))

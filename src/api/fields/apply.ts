@@ -111,8 +111,8 @@ async function pruneOmittedFields(
   const previouslyOwnedFields = withAncestorFields(schema, previousEntry.set);
   let prunedObject: Readonly<Fields> = withoutFields(schema, unprunedInPreviousVersion, previouslyOwnedFields);
 
-  // The step above removed all fields that the applier owned. Add back the fields that any manager owns, including
-  // those in this applier's new configuration.
+  // The step above removed every field that the applier owned before. Add back the fields that still have an owner:
+  // either another manager, or the applier through its new configuration.
   const ownedByVersion = new Map<string, FieldSet>();
   for (const { apiVersion, set } of managerEntries)
     ownedByVersion.set(apiVersion, union(ownedByVersion.get(apiVersion) ?? emptySet, set));
@@ -133,8 +133,8 @@ async function pruneOmittedFields(
     prunedObject = withoutFields(versionSchema, unprunedInVersion, unownedFields);
   }
 
-  // Remove only fields that the applier owned before. The steps above can also drop fields that have no owner, and
-  // those must stay.
+  // The steps above may also have dropped fields that had no owner at all, and those must stay. So start again from the
+  // unpruned object, and remove only the dropped fields that the applier owned before.
   const remainingFields = withAncestorFields(
     schema,
     fieldsOf(schema, await inVersion(versions, prunedObject, previousEntry.apiVersion)),

@@ -46,7 +46,6 @@ class ChangeCollector {
     this.#changed ??= {};
     this.#changed[step] = set;
   }
-  /** Records that a child was removed. */
   recordRemoved(step: string, set: FieldSet): void {
     this.#removed ??= {};
     this.#removed[step] = set;
@@ -54,7 +53,8 @@ class ChangeCollector {
   /** Records the nested changes of a child that exists both before and after the write. */
   recordChild(step: string, changes: Changes | undefined): void {
     if (changes === undefined) return;
-    // A changed leaf is recorded too. Both of its sets are `emptySet`, because `leafMember` is that same object.
+    // If both sets are `emptySet`, the child is a leaf whose value changed, so record it as changed. Such a leaf has
+    // `changed: leafMember`, and `leafMember` is the same object as `emptySet`.
     if (changes.changed !== emptySet || changes.removed === emptySet) this.recordChanged(step, changes.changed);
     if (changes.removed !== emptySet) this.recordRemoved(step, changes.removed);
   }

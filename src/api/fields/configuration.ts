@@ -17,7 +17,10 @@ function fieldShape(shape: ObjectShape, name: string): Shape {
   return shape.type === "map" ? shape.value() : (shape.field(name) ?? { type: "unknown" });
 }
 
-/** Returns a list item's step: its key in a FieldsV1 set, such as `k:{"name":"web"}` or `v:"a"`. */
+/**
+ * Returns the key that identifies a list item in a FieldsV1 set, such as `k:{"name":"web"}` or `v:"a"`. Such a key is
+ * called a "step", because it is one step of a field path.
+ */
 function stepOf(shape: ListShape, item: unknown): string {
   return shape.type === "set" ? valueStep(item) : itemStep(shape, item);
 }
@@ -102,7 +105,7 @@ function isOmittedAsEmpty(shape: ObjectShape, name: string, value: unknown): boo
 
 /**
  * Merges two keyed lists. The items in `config` appear in the order that `config` gives them. An item that exists only
- * in `live` keeps its position relative to the shared items.
+ * in `live` keeps its position relative to the items that are in both lists.
  */
 function mergeItems(shape: ListShape, live: readonly unknown[], config: readonly unknown[], path: string): unknown[] {
   const configItems = new Map<string, unknown>();

@@ -14,7 +14,10 @@ export interface FieldSet {
 }
 
 export const emptySet: FieldSet = Object.freeze({});
-/** The value of a member that has no children. */
+/**
+ * The value of a member that has no children. It is the same object as `emptySet`, because FieldsV1 writes both as
+ * `{}`.
+ */
 export const leafMember: FieldSet = emptySet;
 const selfOnly: FieldSet = Object.freeze({ ".": leafMember });
 

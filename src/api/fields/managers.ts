@@ -144,8 +144,8 @@ export function isSameManager(a: Manager, b: Manager): boolean {
 }
 
 /**
- * A write's changes, computed separately for each served apiVersion. managedFields entries for any other apiVersion are
- * dropped.
+ * A write's changes, computed separately for each apiVersion. A version that is no longer served has no key here, and
+ * its managedFields entries are dropped.
  */
 export type ChangesByVersion = ReadonlyMap<string, Changes>;
 
@@ -199,8 +199,8 @@ export function entriesAfterUpdate(
     if (set === entry.set) result.push(entry);
     else if (!isEmptySet(set)) result.push({ ...entry, set });
   }
-  // Update the updater's own entry separately, without subtracting `changed` first. If the updater already owns all
-  // changed fields, its FieldSet instance is then reused instead of copied.
+  // The loop above skips the updater's own entry, because subtracting `changed` and adding it back would always copy
+  // the FieldSet. This way, the FieldSet is reused if the updater already owns all changed fields.
   const set = union(updaterEntry ? difference(updaterEntry.set, removed) : emptySet, changed);
   if (!isEmptySet(set)) result.push({ ...updater, set, time: isEmptySet(changed) ? updaterEntry?.time : time });
   return limitUpdateEntries(result);

@@ -131,7 +131,10 @@ export function fieldStep(name: string): string {
   return `f:${name}`;
 }
 
-/** Infers the shape from the actual values if the schema does not specify it. Any other shape is returned unchanged. */
+/**
+ * Resolves the "unknown" shape from the actual values: it becomes a map if all present values are objects, and atomic
+ * otherwise. Other shapes are returned unchanged.
+ */
 export function resolveShape(shape: Shape, ...values: readonly unknown[]): Shape {
   if (shape.type !== "unknown") return shape;
   return values.every((value) => value === undefined || value === null || isRecord(value)) ? unknownMap : atomicShape;

@@ -3,9 +3,9 @@ import { fieldType, type Message } from "../../kinds/schema.ts";
 import { deepFreeze, type Fields } from "../registry/object.ts";
 
 /**
- * The optional fields that Kubernetes' Go types declare as plain structs instead of pointers. Such a field exists even
- * in an empty object. In managedFields, an object's creator therefore owns the struct's contents, but not the struct
- * itself.
+ * The optional fields that Kubernetes' Go types declare as plain structs instead of pointers. Such a struct exists even
+ * in an empty object, so creating an object does not count as adding the struct. In managedFields, the creator
+ * therefore owns only the fields inside it.
  *
  * This list omits structs that are nested in a list or under a pointer, because an empty object never contains them.
  */

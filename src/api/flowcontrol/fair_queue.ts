@@ -56,8 +56,8 @@ export class FairQueue {
       this.#flows.set(flowName, flow);
     }
     const { maxQueuedPerFlow, maxQueued } = this.limits;
-    // This request may take a free seat even while others are queued. That is fair, because a seat stays free only if
-    // all queued requests belong to flows that are at their seat limit.
+    // Taking a free seat here does not jump the queue. If a seat is free while requests are queued, those requests
+    // cannot use it, because their flows have reached the per-flow seat limit.
     if (this.#hasSeatFor(flow)) {
       flow.occupiedSeats++;
       this.#occupiedSeats++;

@@ -30,7 +30,6 @@ function startClient(clock: VirtualClock, flowControl: FlowControl, name: string
   const requestLoop = async (): Promise<void> => {
     const from = clock.monotonicMs();
     try {
-      // The second argument of `admit` is true for a long-running stream, such as a watch.
       const { release } = await flowControl.admit(request(name), { isStream: false });
       waits.push(clock.monotonicMs() - from);
       await new Promise<void>((resolve) => clock.schedule(100, resolve));

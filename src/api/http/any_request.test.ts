@@ -86,9 +86,11 @@ const oddValues = fc.constantFrom<unknown>(
 );
 
 /**
- * Returns a copy of the object with the edits applied. `at` selects a field. `how` selects the edit: 0 removes the
- * field, 1 replaces it with a list of two copies, 2 copies it to a misspelled key, and any other number sets it to
- * `value`.
+ * Returns a copy of the object with the edits applied. `editType` specifies what happens to the selected field:
+ * - 0: it is removed.
+ * - 1: it is replaced with a list of two copies.
+ * - 2: it is copied to a misspelled key.
+ * - Any other number: it is set to `value`.
  */
 function withEdits(
   object: unknown,

@@ -6,8 +6,9 @@ const tickMs = 250;
 export class Deadlines {
   readonly #clock: Clock;
   /**
-   * The deadlines, in no particular order. Expired and cancelled deadlines stay in the array until the next tick. See
-   * `lib/in_flight_map.ts` for why a Set is unsuitable for entries that come and go this quickly.
+   * The deadlines, in no particular order. Expired and cancelled deadlines stay in the array until the next tick. A Set
+   * would use more memory, because JavaScriptCore retains a Set's deleted entries until the next full garbage
+   * collection (see `lib/in_flight_map.ts`).
    */
   #deadlines: Deadline[] = [];
   #timer: Timer | undefined;

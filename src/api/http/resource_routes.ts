@@ -68,8 +68,8 @@ export async function serveResource(options: HttpContext, resource: ResourceRequ
 
   const verb = verbOf(request.method, path);
   const isServed = verb !== undefined && supportedVerbs.includes(verb);
-  // The ApiCore authorizes every call anyway. Checking here too rejects an unauthorized client before its body is read,
-  // and before a 405 could reveal the supported verbs.
+  // Authorize early, although the ApiCore authorizes every call too. This rejects an unauthorized client before its
+  // body is read, and before a 405 response could reveal which verbs are supported.
   if (!isServed || (verb !== "get" && verb !== "list")) checkAccess();
   if (!isServed) throw methodNotAllowed();
 
@@ -117,8 +117,8 @@ export async function serveResource(options: HttpContext, resource: ResourceRequ
 }
 
 /**
- * Request bodies larger than this are decoded one at a time. Parsing a body of this size takes milliseconds for JSON,
- * and tens of milliseconds for YAML.
+ * Request bodies larger than this are decoded one at a time, because parsing blocks the event loop. At this size, it
+ * takes milliseconds for JSON, and tens of milliseconds for YAML.
  */
 const throttledBodyBytes = 64 * 1024;
 

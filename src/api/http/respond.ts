@@ -81,8 +81,8 @@ function warningHeaders(warnings: readonly string[]): string[] {
 }
 
 /**
- * Formats a Warning header with warn-code 299 and the placeholder "-" as the warn-agent, as Kubernetes does.
- * Non-printable characters are replaced, because they would break the header.
+ * Formats a Warning header as Kubernetes does: `299 - "TEXT"`. Characters other than printable ASCII are replaced with
+ * spaces, because they could break the header.
  */
 function warningHeader(text: string): string {
   const printable = [...text].map((char) => (char < " " || char > "~" ? " " : char)).join("");

@@ -23,8 +23,8 @@ export function gitVersion(build: BuildInfo): string {
 }
 
 /**
- * Serves GET /version. The JSON is always pretty-printed, because some scripts search for the exact text `"gitVersion":
- * "v1`, including the space.
+ * Serves GET /version. The JSON is always pretty-printed, because some scripts search for `"gitVersion":` followed by a
+ * space.
  */
 export function versionResponse(build: BuildInfo): Response {
   const bytes = new TextEncoder().encode(JSON.stringify(versionInfo(build), null, 2));

@@ -116,7 +116,8 @@ describe("a node", () => {
     expect(await rejectionCode(cluster.delete("pods", "theirs", undefined, asNode))).toBe(403);
     const pod = { metadata: { name: "new" }, spec: { nodeName: "boat", containers: [{ name: "a", image: "x" }] } };
     expect((await rejectionOf(cluster.create("pods", pod, asNode))).message).toContain("can only create mirror pods");
-    // A mirror pod gets no token volume, because such a volume would let the node read more objects.
+    // The API server adds no token volume to a mirror pod, because the node could use that volume to gain access to
+    // more objects.
     const nodeObject = await cluster.get("nodes", "boat", { ...asNode, ...clusterScope });
     const ownerReferences = [
       { apiVersion: "v1", kind: "Node", name: "boat", uid: valueAt(nodeObject, "metadata.uid") },

@@ -148,7 +148,7 @@ export function createApiCore(options: ApiCoreOptions): RunningApiCore {
     ttlLeases: new TtlLeases(store, clock),
     leaseRenewals: new LeaseRenewals(clock, (nodeName) => options.isServerReachable?.(nodeName) === true),
     quotas: new QuotaLedger(storage, new WatchedObjects(storage, hub, resourceQuotaKind), clock),
-    // The keys are "PLURAL.GROUP", and the core group is empty.
+    // Each key is "PLURAL.GROUP". The core group's name is empty, so its keys end in a dot.
     allocators: new Map<string, ValueAllocator>([
       ["services.", new ServiceAllocator(store, storage, clock, random, options.serviceCidr, options.nodePortRange)],
       ["ipaddresses.networking.k8s.io", new IpAddressGuard(storage)],
@@ -194,8 +194,8 @@ class Core implements RunningApiCore {
   async call(request: CoreRequest): Promise<CoreResponse> {
     try {
       const baseRegistry = this.#registry;
-      // `request.term` is the Raft term of the calling controller. If it is set, writes from a former leader are
-      // rejected.
+      // A controller sets `request.term` to the Raft term in which its server became the leader. The store then rejects
+      // the controller's writes once that term is over.
       const registry =
         request.term === undefined
           ? baseRegistry

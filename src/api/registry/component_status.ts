@@ -8,7 +8,7 @@ import { keyBytes } from "./storage/keys.ts";
 /**
  * Reports the health of the control plane components under their Kubernetes names. In Wherry they all run in one
  * process, so there are no ports to probe. The store ("etcd-0") is healthy if it has quorum. The scheduler and the
- * controller manager run on the leader, so they are healthy if there is a leader.
+ * controller manager run on the leader, so they are healthy if there is a leader and the store is healthy.
  */
 async function componentStatuses({ storage }: Registry): Promise<ComponentStatus[]> {
   const { store } = storage;

@@ -88,8 +88,9 @@ export class QuotaLedger {
     quotaChange: QuotaChange,
     commit: (change: ObjectChange) => Promise<CommitResult>,
   ): Promise<CommitResult> {
-    // Read the quotas from the store, so that stale usage never rejects a write. Skip that read if the cache shows no
-    // quotas in the namespace. Skipping is safe, because the transaction fails if a quota has just been created.
+    // Read the quotas from the store, because stale usage in the cache could wrongly reject the write. If the cache
+    // shows no quotas in the namespace, skip the read. If a quota has just been created, the transaction's comparison
+    // fails, and the next attempt includes that quota.
     let quotas = cachedQuotas.length === 0 ? cachedQuotas : await this.#readQuotas(namespace);
     for (let attempt = 1; ; attempt++) {
       const puts = this.#planUsageUpdates(kind, quotas, quotaChange);
@@ -140,8 +141,9 @@ export class QuotaLedger {
       if (put) this.#checkLimits(kind, quota, put, delta);
       const draft = draftOf(storedQuota);
       const newUsage = Object.entries(used).map(([name, text]) => [name, addToUsage(text, delta.get(name))] as const);
-      // Write the quota even if it has no `status.used` yet. If the quota controller is counting right now, this write
-      // makes its update conflict, so it counts again and includes this change.
+      // Write the quota even if it has no `status.used` yet. The quota controller may be computing the initial usage
+      // right now, without this change. This write makes the controller's update fail with a conflict, so the
+      // controller counts again.
       draft.status = { ...quota.status, ...(newUsage.length > 0 ? { used: Object.fromEntries(newUsage) } : {}) };
       quotaWrites.push({ type: "put", key: keyBytes(quotaKey), value: encodeStored(draft) });
     }
@@ -238,8 +240,8 @@ function newestRevision(quotas: Quotas): number {
 }
 
 /**
- * A comparison that fails if a quota in the namespace was created or changed after `quotas` were read. A deleted quota
- * does not matter.
+ * A comparison that fails if a quota in the namespace was created or changed after `quotas` were read. The comparison
+ * does not detect the deletion of a quota.
  */
 function quotasUnchangedComparison(namespace: string, quotas: Quotas): Compare {
   const prefix = collectionPrefix(resourceQuotaKind, namespace);

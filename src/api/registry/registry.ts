@@ -34,7 +34,7 @@ export interface Registry {
   readonly indexes: FieldIndexes;
   /** The etcd-style leases that make objects such as Events expire. */
   readonly ttlLeases: TtlLeases;
-  /** The renewals of node Lease objects that are kept in memory. */
+  /** Keeps the renewals of node Lease objects in memory. */
   readonly leaseRenewals: LeaseRenewals;
   readonly quotas: QuotaLedger;
   /** Used to query nodes for resource metrics. */

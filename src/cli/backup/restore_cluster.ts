@@ -77,7 +77,7 @@ export async function restoreCluster(cli: Cli, source: RestoreSource, flags: Clu
   const images = contents.images(imageUsagePredicate(() => allObjects(cli, backup, revision)));
   // A plan with host paths has version 2, so that an older release rejects it instead of ignoring the paths.
   const version = paths.length === 0 ? 1 : 2;
-  // The server later records in `begun` which volumes and paths it has started to restore.
+  // `begun` lists the volumes and paths whose restore has started. The server fills it in later.
   const plan: ClusterPlan = { version, source: path, repository, nodeMap, volumes, paths, images, begun: [] };
   if (resticRepository !== undefined) await checkSpace(cli, plan, dataDir);
   await cli.print(`Restoring cluster ${manifest.clusterUid} with its objects of ${manifest.created}`);
@@ -234,8 +234,8 @@ async function warnAboutHostPaths(cli: Cli, plan: ClusterPlan, unsavedPaths: rea
     await cli.warn(
       `WARNING: workloads mount these host paths, which are NOT IN BACKUPS and may be missing: ${[...missingPaths].join(", ")}. Put them in place. Until then, a pod waits for a missing file, and gets an empty directory for a missing directory`,
     );
-  // Paths collide if several old nodes are restored onto one new host. Skip that warning if this host was already a
-  // node, because it then does not replace the other nodes.
+  // A new host replaces all unmapped nodes, so their host paths can collide. A host that was already a node (it has a
+  // kubelet directory) does not replace other nodes, so it needs no such warning.
   if (await exists(`${dataDir}/kubelet`)) return;
   for (const { path, oldNode } of findConflictingPaths(plan.paths, (node) => mappedNode(plan.nodeMap, node) ?? ""))
     await cli.warn(

@@ -101,8 +101,8 @@ class Archives implements ArchiveReader {
     return this.#read(name).then(
       ({ backup }) => backup.manifest.clusterUid,
       (error: unknown) => {
-        // Skip an archive if the key does not decrypt it. Skip a damaged archive only if a newer one was readable,
-        // which is the case if the cache is not empty.
+        // Skip an archive that the key does not decrypt. Skip a damaged archive only if a newer archive was readable.
+        // Archives are read newest first, so a non-empty cache shows that.
         if (error instanceof WrongKeyError || (error instanceof BackupError && this.#cache.length > 0))
           return undefined;
         throw error;

@@ -11,8 +11,7 @@ const sizeText = (bytes: number) =>
   formatQuantity(quantityOf(bytes, bytes % 1024 ** 2 === 0 ? "BinarySI" : "DecimalSI"));
 
 export async function printSettings(cli: Cli, schedule: BackupSchedule): Promise<void> {
-  // `to` is the destination. `volumes` is false if volume backups are turned off, and undefined if the schedule has no
-  // such setting.
+  // `volumes` is false if the user turned volume backups off, and undefined if the schedule does not specify them.
   const { volumes, encryption } = schedule;
   await cli.print(`"${schedule.schedule}" to ${schedule.to}, ${describeRetention(schedule)} are kept`);
   const contents = !volumes ? "only objects" : `volume data, ${volumes.bindMounts ? "with" : "without"} bind mounts`;
@@ -46,7 +45,8 @@ export async function printResult(cli: Cli, state: BackupState | undefined): Pro
   if (state?.checkProblem !== undefined)
     await cli.warn(`WARNING: volume data cannot be read back: ${state.checkProblem}`);
   if (state?.pruneProblem !== undefined) await cli.warn(`warning: cannot delete old backups: ${state.pruneProblem}`);
-  // `unadopted` is the number of old backups that another schedule wrote.
+  // `unadopted` counts the old backups that another schedule wrote. This schedule does not prune them until the user
+  // adopts them.
   if (state?.unadopted !== undefined)
     await cli.warn(
       `note: backups from before a restore or from an earlier schedule are not pruned (${state.unadopted} found). To include them: wherry backup adopt`,

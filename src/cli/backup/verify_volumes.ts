@@ -81,7 +81,8 @@ export async function verifyVolumes(
     if (!(error instanceof ResticError && error.code === "NotInstalled")) throw error;
     await cli.warn(`WARNING: the volume data was NOT verified, because ${error.message}`);
     return {
-      // Report only the items with a `gap`, which is the recorded reason why an item has no good snapshot.
+      // Without restic, no snapshot can be confirmed as intact. Report only the items that the manifest already lists
+      // as having no good snapshot. Their `gap` field gives the reason.
       ...checkManifestItems(volumeManifest?.items.filter(({ gap }) => gap !== undefined) ?? [], undefined),
       wasSkipped: true,
     };

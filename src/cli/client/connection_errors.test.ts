@@ -10,8 +10,10 @@ const program = join(import.meta.dirname, "testdata", "connection_outcomes.ts");
 const deno = join(root, "node_modules", "@deno", `linux-${process.arch}-glibc`, "deno");
 /**
  * The expected message for each scenario in connection_outcomes.ts. "reached" means that the request got through to the
- * server. `serverName` is the success case, `wrongName` connects by IP address without a TLS server name, and
- * `wrongServerName` sets a name that the certificate lacks.
+ * server. The first three scenarios differ in the TLS server name that the client sets:
+ * - `serverName`: a name that is in the certificate.
+ * - `wrongName`: no name, so the certificate is checked against the IP address.
+ * - `wrongServerName`: a name that is not in the certificate.
  */
 const expected = {
   serverName: /reached$/,

@@ -9,8 +9,9 @@ export interface CommandEntry {
   readonly aliases?: readonly string[];
   readonly summary: string;
   /**
-   * The section of `wherry --help` that lists the command. "node" is for administering Wherry itself, such as backups
-   * and upgrades. "nodes" is for working with Nodes and their images.
+   * The section of `wherry --help` that lists the command. Two sections have similar names:
+   * - "node": administering Wherry itself, such as backups and upgrades.
+   * - "nodes": working with Kubernetes Nodes and their images.
    */
   readonly group: "node" | "cluster" | "objects" | "workloads" | "pods" | "nodes";
   /**

@@ -33,8 +33,8 @@ export async function planAnonymousVolumeRenewal(
   const affected: string[] = [];
   for (const name of names) {
     const preview = await withAllowFlagHints(checkRemoval(cli, requestFor([name])));
-    // Named and external volumes are expected to be kept. Any other kept PVC is an anonymous volume that cannot be
-    // replaced.
+    // The removal is supposed to keep named and external volumes. If it would keep a PVC for any other reason, that PVC
+    // is an anonymous volume, and -V cannot replace it.
     const keptClaim = preview.kept.find(
       ({ object, reason }) => isClaim(object) && !/Compose file|external/.test(reason),
     );

@@ -42,7 +42,7 @@ export async function applyProject(
   options: ProjectApplyOptions,
 ): Promise<boolean> {
   const { allow, isDry, plainManifests } = options;
-  // With --build, plan again without the cluster-built images, because the local Docker's builds replace them.
+  // With --build, the local Docker builds the images. Plan again, ignoring any images that the cluster built earlier.
   const deployment = options.shouldBuild ? await replanDeployment(cli, planned, {}) : planned;
   const { target, composed, bundle } = deployment;
   const context = await deployContext(cli);
@@ -52,9 +52,9 @@ export async function applyProject(
   for (const note of composed.notes) await cli.warn(`note: ${note}`);
   const check = async () => {
     const result = await preview(context, bundle, { only: isSelected, allow });
-    // The non-Compose files are not applied yet, and may resolve some of the preview's problems. If there are such
-    // files, fail only for a hazard (a risky change that needs --allow). A data-loss hazard does not count if the files
-    // define PVCs, because these may supply the missing volume.
+    // This preview runs before the non-Compose files are applied, so it may report problems that those files will fix.
+    // If there are such files, fail only if there is an unconfirmed hazard (a risky change that needs --allow). If the
+    // files define PVCs, ignore data-loss hazards too, because a PVC may supply the volume that seems to be missing.
     const hasClaims = plainManifests.some(({ kind }) => kind.kind === "PersistentVolumeClaim");
     const hasBlockingHazard = unconfirmedHazards(result.hazards, allow).some(
       ({ kind }) => kind !== "data" || !hasClaims,
@@ -109,8 +109,8 @@ export async function applyProject(
     appliedByKey.set(keyOf(refOf(manifest)), applied);
     return applied;
   };
-  // Print each object when the deployment reports it, not when it is written. The reported action includes later steps,
-  // such as resuming a stopped service.
+  // Print an object's result on its deploy event, rather than in `write`. Only the event's action reflects the steps
+  // after the write, such as resuming a stopped service.
   const report = (event: DeployEvent) => {
     if (event.type !== "object") return context.report(event);
     const applied = appliedByKey.get(keyOf(event.object));

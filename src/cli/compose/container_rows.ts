@@ -12,9 +12,10 @@ import { startPeriodMs } from "./readiness.ts";
 import type { TargetProject } from "./target.ts";
 import { containersIn, serviceNamesIn } from "./workload_fields.ts";
 
-/** The data needed to build a project's rows. `services` describes its Compose services. */
+/** The data needed to build the rows of a Compose project. */
 export interface RowContext {
   readonly target: TargetProject;
+  /** The project's Compose services. */
   readonly services: ServiceSelection;
   readonly kubernetesServices: readonly Observed<Service>[];
   readonly nowMs: number;

@@ -69,7 +69,8 @@ export async function planDeployment(
   options: Pick<ConversionOptions, "isLenient" | "images"> = {},
 ): Promise<ComposeDeployment> {
   const { api } = await cli.session();
-  // A "guest" is a service that runs as a sidecar in another service's pod.
+  // A "guest" is a service that runs as a sidecar in another service's pod. Keep the guests that are already running,
+  // even if their profile is not enabled now.
   const hasInactiveSidecars = inactiveGuests(project).length > 0;
   const runningServiceNames = hasInactiveSidecars ? await deployedServiceNames(api, target.name, target.namespace) : [];
   const withSidecars = withRunningGuests(project, runningServiceNames);

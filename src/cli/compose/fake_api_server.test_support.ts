@@ -12,8 +12,8 @@ function mergePatch(target: unknown, patch: unknown): unknown {
 }
 
 /**
- * Creates the fake server. `initial` maps API paths to objects. `status` is merged into every object; its `succeeded`
- * count simulates finished pods.
+ * Creates the fake server. `initial` maps API paths to objects. `status` is merged into every object. The default
+ * status makes every Deployment look available and every Job look finished.
  */
 export function fakeApiServer(
   initial: Readonly<Record<string, object>> = {},

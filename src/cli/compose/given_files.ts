@@ -30,8 +30,8 @@ export interface ComposeOptions {
 }
 
 /**
- * Converts Compose files to Kubernetes objects. `namespace` applies only if the project is new; the result has the
- * namespace that the project actually uses.
+ * Converts Compose files to Kubernetes objects, and returns them with the project's namespace. A project that already
+ * exists keeps its namespace, and a new project uses `namespace`.
  */
 export async function readComposeObjects(
   cli: Cli,

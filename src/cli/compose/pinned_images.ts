@@ -19,7 +19,8 @@ export async function findImagesToPin(cli: Cli, target: TargetProject, workloads
   const [containers, hosts] = [await listContainers(cli, target), await reachableDockerHosts(cli)];
   const context = await deployContext(cli);
   const inspect: InspectImage = async (node, reference) => {
-    // Query the node's API first, because Docker has no registry digest for an image that was copied from another node.
+    // Prefer the Wherry API to querying Docker directly. If the image was copied from another node, Docker does not
+    // know its registry digest.
     const imageFromApi = await inspectThroughApi(context)(node, reference);
     if (imageFromApi !== "unknown") return imageFromApi;
     const host = hosts.find(({ name }) => name === node);

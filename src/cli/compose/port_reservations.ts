@@ -1,7 +1,7 @@
 /**
  * Releases host ports that a node has reserved. After a host process stops listening on a port, the node keeps the port
- * reserved for up to five minutes, in case the process is only restarting. That would delay a project that was just
- * stopped in Docker Compose and needs the same ports now.
+ * reserved for up to five minutes, in case the process is only restarting. If a user stops a project in Docker Compose
+ * and then starts it in Wherry, the project would have to wait that long for its ports.
  */
 
 import type { Manifest } from "../../additions/deploy/manifest.ts";

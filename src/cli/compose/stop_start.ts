@@ -61,8 +61,8 @@ export async function stopOrStartServices(
   const report: DeployContext["report"] = (event) => (event.type === "object" ? undefined : context.report(event));
   const options: RunOptions = {
     isDeploy: request.action === "resume",
-    // Restart services with the images that they last ran. The exception is "resume", because `compose up` sends that
-    // action and wants the newest images.
+    // Start each service with the image that it last ran. The "resume" action is an exception, because it comes from
+    // `compose up`, which must use the newest images.
     imagesFor: request.action === "resume" ? undefined : (starting) => findImagesToPin(cli, target, starting),
     async wrapStep({ type, target: { name } }, perform, signal) {
       await reportStep(cli, "Service", name, type === "stop" ? "Stopping" : "Starting");
@@ -73,7 +73,7 @@ export async function stopOrStartServices(
     },
   };
   await withAllowFlagHints(changeRunState({ ...context, report, signal }, toRunRequest(target, request), options));
-  // Skip the report for "resume" too, because `compose up` reports lost volumes itself.
+  // Report lost volumes only after starting services. For "resume", `compose up` reports them itself.
   if (request.action === "stop" || request.action === "resume") return;
   const { namespace } = target;
   await reportLostVolumes(

@@ -152,8 +152,8 @@ export async function findTarget(cli: Cli, flags: ProjectFlags): Promise<TargetP
   if (files !== undefined) return resolveTargetWithSettings(cli, files);
   const name = flags.projectName ?? cli.env.environment.COMPOSE_PROJECT_NAME;
   if (name === undefined) throw noFileError();
-  // A project may be stored under a name that -p does not accept, such as My.App. Match such a project by its label
-  // alone.
+  // -p accepts only normalised names, so the user cannot type the exact name of a project such as My.App. For such a
+  // project, a matching project label is enough. Any other project must have exactly the given name.
   const matchesName = (exactName: string) => exactName === name || exactName !== normalisedProjectName(exactName);
   const [found] = await findProjectLocations(cli, checkedProjectName(name), cli.flags.namespace, matchesName);
   const exactName = found?.name ?? name;
@@ -196,9 +196,9 @@ export async function resolveTarget(
 ): Promise<TargetWithFiles> {
   rejectEmptyNamespace(cli.flags);
   const chosenNamespace = cli.flags.namespace ?? (fallbackNamespace === "default" ? undefined : fallbackNamespace);
-  // `wherry apply` may have deployed this project under a different name than Compose would choose, so look under
-  // `name` too. Ignore a project that `compose up` created under `name`. `up` always uses the Compose name, so that
-  // must be a different project.
+  // Looks for the project under an alternative name, because `wherry apply` may have deployed it under a name that
+  // Compose would not choose. A match is ignored if `compose up` created it. `up` would have named this project
+  // `localDefinition.name`, so that match is a different project.
   const findUnderAlternativeName = async (name: string | undefined) => {
     if (name === undefined || name === localDefinition.name) return [];
     const namespaceObject = await readNamespace(cli, projectNamespace(name));

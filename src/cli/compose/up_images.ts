@@ -24,7 +24,10 @@ export const pullOption = new Option("--pull <policy>", "When to pull images (de
 ]);
 
 export interface ImageFlags extends BuilderFlags {
-  /** If undefined, only missing images are built. */
+  /**
+   * True builds all images, false builds none, and undefined builds those that are missing or have `pull_policy:
+   * build`.
+   */
   readonly build?: boolean | undefined;
   readonly pull?: string | undefined;
   readonly quietPull?: boolean | undefined;
@@ -106,8 +109,8 @@ async function isMissing(
   const built = images[service];
   if (built !== undefined) return isMissingOnAllNodes(cli, built.image);
   if (hosts.length > 0) return !(await isOnAllHosts(hosts, image));
-  // The nodes' Docker is unreachable, so guess. If the service sets `image`, assume that the nodes can pull it.
-  // Otherwise, assume that they have the image if it is already deployed.
+  // The nodes' Docker is unreachable, so guess. If the service sets `image`, assume that the nodes can pull it. If the
+  // service has only `build`, treat its image as missing unless that image is already deployed.
   if (project.services[service]?.image) return false;
   return (await readBuildHistory((await cli.session()).api, target)).deployedImage(service) !== image;
 }
@@ -124,6 +127,7 @@ export async function prepareImages(
     if (failed.length > 0) throw new Error(`nothing was changed, because ${failed.join(", ")} cannot be pulled`);
   }
   const pulledBuilds = deployment.composed.builds.filter(({ image }) => pulls.includes(image));
+  // Record that these services have no built image any more, so that they use the pulled tag.
   if (pulledBuilds.length > 0) await recordBuilds((await cli.session()).api, deployment.target, pulledBuilds, {});
   const buildLog = builds.length > 0 ? await buildAndRecord(cli, deployment, builds, flags) : undefined;
   return builds.length + pulledBuilds.length > 0

@@ -79,8 +79,8 @@ async function readWithoutSettings(
 
 /**
  * Throws if this directory was already deployed as another app, or if an app with this name was deployed from
- * elsewhere. The default name is not enough to identify an app, because many directories have the same name, such as
- * "app".
+ * elsewhere. By default an app is named after its directory, and unrelated directories often have the same name, such
+ * as "app".
  */
 async function checkNameIsUnambiguous(
   cli: Cli,

@@ -29,8 +29,8 @@ export async function deployProject(
   request: DeployRequest,
 ): Promise<AppliedApp | undefined> {
   const options = { allow: request.allow, prunes: request.prunes };
-  // Plan once before building. A dry run passes undefined, to plan with the currently deployed images. A real deploy
-  // passes no images, because the new builds may expose different ports.
+  // Plan once before building. A dry run passes `undefined`, which selects the currently deployed images. A real deploy
+  // passes `{}` to ignore those images, because the new builds may expose different ports.
   const preBuildPlan = await planWithImages(cli, target, request.isDryRun ? undefined : {});
   await checkDataNotInUseOnHost(cli, preBuildPlan);
   const preview = await checkDeployment(cli, preBuildPlan, options);
@@ -86,9 +86,9 @@ async function planWithImages(
 }
 
 /**
- * Throws if the deploy would remove the app's domain or variables without being asked to. This can happen because the
- * saved settings may be incomplete. For example, they lack any variables that were set by a Git source that has since
- * been removed.
+ * Throws if the deploy would remove the app's domain or variables although the user did not request that. This can
+ * happen if the app's saved settings are incomplete. For example, if the app used to be deployed from a Git source, the
+ * variables that the source set are not in the saved settings.
  */
 async function checkNothingIsDropped(cli: Cli, target: TargetWithFiles, request: DeployRequest, { changes }: Preview) {
   const { name, namespace, definition } = target;

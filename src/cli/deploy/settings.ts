@@ -24,7 +24,7 @@ export interface DeployRequest {
   readonly isDryRun?: boolean | undefined;
 }
 
-/** The settings remember at most this many directories from which the app was deployed. */
+/** The settings record the directories from which the app was deployed, up to this many. */
 const maxDirectories = 20;
 
 export function mergeSettings(saved: SavedSettings | undefined, request: DeployRequest): SavedSettings {
@@ -39,8 +39,9 @@ export function mergeSettings(saved: SavedSettings | undefined, request: DeployR
     ignoresDotEnv: request.hasEnvFile || saved?.ignoresDotEnv,
     files: request.files ?? saved?.files,
     profiles: request.profiles ?? saved?.profiles,
-    // Keep the saved kind of app unless --file is given. Otherwise, if the Compose file went missing, the Dockerfile
-    // would be deployed instead, and its single service would replace the whole project.
+    // Remember whether the app is deployed from a Dockerfile or from a Compose file, unless --file is given. Without
+    // this, a missing Compose file would make Wherry deploy the Dockerfile instead, and that single service would
+    // replace the whole project.
     isDockerfileApp: request.files === undefined ? saved?.isDockerfileApp : undefined,
     directories: [...new Set([...(saved?.directories ?? []), request.directory])].slice(-maxDirectories),
   };

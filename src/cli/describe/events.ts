@@ -9,7 +9,10 @@ interface InvolvedObject {
   readonly kind: string;
   readonly namespace: string | undefined;
   readonly name: string;
-  /** The UIDs to match. A Node has two entries, its UID and its name, because some events use the name as the UID. */
+  /**
+   * The values of `involvedObject.uid` to match. For a Node, these are both its UID and its name, because some events
+   * put the node's name in that field.
+   */
   readonly uids: readonly string[];
 }
 

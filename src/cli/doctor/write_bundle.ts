@@ -69,7 +69,7 @@ function clusterReport({ servers, nodes, pods, claims, services }: ClusterSnapsh
         ready,
         restartCount,
         waiting: state?.waiting?.reason,
-        // How the container last terminated.
+        // `lastEnd` describes the container's last termination.
         lastEnd: lastState?.terminated && { code: lastState.terminated.exitCode, reason: lastState.terminated.reason },
         limits: pod.spec.containers.find((container) => container.name === name)?.resources?.limits,
       })),

@@ -16,7 +16,10 @@ export const commandGroups: readonly [CommandEntry["group"], string][] = [
   ["nodes", "Nodes and images"],
 ];
 
-/** Commands that are not in the command table, because they either run the server or depend on the table. */
+/**
+ * Commands that are listed in the help but are not in the command table: `up` and `witness` run a server, and `manual`
+ * is itself generated from the table.
+ */
 export const commandsOutsideTable = [
   { name: "up", summary: "Run a node in the foreground" },
   { name: "witness", summary: "Run a witness, the third vote of a two-server cluster" },

@@ -39,8 +39,8 @@ export async function pushImage(cli: Cli, name: string, hosts: readonly DockerHo
   for (const host of hosts) {
     const daemon = await describeDaemon(host);
     imagesBeforePush.set(host, await inspectImage(host, image));
-    // Check whether the node uses the local daemon itself. Cloned hosts can have the same daemon ID, so compare the
-    // image IDs too.
+    // If the node uses the local Docker daemon, there is nothing to send. The daemon ID alone does not prove that,
+    // because cloned hosts can share it, so compare the image IDs too.
     const isLocalDaemon = daemon.id === localDaemon.id && imagesBeforePush.get(host)?.Id === localImage.Id;
     if (isLocalDaemon && canRun(daemon.architecture, platform))
       await cli.print(`${image} is on ${host.name}: nothing to send`);
@@ -52,7 +52,8 @@ export async function pushImage(cli: Cli, name: string, hosts: readonly DockerHo
     yield* saveProcess.output;
     await waitForSuccess(saveProcess, `save ${name}`);
   }
-  // Scan the archive before sending it, because the manifest that identifies the layers comes last.
+  // Read the whole archive once before sending it. Its manifest tells which layers can be omitted, but comes at the
+  // end.
   const contents = await scanArchive(save());
   let isNew = false;
   for (const destination of await destinationsOf(

@@ -2,8 +2,8 @@ import { z } from "zod";
 import { normalizeReference } from "./references.ts";
 
 /**
- * An image as reported by a node. `isRemovable` is computed by the node, and is missing if the node runs an earlier
- * release.
+ * An image as reported by a node. `isRemovable` is true if the image can be pulled again from a registry. Nodes that
+ * run an earlier release do not report that field.
  */
 export const NodeImage = z.object({
   names: z.array(z.string()),

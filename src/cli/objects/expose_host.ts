@@ -136,7 +136,8 @@ export async function exposeHost(cli: Cli, service: AnyObject, host: string, fla
   );
   if ((flags.dryRun ?? "none") !== "none") return;
   await waitUntilServed(cli, name);
-  // `isNewEvent` is undefined if the Ingress was not changed. No certificate event is expected in that case.
+  // `isNewEvent` is a filter that skips the events from before this command. It is undefined if the Ingress was not
+  // changed, because no certificate event will follow then.
   if (flags.tls === undefined || isNewEvent === undefined) return;
   const eventText = await firstCertificateEvent(cli, ingress, isNewEvent);
   await cli.warn(eventText ?? `The certificate has not been issued yet: see wherry describe ingress ${name}`);

@@ -18,9 +18,10 @@ export const manifestSelectorOption = new Option(
 });
 
 /**
- * Throws if an object has `items` although its kind does not end in "List". Unlike kubectl, Wherry does not apply such
- * items, so --prune would delete them from the cluster. A custom resource may have its own field named `items`, so it
- * is rejected only if that field contains Kubernetes objects.
+ * Throws if an object has `items` although its kind does not end in "List". kubectl treats such an object as a list and
+ * applies its items, but Wherry does not. Without this check, --prune would consider the items removed and delete them
+ * from the cluster. A custom resource may define its own `items` field, so it is rejected only if that field contains
+ * Kubernetes objects.
  */
 export function rejectImplicitList({ source, kind, name, object: { items } }: Manifest): void {
   const isObject = (item: unknown) => isRecord(item) && item.kind !== undefined && item.metadata !== undefined;

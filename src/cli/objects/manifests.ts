@@ -169,7 +169,8 @@ async function splitSources({ env }: Cli, sources: readonly string[]): Promise<s
   const exists = (source: string) =>
     env.disk.list(absolutePath(env.workingDirectory, source)).then(
       () => true,
-      // Ignore errors, because a long comma-separated list may exceed the maximum length of a path.
+      // Treat an error as "does not exist". A long comma-separated list causes an error if it exceeds the maximum
+      // length of a path.
       () => env.disk.exists(absolutePath(env.workingDirectory, source)).catch(() => false),
     );
   // Reject an empty name, because it would resolve to the working directory.

@@ -51,7 +51,7 @@ export function splitChanges(
 }
 
 /**
- * Reads each selected object, patches it with the result of `change`, and prints the outcome. If an object fails,
+ * Reads each selected object, patches it with the result of `changeFor`, and prints the outcome. If an object fails,
  * prints the error and continues. Throws ExitError at the end if any object failed.
  */
 export async function patchEach(

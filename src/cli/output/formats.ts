@@ -15,7 +15,8 @@ export type OutputFormat =
   | { readonly type: "table"; readonly wide: boolean }
   | { readonly type: "name" }
   /**
-   * `text` renders a single object or a List. In a watch, `subsequentText` (if set) renders every object but the first.
+   * `render` formats a single object or a List. In a watch, `renderSubsequent` (if set) is used instead for every
+   * object after the first, for example to omit the header row.
    */
   | { readonly type: "text"; readonly text: RenderObject; readonly subsequentText?: RenderObject };
 

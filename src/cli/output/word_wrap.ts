@@ -1,4 +1,4 @@
-/** Wraps text at `width`. The first line starts with `start`, the others with `indent`. Words are never split. */
+/** Wraps text at `width`, without splitting words. Every line after the first starts with `indent`. */
 export function wrapText(text: string, width: number, indent = "", start = ""): string[] {
   const lines: string[] = [];
   let line = start;

@@ -131,6 +131,7 @@ export async function waitAndReportSync(
   if (error !== undefined) {
     const commit = error.commit === undefined ? "" : `commit ${shortCommit(error.commit)}: `;
     await cli.warn(printableLines(`error: ${commit}${error.message}`));
+    // `notRolledBack` is the reason why there was no automatic rollback.
     if (error.notRolledBack) await cli.warn(printableLines(`It was not rolled back, because ${error.notRolledBack}`));
     if (error.logLines?.length) await cli.warn(printableLines(["Last log lines:", ...error.logLines].join("\n  ")));
     throw new ExitError(1);

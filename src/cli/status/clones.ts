@@ -5,8 +5,8 @@
 import { ageOf } from "../../lib/duration.ts";
 
 /**
- * How long a rejected clone is reported as a problem. After that, it is a warning. A fixed time is used because a
- * rejected clone exits, so there is no way to check whether it still exists.
+ * A rejected clone is reported as a problem for this long, and as a warning afterwards. The period is fixed because
+ * Wherry cannot check whether the cloned host still exists: its process exits after the rejection.
  */
 const problemPeriodMs = 5 * 60_000;
 const warningPeriodMs = 24 * 3_600_000;

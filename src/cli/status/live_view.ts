@@ -77,8 +77,8 @@ async function screenText(cli: Cli, printStatus: (capturingCli: Cli) => Promise<
     await print(await problemsText(cli));
   } catch (error) {
     if (!(error instanceof ExitError)) text.push(formatError(error));
-    // ExitError means that the cluster is unhealthy, and the cause has been printed. Add details if the API still
-    // responds.
+    // `printStatus` throws ExitError if the cluster is unhealthy, after printing the cause. Still show the failing pods
+    // and the warnings, if the API responds.
     else await print(await problemsText(cli).catch(() => ""));
   }
   return text.join("\n");

@@ -15,7 +15,7 @@ const Members = z.object({
       missingSince: z.string().optional(),
       // True if the member has been unreachable ever since the responding server started.
       missingSinceStart: z.boolean().optional(),
-      // The directory on the member's full disk. Set only if a disk is full.
+      // If the member's disk is full, the directory that has run out of space.
       fullDisk: z.string().optional(),
       // A second host that tried to connect with this member's key, and was rejected.
       clone: z.object({ address: z.string(), refusedAt: z.string() }).optional(),

@@ -80,7 +80,8 @@ function volumeStatus(row: VolumeProtection, copyAgeMs: number | undefined, nowM
 }
 
 /**
- * Formats the volumes, followed by the `otherData` lines (about data outside volumes). The problems of both come last.
+ * Returns one line per volume, then `nonVolumeDataLines`, which describe data stored outside volumes, and finally the
+ * problems.
  */
 export function volumeLines({ volumes, volumeProblems }: VolumesReport, otherData: readonly string[] = []): string[] {
   const width = Math.max(0, ...volumes.map(({ namespace, claim }) => `${namespace}/${claim}`.length));

@@ -43,7 +43,7 @@ const dayMs = 86_400_000;
 export interface Preparation {
   /** The reasons why volume groups cannot be moved. */
   readonly errors: readonly string[];
-  /** The volumes that can stay on the node, because their workload already has a replica on every other server. */
+  /** The volumes that can stay on the node, because their workload already has a pod on every other server. */
   readonly stayingVolumes: readonly string[];
 }
 
@@ -97,7 +97,10 @@ export async function prepareVolumeMoves(
   return { errors, stayingVolumes };
 }
 
-/** Whether the group's pods have replicas on all of `servers`, and all of their replicas are ready. */
+/**
+ * Whether every pod that uses the group has a sibling (a pod of the same controller) on each of `servers`, and all
+ * siblings are ready.
+ */
 function hasReplicasOnAllServers(
   { workloads }: ReplicaGroup,
   pods: readonly Observed<Pod>[],

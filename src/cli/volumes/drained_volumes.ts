@@ -12,8 +12,8 @@ import { volumeCluster } from "./volume_cluster.ts";
 
 const pollMs = 200;
 /**
- * How long a volume may make no progress before it is considered stuck. This can be short, because the leader starts a
- * move as soon as one is possible.
+ * A volume that makes no progress for this long is considered stuck. A short timeout is enough, because the leader
+ * starts each move as soon as it can.
  */
 const stuckTimeoutMs = 15_000;
 const movingStates: readonly string[] = ["Switching", "Promoting", "Copying"];

@@ -10,7 +10,8 @@ export interface RemainingCopy {
   readonly volume: string;
   readonly ageMs: number;
   /**
-   * True if this copy is from a different point in time than the copies of the workload's other volumes on this node.
+   * True if the node's copies of the workload's volumes were taken at different times, and so may be inconsistent with
+   * each other.
    */
   readonly isMixed?: boolean;
 }

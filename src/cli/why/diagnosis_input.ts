@@ -131,8 +131,9 @@ export async function readDiagnosisInput(cli: Cli, { kind, object }: DiagnosisTa
 const historyPeriodMs = 7 * 86_400_000;
 
 /**
- * Reads the event history of a namespace. For a node, omit `namespace`, because node events are stored in "default".
- * Returns an empty list if the server runs an older Wherry version or has the history disabled.
+ * Reads the event history of a namespace. Without `namespace`, reads the history of "default", which is where the
+ * events of nodes are stored. Returns an empty list if the server runs an older Wherry version or has the history
+ * disabled.
  */
 export async function pastEvents(
   api: Session["api"],

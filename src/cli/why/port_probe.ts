@@ -4,9 +4,9 @@ import { podKind } from "../../kinds/core/pod.ts";
 import { portProtocols } from "../streams/port_stream.ts";
 
 /**
- * The probe timeout. It is long because a closed port can take seconds to detect on a busy host: after a refused
- * connection, the node tries again from a helper process inside the pod. Probes of open ports are usually still fast,
- * because most servers disconnect as soon as the client half-closes.
+ * The probe timeout. It is long because a busy node can take seconds to report a closed port: after a refused
+ * connection, the node tries again from a helper process inside the pod. A probe of an open port rarely waits this
+ * long, because the probe half-closes the connection and most servers then disconnect.
  */
 const timeoutMs = 3000;
 const [v5Protocol] = portProtocols;
@@ -22,7 +22,7 @@ export async function isPortClosed(
   const connection = await api.webSocket(path, [["ports", String(port)]], portProtocols);
   const timer = clock.schedule(timeoutMs, () => connection.close(1000));
   try {
-    // Half-close the data channel (0) by sending its number on channel 255.
+    // In the v5 protocol, the message [255, N] half-closes channel N. Channel 0 is the data channel.
     if (connection.protocol === v5Protocol) await connection.send(Uint8Array.of(255, 0)).catch(() => undefined);
     let errorText = "";
     for await (const message of connection.messages)

@@ -32,7 +32,7 @@ export function whyText(diagnosis: Diagnosis, nowMs: number, width: number): str
       text.push(...wrapText(`${printable(step.text)}${times}`, width, " ".repeat(column), start));
     }
   }
-  // The first line describes the pod, and the other lines describe its containers.
+  // Despite its name, `diagnosis.containers` starts with a line about the pod. The other lines describe its containers.
   const [pod, ...containers] = diagnosis.containers;
   if (pod !== undefined) {
     text.push("", `Pod ${pod}`);

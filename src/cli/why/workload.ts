@@ -67,8 +67,8 @@ export async function workloadView(
   for (const { number, createdAt, isReused, template: revisionTemplate } of history) {
     if (revisionTemplate.spec === undefined) continue;
     const [createdMs, previousMs] = [timeMs(createdAt) ?? 0, revisions.at(-1)?.atMs ?? 0];
-    // A rollback reuses an old revision, so the creation time does not show when the rollback happened. That time is
-    // known only for the newest revision.
+    // A rollback reuses an old revision, so the revision's creation time is not the time of the rollback. If the
+    // rollback is the latest change, its time can be read from `managedFields`. Otherwise the time is unknown.
     const isRollback = isReused === true || createdMs < previousMs;
     const rolledBackMs = isRollback && number === history.at(-1)?.number ? templateWrittenMs(object) : undefined;
     const atMs = Math.max(createdMs, previousMs, rolledBackMs ?? 0);

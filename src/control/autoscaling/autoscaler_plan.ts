@@ -18,7 +18,7 @@ export interface AutoscalerInputs {
   /** The target's `spec.replicas` before this decision. */
   readonly currentReplicas: number;
   /**
-   * The replica count that each metric proposes, in the order of the spec. Ignored if `replicasWithoutMetrics` returns
+   * The replica count that each metric proposes, in the order of the spec. Ignored if `decideWithoutMetrics` returns
    * a result.
    */
   readonly proposals: readonly Proposal[];

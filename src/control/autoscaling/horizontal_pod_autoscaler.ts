@@ -98,13 +98,14 @@ export function runAutoscalerController(
 
     const { conditions, replicas = currentReplicas, reason } = plan;
     const shouldRescale = replicas !== currentReplicas;
-    // Clear the ScaledToZero condition if a user has scaled the target up from zero. Otherwise, if the user later set
-    // the replicas to zero, the autoscaler would mistake that for its own action and would not pause.
+    // If a user has scaled the target up from zero, set the ScaledToZero condition to False. A user pauses autoscaling
+    // by setting the replicas to zero. If the condition were still True at that point, the autoscaler would assume that
+    // it had scaled to zero itself, and would not pause.
     if (currentReplicas > 0 && replicas > 0 && isScaledToZero(conditions))
       setScaledToZero(conditions, currentReplicas, nowMs);
     if (shouldRescale && replicas === 0) {
-      // Write the ScaledToZero condition before scaling, because a target that is at zero without this condition is
-      // never scaled up again.
+      // Write the ScaledToZero condition before scaling. A target that is at zero without this condition looks paused
+      // by a user, so it would never be scaled up again.
       setScaledToZero(conditions, 0, nowMs);
       autoscaler = await writeStatus(autoscaler, {
         ...mutableCopy(autoscaler.status),

@@ -25,7 +25,7 @@ export interface WorkloadState {
 /** The replica count that one metric proposes, or the reason why the metric is unavailable. */
 export type Proposal =
   | { readonly replicas: number; readonly name: string; readonly status: MetricStatus }
-  /** `summary` is the text for the FailedComputeMetricsReplicas event, which covers all metrics. */
+  /** `summary` is this metric's text for the FailedComputeMetricsReplicas event. */
   | { readonly failure: { readonly reason: string; readonly message: string; readonly summary: string } };
 
 /**
@@ -106,8 +106,8 @@ export async function proposeByMetric(
         type: "Object",
         object: { metric: mutableCopy(metric), current, describedObject: mutableCopy(describedObject) },
       };
-      // Kubernetes describes an Object metric with an AverageValue target as an "external metric". `errorDetail` is
-      // non-empty for exactly that target type.
+      // `errorDetail` is non-empty only if the target type is AverageValue. Kubernetes calls such an Object metric an
+      // "external metric" in its messages, so use the same wording.
       const displayName = errorDetail === "" ? `${kind} metric ${metric.name}` : externalMetricName(metric);
       return { replicas, name: displayName, status };
     } catch (error) {

@@ -11,8 +11,9 @@ const nowMs = Date.UTC(2026, 0, 1, 12);
 const timestampAgo = (secondsAgo: number) => new Date(nowMs - secondsAgo * 1000).toISOString().replace(".000Z", "Z");
 
 /**
- * Builds pods and their readings from descriptions. For example, "ready 300" is a ready pod that uses 300m of CPU. The
- * other states are unready, pending, failed and silent (ready, but without metrics).
+ * Builds pods and their metric readings from strings of the form "STATE [CPU]". For example, "ready 300" is a ready pod
+ * that uses 300m of CPU. The states are ready, unready, pending, failed and silent. A silent pod is ready but has no
+ * metrics.
  */
 function podsOf(states: readonly string[]): { readonly pods: ObservedPod[]; readonly readings: Map<string, Reading> } {
   const readings = new Map<string, Reading>();

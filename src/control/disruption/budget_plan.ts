@@ -10,7 +10,10 @@ export type Budget = Observed<PodDisruptionBudget>;
 
 export interface BudgetPlan {
   readonly status: DeepReadonly<PodDisruptionBudgetStatus>;
-  /** Pods that were due to be evicted but still exist. They count as healthy again. */
+  /**
+   * Pods whose eviction was allowed, but that were not deleted within `evictionTimeoutMs`. They no longer count as
+   * disrupted.
+   */
   readonly notEvictedPods: readonly ObservedPod[];
   /** Milliseconds until the next entry of `disruptedPods` expires. */
   readonly requeueAfterMs: number | undefined;

@@ -13,8 +13,8 @@ export interface DisruptionCause {
 
 /**
  * Deletes the pod. If `cause` is given, it is first recorded in the pod's DisruptionTarget condition. Does nothing if
- * the pod is gone or has been replaced by another of the same name. `markFailed` also sets the phase to Failed. Use
- * this option if no kubelet will report the final status.
+ * the pod is gone or has been replaced by another of the same name. Pass `markFailed` if no kubelet will report the
+ * pod's final status. The phase is then set to Failed before the deletion.
  */
 export async function disruptPod(
   { client, clock }: Pick<ControlContext, "client" | "clock">,

@@ -41,8 +41,8 @@ export function runCustomResourceDefinitions(
   });
 
   const reconcile: ControllerOptions["reconcile"] = async (name) => {
-    // Read from the API instead of the cache, and use a single worker. Otherwise two CRDs could be granted the same
-    // name.
+    // List the CRDs from the API server, because with a stale cache two CRDs could be granted the same name. For the
+    // same reason, the controller has only one worker.
     const { items } = await client.listAll(customResourceDefinitionKind);
     const definition = items.find(({ metadata }) => metadata.name === name);
     if (definition === undefined) return;

@@ -43,7 +43,10 @@ const discoveryTimeoutMs = 60_000;
 const settleMs = 5_000;
 const retryMs = 10_000;
 const retryTimeoutMs = 10 * 60_000;
-/** The queue key for cleaning up CRDs whose migration was deleted. No object can have this name. */
+/**
+ * A special queue key. Reconciling it resets the StorageMigrating condition of each CRD whose migration was deleted
+ * while running. The slash keeps the key from colliding with a migration's name.
+ */
 const abandonedKey = "/abandoned";
 const migratingCondition = "StorageMigrating";
 

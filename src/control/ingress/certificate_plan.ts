@@ -33,8 +33,9 @@ export function certificateSpecs(
     // console's Ingress.
     const isAllowed = (host: string) =>
       isConsoleIngress(ingress) || (!reservedHosts.includes(host) && owners.allows(namespace, host));
-    // The internal CA does not validate hosts. If a wildcard would cover another namespace's hosts, replace it with the
-    // matching hosts of this namespace.
+    // The internal CA signs any hostname without proof of ownership, so a namespace could use a wildcard to get a
+    // certificate for another namespace's hosts. Replace such a wildcard with the matching hosts that this namespace
+    // owns.
     const narrowWildcard = (host: string, issuer: TlsMode) =>
       issuer === "internal" && owners.foreignHostUnder(namespace, host) !== undefined
         ? owners.hostsUnder(host).filter((entry) => owners.ownerOf(entry) === namespace)
@@ -80,8 +81,8 @@ export const directoryAnnotation = "wherry.io/acme-directory";
 
 const dayMs = 86_400_000;
 /**
- * How long before expiry Wherry replaces a user-provided certificate. This is one day before `wherry doctor` would warn
- * about the expiry.
+ * Wherry replaces a user-provided certificate this long before it expires. `wherry doctor` would start to warn about
+ * the expiry one day later.
  */
 const takeOverBeforeMs = 22 * dayMs;
 
@@ -163,16 +164,19 @@ export function uncoveredHosts(current: ServedCertificate | undefined, hosts: re
 export interface HostProblem {
   readonly host: string;
   /**
-   * True if the host's DNS records do not point to this cluster. Such a host can safely be left out of the certificate.
+   * True if the host has no address in DNS. Clients cannot reach such a host, so it can safely be left out of the
+   * certificate.
    */
   readonly isUnreachable: boolean;
 }
 
 /**
- * Returns the hosts to order a certificate for now, or an empty list if no order is needed. Hosts with a problem are
- * omitted, so that they do not block the others. There is one exception, because a problem may be temporary. If the
- * current certificate covers a failing but reachable host, the whole order waits until only a quarter of the lifetime
- * remains.
+ * Returns the hosts to order a certificate for now, or an empty list if nothing should be ordered yet.
+ *
+ * Hosts with a problem are omitted, so that they do not block the others. But if the current certificate covers an
+ * omitted host, that host would lose its certificate over a problem that may be temporary. The order is then postponed
+ * until only a quarter of the current certificate's lifetime remains. A host without DNS records never postpones the
+ * order.
  */
 export function hostsToOrder(
   hosts: readonly string[],

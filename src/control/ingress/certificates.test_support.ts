@@ -41,8 +41,8 @@ export class CertificateCluster implements Disposable {
   /** DNS records. Other hosts resolve to the node. */
   readonly dns = new Map<string, readonly string[]>();
   /**
-   * The servers at addresses other than `nodeAddress`. A number is the HTTP status that the server returns. "node"
-   * makes the address another address of the node. Unlisted addresses are unreachable.
+   * What responds at each address other than `nodeAddress`. A number stands for an unrelated server that returns this
+   * HTTP status. "node" means that the node itself responds at this address too. Unlisted addresses are unreachable.
    */
   readonly otherServers = new Map<string, number | "node">();
   readonly #stop = new AbortController();

@@ -53,7 +53,8 @@ export async function runCertificates(
       hostOwnership.owners(),
     );
     for (const [key, { mode, namespace, secretName }] of specs) {
-      // Calling `get` starts a watch on the Secret, so that a new certificate is issued as soon as it is deleted.
+      // `get` is called only to start a watch on the Secret. If the Secret is deleted, a new certificate is then issued
+      // immediately.
       secrets.get(namespace, secretName);
       queues[mode].add(key);
     }

@@ -8,8 +8,8 @@ import type { IngressFinding } from "../../ingress/ingress_routes.ts";
 const settleMs = 5_000;
 
 /**
- * Debounces the findings (problems) of Ingresses, and reports each finding once. The exception is a rejected Ingress or
- * host, which is reported periodically. The `wherry why` command needs that event, and events expire.
+ * Debounces the findings (problems) of Ingresses. Most findings are reported only once. The rejection of an Ingress or
+ * host is reported periodically, because `wherry why` reads the rejection from an Event, and Events expire.
  */
 export class FindingDebouncer {
   /** When each finding is reported next. */

@@ -40,7 +40,7 @@ test("with an address pool, each Gateway gets a dedicated address and node port"
     if (service === undefined) throw new Error("no Service");
     expect(service.spec).toMatchObject({ type: "LoadBalancer", ports: [{ port: 80 }] });
 
-    // Simulates the API server and the load balancer controller.
+    // Assign a node port and an IP address, as the API server and the load balancer controller would.
     const ports = service.spec.ports?.map((port) => ({ ...port, nodePort: 30_080 }));
     await client.patch(serviceKind, service.metadata, mergePatch, { spec: { ports } });
     const status = { loadBalancer: { ingress: [{ ip: "192.0.2.100" }] } };

@@ -57,7 +57,7 @@ function gatewayService({ gateway, ports }: GatewayReport): Service {
   const requestedAddress = gateway.spec.addresses?.find(
     ({ type = "IPAddress", value }) => type === "IPAddress" && value,
   )?.value;
-  // Include the ports of all listeners, because a Service needs a port even if no listener is accepted.
+  // Include the ports of all listeners, even rejected ones, because a Service must have at least one port.
   const listenerPorts = gateway.spec.listeners.map(
     ({ port, protocol }) => ({ port, transport: protocol === "UDP" ? protocol : "TCP" }) as const,
   );

@@ -86,8 +86,8 @@ export class GatewayPorts {
     const cause = "without --load-balancer-pool, spec.addresses cannot restrict a port to some of the nodes' addresses";
     if (port.proxyPort === undefined)
       return unavailableProblem(`${cause}: remove spec.addresses to open the port on all`);
-    // Earlier Wherry releases served HTTP listeners despite spec.addresses, so keep serving them and only report the
-    // problem.
+    // Earlier Wherry releases ignored spec.addresses and served such HTTP listeners. For compatibility, keep serving
+    // them and only report the problem.
     return this.#portProblem(port) ?? { state: "partial", message: `${cause}, so this port is open on all` };
   }
 
@@ -165,8 +165,8 @@ export class GatewayPorts {
    * ingress proxy. Returns a description of that owner, or undefined.
    */
   #describeConflictingOwner({ gateway }: GatewayPort, port: string): string | undefined {
-    // A reservation of port 80 or 443 is not reported here. If the API server uses one of these ports, worker nodes can
-    // still serve it, and control plane nodes report the conflict themselves.
+    // Ignore the Wherry server's reservation of port 80 or 443. If the API server listens on one of these ports, the
+    // ingress proxy can still use the port on worker nodes. The control plane nodes report their own conflict.
     if (this.#reservedPorts?.has(port) && port !== "443/TCP" && port !== "80/TCP") return "the Wherry server";
     const entries = [port, ...this.#proxyNodes.flatMap(nodeAddresses).map((address) => heldPortEntry(address, port))];
     const conflictingService = this.#view.services.find((service) => {

@@ -158,8 +158,8 @@ export function gatewayStatus(
     addresses: addresses.slice(0, 16).map((value) => ({ type: "IPAddress", value })),
     conditions: conditionsOf(finalConditions, status?.conditions?.filter(stillApplies) ?? [], generation, nowMs),
     listeners: listenerStatuses(listeners, status?.listeners, generation, nowMs),
-    // Omit attachedListenerSets if the Gateway does not use ListenerSets. An older CRD would prune the field, and the
-    // status would then be rewritten forever.
+    // Omit attachedListenerSets if the Gateway does not use ListenerSets. If an older CRD is installed, the API server
+    // prunes the field. The stored status would then never match, and the controller would rewrite it forever.
     ...((listenerSets.length > 0 || gateway.spec.allowedListeners || status?.attachedListenerSets) && {
       attachedListenerSets: listenerSets.filter((set) => hasTrueCondition(set, "Accepted")).length,
     }),

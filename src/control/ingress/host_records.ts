@@ -13,7 +13,8 @@ import { ErrorCollector } from "../error_collector.ts";
 
 /**
  * A hostname belongs to one namespace, and is released some time after that namespace stops using it. This class tracks
- * those delays. A new leader restarts the timers, which is safe because hostnames are only released later.
+ * those delays. A new leader restarts the timers. That is safe, because it can postpone a release but never bring one
+ * forward.
  */
 export class HostReleaseTimers {
   #releaseAtMsByHost = new Map<string, number>();
@@ -30,7 +31,7 @@ export class HostReleaseTimers {
 
 /**
  * Writes each namespace's host record, an annotation that lists the hostnames it owns. Tries every namespace, and then
- * throws if any write failed. Nodes observe the writes one by one, so they are made in this order:
+ * throws if any write failed. The order of the writes matters, because nodes observe them one by one:
  * 1. Namespaces that gain no hostname, so that a hostname is released before it gets a new owner.
  * 2. Namespaces that gain a hostname.
  * 3. `markerNamespace` (kube-system), if it has no record yet. After an upgrade from a Wherry version without host

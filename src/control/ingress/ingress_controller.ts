@@ -51,8 +51,8 @@ interface IngressContext extends ControlContext {
 }
 
 /**
- * Creates the built-in classes, writes the status of Ingresses and Gateway API objects, and records which namespace
- * owns each hostname.
+ * Creates the built-in IngressClass and GatewayClass objects, writes the status of Ingresses and Gateway API objects,
+ * and records which namespace owns each hostname.
  */
 export async function runIngressController(context: IngressContext, signal: AbortSignal): Promise<void> {
   const { client, informers, clock, hasAddressPool = false } = context;

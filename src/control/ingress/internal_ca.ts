@@ -44,9 +44,10 @@ async function publishCa(client: Client, certificatePem: string): Promise<void> 
   await client.create(configMapKind, { metadata: { ...internalCaConfigMap }, data }).catch(async (error: unknown) => {
     if (!isAlreadyExists(error)) throw error;
     const published = await client.get(configMapKind, internalCaConfigMap);
-    // Keep other CAs that a user has added, for example during a rotation.
+    // If the ConfigMap already contains this CA, leave it unchanged. A user may have added other CAs to it, for example
+    // during a rotation.
     if (published.data?.["ca.crt"]?.includes(certificatePem.trim())) return;
-    // The ConfigMap has an earlier CA if the Secret was deleted or replaced.
+    // Otherwise, overwrite the outdated CA. This happens after the CA's Secret was deleted or replaced.
     await client.patch(configMapKind, internalCaConfigMap, "application/merge-patch+json", { data });
   });
 }

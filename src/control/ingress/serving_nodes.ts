@@ -26,9 +26,10 @@ export function servingAddresses(nodes: readonly Observed<Node>[]): string[] {
 }
 
 /**
- * Returns the sorted names of the ingress nodes that run an outdated Wherry version. These nodes lack TCP, UDP and TLS
- * listeners, client certificates and BackendTLSPolicies. Those features arrived together with Kubernetes 1.37. The
- * check uses the kubelet version, because that also works for development builds.
+ * Returns the sorted names of the ingress nodes whose Wherry version is too old for TCP, UDP and TLS listeners, client
+ * certificates and BackendTLSPolicies. Wherry added those features when it moved to Kubernetes 1.37, so a node is
+ * outdated if it reports an older kubelet version. Unlike Wherry's own version, the kubelet version also works for
+ * development builds.
  */
 export function outdatedNodes(nodes: readonly Observed<Node>[]): string[] {
   const isOutdated = ({ status: { nodeInfo, conditions } }: Observed<Node>) =>

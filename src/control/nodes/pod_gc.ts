@@ -12,8 +12,8 @@ const intervalMs = 20_000;
 /** How long a Node must be absent before its pods are deleted. The delay allows the node to register again. */
 const missingNodeGraceMs = 40_000;
 /**
- * The age at which an image pull pod counts as abandoned. "Active" means that it is still pulling. See
- * `isAbandonedPull`.
+ * The ages at which an image pull pod counts as abandoned (see `isAbandonedPull`). The longer TTL applies while the pod
+ * is still pulling.
  */
 const [idlePullPodTtlMs, activePullPodTtlMs] = [40_000, 20 * 60_000];
 const maxTerminated = 12_500;

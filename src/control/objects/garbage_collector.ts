@@ -206,8 +206,8 @@ export function runGarbageCollector(
   };
 
   /**
-   * Removes this owner from the ownerReferences of its dependents. The dependents are listed from the API, because the
-   * cache may be stale. A missed dependent would keep its reference and be deleted later.
+   * Removes this owner from the ownerReferences of its dependents. The dependents are listed from the API, because a
+   * stale cache could miss one. That dependent would then be garbage-collected instead of orphaned.
    */
   const orphanDependents = async (kind: AnyKind, owner: AnyObserved) => {
     const { uid, namespace } = owner.metadata;

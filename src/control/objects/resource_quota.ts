@@ -22,9 +22,10 @@ const recountIntervalMs = 300_000;
 const recountDelayMs = 1000;
 
 /**
- * Recounts a quota's usage when the quota is created or changed. In between, the API server updates `status.used` with
- * each write. If such a write happens during a recount, this controller gets a conflict and counts again. This
- * controller also releases the usage of terminating pods whose grace period has expired.
+ * Recounts a quota's usage when the quota is created or changed. Between recounts, the API server updates `status.used`
+ * whenever it writes an object that counts against the quota. If that happens during a recount, this controller's
+ * status update gets a conflict, and the controller counts again. It also recounts when a terminating pod's grace
+ * period expires, because the pod then stops counting against the quota.
  */
 export function runResourceQuotaController(
   context: ControlContext & { readonly kinds: KindRegistry },
@@ -47,8 +48,8 @@ export function runResourceQuotaController(
       if (pod.metadata.deletionTimestamp !== old.metadata.deletionTimestamp)
         recountAfter(pod, quotaReleaseTimeMs(pod) - clock.now());
     },
-    // Recount after a deletion, because the API server does not always subtract the pod's usage. It skips a pod whose
-    // grace period has expired, since this controller may have released that usage already.
+    // If a pod is deleted after its grace period has expired, the API server does not subtract its usage, because this
+    // controller may have done so already. Recount to make sure that the usage is released.
     delete: (pod) => recountAfter(pod, recountDelayMs),
   });
 

@@ -9,7 +9,10 @@ import { type NodeView, nodeView, withoutPods, withPod } from "./node_view.ts";
  */
 export class ClusterState {
   readonly #views = new Map<string, NodeView>();
-  /** Each tracked pod and its node, keyed by pod UID. `pod` is the exact object that was added to the node's view. */
+  /**
+   * Each tracked pod and its node, by pod UID. `removePod` finds the pod in the node's view by identity, so `pod` must
+   * be the same object as in the view.
+   */
   readonly #placements = new Map<string, { readonly pod: ObservedPod; readonly nodeName: string }>();
   /** The sorted node names. Undefined if the cache must be rebuilt. */
   #sortedNames: readonly string[] | undefined;

@@ -39,8 +39,8 @@ export function findFeasibleNodes(
     const message = `${unavailablePrefix(nodes)}: ${filters.rejection}. not found`;
     return { rejection: { ...emptyRejection, message, rejectedBy: new Set([filters.name]) } };
   }
-  // The pod must fit both with and without the nominated pods, because those pods may never be bound to their nominated
-  // nodes.
+  // The pod must fit both with and without the nominated pods. It must leave room for them, but it cannot rely on them
+  // (for pod affinity, for example), because they may never be bound to their nominated nodes.
   const viewsWithNominatedPods = nodes.map((view) =>
     (nominated.get(view.node.metadata.name) ?? []).reduce(withPod, view),
   );

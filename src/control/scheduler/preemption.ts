@@ -86,9 +86,9 @@ function isTerminatingVictimOf(pod: ObservedPod): (other: ObservedPod) => boolea
 }
 
 /**
- * Selects the victims on one node. Simulates removing all lower-priority pods, then adds back each pod that still
- * leaves room for the preemptor. Pods that a disruption budget protects are tried first, then the rest, both from
- * highest to lowest priority.
+ * Selects the victims on one node. It simulates removing all lower-priority pods, and then tries to add them back one
+ * at a time. A pod becomes a victim if adding it back leaves no room for the preemptor. Pods that a disruption budget
+ * protects are added back first. Within each of the two groups, higher priorities come first.
  */
 function selectVictimsOnNode(
   view: NodeView,

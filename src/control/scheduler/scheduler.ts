@@ -148,8 +148,8 @@ export async function runScheduler(context: ControlContext, signal: AbortSignal)
       return reservation ? [{ pluginName: plugin.name, reservation }] : [];
     });
     if (await actions.bind(pod, nodeName, reservations)) return;
-    // If the pod is no longer assumed, the informer has seen it bound or deleted despite the error. There is then
-    // nothing to undo.
+    // The bind request failed, but the informer may have seen the pod get bound or deleted in the meantime. In that
+    // case, the pod is no longer in `assumed`, and there is nothing to undo.
     if (!assumed.delete(uid)) return;
     state.removePod(uid);
     onClusterChange({ kind: "pod", before: pod, after: undefined });

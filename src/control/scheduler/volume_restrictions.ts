@@ -3,7 +3,10 @@ import { isPodTerminal } from "../pod_state.ts";
 import { claimNamesOf } from "../storage/pod_claims.ts";
 import type { PluginHost, SchedulerPlugin } from "./plugin.ts";
 
-/** Enforces ReadWriteOncePod: while one pod uses such a claim, other pods that use it are unschedulable. */
+/**
+ * Enforces the ReadWriteOncePod access mode: while one pod uses a claim with that mode, any other pod that requests the
+ * claim is unschedulable.
+ */
 export function volumeRestrictions({ informers }: PluginHost): SchedulerPlugin {
   const claims = informers.of(persistentVolumeClaimKind);
   return {

@@ -71,8 +71,9 @@ function isInNetwork(address: string, cidr: string): boolean {
 
 const serverPollMs = 500;
 /**
- * How long a node may be unreachable before its addresses are reassigned. This is long enough for a server restart. It
- * does not delay failover, because the standby takes over without waiting for this controller.
+ * How long a node may be unreachable before its addresses are reassigned. The period is long enough for a server
+ * restart. It does not delay failover, because the standby node starts announcing an address without waiting for this
+ * controller.
  */
 const nodeGracePeriodMs = 2000;
 
@@ -82,8 +83,8 @@ export async function runAddressLeases(
     /** The load balancer address pool. Without a pool, any leftover Leases are deleted. */
     readonly pool: AddressPool | undefined;
     /**
-     * Whether the node is connected to this server. Returns undefined if that is not tracked for the node. See
-     * node_lifecycle.ts.
+     * Whether the leader is connected to the Wherry server on the named node. Returns undefined if the node is not a
+     * server (control plane) node. The node's Ready condition is then used instead.
      */
     readonly isServerReachable?: ((nodeName: string) => boolean | undefined) | undefined;
   },

@@ -113,7 +113,8 @@ export function arrangeEndpoints(
 function groupsOf({ service, pods, node }: EndpointSliceView): EndpointGroup[] {
   const groups: EndpointGroup[] = [];
   const isServing = (pod: ObservedPod) => isPodReady(pod) && pod.metadata.deletionTimestamp === undefined;
-  // With a Wherry annotation, a Service falls back to its running but unready pods while no pod is ready.
+  // A Service can have an annotation that requests this fallback: while no pod is ready, traffic goes to the pods that
+  // are running but unready.
   const usesUnreadyPods = servesUnready(service) && !pods.some(isServing);
   for (const ipFamilyName of service.spec.ipFamilies ?? ["IPv4"]) {
     const family = ipFamilyName === "IPv6" ? "IPv6" : "IPv4";

@@ -29,7 +29,10 @@ export interface LoadBalancerOptions {
   readonly serverPorts: readonly number[];
   /** Returns "HOST:PORT" of every Raft peer: the servers, and the witnesses that only vote. */
   readonly peerAddresses?: () => readonly string[];
-  /** True if another controller assigns the addresses. Port ownership is still recorded. */
+  /**
+   * True if Wherry's address assignment is disabled, because another controller assigns the addresses. This controller
+   * then only records which ports each Service holds.
+   */
   readonly isDisabled?: boolean;
 }
 
@@ -61,8 +64,8 @@ function desiredStatus(plan: ServicePlan, nowMs: number): ServiceStatus | undefi
   const { service, addresses, problem, heldPorts } = plan;
   const { status, metadata } = service;
   const conflict = conflictMessage(plan);
-  // The PortsHeld condition lists the ports that the Service "holds", meaning that nodes may forward them to it. A load
-  // balancer with addresses gets the condition even if the list is empty, which tells nodes to forward nothing.
+  // The PortsHeld condition lists the ports whose traffic the nodes may forward to this Service. A load balancer with
+  // addresses gets the condition even if it holds no ports, because an empty list tells the nodes to forward nothing.
   const needsPortsHeldCondition = heldPorts.size > 0 || addresses.length > 0 || isKubernetesService(service);
   const desired = [
     ...(problem ? [{ type: addressAssignedCondition, status: "False", ...problem }] : []),
@@ -134,9 +137,8 @@ export function runLoadBalancerController(context: LoadBalancerContext, signal: 
     let isStale = false;
     for (const plan of plans) {
       const status = desiredStatus(plan, clock.now());
-      // Write the PortsHeld condition of the Service default/kubernetes last, because it signals to the nodes that the
-      // conditions of all other Services have been written. Its plan comes last, so skip it if any earlier write
-      // failed.
+      // The PortsHeld condition of default/kubernetes tells the nodes that the conditions of all other Services have
+      // been written. That Service therefore comes last in `plans`, and is skipped if an earlier write failed.
       if (status === undefined || (isKubernetesService(plan.service) && (isStale || !failures.isEmpty))) continue;
       await failures.attempt(async () => {
         try {

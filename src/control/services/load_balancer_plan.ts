@@ -71,8 +71,8 @@ export function planAddresses(
     loadBalancerIpsOf(service).some((address) =>
       portsOf(service).every((port) => owners.holds(service, address, port)),
     );
-  // Services that already hold all of their ports are planned first. Otherwise a Service that shares their pool address
-  // could displace them.
+  // Plan the Services that already hold all of their ports first. If two Services share a pool address and one of them
+  // adds a conflicting port, the unchanged Service then keeps the address.
   const ranks = new Map(
     managedServices.map((service) => [service, Number(hasAddress(service)) + Number(holdsAllPorts(service))]),
   );
@@ -100,8 +100,8 @@ function planNodeAddresses(
       if (holder !== undefined)
         return rejectionResult(service, "PortTaken", `port ${port} of the nodes is taken by ${holder}`);
     }
-    // Check the Ingress and Gateway ports only after the other holders, so that the error names the port's real user.
-    // `httpPorts` also includes ports that a Gateway requested but did not get.
+    // Check `httpPorts` last, because it also includes ports that a Gateway requested but did not get. If something
+    // else holds such a port, the error should name that holder instead of the Gateway.
     const httpPortConflict = view.httpPorts?.find((port) => newPorts.includes(`${port}/TCP`));
     if (httpPortConflict !== undefined) {
       const isUsedOnEveryHost = nodes.length > 0 && nodes.every((node) => unavailablePorts(node).has(httpPortConflict));
@@ -120,8 +120,8 @@ function planNodeAddresses(
         hasNodeAddress && metadata.namespace !== service.metadata.namespace ? newPorts : ports;
       const pod = pods.find((entry) => hasPortConflict(entry, service, contestedPorts(entry)));
       if (pod !== undefined) conflicts.push(`${describeHolder("pod", pod.metadata, service)} on ${name}`);
-      // Ports that the Service already uses on this node are not checked against host processes, unless the pod
-      // network's tunnel needs them.
+      // If the Service already uses this node, a host process can block only its new ports. The exception is the port
+      // of the pod network's tunnel, which always takes precedence over a Service.
       const portsToCheck = hasNodeAddress
         ? ports.filter((entry) => newPorts.includes(entry) || isTunnelPort(node, entry))
         : ports;

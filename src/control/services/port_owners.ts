@@ -64,8 +64,8 @@ export function describeHolder(
 }
 
 /**
- * Tracks which Service holds each port. It is initialized from the Services' statuses, and the planners then add the
- * ports that they grant.
+ * Tracks which Service holds each port. The constructor loads the current holders from the Services' statuses. Callers
+ * then assign further ports with `grantIfFree`.
  */
 export class PortOwners {
   readonly #byPort = new Map<string, PortHolding[]>();
@@ -91,7 +91,8 @@ export class PortOwners {
     }
     for (const service of oldestFirst)
       for (const port of nodePortsOf(service)) this.#add(port, { service, address: undefined, isNodePort: true });
-    // Earlier releases assigned addresses without writing a PortsHeld condition. Grant such a Service all of its ports.
+    // A Service with a load balancer IP but no PortsHeld condition got that IP from an older Wherry version. Grant it
+    // each of its ports that is free.
     for (const service of oldestFirst)
       if (heldPortsOf(service) === undefined && loadBalancerIpsOf(service).length > 0)
         for (const address of balancerAddresses(service))
@@ -117,7 +118,8 @@ export class PortOwners {
       (other === undefined ? this.isNodeAddress(address) : address === undefined && this.isNodeAddress(other));
     const isRelevant = (holding: PortHolding) =>
       holding.service === service ? !holding.isNodePort && holding.address === address : overlaps(holding.address);
-    // The first holder wins, even against a node port that was allocated later.
+    // The earliest holder keeps the port, even if the same port number is later allocated as another Service's node
+    // port.
     const first = this.#byPort.get(port)?.find(isRelevant);
     if (first === undefined || first.service === service) return undefined;
     return `${first.isNodePort ? "the node port of " : ""}${describeHolder("Service", first.service.metadata, service)}`;

@@ -49,8 +49,8 @@ const externalIpSpec = (address: string, port: number): Spec => ({ externalIPs: 
 const nodePortSpec = (port: number): Spec => ({ type: "NodePort", ports: [{ port: 1, nodePort: port }] });
 
 /**
- * A fake cluster with one Service per namespace. Only the statuses carry over between planning passes, as after a
- * leader change. A Service "holds" a port if it has the exclusive right to the port's traffic.
+ * A fake cluster with one Service per namespace. Each `plan` call knows earlier results only through the Services'
+ * statuses, as a new leader would. A Service "holds" a port if it has the exclusive right to the port's traffic.
  */
 class Cluster {
   readonly #services = new Map<string, Observed<Service>>();
@@ -95,7 +95,7 @@ describe("an older Service cannot take a port that a newer Service already uses"
     "external IP": externalIpSpec(nodeIpA, 30080),
     "node port": nodePortSpec(30080),
   };
-  // The API server itself rejects a node port that is already allocated.
+  // Skip the case of two node ports, because the API server already rejects a duplicate node port.
   for (const [holderKind, holderSpec] of Object.entries(exposures))
     for (const [requestKind, requestedSpec] of Object.entries(exposures))
       if (holderKind !== "node port" || requestKind !== "node port")

@@ -44,7 +44,7 @@ export interface ServicePlan extends AddressResult {
   readonly conflicts: readonly string[];
 }
 
-/** The limit on a Service's external IPs multiplied by its ports. Each pair needs a kernel rule on every node. */
+/** The maximum number of (external IP, port) pairs per Service. Each pair needs a kernel rule on every node. */
 const maxExternalPorts = 10_000;
 
 const isOrWasExposed = ({ spec: { type, externalIPs }, status }: ObservedService) =>
@@ -156,8 +156,8 @@ class ExternalIpPlanner {
    */
   #reservedFor(service: ObservedService, address: string, port: string): string | undefined {
     if (loadBalancerIpsOf(service).includes(address) && this.#owners.holds(service, address, port)) return undefined;
-    // Reserve the server ports on every address, not only on Node addresses. They are also used on witnesses, on
-    // joining nodes and on the floating API address, which no Node object lists.
+    // Reserve the server ports on every address, because they are also used on addresses that no Node object lists:
+    // witnesses, joining nodes and the floating API address.
     if (this.#owners.isServerPort(port)) return "the Wherry server";
     const isPeer = this.#view.peerAddresses?.some((peer) => {
       const [, host = "", peerPort] = /^(.*):(\d+)$/.exec(peer) ?? [];
@@ -187,7 +187,8 @@ class ExternalIpPlanner {
       nodes.find(({ status }) => status.addresses?.some((entry) => entry.address === address)) ??
       nodes.find((entry) => hostReportOf(entry)?.otherAddresses?.includes(address));
     if (node === undefined || this.#owners.holds(service, undefined, port)) return undefined;
-    // Only load balancers with the wherry.io/all-addresses annotation also listen on a host's secondary addresses.
+    // The address may be a secondary address of the host. A load balancer also uses such addresses if it has the
+    // wherry.io/all-addresses annotation, so check whether such a load balancer holds the port.
     const balancer = this.#servicesOnAllAddresses.find((entry) => this.#owners.holds(entry, undefined, port));
     if (balancer !== undefined) return describeHolder("Service", balancer.metadata, service);
     if (httpPorts.some((entry) => formatPort({ port: entry }) === port)) return "Ingresses or Gateways";

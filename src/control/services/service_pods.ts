@@ -21,8 +21,8 @@ export function isHeadless(service: ObservedService): boolean {
 }
 
 /**
- * The name of the label index. Pods are indexed by each of their labels. A Service is indexed by just one label of its
- * selector, because every matching pod has that label.
+ * The name of the label index. A pod is indexed under each of its labels. A Service is indexed under only the first
+ * label of its selector. That is enough to find the Service, because every pod that it selects has that label.
  */
 const labelIndex = "label";
 

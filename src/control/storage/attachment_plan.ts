@@ -53,8 +53,8 @@ export function planAttachments(observed: NodeAttachmentState): AttachmentPlan {
   const byName = new Map(attachments.map((attachment) => [attachment.metadata.name, attachment]));
   const wantedNames = new Set<string>();
   /**
-   * Maps an attachment's name to the volume's name in the Node status. It is filled from that status, because the
-   * PersistentVolume may no longer exist.
+   * Maps each VolumeAttachment's name to the name under which the Node status lists the volume. The names of attached
+   * volumes are read from that status, because their PersistentVolumes may no longer exist.
    */
   const volumeNamesByAttachment = new Map<string, string>();
   const inUse = new Set<string>();

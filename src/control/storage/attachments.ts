@@ -28,12 +28,13 @@ const managedNamePattern = /^csi-[0-9a-f]{64}$/;
 const attachTimeoutMs = 120_000;
 
 /**
- * The attach/detach controller. Creates a VolumeAttachment when a pod on a node needs a volume, and deletes it when no
- * pod can use the volume any more. The driver's external-attacher sidecar does the work. The decisions are in
- * attachment_plan.ts.
+ * The attach/detach controller. It creates a VolumeAttachment when a pod on a node needs a volume, and deletes it when
+ * no pod can use the volume any more. The CSI driver's external-attacher sidecar then attaches or detaches the volume.
+ * attachment_plan.ts decides what to create and delete.
  *
- * A volume is removed from the Node's status before it is detached. If the kubelet has just marked the volume as in
- * use, that status write fails with a conflict, and the volume stays attached (node/csi/attachments.ts).
+ * Before the controller detaches a volume, it removes the volume from the Node's status. This prevents a race with the
+ * kubelet: if the kubelet has just marked the volume as in use, the controller's update fails with a conflict, and the
+ * volume stays attached (see node/csi/attachments.ts).
  */
 export function runAttachments(context: ControlContext, signal: AbortSignal): Promise<void> {
   const { client, informers, clock } = context;

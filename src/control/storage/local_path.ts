@@ -89,8 +89,8 @@ export function runLocalPathController(context: ControlContext, signal: AbortSig
     const selectedNode = claim.metadata.annotations?.[volumeAnnotations.selectedNode];
     if (selectedNode !== undefined) {
       const node = nodes.get(undefined, selectedNode);
-      // Clearing the selection is safe even if the node is still provisioning. Every node would give the
-      // PersistentVolume the same name, so only one of them can create it.
+      // Clearing the selection is safe even if the node is still provisioning. If a second node is then selected, both
+      // nodes use the same name for the PersistentVolume, so only one create succeeds.
       if (node === undefined || !isReady(node)) await setNode(claim, undefined);
       return;
     }

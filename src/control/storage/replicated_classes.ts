@@ -8,9 +8,9 @@ import type { ControlContext } from "../context.ts";
 import { type Claim, storageClassNameOf } from "./volume_match.ts";
 
 /**
- * The delay before creating a built-in class. A manifest may list a claim first and then define a custom class with the
- * built-in name. The delay lets the custom class be created first, because classes are immutable and it could not
- * replace the built-in class.
+ * The delay before creating a built-in class. A manifest may contain a claim, followed by the user's own StorageClass
+ * with a built-in name. The delay lets the user's class be created first. Otherwise, applying it would fail, because an
+ * existing class is immutable.
  */
 const graceMs = 3000;
 

@@ -211,7 +211,7 @@ export function runVolumeBinder(context: ControlContext, signal: AbortSignal): P
     const plan = planVolume(volume, claim);
     switch (plan.action) {
       case "setPhase":
-        // Keep the Failed phase, so that the error stays visible.
+        // Do not overwrite Failed with Released, so that the error stays visible.
         if (plan.phase === "Released" && volume.status.phase === "Failed") return;
         await setVolumePhase(volume, plan.phase);
         return;

@@ -41,8 +41,8 @@ export function planVolume(volume: StoredVolume, claim: Claim | undefined): Volu
 }
 
 /**
- * Plans a volume that its claim no longer needs. This controller only marks the volume as Released or Failed: the
- * provisioner deletes the data.
+ * Decides the next action for a volume whose claim no longer needs it. This controller only marks the volume as
+ * Released or Failed. The provisioner deletes the data.
  */
 function planReleased(volume: StoredVolume): VolumePlan {
   const { persistentVolumeReclaimPolicy: policy, hostPath } = volume.spec;

@@ -33,8 +33,8 @@ function keysReadByParsers(): Set<string> {
       nginxPrefix + name,
       value,
     ]);
-    // Waive all annotations with wherry.io/serve-without. Otherwise the unenforceable annotations would make the
-    // Ingress return 503, and the Service's annotations would never be read.
+    // List every annotation in wherry.io/serve-without, so that the Ingress is served even if Wherry cannot enforce
+    // some of them. Otherwise the Ingress would return 503, and the Service's annotations would never be read.
     const annotations = {
       ...allAnnotations,
       ...Object.fromEntries(values),
@@ -63,8 +63,8 @@ function keysReadByParsers(): Set<string> {
 
 test("the catalog marks an annotation as implemented if and only if a parser reads it", () => {
   const parsedKeys = keysReadByParsers();
-  // enable-global-auth is an exception: it is not implemented, but a parser reads it so that it causes no event when
-  // auth-url is set.
+  // enable-global-auth is the one exception. It is not implemented, but the auth-url parser reads it anyway, which
+  // suppresses the event about an unsupported annotation.
   parsedKeys.delete(`${nginxPrefix}enable-global-auth`);
   const implemented = entries.flatMap(({ key, implemented, sameAs }) =>
     implemented ? [sameAs === undefined ? key : nginxPrefix + sameAs] : [],

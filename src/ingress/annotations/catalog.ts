@@ -11,13 +11,16 @@ export interface Classification {
   /** Whether the annotation blocks some requests, so that ignoring it would be unsafe. */
   readonly restrictsAccess: boolean;
   /**
-   * Whether Wherry has a parser for the annotation. For an implemented annotation, the other fields matter only if the
-   * parser skips it, for example because a related annotation is missing.
+   * Whether Wherry implements the annotation. Even an implemented annotation can go unapplied, for example because a
+   * related annotation is missing. The other fields then describe the effect of ignoring it.
    */
   readonly implemented?: boolean;
   /** An explanation, shown in parentheses after the annotation's name in events, and in the docs. */
   readonly note?: string;
-  /** Matches the values that request what Wherry does anyway. Such a value is ignored without an event. */
+  /**
+   * Matches the values that describe Wherry's built-in behavior. Ignoring such a value changes nothing, so no event is
+   * reported.
+   */
   readonly noopValues?: RegExp;
   /**
    * Overrides `restrictsAccess` for each value. Returns why ignoring the value would be unsafe, or undefined if it is
@@ -25,12 +28,13 @@ export interface Classification {
    */
   readonly risk?: (value: string) => string | undefined;
   /**
-   * The ingress-nginx annotation that this one depends on. If it is not set, this annotation does not restrict access.
+   * The name of an ingress-nginx annotation that must also be set. On an Ingress that lacks the named annotation, this
+   * annotation has no effect and so does not restrict access.
    */
   readonly requiredAnnotation?: string;
   /** "host": the annotation affects all Ingresses of the host. "paths": it changes which paths the Ingress matches. */
   readonly scope?: "host" | "paths";
-  /** The name of the equivalent ingress-nginx annotation. Parsers see this annotation under that name. */
+  /** The name of the equivalent ingress-nginx annotation. This annotation is parsed as if it had that name. */
   readonly sameAs?: string;
   /** Maps this annotation's values to those of the `sameAs` annotation. */
   readonly values?: Readonly<Record<string, string>>;

@@ -27,8 +27,8 @@ function spellings(name: string): string[] {
 }
 
 /**
- * Removes the ssl-client-* headers that a client sent. A backend may trust these headers, so they must not be passed on
- * even if verification is off.
+ * Removes the ssl-client-* headers that a client sent. A backend may trust these headers as proof of a client
+ * certificate, so a client must not be able to forge them, even if verification is off.
  */
 const removeCertificateHeaders: HttpFilter = {
   type: "requestHeaders",

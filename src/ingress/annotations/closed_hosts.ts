@@ -14,9 +14,12 @@ import { closedRouteEventReason, closedRouteFilter } from "./closing.ts";
 import { Annotations, isWaived, waiverAnnotation } from "./reader.ts";
 
 /**
- * Reports an event on the affected Ingresses, and returns a function that closes their hosts in a listener's routing
- * table. Several namespaces may share a host, but only one namespace owns it. The owner's restriction closes every
- * namespace's routes. Any other namespace's restriction closes only its own routes.
+ * Returns a function that closes the restricted hosts in a listener's routing table. Also reports an event on the other
+ * Ingresses that this affects.
+ *
+ * Several namespaces may share a host, but only one of them owns it. If the restricting Ingress is in the owning
+ * namespace, the host's routes are closed in every namespace. Otherwise they are closed only in the namespace of that
+ * Ingress.
  */
 export function createHostCloser(
   servedIngresses: readonly Observed<Ingress>[],
@@ -72,8 +75,9 @@ function closeRoutes(
   ingresses: readonly Observed<Ingress>[],
   restrictionAppliesTo: (namespace: string, host: string) => boolean,
 ): HttpHost[] {
-  // An affected Ingress's wildcard rules, hostless rules and default backend are also copied to other hosts. Close
-  // those copies too, unless the Ingress has a rule that is still open and matches that host.
+  // A host that stays open can have routes from an affected Ingress too, because wildcard rules, hostless rules and
+  // default backends are copied to other hosts. Close such a copy, unless one of the Ingress's own open hosts
+  // (`openHosts`) matches the host that has the copy.
   const affected = ingresses.map((ingress) => ({
     keyPrefix: `ingress/${ingress.metadata.namespace}/${ingress.metadata.name}/`,
     openHosts: hostsOf(ingress).filter((host) => !closedHostnames.has(host)),
@@ -107,9 +111,9 @@ function hostWideRestrictions({ metadata: { annotations = {} } }: Observed<Ingre
   const isMaster = annotations["nginx.org/mergeable-ingress-type"]?.trim() === "master";
   return restrictions.flatMap(({ key }) => {
     const { scope, implemented } = classify(key) ?? {};
-    // An unsupported annotation with scope "paths" changes which paths the Ingress matches. If the Ingress also has
-    // another restriction, Wherry cannot tell which paths need protection. Any route of the host might serve those
-    // paths, so the whole host is closed.
+    // An unsupported annotation with scope "paths" changes which paths the Ingress matches, so Wherry does not know
+    // those paths. Such an annotation is itself one entry in `restrictions`. A second entry means that the unknown
+    // paths need protection. Any route of the host might serve them, so the whole host is closed.
     const hasUnknownRestrictedPaths = scope === "paths" && restrictions.length > 1;
     return scope === "host" || hasUnknownRestrictedPaths || (isMaster && !implemented) ? [key] : [];
   });

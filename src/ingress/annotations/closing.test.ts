@@ -12,8 +12,8 @@ const usersSecret = stored({
 });
 
 /**
- * Translates an Ingress with these annotations into routes. `response` is "web" if a request reaches the Service of
- * that name, and otherwise the HTTP status.
+ * Translates an Ingress with these annotations into routes, and simulates a request. `response` is "web" if the request
+ * reaches the backend Service, which is named "web". Otherwise it is the HTTP status.
  */
 function translate(annotations: Values) {
   const ingress = ingressOf("web", { annotations, paths: [{ host: "shop.test", to: "web" }] });

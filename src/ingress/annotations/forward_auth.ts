@@ -33,8 +33,8 @@ const authUrlOptions = [
 export function authServiceOf(annotations: Annotations, context: AnnotationContext): AuthService | undefined {
   const enableGlobalAuth = annotations.take("enable-global-auth");
   if (!annotations.has("auth-url")) {
-    // Without auth-url, enable-global-auth and auth-signin would rely on global-auth-url in ingress-nginx's ConfigMap,
-    // which Wherry does not have.
+    // If auth-url is not set, ingress-nginx applies enable-global-auth and auth-signin to the global-auth-url from its
+    // ConfigMap. Wherry has no such global setting, so it cannot enforce these two annotations.
     const reason = "there is no global authentication service; set auth-url";
     if (enableGlobalAuth !== undefined && !/^(false|f|0|off)$/i.test(enableGlobalAuth))
       annotations.markUnenforceable("enable-global-auth", reason);
@@ -185,7 +185,8 @@ function readSubrequestHeaders(
   }));
   for (const { name, value } of headers) {
     const isSettable = headerNamePattern.test(name) && (value === "" || !framingHeaderPattern.test(name));
-    // The value may be a credential, so the event does not show it.
+    // Remove the header value from the problem text, because the text appears in an Event and the value may be a
+    // credential.
     const problem = isSettable ? templateProblem(value)?.replace(/^".*"/s, "its value") : "it cannot be set";
     if (problem === undefined) continue;
     annotations.markUnenforceable(annotation, `header ${JSON.stringify(name)}: ${problem}`);

@@ -7,8 +7,8 @@ import { parseTemplate, type RuleVariables, readTemplateAnnotation } from "./tem
 export interface RewriteSettings {
   readonly useRegex: boolean;
   /**
-   * The raw value of rewrite-target. It is kept even if it is invalid, because setting the annotation at all makes the
-   * paths regular expressions.
+   * The value of rewrite-target, even if it is invalid. An invalid value still causes the Ingress's paths to be matched
+   * as regular expressions.
    */
   readonly requestedTarget: string | undefined;
   /** The value of rewrite-target, or undefined if it is missing or invalid. */
@@ -32,7 +32,8 @@ export function rewriteSettings(annotations: Annotations, context: AnnotationCon
 }
 
 /**
- * True if this rule needs regular expression matching. As in ingress-nginx, that also affects the host's other paths.
+ * Whether this rule's path must be matched as a regular expression. If so, all other paths of the same host are matched
+ * that way too, as in ingress-nginx.
  */
 export function needsRegex({ useRegex, requestedTarget }: RewriteSettings, path: string): boolean {
   return useRegex || (requestedTarget !== undefined && requestedTarget !== path);

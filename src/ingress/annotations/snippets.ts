@@ -75,8 +75,9 @@ const transportHeader = /^(connection|upgrade|accept-encoding|sec-websocket-.*)$
 const routingVariable = /^\$(proxy_|pass_|service_|best_http_host|target|namespace|ingress_name|location_path|args$)/;
 
 /**
- * True if setting this request header may be a security measure: the header identifies the client, or the empty value
- * removes it. If such a directive were ignored, a client could forge the header.
+ * Whether a directive that sets this request header may be a security measure. That is the case if the header
+ * identifies the client, or if the value is empty, which strips the header. If such a directive were ignored, a client
+ * could forge the header.
  */
 export function isSecurityHeader(name: string, value: string): boolean {
   return !transportHeader.test(name) && (value === "" || identityHeader.test(name) || identityVariable.test(value));

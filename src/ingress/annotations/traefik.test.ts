@@ -11,8 +11,8 @@ type Values = Readonly<Record<string, string>>;
 const traefikAnnotations = (values: Values) =>
   Object.fromEntries(Object.entries(values).map(([name, value]) => [`traefik.ingress.kubernetes.io/${name}`, value]));
 
-// Each row has the annotations and the expected schemes. "closed" means that the Ingress responds only with 503,
-// because its access restriction cannot be enforced.
+// Each row has the annotations and the expected schemes. "closed" means that the annotations restrict access in a way
+// that Wherry cannot enforce, so the Ingress responds only with 503.
 test.each<[Values, string]>([
   [{}, "http https"],
   [{ "router.entrypoints": "web, websecure" }, "http https"],

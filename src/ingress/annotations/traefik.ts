@@ -31,8 +31,9 @@ const redirectAnnotations = annotationNamesFor("redirect-entry-point", "traefik.
 const tlsAnnotation = `${traefikPrefix}router.tls`;
 
 /**
- * Returns the schemes on which the Ingress is served. At least one scheme is always enabled, even if the Ingress will
- * only respond with 503. If it had no routes at all, its requests would fall through to other Ingresses.
+ * Returns the schemes on which the Ingress is served. At least one scheme is always enabled, even if the annotations
+ * cannot be enforced and the Ingress only responds with 503. Without any scheme, the Ingress would have no routes, and
+ * its requests would fall through to other Ingresses.
  */
 export function servedSchemes(annotations: Annotations): Schemes {
   let schemes = { http: !requiresTls(annotations), https: true };

@@ -52,8 +52,8 @@ export class BackendTlsPolicies {
   >;
   readonly #resolved = new Map<Policy, ResolvedPolicy>();
   /**
-   * Records whether each policy applies to the routes of each Gateway. The set contains both true and false if the
-   * policy applies to only some of those routes.
+   * For each policy and Gateway, the `isApplied` values that were passed to `recordUse`. A set with both true and false
+   * means that the policy applies to only some of the Gateway's routes.
    */
   readonly #uses = new Map<Policy, Map<Observed<Gateway>, Set<boolean>>>();
 

@@ -92,7 +92,7 @@ export function backendOf(
 
 /**
  * Resolves the weighted backends. An invalid reference still gets its share of the requests, and those requests fail
- * with 500.
+ * with 500. Returns an empty list if no valid reference has a weight above zero.
  */
 export function backendsOf(
   refs: readonly DeepReadonly<BackendRef>[],

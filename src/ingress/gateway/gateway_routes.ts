@@ -28,8 +28,8 @@ import { resolveCertificate } from "./tls_references.ts";
  */
 export interface ForwardedPort {
   /**
-   * The two Services that may expose the port, as "NAMESPACE/NAME". The first is used if there is a load balancer
-   * address pool, and the second otherwise.
+   * The two possible names ("NAMESPACE/NAME") of the Service that exposes the port. The first name applies if the
+   * cluster has a load balancer address pool, and the second name applies otherwise.
    */
   readonly services: readonly string[];
   readonly port: number;

@@ -30,11 +30,11 @@ export interface ResolvedListener extends GatewayPort {
   readonly hostname: string;
   readonly isPassthrough: boolean;
   /**
-   * True while the Gateway's LoadBalancer Service has no node port for this listener yet. Always false without a load
-   * balancer address pool.
+   * True while the listener waits for a node port on the Gateway's LoadBalancer Service. Always false if the cluster
+   * has no load balancer address pool.
    *
-   * The proxy must not open a waiting listener. Its `proxyPort` is only a placeholder (the port from the spec), and
-   * another Gateway may be using that port on the nodes.
+   * The proxy must not open the listener while this is true. During that time, `proxyPort` is only a placeholder (the
+   * port from the spec), and another Gateway may be using that port on the nodes.
    */
   readonly awaitsService: boolean;
   /** The route kinds that the listener accepts. */
@@ -117,8 +117,9 @@ export function listenersOf(
       kinds,
       certificates,
       clientValidation: filter,
-      // `isAccepted` deliberately ignores a missing CA. It is also used to decide which namespace owns a hostname, and
-      // that code does not load the CA ConfigMaps.
+      // A missing CA makes the Accepted condition false, but must not affect `isAccepted`. The code that assigns
+      // hostnames to namespaces relies on `isAccepted` and does not load the CA ConfigMaps, so it would see every CA as
+      // missing.
       isAccepted: (unsupportedProblem ?? conflict) === undefined,
       isProgrammed,
       conditions: [

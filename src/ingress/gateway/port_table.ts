@@ -28,10 +28,11 @@ const wildcardRank = (host: string) => (host === "" ? 2 : host.startsWith("*.") 
 export const bySpecificity = (a: string, b: string) => wildcardRank(a) - wildcardRank(b) || b.length - a.length;
 
 /**
- * Returns, for each Gateway, the listener whose hostname best matches `name`.
+ * Returns, for each Gateway, the listener whose hostname best matches the host `name`.
  *
- * Each host is owned by one namespace. A ListenerSet's listener is skipped if its namespace may not serve the host,
- * because that listener would hide the owner's routes.
+ * A ListenerSet can add listeners from another namespace to a Gateway. Such a listener is skipped if its namespace may
+ * not serve the host. Otherwise, it could become the best match and hide the routes of the namespace that owns the
+ * host.
  */
 function bestListeners(
   listeners: readonly ResolvedListener[],
@@ -70,8 +71,9 @@ export function gatewayHosts(
     assignments.filter((assignment) => !isWildcard(assignment)),
     ({ host }) => host,
   );
-  // Also check owned hosts that have no routes on this port. If another namespace's wildcard route would match such a
-  // host, the host gets its own table without that route.
+  // Include every host that a namespace owns, even if the host has no routes on this port. Otherwise, its requests
+  // could reach a wildcard route of another namespace. Such a host gets a table only if a wildcard route must be
+  // excluded.
   return [...new Set([...names, ...owners.hosts()])].sort().flatMap((name) => {
     const applicableListeners = bestListeners(httpListeners, name, owners);
     const matchingRoutes = [...(exactRoutesByHost.get(name) ?? []), ...wildcardRoutes].filter(
@@ -95,7 +97,8 @@ const byPrecedence = (a: RouteAssignment, b: RouteAssignment) =>
 
 /**
  * Builds the SNI table for one port's TLSRoutes. `assignments` must be sorted oldest first. A wildcard TLSRoute must
- * not capture hosts that belong to other listeners or namespaces, so those hosts get explicit "https" entries.
+ * not capture hosts that belong to other listeners or namespaces, so those hosts get entries with the mode "https",
+ * which sends them to the HTTP routes instead.
  */
 export function tlsRoutesOf(
   listeners: readonly ResolvedListener[],

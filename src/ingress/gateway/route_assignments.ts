@@ -47,7 +47,8 @@ export class RouteAssignments {
   /** The hosts of HTTPRoutes and GRPCRoutes, as "<node port> <host>". */
   readonly #httpHosts = new Set<string>();
   /**
-   * Maps "<listener ID> <hostname in the route's spec>" to the UID of the TLS, TCP or UDP route that gets that traffic.
+   * The UID of the TLS, TCP or UDP route that receives the traffic for each listener and hostname. The key is
+   * "<listener ID> <hostname in the route's spec>".
    */
   readonly #streamOwners = new Map<string, string>();
   readonly #objects: GatewayObjects;
@@ -138,9 +139,9 @@ export class RouteAssignments {
   }
 
   /**
-   * Checks a rule that has no host. Such rules share one URL space, in which a path belongs to the first namespace that
-   * claims it (see owners/hostless_paths.ts). If the rule could match another namespace's path, returns the claim for
-   * that path.
+   * Returns the claim on another namespace's path that this hostless rule could match, if there is one. All hostless
+   * rules on a port share one URL space, in which a path belongs to the first namespace that claims it (see
+   * owners/hostless_paths.ts).
    */
   #conflictingPathClaim(
     namespace: string,

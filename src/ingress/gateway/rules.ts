@@ -12,7 +12,7 @@ import { falseCondition, type GatewayCondition, type GatewayObjects, trueConditi
 
 /** A route's rules, independent of the Gateways that it is attached to. */
 export interface ParsedRules {
-  /** The routes of an HTTPRoute or a GRPCRoute. */
+  /** The proxy routes generated from an HTTPRoute or a GRPCRoute: one for each match of each rule. */
   readonly routes: readonly HttpRoute[];
   /** The backends of a TLSRoute, TCPRoute or UDPRoute. An invalid reference keeps its weight, and has no endpoints. */
   readonly backends: readonly HttpBackend[];
@@ -32,7 +32,7 @@ const defaultBackoffMs = 25;
  */
 const maxRetries = 10;
 
-/** A backend with an unsupported filter responds with 500, rather than being served without that filter. */
+/** If a backend has an unsupported filter, its requests get this 500 response instead of being forwarded unfiltered. */
 const unsupportedFilterResponse: HttpFilter = { type: "answer", status: 500, body: "Internal Server Error\n" };
 
 export function httpRules(route: Observed<HTTPRoute>, tlsFor: TlsFor, objects: GatewayObjects): ParsedRules {

@@ -276,9 +276,11 @@ test("statuses list the nodes that run a release too old for a feature", () => {
 test.each([true, false])(
   "a node port that two Gateways could use serves only one of them (address pool: %p)",
   (hasAddressPool) => {
-    // Gateway "team" listens on port 31000. A Service that is named after Gateway "shop" has 31000 as its node port.
-    // - With an address pool, that Service belongs to "shop", so "shop" gets the port. "team" has no Service yet.
-    // - Without a pool, that Service is a user's and merely has the same name, so "team" gets the port.
+    // Two Gateways compete for port 31000. Gateway "team" listens on it directly. It is also the node port of a Service
+    // whose name matches the Service that Wherry would create for Gateway "shop".
+    // - With an address pool, Gateways have their own Services. That Service then belongs to "shop", which gets the
+    //   port. "team" has no Service yet.
+    // - Without a pool, that Service is treated as an unrelated Service of a user, so "team" gets the port.
     const [shop, team] = [gatewayOf("shop", [{}]), gatewayOf("team", [{ port: 31000 }, { port: 8088 }])];
     const service = stored<Service>({ metadata: { name: "any" }, spec: { ports: [{ port: 80, nodePort: 31000 }] } });
     const cluster = clusterOf([]);

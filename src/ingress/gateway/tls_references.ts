@@ -25,8 +25,8 @@ function missingGrant(from: Referrer, kind: string, ref: Ref, objects: GatewayOb
 }
 
 /**
- * Resolves a reference to a TLS Secret. If the reference is invalid, returns a condition with the reason
- * `invalidReason` instead.
+ * Resolves a reference to a TLS Secret. If that fails, returns a false ResolvedRefs condition. The condition's reason
+ * is `invalidReason`, or RefNotPermitted if a ReferenceGrant is missing.
  */
 export function resolveCertificate(
   from: Referrer,

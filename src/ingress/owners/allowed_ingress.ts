@@ -8,8 +8,8 @@ export interface AllowedIngress {
   /** The Ingress without the rules for rejected hosts. Undefined if no rule is left. */
   readonly allowed: Observed<Ingress> | undefined;
   /**
-   * The hosts of the rejected rules. For a rule without a host, the list has a "path claim" for each rejected path: a
-   * pseudo-hostname such as "app.no-host.(path)" for /app.
+   * The hosts whose rules were rejected. If a rule has no host, each of its rejected paths is listed as a
+   * pseudo-hostname, called a "path claim". For example, /app is listed as "app.no-host.(path)".
    */
   readonly rejectedRules: readonly string[];
   /** The rejected hosts that appear only under `tls`. */
@@ -17,8 +17,8 @@ export interface AllowedIngress {
 }
 
 /**
- * Removes the rules for hosts that other namespaces own. This happens before translation, so that none of the Ingress's
- * settings can affect those hosts.
+ * Removes the rules for hosts that other namespaces own. This happens before the Ingress is translated into proxy
+ * routes, so that none of the Ingress's settings can affect those hosts.
  */
 export function allowedIngress(ingress: Observed<Ingress>, owners: HostOwners): AllowedIngress {
   const { namespace = "" } = ingress.metadata;

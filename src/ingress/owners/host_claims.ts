@@ -1,7 +1,7 @@
 /**
- * Lists the hostname "claims" of Ingresses, Gateways and routes. A claim records that a namespace uses a hostname, and
- * `HostOwners` picks each hostname's owner from the claims. A "secondary" claim, such as a canary's, ranks below a
- * "route" claim. Does no I/O.
+ * Lists the hostname claims of Ingresses, Gateways and routes. A claim records that a namespace uses a hostname, and
+ * `HostOwners` picks each hostname's owner from the claims. An ordinary rule makes a claim of kind "route". A rule that
+ * only adds to another route, such as a canary, makes a lower-ranked claim of kind "secondary". Does no I/O.
  */
 
 import { consoleHosts } from "../../additions/wherry_api/networking/console_ingress.ts";
@@ -88,8 +88,9 @@ export function gatewayClaims(objects: Omit<GatewayObjects, "service" | "slices"
       for (const host of hosts) {
         const kind = host === listener.hostname ? "secondary" : "route";
         claims.push({ ...claim(host, kind), isMultiLabel: true, listener: listener.id });
-        // For a path claim, set `listener` to the Gateway's UID, so that all of the Gateway's listeners share the
-        // claim. Otherwise, an HTTPS redirect on one listener would block the same path on the other listeners.
+        // A route without a hostname claims its paths instead. These claims have the Gateway's UID in `listener`, so
+        // that all of the Gateway's listeners share them. Otherwise, an HTTPS redirect on one listener would block the
+        // same path on the other listeners.
         for (const path of host === "" && !objects.hasAddressPool ? pathsOf(attachedRoute, objectsWithoutBackends) : [])
           claims.push({ ...claim(pathClaim(path, listener.port), "route"), listener: listener.gateway.metadata.uid });
       }

@@ -113,10 +113,7 @@ class Cluster {
     return { owners, ingresses, gatewayResult, state, httpHosts: state.listeners[0]?.hosts ?? [] };
   }
 
-  /**
-   * Writes the host ownership records to the Namespaces, as the leader does. If `isReleaseDue` is set, unused hosts are
-   * released.
-   */
+  /** Writes the host ownership records to the Namespaces, as the leader does. */
   recordOwners(isReleaseDue = false): this {
     const { owners } = this.translate();
     const records = owners.records(isReleaseDue ? owners.unusedHosts() : undefined);
@@ -300,11 +297,11 @@ test("a host stays reserved for its owner until it is released", () => {
   expect(cluster.translate().ingresses.findings[0]?.message).toContain("released within 2 minutes");
   cluster
     .putIngress("shop", [`${host}/`])
-    .recordOwners(/* isReleaseDue */ true)
+    .recordOwners(/* releaseUnusedHosts */ true)
     .expectResponses({ [`${host}/`]: "shop" });
   cluster
     .removeIngress("shop")
-    .recordOwners(/* isReleaseDue */ true)
+    .recordOwners(/* releaseUnusedHosts */ true)
     .expectResponses({ [`${host}/`]: "blog" });
   cluster.putIngress("shop", [`${host}/`]).expectResponses({ [`${host}/`]: "blog" });
 });

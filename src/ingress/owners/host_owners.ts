@@ -19,16 +19,23 @@ export interface HostClaim {
   /** The hostname, in lower case. "" means every host, in which case ownership is per path (see hostless_paths.ts). */
   readonly host: string;
   /**
-   * How the object uses the host. "console" is Wherry's web console. "secondary" is an addition to another route, such
-   * as a canary or an ACME solver. If a host has no recorded owner, claims are ranked in the order of `claimKinds`. A
-   * "certificate" claim never makes its namespace the owner.
+   * How the object uses the host:
+   * - "console": Wherry's web console is served there.
+   * - "route": an ordinary route.
+   * - "secondary": an addition to another route, such as a canary or an ACME solver.
+   * - "certificate": only a certificate names the host. Such a claim never makes its namespace the owner.
+   *
+   * If a host has no recorded owner, the kinds take precedence in this order.
    */
   readonly kind: (typeof claimKinds)[number];
   /** A sort key that puts the claims of older objects first. */
   readonly ageSortKey: string;
   /** Set for a Gateway API claim, whose wildcard can match more than one label. */
   readonly isMultiLabel?: boolean;
-  /** Identifies the Gateway listener through which the host is served. For a path, it identifies the Gateway. */
+  /**
+   * Identifies the Gateway listener that serves the host. For a claim on a host-less path, it identifies the whole
+   * Gateway.
+   */
   readonly listener?: string;
   readonly sharedWith?: readonly string[] | undefined;
 }
@@ -39,8 +46,9 @@ const claimKinds = ["console", "route", "secondary", "certificate"] as const;
 export const defaultBackendClaim = "(default backend)";
 
 /**
- * The leader writes this namespace's ownership record last, so the record marks the end of an upgrade from a release
- * without records. Until the marker exists, namespaces may share any host, as they could in that release.
+ * Older releases had no ownership records, and let namespaces share any host. After an upgrade, that sharing continues
+ * until the leader has written all records. The leader writes this namespace's record last, so its presence marks that
+ * point.
  */
 export const markerNamespace = "kube-system";
 
@@ -56,13 +64,13 @@ interface Ownership {
   readonly sharedWith: ReadonlySet<string> | undefined;
   /**
    * The namespaces that may keep using the host without the owner's permission, for example because they used it before
-   * an upgrade. The role "kept" allows any rule. The role "fallback" allows only wildcards, host-less rules and default
-   * backends.
+   * an upgrade. A namespace with the role "kept" may use the host in any rule. With the role "fallback", only its
+   * wildcard rules, host-less rules and default backend apply to the host.
    */
   readonly inheritedRoles: Map<string, HostRole>;
   /**
-   * The recorded owner. Set only while that namespace does not use the host. A guest may then stand in for it as
-   * `owner`.
+   * Set if the recorded owner no longer uses the host, and names that namespace. If a guest still uses the host,
+   * `owner` is that guest in the meantime.
    */
   readonly absentOwner: string | undefined;
 }
@@ -115,8 +123,9 @@ export class HostOwners {
   }
 
   /**
-   * Finds a host-less path on `port` that `namespace` may not serve, and returns the path's pseudo-hostname. Callers
-   * use this to reject a host-less regular expression, which could match that path.
+   * Finds a host-less path on `port` that `namespace` may not serve, and returns the pseudo-hostname that represents
+   * the path (see hostless_paths.ts). If there is such a path, callers reject the namespace's host-less regex rules,
+   * because a regex could match the path.
    */
   findOtherNamespacePath(namespace: string, port = 80, listener?: string): string | undefined {
     return [...this.#byHost.keys()].find(

@@ -1,8 +1,10 @@
 /**
- * Defines how namespaces own the paths of Ingress and Gateway rules that have no host. Such a rule claims the first
- * segment of its path for its namespace. To reuse the ownership logic for hostnames, the claim is encoded as a
- * pseudo-hostname: "/app" becomes "app.no-host.(path)", and "/" becomes the wildcard "*.no-host.(path)". Ports 80 and
- * 443 share their claims. Every other port has separate claims.
+ * Defines which namespace owns a path if the Ingress or Gateway rule has no host. Such a rule claims the first segment
+ * of its path, such as "/app", for the rule's namespace.
+ *
+ * A claim is encoded as a pseudo-hostname, so that the ownership logic for hostnames also works for paths. "/app"
+ * becomes "app.no-host.(path)", and "/" becomes the wildcard "*.no-host.(path)". Ports 80 and 443 share their claims.
+ * Every other port has separate claims.
  */
 const suffix = ".no-host.(path)";
 
@@ -26,7 +28,7 @@ export function describePathClaim(name: string): string {
 }
 
 /**
- * True if a regular expression starts with a literal path segment, and cannot match anything outside it. Examples:
+ * True if a regular expression starts with a literal path segment and matches only paths under that segment. Examples:
  * "/app/.*" and "/app(/|$)(.*)".
  */
 export const hasLiteralFirstSegment = (regex: string): boolean =>

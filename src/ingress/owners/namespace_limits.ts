@@ -22,7 +22,7 @@ export const sourceKeyOf = (kind: string, { metadata }: Observed<KubeObject>): s
   `${kind.toLowerCase()}/${metadata.namespace}/${metadata.name}`;
 
 /**
- * Explains why the object `source` is not served. `namespace` is the namespace that uses more than its share of
+ * Explains why the object with the key `sourceKey` is not served: `oversizedNamespace` uses more than its share of
  * `maxStateBytes`.
  */
 export function tooLargeMessage(source: string, namespace: string): string {
@@ -110,7 +110,7 @@ function costOf(ingress: Observed<Ingress>): IngressCost {
     routes: http?.paths.reduce((sum, { path }) => sum + weight(path), 0) ?? weight(),
   }));
   if (spec.defaultBackend !== undefined) rules.push({ host: "", routes: weight() });
-  // TLS entries count as four routes each, because every node watches each Secret.
+  // Each TLS entry counts as four routes, because every node has to watch the entry's Secret.
   if (spec.tls?.length) rules.push({ host: `(tls of ${metadata.name})`, routes: spec.tls.length * 4 });
   const cost = {
     ingress,

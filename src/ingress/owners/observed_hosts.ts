@@ -46,8 +46,9 @@ export class ObservedHosts {
   }
 
   /**
-   * Returns the current owners of hostnames and of host-less paths. With a load balancer address pool
-   * (`hasAddressPool`), each Gateway has its own address, so its routes do not compete for paths.
+   * Returns which namespace owns each hostname. For rules without a hostname, each path has an owner instead.
+   * `hasAddressPool` means that a load balancer pool gives each Gateway its own address. Gateway routes then claim no
+   * paths, because they cannot collide with the routes of other Gateways.
    */
   owners(hasAddressPool = false): HostOwners {
     if (hasAddressPool !== this.#hadAddressPool) this.#owners = undefined;

@@ -25,8 +25,8 @@ export function gatewayObjectsBySource({ routes, parents }: GatewayRoutes): [str
 }
 
 /**
- * Adds events and statuses for the shed objects. `namespaceByShedSource` gives, for each object, the namespace that
- * exceeded its share of the limit.
+ * Adds events and statuses for the shed objects. `namespaceByShedSource` maps each shed object's source key to the
+ * namespace that exceeded its share of the size limit.
  */
 export function withShedReports(
   ingresses: IngressRoutes,
@@ -45,7 +45,8 @@ export function withShedReports(
   const routes = gateways.routes.map((report) => {
     const source = sourceKeyOf(report.kind, report.route);
     const message = messageFor(source);
-    // The route stays accepted if it was shed only from another namespace's hosts.
+    // A route on another namespace's hostname counts against that namespace's share. If the route was shed only because
+    // that other namespace exceeded its share, the route stays Accepted.
     if (message === undefined || namespaceByShedSource.get(source) !== report.route.metadata.namespace) return report;
     const rejection = falseCondition("Accepted", tooLargeReason, message);
     const parents = report.parents.map(({ parentRef, conditions }) => ({

@@ -19,8 +19,8 @@ import { gatewayObjectsBySource } from "./shed_reports.ts";
 import { StateSizes } from "./state_sizes.ts";
 
 /**
- * The routes and certificates of one API object that count against one namespace's share of the limit. An item is
- * served completely or not at all.
+ * The unit that is served or shed as a whole. It consists of one API object's routes and certificates, and is charged
+ * to one namespace. An object that is charged to several namespaces has an item for each.
  */
 interface Item {
   readonly source: string;
@@ -147,8 +147,8 @@ class Budget {
     const broadKeys = new Set(broadRoutes.map(({ key }) => key));
     const chargedKeys = new Set<string>();
     // On ports other than 80 and 443, a broad route may match hosts that other namespaces own. Each such host gets an
-    // empty table, which keeps the broad route from serving it. Charge these tables to the broad route's namespace, not
-    // to the host's owner.
+    // empty table, so that the broad route cannot serve that host. These tables exist only because of the broad route,
+    // so charge them to the route's namespace instead of the host's owner.
     const broadNamespace =
       port === 80 || port === 443 ? undefined : broadRoutes.map(namespaceOfRoute).find((name) => name !== undefined);
     // A table does not come from a single API object, so its source is "".

@@ -13,9 +13,9 @@ const maxUncachedLength = 256;
 type Routing = Pick<HttpRoute, "filters" | "backends">;
 
 /**
- * Computes how many bytes each part of the ingress proxy's state takes when it is sent as JSON. The state is not
- * actually serialized, because that could take too much memory: if 10,000 routes refer to the same 1 MB value, the JSON
- * has 10 GB.
+ * Computes how many bytes each part of the ingress proxy's state takes when it is sent as JSON. The sizes are added up
+ * without serializing the state, because the JSON could take too much memory. For example, 10,000 routes that refer to
+ * the same 1 MB value would produce 10 GB of JSON.
  */
 export class StateSizes {
   readonly #state: HttpState;

@@ -15,8 +15,8 @@ const affinityAnnotation = /^(?:affinity|session-cookie-)/;
 
 /**
  * Finds the canary for each rule of a main (non-canary) Ingress. A canary takes part of the traffic of the main rule
- * with the same host and path. That rule is normally in the canary's namespace. It may also be in the namespace that
- * owns the host, if the owner shares the host with the canary's namespace.
+ * with the same host and path. Normally both Ingresses must be in the same namespace. The exception is a shared host:
+ * if namespace A owns a host and shares it with namespace B, a canary in B can also take traffic from a main rule in A.
  */
 export class Canaries {
   readonly #byLocation = new Map<string, CanaryRule>();
@@ -46,8 +46,8 @@ export class Canaries {
   }
 
   /**
-   * Returns the canary for a rule of `main`. A canary inherits most annotations from `main`, so an event is reported if
-   * the canary sets different values.
+   * Returns the canary for a rule of `main`. A canary inherits most annotations from `main`. If the canary sets
+   * different values for them, those values are ignored, and this method reports an event.
    */
   findForRule(main: ParsedIngress, rule: Rule): CanaryRule | undefined {
     const canary = this.#byLocation.get(`${main.namespace} ${locationKey(rule)}`);

@@ -217,8 +217,8 @@ class ListenerTable {
 /**
  * Finds an Ingress whose access control could be bypassed through the default backend of `parsed`. Such an Ingress
  * protects the same Service on one of `parsed.hosts`. If the default backend also served unknown hosts, a client could
- * reach that Service by sending a different Host header. ingress-nginx does not have this problem, because it limits a
- * default backend to the hosts in the Ingress's rules, if there are any.
+ * reach that Service by sending a different Host header. ingress-nginx does not have this problem: if an Ingress has
+ * rules, its default backend serves only the hosts of those rules.
  */
 function findBypassedIngress(parsed: ParsedIngress, { variables }: Rule, allIngresses: readonly ParsedIngress[]) {
   const isSameService = ({ host, variables: { namespace, service_name } }: Rule) =>

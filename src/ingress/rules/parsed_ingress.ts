@@ -46,7 +46,8 @@ export function parseIngress(context: AnnotationContext): ParsedIngress {
   const settings = ingressSettings(annotations, context);
   const accessControlFilters = accessFilters(annotations, context);
   const schemes = servedSchemes(annotations);
-  // An "answer" filter is a fixed response. Here, it replaces access control that cannot be enforced.
+  // If `accessFilters` cannot enforce an access-control annotation, it returns a filter of type "answer", which rejects
+  // every request with a fixed response.
   const rejectsAllRequests =
     reportAndCheckClosed(annotations, context) || accessControlFilters.some(({ type }) => type === "answer");
 

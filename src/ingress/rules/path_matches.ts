@@ -8,10 +8,12 @@ import { type ParsedIngress, type Rule, withoutTrailingSlash } from "./parsed_in
 export type IsRegexHost = (namespace: string, host: string) => boolean;
 
 /**
- * Returns a function that tells whether a namespace's paths on a host are regular expressions. In ingress-nginx, one
- * path with use-regex or a rewrite turns every path of its host into a regular expression. In Wherry, such a path
- * affects only its own namespace. The exception is a path from the namespace that owns the host, which affects all
- * namespaces.
+ * Returns a function that tells whether the paths that a namespace defines for a host are treated as regular
+ * expressions.
+ *
+ * In ingress-nginx, if one path has use-regex or a rewrite, all paths of that host become regular expressions. Wherry
+ * limits this effect to the paths in the same namespace, unless that namespace owns the host. In that case, the host's
+ * paths in all namespaces are affected.
  */
 export function regexHostPredicate(ingresses: readonly ParsedIngress[], owners: HostOwners): IsRegexHost {
   const regexHostKeys = new Set(
@@ -23,7 +25,10 @@ export function regexHostPredicate(ingresses: readonly ParsedIngress[], owners: 
     regexHostKeys.has(`${namespace} ${host}`) || regexHostKeys.has(`${owners.ownerOf(host) ?? ""} ${host}`);
 }
 
-/** The paths that a rule matches. Reports a regular expression that cannot be used. */
+/**
+ * Converts a rule's path into the proxy's path matchers. If the path is an unusable regular expression, reports a
+ * PathInvalid problem.
+ */
 export function pathMatches(parsed: ParsedIngress, rule: Rule, isRegexHost: boolean): HttpPathMatch[] {
   const { path, type } = rule;
   const literalMatch = literalPathMatch(parsed, rule);
@@ -34,8 +39,8 @@ export function pathMatches(parsed: ParsedIngress, rule: Rule, isRegexHost: bool
   const regex = (value: string): HttpPathMatch => ({ type: "regex", value, ignoreCase: true });
   const plan = planRegex(path, "start", true);
   if ("problem" in plan) {
-    // The path was written as literal text, and is a regular expression only because of another Ingress on the host.
-    // Match it as text.
+    // The path is not a usable regular expression. If it is treated as one only because of another Ingress on the same
+    // host, its author meant literal text, so match it literally.
     if (!enablesRegex) return [literalMatch];
     const hasAccessControl = parsed.rejectsAllRequests || parsed.accessControlFilters.length > 0;
     const effect = hasAccessControl ? "Requests that it might match get 503" : "It matches no request";
@@ -54,7 +59,8 @@ function literalPathMatch(
 ): HttpPathMatch {
   if (type === "Exact") return { type: "exact", value: path };
   // Traefik and F5 match a Prefix by characters ("textPrefix"), not by segments, so access control on "/wp-login" also
-  // covers "/wp-login.php". Do the same for their Ingresses, so that such paths stay protected.
+  // covers "/wp-login.php". Match by characters too if an Ingress was written for one of them and has access control,
+  // so that "/wp-login.php" stays protected.
   const needsTextPrefix =
     (isWrittenForTraefik(ingress) || isWrittenForF5(ingress)) &&
     (rejectsAllRequests || accessControlFilters.length > 0) &&

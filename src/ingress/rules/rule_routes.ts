@@ -59,9 +59,10 @@ export function ruleAction(parsed: ParsedIngress, rule: Rule, listener: Listener
 }
 
 /**
- * Builds the action for a route that redirects. The access-control filters are included, because they also protect
- * against ambiguous paths. Such a path may match another route, although the backend reads it as this route's path. The
- * proxy then runs the access control of both routes.
+ * Builds the action for a route that redirects. The route has no backend, but it still needs its access-control
+ * filters, because of ambiguous paths. For example, suppose that this route is "/admin". A request for "/admin/../x"
+ * matches another route, but that route's backend may treat the path as being under "/admin". The proxy therefore
+ * applies this route's access control to that request too.
  */
 export function redirectAction(parsed: ParsedIngress, filters: HttpFilter[], listener: ListenerContext): RouteAction {
   if (parsed.rejectsAllRequests) return rejectAllAction;
@@ -120,8 +121,8 @@ function canaryBackends(main: ParsedIngress, rule: Rule, listener: ListenerConte
 }
 
 /**
- * Builds a rule's backend. `owner` is the Ingress that refers to the Service, and `main` is the Ingress that sets the
- * protocol. They differ only for a canary.
+ * Builds a rule's backend. `owner` is the Ingress that contains the rule, and `main` is the Ingress whose backend
+ * protocol applies. They are the same Ingress, unless `owner` is a canary of `main`.
  */
 function backendOf(
   owner: ParsedIngress,

@@ -87,7 +87,7 @@ export const customResourceDefinitionKind = defineKind<typeof CustomResourceDefi
     spec.conversion ??= { strategy: "None" };
     const service = spec.conversion.webhook?.clientConfig?.service;
     if (service) service.port ??= 443;
-    // Drop an explicit `false`, as Kubernetes does. It is the only value that a new CRD may have.
+    // Kubernetes omits this field if it is false, so do the same. A new CRD may not set it to true.
     if (spec.preserveUnknownFields === false) delete spec.preserveUnknownFields;
   },
   prepareForCreate(definition) {

@@ -290,8 +290,8 @@ function validateConversion(conversion: DeepReadonly<CustomResourceConversion> |
 }
 
 /**
- * Validates a change to the CA bundle of an established CRD: a valid or empty bundle cannot be replaced with an invalid
- * one. Before a CRD is established, installers may use a placeholder.
+ * Validates a change to the CA bundle of an established CRD. A valid or empty bundle cannot be replaced with an invalid
+ * one. This rule does not apply before the CRD is established, because installers may start with a placeholder bundle.
  */
 function validateCaBundle(
   conversion: DeepReadonly<CustomResourceConversion> | undefined,

@@ -24,8 +24,8 @@ export function validateSelectorAndTemplate(
 }
 
 /**
- * Checks that the selector is valid and matches the template's labels. `workload` is the kind's name in error messages;
- * Kubernetes uses "deployment" for a ReplicaSet too.
+ * Checks that the selector is valid and matches the template's labels. For a ReplicaSet, `kindInMessages` is
+ * "deployment", as in Kubernetes.
  */
 export function validateWorkloadSelector(
   selector: DeepReadonly<LabelSelector> | undefined,

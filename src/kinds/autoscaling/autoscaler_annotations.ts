@@ -157,7 +157,8 @@ export function metricStatusToV1(status: DeepReadonly<MetricStatus>): unknown {
   };
 }
 
-// The behavior annotation uses Go's capitalized field names.
+// In the v1 annotation that stores `spec.behavior`, the keys are capitalized like Go field names: "ScaleUp" instead of
+// "scaleUp".
 export const capitalize = (key: string) => key.charAt(0).toUpperCase() + key.slice(1);
 export const uncapitalize = (key: string) => key.charAt(0).toLowerCase() + key.slice(1);
 

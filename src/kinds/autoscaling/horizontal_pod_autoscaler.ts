@@ -189,8 +189,8 @@ export const horizontalPodAutoscalerV1Kind = defineKind<typeof HorizontalPodAuto
     );
     if (autoscaler.metadata) autoscaler.metadata.generation = 1;
   },
-  // In v1, annotations hold parts of both the spec and the status, so any update could change both. To prevent that, a
-  // regular update restores the old status, and a status update restores the old spec.
+  // In v1, parts of both the spec and the status are stored in annotations. A regular update could therefore change the
+  // status, and a status update could change the spec. These two hooks undo such changes.
   prepareForUpdate(autoscaler, old) {
     const oldStored = mutableCopy(autoscalerConversion.toStored(old));
     updateViaStorageVersion(autoscalerConversion, autoscaler, (stored) => {

@@ -147,8 +147,8 @@ export function isTimeZone(zone: string): boolean {
   if (!/^[A-Z]/.test(zone)) return false;
   try {
     const { timeZone } = new Intl.DateTimeFormat("en", { timeZone: zone }).resolvedOptions();
-    // Intl ignores case, so reject `zone` if it differs from the resolved name only in case. An entirely different
-    // resolved name means that `zone` is a valid alias.
+    // Intl matches names case-insensitively and returns the correct spelling. If the result differs from `zone` only in
+    // case, `zone` is misspelled. If the result is another name altogether, `zone` is a valid alias.
     return timeZone === zone || timeZone.toLowerCase() !== zone.toLowerCase();
   } catch {
     return false;

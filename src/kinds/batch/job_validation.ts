@@ -34,8 +34,8 @@ import {
 const indexedLimit = 100_000;
 const highCompletionsThreshold = 100_000;
 /**
- * Replaces `indexedLimit` if the Job uses `backoffLimitPerIndex` and has more than `highCompletionsThreshold`
- * completions.
+ * The maximum `parallelism` and `maxFailedIndexes` of a Job that uses `backoffLimitPerIndex` and has more than
+ * `highCompletionsThreshold` completions.
  */
 const limitForHighCompletions = 10_000;
 const failurePolicyActions = ["Count", "FailIndex", "FailJob", "Ignore"];

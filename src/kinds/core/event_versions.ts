@@ -97,8 +97,8 @@ export const eventConversion: Conversion<EventsV1Event, Event> = {
     return {
       ...commonFields,
       apiVersion: "events.k8s.io/v1",
-      // The casts hide that these timestamps can be undefined. The schema requires them, but Events in the older format
-      // lack them. An unset timestamp corresponds to Go's zero time.
+      // The schema requires these two timestamps, so the casts are needed. In fact they are undefined in Events of the
+      // older format, which corresponds to Go's zero time.
       eventTime: object.eventTime as string,
       series: series && { count: series.count ?? 0, lastObservedTime: series.lastObservedTime as string },
       regarding: involvedObject,

@@ -14,8 +14,8 @@ const deprecatedLabels: Readonly<Record<string, string>> = {
 };
 
 /**
- * Returns a warning if `key` is a deprecated node label. If `includeKey` is true, the warning names the label. Use that
- * if `path` does not already show the label.
+ * Returns a warning if `key` is a deprecated node label. Set `includeKey` if `path` does not contain the label's key,
+ * so that the warning names it.
  */
 export function nodeLabelWarnings(key: string, path: string, includeKey = false): string[] {
   const text = Object.hasOwn(deprecatedLabels, key) ? deprecatedLabels[key] : undefined;

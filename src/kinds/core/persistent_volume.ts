@@ -30,7 +30,8 @@ export type PersistentVolume = Infer<typeof PersistentVolume>;
 
 function validateVolumeUpdate(spec: PersistentVolumeSpec, old: Observed<PersistentVolume>["spec"]): Errors {
   const errors: Errors = [];
-  // An update may add a missing controllerExpandSecretRef, so exclude that field from the comparison in this case.
+  // The volume source is immutable, except that controllerExpandSecretRef may be set if it was unset. In that case,
+  // leave the field out of the comparison.
   const maySetExpandSecret = old.csi !== undefined && old.csi.controllerExpandSecretRef === undefined;
   const source = volumeSourceOf(
     maySetExpandSecret && spec.csi ? { ...spec, csi: { ...spec.csi, controllerExpandSecretRef: undefined } } : spec,

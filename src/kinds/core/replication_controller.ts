@@ -113,7 +113,8 @@ export const replicationControllerKind = defineKind<typeof ReplicationController
   schema: ReplicationController,
   status: true,
   generation: true,
-  // As in Kubernetes, a DELETE orphans the pods by default. The empty string enables that behavior without a warning.
+  // Setting this field makes a DELETE orphan the pods by default, as in Kubernetes. Its value is the warning for the
+  // client, and "" means no warning.
   orphanByDefaultWarning: "",
   scale: {
     replicas: (object) => object.spec.replicas ?? 1,

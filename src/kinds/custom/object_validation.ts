@@ -65,8 +65,8 @@ export function validateStatusUpdate(
 }
 
 /**
- * Evaluates the CEL rules, and returns `errors` plus the rule failures. If an update leaves the failing value
- * unchanged, the failure goes to `warnings` instead.
+ * Evaluates the CEL rules, and returns `errors` plus the rule failures. If a rule fails for a value that the update did
+ * not change, the failure is added to `warnings` instead (validation ratcheting).
  */
 function withRuleErrors(
   { rules }: ObjectValidator,

@@ -15,8 +15,8 @@ export function publishedSchema(
 ): Json {
   const fields = selectableFields.map(({ jsonPath }) => ({ fieldPath: jsonPath.replace(/^\./, "") }));
   const selectableFieldsExtension = fields.length > 0 ? { "x-kubernetes-selectable-fields": fields } : {};
-  // OpenAPI v2 clients reject unlisted fields, so a schema that preserves unknown fields is published without
-  // properties.
+  // If a schema lists `properties`, OpenAPI v2 clients reject all other fields. A schema that preserves unknown fields
+  // is therefore published without `properties`.
   if (version === 2 && preservesUnknownFields(schema)) return { type: "object", ...selectableFieldsExtension };
   const { properties, ...rest } = withEmbeddedResourceFields(
     version === 2 ? toOpenApiV2(schema) : schema,

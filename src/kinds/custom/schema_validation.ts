@@ -30,7 +30,10 @@ const allowedAtRoot = new Set([
   "x-kubernetes-validations",
 ]);
 
-/** Validates the schema of one CRD version, as Kubernetes does. Without `compiler`, patterns and rules are skipped. */
+/**
+ * Validates the schema of one CRD version, as Kubernetes does. Without `compiler`, regular expression patterns and CEL
+ * rules are not checked.
+ */
 export function schemaProblems(
   schema: JsonSchema,
   path: string,

@@ -122,8 +122,8 @@ class ValueValidator {
   #checkString(schema: JsonSchema, value: string, path: string): void {
     const { minLength = 0, maxLength, pattern, format } = schema;
     if (minLength > 0 || maxLength !== undefined) {
-      // Count code points, as Go does. A code point takes at most two UTF-16 units, so a string more than twice as long
-      // as both limits exceeds them and needs no exact count.
+      // Measure the length in code points, as Go does. A string has at least `value.length / 2` code points. If that
+      // estimate is already above both `minLength` and `maxLength`, skip the expensive exact count.
       const length = value.length > 2 * Math.max(minLength, maxLength ?? 0) ? value.length / 2 : [...value].length;
       if (maxLength !== undefined && length > maxLength) this.#addError(tooLongValue(path, maxLength));
       if (length < minLength) this.#addInvalid(path, value, `should be at least ${minLength} chars long`);

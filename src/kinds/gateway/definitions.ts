@@ -5,8 +5,8 @@ import type { Observed } from "../kind.ts";
 type Definition = Observed<CustomResourceDefinition>;
 
 /**
- * Loads the built-in Gateway API CRDs, which make the Gateway API available without any setup. They are served only
- * until a user installs their own, so installing the CRDs with kubectl or a Helm chart causes no conflict.
+ * Loads the built-in Gateway API CRDs, which make the Gateway API available without any setup. If a user installs the
+ * Gateway API CRDs with kubectl or a Helm chart, those replace the built-in CRDs without a conflict.
  *
  * scripts/gateway_definitions.ts generates definitions.json, which holds the compressed CRDs and records their source.
  */

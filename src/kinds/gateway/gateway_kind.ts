@@ -5,7 +5,8 @@ export const gatewayGroup = "gateway.networking.k8s.io";
 
 /**
  * Defines a minimal `Kind` that lets Wherry's own components request Gateway API objects. Its schema and columns are
- * empty, because the API server takes those from the CRDs, whether built in (definitions.ts) or installed by a user.
+ * empty, because the API server takes both from the CRD. The CRD is either built in (see definitions.ts) or installed
+ * by a user.
  */
 export function defineGatewayApiKind<T extends KubeObject>(
   names: Pick<Kind, "version" | "kind" | "plural" | "namespaced">,

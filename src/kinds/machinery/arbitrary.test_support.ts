@@ -42,7 +42,7 @@ export function arbitraryValueOf(type: Type, depth: number): fc.Arbitrary<unknow
     case "json":
       return fc.constantFrom({}, { type: "string" }, { properties: { a: { items: { nullable: true } } } });
     case "any":
-      // Round-trip through JSON, which has no -0.
+      // Round-trip the value through JSON, which turns any -0 into 0.
       return fc.jsonValue().map((value) => JSON.parse(JSON.stringify(value)));
     case "string":
       return fc.constantFrom(

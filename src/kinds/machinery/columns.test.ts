@@ -20,8 +20,7 @@ function rowOf(kindName: string, body: Record<string, unknown>): unknown[] {
   if (kind === undefined) throw new Error(`Cannot find a kind called ${kindName}`);
   const metadataOverrides = typeof body.metadata === "object" ? body.metadata : {};
   const checked = checkObject(kind, { status: {}, ...body, metadata: { ...metadata, ...metadataOverrides } }).object;
-  // Safe cast: Observed is the type of a stored object, and `metadata` above has the server-set fields that it
-  // requires.
+  // Safe cast: an Observed object must have the fields that the server sets, and `metadata` above provides them.
   const object = checked as Observed<KubeObject>;
   return kind.columns.map((column) => column.cell(object, now));
 }

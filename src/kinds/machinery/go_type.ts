@@ -1,8 +1,8 @@
 import type { Field, Message, Type } from "../schema.ts";
 
 /**
- * The Go type of each field whose type has its own name in Go, such as v1.RestartPolicy. Kubernetes' error messages
- * include these names, and users search for them. For all other fields, the Go type is derived from the schema.
+ * The fields that have a named type in Go, such as v1.RestartPolicy, with that type. Kubernetes' error messages include
+ * these type names, and users search for them. For all other fields, the Go type is derived from the schema.
  */
 const namedTypes: Readonly<Record<string, string>> = {
   "ObjectMeta.uid": "types.UID",

@@ -1,8 +1,11 @@
 /**
- * Lists which zero values Kubernetes omits from JSON. This information exists only in Kubernetes' Go types. A protobuf
- * client sends every non-pointer field, even if it is empty, so these tables are needed to drop the fields that JSON
- * would omit. In a pointer field, 0, false and "" are meaningful and are kept. Each table maps a type name to
- * space-separated field names. `scripts/api_gaps.ts` compares the tables with k8s.io/api.
+ * Lists which zero values (0, false, "") Kubernetes omits from JSON. A protobuf client sends these values even for
+ * unset fields, so Wherry must drop them to get the same object as from a JSON client.
+ *
+ * The rule depends on the field's Go type. In an optional non-pointer field, a zero value usually means "not set" and
+ * is dropped. In a pointer field, it is meaningful and is kept. Only Kubernetes' Go source has this information, so it
+ * is copied here. Each table maps a type name to space-separated field names. `scripts/api_gaps.ts` compares the tables
+ * with k8s.io/api.
  */
 
 /** Optional numbers and booleans that are not pointers. */

@@ -83,7 +83,8 @@ export function parseQuantity(text: string): Quantity {
 function parseUncached(text: string): Quantity {
   // Reject overlong input, because parsing a huge number takes superlinear time and the result would stay in the cache.
   if (text.length > maxTextLength) throw new QuantityError(invalidNumberMessage);
-  // Suffix digits must follow a letter or a sign. This keeps the pattern unambiguous, so it does not backtrack.
+  // The pattern allows digits in the suffix only after a letter or a sign. A digit can therefore never match both the
+  // number and the suffix, which prevents slow backtracking.
   const match = /^([+-]?)([0-9.]*)((?:[eEinumkKMGTP]+[-+]?|[-+])[0-9]*)?$/.exec(text);
   if (match === null || text === "") throw new QuantityError(invalidFormatMessage);
   const [, sign = "", digits = "", suffix = ""] = match;

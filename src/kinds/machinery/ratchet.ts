@@ -24,12 +24,15 @@ export function ratchetedOnlyOnUpdate(errors: FieldError[]): FieldError[] {
   return ratcheted(errors);
 }
 
-/** Removes the errors of ratcheted rules, except for those marked with `ratchetedOnlyOnUpdate`. */
+/** Removes the errors of ratcheted rules, except for those marked with `ratchetedExceptOnCreate`. */
 export function withoutRatcheted(errors: readonly FieldError[]): readonly FieldError[] {
   return errors.filter((error) => !ratchetedErrors.has(error) || errorsEnforcedOnCreate.has(error));
 }
 
-/** The resources (GROUP/PLURAL) whose objects a controller creates from a stored template. The core group is empty. */
+/**
+ * The resources whose objects a controller creates from a stored template, as GROUP/PLURAL. The core group's name is
+ * the empty string.
+ */
 const templatedResources: readonly string[] = ["/pods", "apps/replicasets", "batch/jobs"];
 
 /**

@@ -35,8 +35,8 @@ export function convertColumns<T extends KubeObject, Stored extends KubeObject>(
 ): Column<T>[] {
   return columns.map((column) => ({
     ...column,
-    // Safe casts: Observed, the type of a stored object, requires metadata, spec and status, and conversion preserves
-    // them.
+    // The casts are safe: `Observed` only makes metadata, spec and status required, and the conversion preserves those
+    // fields.
     cell: (object, nowMs) => column.cell(conversion.toStored(object as DeepReadonly<T>) as Observed<Stored>, nowMs),
   }));
 }

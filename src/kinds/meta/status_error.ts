@@ -218,8 +218,9 @@ export interface ResourceName {
   readonly group: string;
   readonly plural: string;
   /**
-   * Set if the resource has several API versions. Holds the canonical group and plural that all versions share, which
-   * errors use instead of the fields above. The canonical group may differ from `group`.
+   * The canonical group and plural of a resource that is served in several API versions. If this is set, errors use it
+   * instead of `group` and `plural`, so that all versions are reported under the same name. The canonical group may
+   * differ from `group`.
    */
   readonly versions?: ResourceName;
 }

@@ -200,8 +200,8 @@ function validateStatus({ status }: Ingress): Errors {
 
 function hostsText(rules: DeepReadonly<IngressRule[]>): string {
   const hosts: string[] = [];
-  // As in Kubernetes, at most three hosts are listed. If more rules follow, "+ N more..." is appended. N counts all
-  // other rules, even those without a host.
+  // As in Kubernetes, at most three hosts are listed. If more rules follow, "+ N more..." is appended. N is the number
+  // of rules minus three, so it includes rules without a host.
   for (const { host = "" } of rules) {
     if (hosts.length === 3) return `${hosts.join(",")} + ${rules.length - 3} more...`;
     if (host !== "") hosts.push(host);

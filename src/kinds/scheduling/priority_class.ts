@@ -90,7 +90,7 @@ export const priorityClassKind = defineKind<typeof PriorityClass>({
   defaults(priorityClass) {
     priorityClass.preemptionPolicy ??= "PreemptLowerPriority";
   },
-  /** A PriorityClass has no spec, so its generation is always 1. */
+  /** Sets the generation to 1. It never increases, because a PriorityClass has no spec. */
   prepareForCreate({ metadata }) {
     if (metadata !== undefined) metadata.generation = 1;
   },

@@ -111,9 +111,9 @@ const ReplicaRecord = z.object({
   /** A human-readable reason for the state. */
   reason: z.optional(z.string()),
   /**
-   * The time up to which the standby has every write. Set only if a copy exists and copying has stalled, for example
-   * because the holder has failed. While copies arrive on time, the field is absent, so that the record is not
-   * rewritten for each copy.
+   * The standby has every write that was made before this time. The field is set only if a copy exists and copying has
+   * stalled, for example because the holder has failed. While copies arrive on time, the field is absent, so that the
+   * record is not rewritten for each copy.
    */
   copiedAt: z.optional(z.string()),
   /**
@@ -136,8 +136,8 @@ const ReplicaRecord = z.object({
    */
   copiedTogether: z.optional(z.boolean()),
   /**
-   * Set while the volume is idle. It identifies a copy that has all of the volume's data, so failing over to that copy
-   * loses nothing, even if it is old. Used only with `failoverAfter`.
+   * The name of a copied snapshot after which the holder has written nothing. A failover to that snapshot loses no
+   * data, however old the snapshot is. Set only while the volume is idle, and only if `failoverAfter` is configured.
    */
   idleCopy: z.optional(z.string()),
   /** The standbys that ran out of space for the copy since the volume was last Protected. */
@@ -169,8 +169,8 @@ const ReplicaRecord = z.object({
       /** The snapshot that the new holder resumes from (default: its existing volume data, or else its newest copy). */
       snapshot: z.optional(z.string()),
       /**
-       * The group's other volumes, each with the snapshot that it resumes from. A group's promotion is committed by
-       * writing the record of one volume. Only that record has this field.
+       * The group's other volumes, and the snapshot that each resumes from. A single write to one volume's record
+       * commits the promotion of the whole group, so only that record has this field.
        */
       followers: z.optional(z.array(z.object({ volume: z.string(), snapshot: z.optional(z.string()) }))),
     }),
@@ -240,7 +240,7 @@ export function withArmed(record: ReplicaRecord, nodeName: string, armed: boolea
 
 /**
  * Estimates the replication lag from the record alone: 0 while copies arrive on time, and undefined if there is no
- * copy. The standby's `copyStatusOperation` operation reports the exact lag.
+ * copy. For the exact lag, call `copyStatusOperation` on the standby.
  */
 export function copyAgeMs({ state, copiedAt }: ReplicaRecord, nowMs: number): number | undefined {
   const copiedAtMs = timeMs(copiedAt);

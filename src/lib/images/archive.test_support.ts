@@ -21,8 +21,8 @@ export function classicFiles(name: string, architecture: string, layers: readonl
 }
 
 /**
- * The files of an archive from the containerd store, with an attestation. `manifest.json` lists only the first
- * architecture.
+ * The files of an archive from Docker's containerd image store. The archive includes a build attestation, which has the
+ * architecture "unknown". `manifest.json` lists only the first architecture.
  */
 export function ociFiles(name: string, layersByArchitecture: Readonly<Record<string, readonly string[]>>): Files {
   const files: Files = new Map();

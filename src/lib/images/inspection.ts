@@ -50,8 +50,8 @@ function canonicalize(value: unknown): unknown {
 export function contentDigestOf({ Os, Architecture, RootFS, Config }: ImageInspection): string | undefined {
   if (!RootFS?.Layers.length) return undefined;
   const content = [Os, Architecture, RootFS.Layers, relevantConfigFields.map((name) => canonicalize(Config?.[name]))];
-  // Include ONBUILD triggers, because they affect derived images. If there are no triggers, append nothing. This keeps
-  // the digest equal to the digests that nodes have already stored for pulled images.
+  // Include ONBUILD triggers, because they affect derived images. If an image has no triggers, leave the field out
+  // entirely, so that the digests that nodes have already stored for such images stay valid.
   const triggers = canonicalize(Config?.OnBuild);
   return createHash("sha256")
     .update(JSON.stringify(triggers === null ? content : [...content, triggers]))
@@ -65,7 +65,7 @@ export function contentDigestOf({ Os, Architecture, RootFS, Config }: ImageInspe
 export function sourceRepositoriesOf(image: ImageInspection, reportsIdentity: boolean): readonly string[] | undefined {
   const { Id, RepoDigests, Descriptor, Identity, Parent } = image;
   // In the classic store, RepoDigests lists the source repositories. The containerd store instead generates an entry
-  // NAME@IMAGE_ID for every name, even for local images, so there the entries prove nothing.
+  // NAME@IMAGE_ID for every name, even for local images, so its RepoDigests do not show where an image came from.
   const isContainerd = Descriptor || Identity || RepoDigests.some((reference) => reference.endsWith(`@${Id}`));
   if (!isContainerd) return RepoDigests.map((reference) => reference.replace(/@.*/, ""));
   // A pulled image's descriptor has no annotations. An image with annotations therefore came from `docker load` or from

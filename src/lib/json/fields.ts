@@ -9,9 +9,9 @@ import { stringifyJson } from "./text.ts";
 /** A JSON object whose fields are not known. */
 export type Fields = { [field: string]: unknown };
 
-/** A deep copy of JSON, leaving out undefined members. */
+/** Returns a deep copy of a JSON value, without the fields that are undefined. */
 export function copyJson<T>(value: T): T {
-  return copyValue(value) as T; // Safe cast: the copy has the same shape, without undefined members.
+  return copyValue(value) as T; // Safe cast: the copy has the same shape, without undefined fields.
 }
 
 function copyValue(value: unknown): unknown {
@@ -32,14 +32,15 @@ export function setField(target: Fields, key: string, value: unknown): void {
   else target[key] = value;
 }
 
-/** Compares two JSON values deeply. An undefined member equals an absent one. */
+/** Compares two JSON values deeply. A field that is undefined equals a missing field. */
 export function equalJson(a: unknown, b: unknown): boolean {
   if (a === b) return true;
   if (Array.isArray(a)) {
     if (!Array.isArray(b) || a.length !== b.length) return false;
     return a.every((item, at) => equalJson(item, b[at]));
   }
-  // An integer-valued float above 2^53 becomes a bigint after a JSON round trip, so compare the serialized forms.
+  // A number and a bigint can represent the same value, because a JSON round trip turns a whole number above 2^53 into
+  // a bigint. Compare their JSON text, so that the two count as equal.
   if (typeof a === "bigint" || typeof b === "bigint") return stringifyJson(a) === stringifyJson(b);
   if (!isRecord(a) || !isRecord(b)) return false;
   for (const key of Object.keys(a)) if (!equalJson(a[key], ownField(b, key))) return false;

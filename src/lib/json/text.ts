@@ -1,8 +1,9 @@
 /**
- * JSON with exact integers. JSON.parse turns every number into a double, which is exact only up to 2^53, so an ID or a
- * nanosecond timestamp in a custom resource would change. Larger integers within Go's int64 range are parsed as
- * bigints, which `stringifyJson` writes back unchanged. JSON.stringify throws on a bigint, so use `stringifyJson` for
- * any value that may come from a client.
+ * Parses and writes JSON without rounding large integers. JSON.parse turns every number into a double, which is exact
+ * only up to 2^53. That would corrupt an ID or a nanosecond timestamp in a custom resource. `parseJson` therefore
+ * returns a bigint for an integer that is beyond 2^53 but fits in an int64.
+ *
+ * JSON.stringify throws on a bigint, so use `stringifyJson` for any value that may come from a client.
  */
 
 // JSON source text access, a 2025 language feature that TypeScript's library does not declare yet.

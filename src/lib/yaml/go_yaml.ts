@@ -256,8 +256,9 @@ function naturalOrder(a: string, b: string): number {
     const [xIsLetter, yIsLetter] = [isLetter(x), isLetter(y)];
     if (xIsLetter && yIsLetter) return x < y ? -1 : 1;
     if (xIsLetter || yIsLetter) return yIsLetter ? -1 : 1;
-    // Zeros count if they follow a non-zero digit in the common prefix, as in "100". Prepend a "1" in that case, so
-    // that they are not read as leading zeros.
+    // The strings may first differ in the middle of a number, as "100" and "12" do. The remaining digits "00" must then
+    // not be read as leading zeros. So if the shared part of the number has a non-zero digit, prepend a "1" to both
+    // remainders.
     let before = at - 1;
     while (isDigit(aChars[before]) && aChars[before] === "0") before--;
     const leadingDigit = (x === "0" || y === "0") && isDigit(aChars[before]) ? "1" : "";

@@ -49,8 +49,8 @@ export interface ComposeInput {
 export function withComposeSettings(config: ContainerConfig, input: ComposeInput): ContainerConfig {
   const { pod, container, image } = input;
   const settings = containerSettings(pod, container);
-  // Clear these labels. A container inherits its image's labels, so an image could otherwise use them to add a probe to
-  // the pod.
+  // Set both labels to "", because a container otherwise inherits them from its image. The kubelet builds probes from
+  // these labels, so an image could use them to add a probe to the pod.
   const labels = { ...config.labels, [healthCheckLabel]: "", [imagePortsLabel]: "" };
   if (settings === undefined) return { ...config, labels };
   if (needsHostAccess(settings) && !pod.spec.volumes?.some(({ hostPath }) => hostPath !== undefined))
@@ -173,7 +173,7 @@ export function withImageProbes(declaredSpec: AnyContainer, { labels }: Observed
     const { command, ...timing } = HealthCheck.parse(JSON.parse(text));
     // Escape "$", because probes expand $(NAME) and read "$$" as "$".
     const escapedCommand = command.map((argument) => argument.replaceAll(/\$(?=[$(])/g, () => "$$"));
-    return { ...healthProbes(escapedCommand, timing, /* mustGateStart */ true), ...spec };
+    return { ...healthProbes(escapedCommand, timing, /* forceStartupProbe */ true), ...spec };
   } catch {
     // Ignore a malformed label. It may be inherited from the image, which can set any value.
     return spec;

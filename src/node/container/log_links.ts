@@ -1,7 +1,7 @@
 /**
- * Creates symlinks to container logs where logging agents expect them on every Kubernetes node:
- * /var/log/pods/NAMESPACE_POD_UID/CONTAINER/ATTEMPT.log, with a link to each in /var/log/containers. Docker still owns
- * the log files.
+ * Creates symlinks to Docker's container log files, at the two paths where Kubernetes logging agents look:
+ * - /var/log/pods/NAMESPACE_POD_UID/CONTAINER/ATTEMPT.log points to Docker's log file.
+ * - /var/log/containers/POD_NAMESPACE_CONTAINER-ID.log points to the symlink in /var/log/pods.
  */
 import { describeError, type Log } from "../../env/log.ts";
 import type { PodFiles } from "../host.ts";

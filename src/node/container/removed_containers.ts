@@ -52,7 +52,8 @@ function removedInstance(
   const sandbox = runningSandbox(observed);
   return {
     id: id.slice(dockerIdPrefix.length),
-    // Leave the ID empty if the container is older than the current sandbox, because it then ran in an earlier sandbox.
+    // A container that started before the current sandbox was created must have run in an earlier sandbox, so leave
+    // `sandboxId` empty.
     sandboxId: sandbox !== undefined && startedAtMs >= floorToSecondMs(sandbox.createdAtMs) ? sandbox.id : "",
     pod: { namespace: pod.metadata.namespace ?? "", name: pod.metadata.name, uid: pod.metadata.uid },
     name: status.name,

@@ -16,7 +16,8 @@ const retryMs = 10_000;
 export class ContainerResizer {
   readonly #podContext: PodContext;
   /**
-   * The resources of resized containers, by container ID. After a kubelet restart, they are read from the pod's status.
+   * The current resources of resized containers, by container ID. After a kubelet restart, the constructor refills this
+   * map from the pod's status.
    */
   readonly #resourcesByContainerId = new Map<string, Resources>();
   #errorMessage: string | undefined;

@@ -7,8 +7,8 @@ import type { DeviceRequest, HealthTiming, Ulimit } from "../../additions/wherry
  *
  * Guarantees:
  * - Only containers with this cluster's label are listed, stopped or removed.
- * - createContainer and createPodSandbox are idempotent by name: they return an existing container with the same name.
- * If that container has a different IP address or sandbox, they replace it.
+ * - createContainer and createPodSandbox are idempotent by name: a container that already has the name is reused,
+ *   unless it has a different IP address or sandbox. In that case, it is replaced.
  * - A stopped or removed container never runs again. Removing a container that does not exist is not an error.
  * - A container that was stopped or removed, or is missing from a list, has no processes left.
  */
@@ -76,9 +76,9 @@ export interface ContainerRuntime {
   loadImage(archive: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void>;
   listImages(): Promise<readonly ObservedImage[]>;
   /**
-   * Removes a tag, and also the image if that was its last tag. Given an image ID, removes the image even if it is
-   * tagged. Returns false if Docker rejects the removal, as it does for an image in use. A missing image is not an
-   * error.
+   * Removes an image by tag or by ID. With a tag, the image itself is removed only if it has no other tags. With an ID,
+   * the image is removed even if it is tagged. Returns false if Docker rejects the removal, as it does for an image in
+   * use. A missing image is not an error.
    */
   removeImage(reference: string): Promise<boolean>;
 

@@ -31,7 +31,10 @@ async function createSecretAndConfigMap(): Promise<void> {
   await node.clock.complete(node.client.create(configMapKind, { metadata, data: { key: "new" } }), 1000);
 }
 
-/** Waits until the container is created, then returns its environment values and the contents of its volume files. */
+/**
+ * Waits until the given attempt of the container is created (0 is the first start, 1 the first restart). Returns the
+ * container's environment values, followed by the contents of its volume files.
+ */
 async function valuesSeenByAttempt(attempt: number) {
   const find = () =>
     [...node.docker.containers.values()].find(({ config }) => config.name === "web" && config.attempt === attempt);

@@ -20,8 +20,8 @@ export interface UserInput {
   /** The image's USER: "", "app", "1000" or "app:staff". */
   readonly imageUser: string;
   /**
-   * The `user` and `group_add` settings, if the pod runs a Docker Compose service. If `user` is set, `imageUser` has
-   * the same value.
+   * The `user` and `group_add` settings, if the pod runs a Docker Compose service. If the service sets `user`, the
+   * caller also passes that value as `imageUser`, in place of the image's USER.
    */
   readonly overrides?:
     | { readonly user?: string | undefined; readonly groups?: readonly string[] | undefined }

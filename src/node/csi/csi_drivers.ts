@@ -1,8 +1,8 @@
 /**
- * Registers this node's CSI drivers. A driver's sidecar (node-driver-registrar) creates a socket in the plugin registry
- * directory, and reports the driver's name through that socket. The kubelet requests the node's ID from the driver and
- * publishes the ID in the API. When the socket disappears, the driver is deregistered. Each sync compares the directory
- * with the registered drivers, so no state has to survive a restart. This file calls the sidecar the "registrar".
+ * Registers this node's CSI drivers. Each driver has a sidecar (node-driver-registrar, or "the registrar"), which
+ * creates a socket in the plugin registry directory and reports the driver's name through it. The kubelet then requests
+ * the node's ID from the driver, and publishes the ID in the API. When the socket disappears, the driver is
+ * deregistered. Each sync compares the directory with the registered drivers, so no state has to survive a restart.
  */
 import type { Client } from "../../client/client.ts";
 import { type Clock, sleep } from "../../env/clock.ts";
@@ -70,7 +70,7 @@ export class CsiDrivers {
     this.#csiNode = new CsiNodePublisher(options.client, options.nodeName);
   }
 
-  /** Returns undefined if the driver is not registered, or its sidecar has exited. */
+  /** Returns undefined if the driver is not registered, or its registrar has exited. */
   find(name: string): CsiDriver | undefined {
     for (const { driver } of this.#registrations.values()) if (driver?.name === name) return driver;
     return undefined;

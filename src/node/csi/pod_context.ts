@@ -20,7 +20,7 @@ export async function readSecret(client: Client, name: SecretName | undefined): 
   );
 }
 
-/** Builds the volume context and secrets that the driver requests in its CSIDriver object. */
+/** Builds the volume context and the secrets for one pod. The CSIDriver object specifies which data the driver gets. */
 export async function podVolumeContext(
   client: Client,
   pod: Observed<Pod>,

@@ -15,8 +15,8 @@ export function requestedDevices(container: AnyContainer, resources: readonly st
 }
 
 /**
- * True if containers `a` and `b` never run at the same time. That is the case if the earlier container is an init
- * container and not a sidecar.
+ * True if containers `a` and `b` never run at the same time. That is the case if the container that starts first is a
+ * regular init container (not a sidecar), because it exits before the other container starts.
  */
 function neverRunConcurrently({ initContainers = [] }: DeepReadonly<PodSpec>, a: string, b: string): boolean {
   const first = initContainers.find(({ name }) => name === a || name === b);
@@ -33,8 +33,8 @@ export interface Candidates {
 }
 
 /**
- * Returns the healthy devices that the container may be given. `assignments` must include every assignment of the
- * resource.
+ * Returns the healthy devices that the container may be given. `assignments` must cover all pods on this node that have
+ * devices of this resource.
  */
 export function candidatesFor(
   pod: { readonly uid: string; readonly spec: DeepReadonly<PodSpec> },

@@ -36,7 +36,7 @@ export const devicePlugin = {
   getOptions: {
     path: "/v1beta1.DevicePlugin/GetDevicePluginOptions",
     request: empty,
-    // `hasPreferences` is the proto field `get_preferred_allocation_available`.
+    // `supportsPreferredAllocation` is the proto field `get_preferred_allocation_available`.
     response: message("DevicePluginOptions", { preStartRequired: bool(1), hasPreferences: bool(2) }),
   },
   listAndWatch: {

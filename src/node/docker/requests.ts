@@ -33,11 +33,14 @@ export interface HostRestrictions {
   /** The capabilities that even root lacks on this host, such as "SYS_RESOURCE". */
   readonly missingCapabilities: readonly string[];
   /**
-   * True for Docker 23 and later. These versions leave the missing capabilities out of "ALL", and reject any request
-   * that names a missing capability.
+   * True for Docker 23 and later, which detect the host's missing capabilities. In these versions, "ALL" means only the
+   * available capabilities, and a request that names a missing capability is rejected.
    */
   readonly detectsMissingCapabilities?: boolean;
-  /** The host devices to pass to a privileged container if a capability is missing. */
+  /**
+   * The host's devices. They are passed to a privileged container individually if a missing capability rules out
+   * Docker's privileged mode.
+   */
   readonly devices?: readonly string[];
   /** True if the kernel supports IPv6. Otherwise, the IPv6 sysctls do not exist. */
   readonly hasIpv6: boolean;

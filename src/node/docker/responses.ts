@@ -181,8 +181,8 @@ export function observedContainer(inspected: InspectedContainer): ObservedContai
   const failedToStart = state.Status === "created" && state.Error !== "";
   const hasExited = failedToStart || stateOf(state.Status) === "exited";
   const startedAtMs = timeMs(state.StartedAt);
-  // Never report a finish time before the start time. Docker can do so for a short-lived container, because containerd
-  // may record the exit before Docker has recorded the start.
+  // Make sure that the finish time is not before the start time. Docker can report the two out of order for a
+  // short-lived container, because containerd may record the exit before Docker has recorded the start.
   const endMs = timeMs(state.FinishedAt) ?? startedAtMs ?? createdAtMs;
   const finishedAtMs = hasExited ? Math.max(endMs, startedAtMs ?? endMs) : undefined;
   return {

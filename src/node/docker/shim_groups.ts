@@ -20,10 +20,12 @@ function hashOf(text: string): number {
 }
 
 /**
- * Returns the name of the shared shim for a pod, or undefined if the pod needs a dedicated shim. A shim holds a lock
- * while it creates a container, so one stuck pod blocks all pods of that shim. Pods that can get stuck therefore get a
- * dedicated shim. These are pods with storage, because a mount can hang, and pods with `limits`, because they have
- * their own cgroup, which can be frozen.
+ * Returns the name of the shared shim for a pod, or undefined if the pod needs a dedicated shim.
+ *
+ * A shim holds a lock while it creates a container, so one stuck pod would block all pods that share the shim. Two
+ * kinds of pods can get stuck, and so get a dedicated shim:
+ * - A pod with storage, because a mount can hang.
+ * - A pod with pod-level `limits`, because it has its own cgroup, which can be frozen.
  */
 export function sharedShimOf({ pod, hasStorage, limits }: Pick<SandboxConfig, "pod" | "hasStorage" | "limits">) {
   return hasStorage || limits !== undefined ? undefined : `shared${hashOf(pod.uid) % sharedShimCount}`;

@@ -113,9 +113,9 @@ export class Eviction {
   }
 
   /**
-   * Measures the node's available resources. If a memory or disk threshold is met, this method frees the resources of
-   * image builds and measures again. A build therefore causes no pressure condition or eviction, unless freeing its
-   * resources times out.
+   * Measures the node's available resources. If memory or disk is short, this method first frees the resources of image
+   * builds, and then measures again. This keeps a build from causing a pressure condition or an eviction, provided that
+   * its resources are freed in time.
    */
   async #observeAfterReclaimingBuilds(): Promise<Observations> {
     const { settings, clock, reclaimBuilds, log } = this.#options;
@@ -246,8 +246,8 @@ export class Eviction {
       const remainingShortage = evaluate(await this.#observe()).mostUrgentShortage;
       if (remainingShortage === undefined) return [];
       await this.#options.emptyTrash?.(remainingShortage.threshold);
-      // If a different threshold is now the most urgent, do not evict yet. The next pass first tries to reclaim the
-      // resource of that threshold.
+      // Evict a pod only if the same shortage persists. If a different resource is now the most urgent, leave it to the
+      // next pass, which tries to reclaim that resource before it evicts anything.
       if (evaluate(await this.#observe()).mostUrgentShortage?.threshold !== remainingShortage.threshold) return [];
     }
     const candidates = rankForEviction(await this.#candidates(), resource);

@@ -123,7 +123,7 @@ export class ImageGc {
     const presentIds = new Set(images.map(({ id }) => id));
     for (const id of [...this.#timesById.keys()].filter((id) => !presentIds.has(id))) {
       this.#timesById.delete(id);
-      // Updating the record writes to disk. Ignore a failure, because collection must also work while the disk is full.
+      // `forget` writes to disk. Ignore a failure, because collection must also work while the disk is full.
       await origins.forget(id).catch(() => {});
     }
     const found: KnownImage[] = [];

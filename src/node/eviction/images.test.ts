@@ -62,8 +62,8 @@ test("removes an image only if Wherry pulled it and no user has tagged it, even 
     "shop-known-good:1",
     "shop:1",
   ]);
-  // A user manually loads an image that was garbage-collected. This copy must be kept, because the registry may no
-  // longer have the image.
+  // A user manually loads an image that the GC removed earlier. The GC must not remove it again, because the registry
+  // may no longer have it.
   docker.addImage("tool:1");
   expect(await clock.complete(gc.removeUnused(), 10_000)).toBe(0);
 });

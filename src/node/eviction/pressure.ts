@@ -24,8 +24,8 @@ export interface PressureState {
   /** For each threshold that is currently met, the monotonic time at which it was first met. */
   readonly metSinceMs: ReadonlyMap<Threshold, number>;
   /**
-   * The thresholds whose grace period has expired. Each stays met until the available amount reaches the threshold plus
-   * its minimum reclaim.
+   * The thresholds that have been met for at least their grace period. Such a threshold clears only when the available
+   * amount has recovered to `minAvailable` plus `minimumReclaim`.
    */
   readonly pastGracePeriod: ReadonlySet<Threshold>;
   /** When each condition was last true. */
@@ -82,7 +82,8 @@ export function assessPressure(
 }
 
 /**
- * A lower rank is more urgent. Memory ranks before other resources, and then hard thresholds before soft thresholds.
+ * A lower rank is more urgent. The order is: hard memory thresholds, soft memory thresholds, other hard thresholds,
+ * other soft thresholds.
  */
 function rankOf({ signal, graceMs }: Threshold): number {
   return (signal === "memory.available" ? 0 : 2) + (graceMs === 0 ? 0 : 1);

@@ -22,7 +22,7 @@ export interface DockerVolumes {
   /** Creates the volume if it does not exist. Returns its directory on the host. */
   ensure(volume: string): Promise<string>;
   remove(volume: string): Promise<void>;
-  /** Removes a container and leaves its anonymous volumes. */
+  /** Removes a container without removing its anonymous volumes. */
   removeContainerOnly(id: string): Promise<void>;
 }
 

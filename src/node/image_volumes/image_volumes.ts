@@ -164,9 +164,11 @@ export class ImageVolumes {
   }
 
   /**
-   * Returns the volumes of each pod's newest container. Also fills `#adoptedContainerIds` with every container that
-   * mounts a returned volume or an already recorded volume. That includes older containers, because removing the
-   * container that created an anonymous volume would also remove the volume.
+   * Returns the volumes of each pod's newest container.
+   *
+   * Also fills `#containerIdsWithVolumesToKeep` with every container that mounts one of these volumes, or a volume that
+   * already has a PersistentVolume. A pod's older containers are included, because Docker deletes an anonymous volume
+   * together with the container that created it.
    */
   async #scan(pods: readonly Observed<Pod>[]): Promise<ExistingVolumes[]> {
     const { client, docker, nodeName } = this.#options;
@@ -248,8 +250,9 @@ export class ImageVolumes {
     const { uid } = pod.metadata;
     const rejection = this.#rejections.get(uid);
     if (rejection !== undefined && clock.monotonicMs() < rejection.untilMs) throw rejection.error;
-    // A slot is unavailable, for example, while a backup is being restored into it. Read the unavailable slots before
-    // the records, so that a volume is not missed if it becomes available between the two reads.
+    // A slot can be temporarily unavailable, for example while a backup is being restored into it. Read the unavailable
+    // slots before the volume records. In the opposite order, a volume whose restore finishes between the two reads
+    // could be missing from both results.
     const unavailable = await unavailableSlots(client, service);
     const records = (await listRecordedVolumes(client, service, nodeName)).filter(
       ({ hasActiveClaim }) => hasActiveClaim,
@@ -300,8 +303,8 @@ export class ImageVolumes {
     );
     const freeRecords = records.filter(({ slot }) => !takenSlots.has(slot));
     const lastUsedMs = Math.max(...freeRecords.map((record) => record.lastUsedMs));
-    // If several replicas stopped together and fewer start again, prefer the oldest slot. Slot names sort by creation
-    // time.
+    // If several replicas stopped at about the same time, their slots are equally recent. Break the tie by taking the
+    // slot that was created first. Slot names sort by creation time.
     const [slot] = freeRecords
       .flatMap((record) => (lastUsedMs - record.lastUsedMs <= recencyToleranceMs ? record.slot : []))
       .sort();

@@ -9,8 +9,9 @@ import type { ImageVolumesOptions } from "./image_volumes.ts";
 const inUseRetryMs = 5000;
 
 /**
- * Reclaims the volumes that this node created for Dockerfile VOLUME instructions. If a volume's claim is deleted and
- * its reclaim policy is Delete, its data is moved to the trash, where Wherry keeps deleted volumes for a while.
+ * Reclaims the volumes that this node created for Dockerfile VOLUME instructions. A volume with the reclaim policy
+ * Delete is reclaimed when its PVC is deleted. The data is moved to the trash, where Wherry keeps deleted volumes for a
+ * while.
  */
 export async function reclaimImageVolumes(options: ImageVolumesOptions, signal: AbortSignal): Promise<void> {
   const { client, clock, random, log, docker, nodeName } = options;

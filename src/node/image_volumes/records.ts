@@ -58,9 +58,9 @@ export async function listRecordedVolumes(
     const record = imageVolumeOf(volume);
     if (record?.node !== node || !isSameService(record, service)) return [];
     const uid = volume.spec.claimRef?.uid;
-    // If `claimRef` has no UID, the volume is not bound yet, and normally counts as claimed. The exception is a volume
-    // from an earlier, deleted namespace of the same name. That volume counts as claimed only if a claim with the
-    // expected name exists, as it does after a backup is restored.
+    // A `claimRef` without a UID means that the volume is not bound yet. Assume that its claim exists or is about to be
+    // created, unless the namespace was deleted and re-created after the volume was created. In that case, require an
+    // existing claim with the expected name. Restoring a backup creates such a claim.
     const hasClaim = uid
       ? claims.items.some(({ metadata }) => metadata.uid === uid && !metadata.deletionTimestamp)
       : !isFromDeletedNamespace(volume, namespace) ||
@@ -186,8 +186,8 @@ export async function markUsed(
 }
 
 /**
- * Sets the service's Deployment to the Recreate strategy. In a rolling update, the new pod would start while the old
- * pod still has the volumes, and would get empty volumes.
+ * Sets the service's Deployment to the Recreate strategy. In a rolling update, the old pod still uses the volumes when
+ * the new pod starts, so the new pod would get empty volumes.
  */
 export async function ensureRecreateStrategy(
   client: Client,

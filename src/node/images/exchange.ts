@@ -86,8 +86,8 @@ export class ImageExchange {
       otherTransfer !== undefined;
       otherTransfer = this.#inFlight.get(name)
     ) {
-      // Wait for the transfer that another pod started. If that transfer fails, start a new one, because it may only
-      // have been aborted by the deletion of the other pod.
+      // Wait for the transfer that another pod started. If it fails, try again with a new transfer, because the first
+      // one may have been aborted just because the other pod was deleted.
       const fetched = await otherTransfer;
       if (fetched !== undefined) return fetched;
     }
@@ -100,8 +100,8 @@ export class ImageExchange {
     const { peers, architecture } = this.#options;
     const allOffers = await peers.offers(image);
     const offers = allOffers.filter((offer) => canRun(architecture, platformOf(offer)));
-    // Warn about a wrong architecture only for a non-public image. A public image is usually in its registry for every
-    // architecture.
+    // Warn about a wrong architecture only for a non-public image. For a public image, this node can usually pull the
+    // right architecture from the registry.
     const wrongArchitectureOffer = offers.length === 0 ? allOffers.find(({ isPublic }) => !isPublic) : undefined;
     if (wrongArchitectureOffer !== undefined)
       onFailure(
@@ -154,7 +154,7 @@ export class ImageExchange {
     }
     const loaded = await runtime.imageStatus(image);
     if (loaded === undefined) throw new Error("its archive contains no image with that name");
-    // Record the pull again with the loaded image's ID. That ID differs from the offered ID if the two nodes use
+    // Record the origin again with the loaded image's ID. That ID differs from the offered ID if the two nodes use
     // different Docker image stores (classic or containerd).
     const isNewToNode = !imagesBefore.some(({ id }) => id === loaded.id);
     if (isPublic) await origins.record(name, loaded, { isPublic, digest, isNewToNode });

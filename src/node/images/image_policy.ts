@@ -74,8 +74,8 @@ export function imagePolicy(pulls: readonly PullRecord[], image: ImageForPolicy,
   };
   const pull = pullOf(name);
   const { sources, tags } = image;
-  // `sources` lists the repositories that Docker pulled the image from, and is empty for a locally built image. It has
-  // no tags, so it cannot prove that a particular tag was pulled.
+  // `sources` lists the repositories that Docker pulled the image from, and is empty for a locally built image. The
+  // list does not record tags, so it cannot prove that a particular tag came from the registry.
   const isFromRepository = sources?.some((source) => isSourceOf(source, name)) === true;
   const isInRegistry = imagePulls.length > 0 || (sources ?? []).length > 0;
   return {

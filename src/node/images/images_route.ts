@@ -7,8 +7,8 @@ import { imageNameProblem } from "./reference.ts";
 type Runtime = Pick<ContainerRuntime, "imageStatus" | "listImages">;
 
 /**
- * GET lists all images, or only the image that `name` refers to. POST records that `name` was just pulled and has the
- * ID `id`.
+ * GET lists all images, or only the image in the `name` query parameter. POST records a pull that the caller has just
+ * made: `name` is the pulled reference, and `id` is the resulting image ID.
  */
 export async function handleImagesRequest(
   method: string,
@@ -36,8 +36,8 @@ async function inspect(name: string, runtime: Runtime): Promise<ObservedImage | 
 async function list(runtime: Runtime, origins: ImageOrigins) {
   const rows = [];
   for (const listedImage of await runtime.listImages()) {
-    // Deciding whether an untagged image is removable requires its `sources` (the repositories that it was pulled
-    // from). `listImages` omits that field, so inspect each untagged image.
+    // Whether an untagged image is removable depends on the repositories that it was pulled from. `listImages` omits
+    // those repositories, so inspect each untagged image.
     const image = (listedImage.tags.length === 0 && (await runtime.imageStatus(listedImage.id))) || listedImage;
     const { id, tags, sizeBytes } = image;
     rows.push({ names: tags, sizeBytes, id, isRemovable: (await origins.policy(image)).isRemovable });

@@ -14,9 +14,12 @@ const openOrigins = (files = new SimPodFiles(), sources?: readonly string[]) =>
 const pullRecord = (isPublic: boolean) => ({ isPublic, digest: undefined, isNewToNode: true });
 
 /**
- * Returns the names of the true flags in the image's policy, separated by spaces. An image is backed up unless it has
- * `isPullable`, and is kept unless it has `isRemovable`. `followsRegistry` means that `imagePullPolicy: Always` pulls
- * the image again.
+ * Returns the names of the true flags in the image's policy, separated by spaces:
+ * - `isPullable`: the image can be pulled again, so backups omit it.
+ * - `isRemovable`: the image may be garbage-collected.
+ * - `followsRegistry`: `imagePullPolicy: Always` pulls the image again.
+ * - `isShareable`: other nodes may copy the image.
+ * - `isPublic`: the image was pulled without credentials.
  */
 async function policyFlags(
   origins: ImageOrigins,

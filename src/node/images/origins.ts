@@ -1,6 +1,6 @@
 /**
- * The node's on-disk record of the images that Wherry pulled. If the record is lost, every tagged image is treated as
- * local: it is kept and backed up.
+ * The node's on-disk record of the images that Wherry pulled. If the record is lost, Wherry assumes that every tagged
+ * image exists only on this node, so the image is backed up and never garbage-collected.
  */
 import { z } from "zod";
 import type { ContainerRuntime, ObservedImage } from "../container/runtime.ts";
@@ -64,8 +64,9 @@ export class ImageOrigins {
   }
 
   /**
-   * Returns what may be done with the image, such as whether it can be pulled again. Uses only the recorded pulls and
-   * `image.sources` (the repositories that Docker pulled the image from), and does not call Docker.
+   * Returns the image's policy, which states for example whether the image can be pulled again. Does not call Docker:
+   * the policy is derived from the recorded pulls and `image.sources` (the repositories that Docker pulled the image
+   * from).
    */
   async policy(image: ImageForPolicy, name?: string): Promise<ImagePolicy> {
     return imagePolicy((await this.#load()).pulls, image, name);

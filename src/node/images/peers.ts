@@ -1,7 +1,8 @@
 /** The interface through which a node fetches images from other nodes. */
 export interface ImagePeers {
   /**
-   * Returns the offers of the nodes that have the image and may share it. Unresponsive nodes are skipped. Never throws.
+   * Asks the other nodes for the image, and returns one offer from each node that has it and may share it. Unresponsive
+   * nodes are skipped. Never throws.
    */
   offers(image: string): Promise<readonly PeerOffer[]>;
 }

@@ -1,4 +1,7 @@
-/** Finds the registry credentials for an image in a pod's imagePullSecrets, with the kubelet's matching rules. Pure. */
+/**
+ * Finds the registry credentials for an image in a pod's imagePullSecrets, with the kubelet's matching rules. Does no
+ * I/O.
+ */
 import { z } from "zod";
 import type { Secret } from "../../kinds/core/secret.ts";
 import type { Observed } from "../../kinds/kind.ts";

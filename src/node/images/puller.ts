@@ -68,8 +68,8 @@ export class ImagePuller {
     }
     const policy = container.imagePullPolicy ?? "IfNotPresent";
     const localImage = await this.#runtime.imageStatus(image);
-    // Even with the policy Always, use the local image if it did not come from this name's repository, such as a
-    // locally built image.
+    // The policy Always does not apply to a local image that was not pulled from the repository in its name. For
+    // example, a locally built image is used without a pull.
     if (
       localImage &&
       (policy !== "Always" || !(await this.#origins.policyWithSourceLookup(localImage, image)).followsRegistry)
@@ -103,8 +103,8 @@ export class ImagePuller {
   }
 
   /**
-   * Returns REPOSITORY@DIGEST for an image that `ensure` returned for this name, or undefined if the image did not come
-   * from a registry.
+   * Returns the image's reference as REPOSITORY@DIGEST, or undefined if the image did not come from a registry. `image`
+   * must be the result of `ensure` for the image name `name`.
    */
   async digestOf(name: string, image: ObservedImage): Promise<string | undefined> {
     return (await this.#origins.policy(image, name)).digest;

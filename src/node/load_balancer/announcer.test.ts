@@ -32,7 +32,8 @@ test("shouldHold depends on the node's role, quorum and ARP replies", () => {
   expect(shouldHoldWith({ hasQuorum: false })).toBe(true);
   expect(shouldHoldWith({ hasQuorum: false, msSinceArpReply: 0 })).toBe(false);
   expect(shouldHoldWith({ hasQuorum: false, isOnNetwork: false })).toBe(false);
-  // The standby takes an IP after 800 ms without a response, and releases it if another host responds.
+  // The standby takes the IP once no host has sent an ARP reply for it for 800 ms. It releases the IP if another host
+  // replies.
   const standby = { role: "standby", isHolding: false } as const;
   expect([600, 800].map((silentMs) => shouldHoldWith({ ...standby, msSinceArpReply: silentMs }))).toEqual([
     false,

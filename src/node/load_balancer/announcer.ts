@@ -42,8 +42,8 @@ const quorumCheckIntervalMs = 800;
 /** After this long without a quorum, the neighbours are probed to check this host's own connectivity. */
 const probeNeighboursAfterMs = 1200;
 /**
- * The node counts as cut off from the cluster after `cluster` ms without a quorum, and as cut off from the network
- * after `network` ms without any ARP reply.
+ * `cluster` is the time without a quorum after which the node counts as cut off from the cluster. `network` is the time
+ * without any ARP reply after which it counts as cut off from the network.
  */
 const cutOffMs = { cluster: 1600, network: 1000 };
 /** A quorum check that hangs is repeated after this long. */
@@ -184,7 +184,8 @@ class AddressReconciler {
     if (pollResult.addresses.size > 0) this.#lastReplyFromAnyHostMs = nowMs;
     for (const address of addressesWithStandby) {
       const hasReply = pollResult.addresses.has(address);
-      // Also reset the timer if the IP could not be probed, because a missing reply then proves nothing.
+      // Restart the takeover delay if a host replied, or if the IP is new. Do the same if the IP was not probed,
+      // because a missing reply then proves nothing.
       if (hasReply || !pollResult.probed.has(address) || !this.#lastReplyMsByAddress.has(address))
         this.#lastReplyMsByAddress.set(address, nowMs);
       // If another host still replies for an IP that this node holds, reset the tick count so that gratuitous ARP is

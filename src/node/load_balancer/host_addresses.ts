@@ -14,9 +14,9 @@ export interface HostAddressManager {
    */
   announce(address: string): void;
   /**
-   * Returns the ARP traffic seen since the last call, then sends an ARP probe for each IP in `addressesToProbe`. If
-   * `neighbours` is given, those hosts and the routers are probed too. A reply from any of them shows that this host is
-   * still on the network.
+   * Returns the ARP traffic seen since the last call, then sends an ARP probe for each IP in `addressesToProbe`. To
+   * check that this host is still on the network, pass other hosts' IPs as `neighbours`. Those hosts and the routers
+   * are then probed too, and any reply proves the connection.
    */
   poll(addressesToProbe: readonly string[], neighbours?: readonly string[]): Promise<ArpObservations>;
   /** Stops listening for ARP. The IPs stay configured. */

@@ -65,10 +65,11 @@ const inUseRetryMs = 500;
 const directoryParameter = "nodePath";
 
 /**
- * Runs the local-path provisioner, which creates and deletes this node's local volumes. Both creation and deletion
- * handle the directory first and the PersistentVolume second. Interrupted steps are retried, and empty orphaned
- * directories are removed at the next start. Data is deleted only if the volume is released, its reclaim policy is
- * Delete at that moment, and no pod uses it.
+ * Runs the local-path provisioner, which creates and deletes this node's local volumes.
+ *
+ * A volume's directory is created before its PersistentVolume, and is removed before its PersistentVolume disappears.
+ * Interrupted steps are retried, and empty orphaned directories are removed at the next start. Data is deleted only if
+ * the volume is released, its reclaim policy is Delete at that moment, and no pod uses it.
  */
 export async function runLocalPathProvisioner(options: LocalPathOptions, signal: AbortSignal): Promise<void> {
   const { client, clock, directories, nodeName, baseDirectory } = options;

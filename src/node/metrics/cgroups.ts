@@ -94,7 +94,7 @@ export class Cgroups {
     return path === undefined ? undefined : this.read(path, controller, file);
   }
 
-  /** Drops the cached paths of all containers except these. */
+  /** Drops the cached path of every container that is not in `ids`. */
   retain(ids: ReadonlySet<string>): void {
     for (const id of this.#paths.keys()) if (!ids.has(id)) this.#paths.delete(id);
   }

@@ -18,7 +18,10 @@ export class MinuteSamples {
   #cpuMillis = new Uint16Array(16);
   #memoryKib = new Uint32Array(16);
 
-  /** Minutes are numbered by a counter that increases once a minute. `minute` is the number of the first minute. */
+  /**
+   * `minute` is the first minute to record. All minutes are values of the caller's counter, which increases once a
+   * minute.
+   */
   constructor(minute: number) {
     this.#endMinute = minute;
     this.#cpuMillis.fill(noSample);

@@ -24,14 +24,17 @@ export interface FirewallConfig {
 export const firewallComment = "wherry pods";
 
 /**
- * The tables that iptables-nft manages. iptables rejects such a table if it contains a rule that was added with nft.
+ * The tables that iptables-nft manages. Wherry must not add rules to them with nft, because iptables would then refuse
+ * to work with the table.
  */
 const iptablesTables = new Set(["filter", "mangle", "security", "raw", "nat"]);
 
 /**
  * Parses the output of `nft list chains`, and returns the chains that filter traffic from pods or from IPv6 clients.
- * Excludes Wherry's chains, iptables' chains (which must be changed with iptables), and the chain that firewalld
- * creates during a reload.
+ * These chains are left out:
+ * - Wherry's own chains.
+ * - The chains of iptables, which must be changed with that tool.
+ * - The temporary chain that firewalld creates during a reload.
  */
 export function firewallChains(listing: string): FirewallChain[] {
   const chains: FirewallChain[] = [];
@@ -94,7 +97,10 @@ export function chainChange(chain: FirewallChain, listing: string, config: Firew
   return { missing: [...missing], outdated };
 }
 
-/** Builds a single nft transaction, so that traffic is never without its accept rule. */
+/**
+ * Returns an nft script that inserts the missing rules and deletes the outdated ones. The script is one transaction, so
+ * there is no moment at which the chain has neither the old nor the new accept rule.
+ */
 export function scriptForChange(chain: FirewallChain, { missing, outdated }: ChainChange): string {
   const { family, table, name } = chain;
   const deletions = outdated.map((handle) => `delete rule ${family} ${table} ${name} handle ${handle}\n`);

@@ -95,7 +95,10 @@ export function vxlanDeviceCommand(nodeIp: string, podCidr: string): string {
   return `link add ${vxlan.device} address ${mac} type vxlan id ${vxlan.vni} dstport ${vxlan.port} local ${nodeIp} nolearning`;
 }
 
-/** The WireGuard keepalive interval. It is below 30 s, after which NAT gateways commonly drop a UDP mapping. */
+/**
+ * The WireGuard keepalive interval. It is below 30 s, because NAT gateways commonly drop a UDP mapping that has been
+ * idle for that long.
+ */
 const keepaliveSeconds = 25;
 
 /**

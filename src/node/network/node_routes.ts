@@ -32,8 +32,8 @@ const modeAnnotation = "wherry.io/pod-network";
 /** The Node annotation for the WireGuard public key. */
 const keyAnnotation = "wherry.io/wireguard-key";
 /**
- * A Node annotation that is "true" if the node uses WireGuard and may be behind NAT. This applies to worker nodes, for
- * example.
+ * A Node annotation that is "true" if the node uses WireGuard and may be behind NAT. Wherry assumes that any worker
+ * node may be behind NAT.
  */
 export const roamingAnnotation = "wherry.io/wireguard-roaming";
 
@@ -66,7 +66,7 @@ export async function runNodeRoutes(options: NodeRoutesOptions, signal: AbortSig
   signal.addEventListener("abort", onChange, { once: true });
   const informerRun = nodes.run(signal);
   await Promise.race([Promise.all([nodes.synced, networkReady()]), informerRun]);
-  // The routes that were last applied. A placeholder that is not JSON never matches, so it forces an update.
+  // The routes that were last applied, as JSON. To force an update, this is set to a placeholder that matches no JSON.
   let appliedRoutesJson = "none yet";
   let resyncTimer: Timer | undefined;
   let lastError = "";

@@ -12,14 +12,14 @@ const nodePorts = "30000-32767";
 /**
  * Builds the NAT rules, which masquerade traffic that leaves the cluster.
  *
- * `neighbours` are the nodes that are reached without a tunnel. Connections to their node ports are not masqueraded,
- * because a pod behind `externalTrafficPolicy: Local` must see the source IP. Connections to their other ports are
- * masqueraded, because a host's firewall may allow only node IPs.
+ * `neighbours` are the IPs of the nodes that are reached without a tunnel. Connections to their NodePorts are not
+ * masqueraded, because a pod behind `externalTrafficPolicy: Local` must see the source IP. Connections to their other
+ * ports are masqueraded, because a host's firewall may allow only node IPs.
  *
- * Neighbours identify this node by `nodeIp`, but the kernel would pick the link's primary address as the source. The
- * `to_neighbours` chain therefore sets the source to `nodeIp` on traffic to a neighbour's pods. It does so only if the
- * traffic comes from the host itself or is marked for masquerading (0x4000). The chain runs just before the proxy's own
- * masquerade rule.
+ * The `to_neighbours` chain handles traffic to a neighbour's pods that comes from this host or is marked for
+ * masquerading (0x4000). The kernel would give that traffic the interface's primary address as its source, but
+ * neighbours recognize this node only by `nodeIp`. So the chain sets the source to `nodeIp`, just before the proxy's
+ * masquerade rule would run.
  */
 export function natRules(
   { podCidr, clusterCidr }: NodeNetworkConfig,

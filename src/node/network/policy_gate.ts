@@ -13,8 +13,8 @@ export interface PolicyGate {
   /** Called when the pod no longer has an IP. */
   releasePod(podUid: string): void;
   /**
-   * Restores the NetworkPolicy rules if they are missing. `rulesMayHaveChanged` is true if another process may have
-   * changed the firewall rules.
+   * Restores any missing NetworkPolicy rules. The kernel's rules are checked only if `rulesMayHaveChanged` is true,
+   * which means that another process may have changed the firewall.
    */
   restore(rulesMayHaveChanged: boolean): Promise<NetworkRepairResult>;
 }

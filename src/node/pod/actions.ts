@@ -278,7 +278,10 @@ function asKilled(container: ObservedContainer): ObservedContainer {
   return container.state === "running" ? { ...container, state: "exited", exitCode: 137 } : container;
 }
 
-/** Whether this main container stays stopped after its sandbox is gone. Such a container needs no new sandbox. */
+/**
+ * Whether this main container would stay stopped if its sandbox were gone. If all main containers would, the pod needs
+ * no new sandbox.
+ */
 function willNotRestart(pod: Observed<Pod>, container: AnyContainer, observed: PodObservation): boolean {
   const [latest] = instancesOf(observed, container.name);
   if (latest === undefined || latest.state === "created") return false;

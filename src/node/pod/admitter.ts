@@ -34,7 +34,8 @@ export interface AdmissionOptions {
   /** True while the host is shutting down. */
   isShuttingDown(): boolean;
   /**
-   * This node's pods in the API. A terminated pod no longer counts against the capacity, even before it is cleaned up.
+   * This node's pods in the API. Admission ignores those that have terminated, even if they have not been cleaned up
+   * yet.
    */
   pods(): readonly Observed<Pod>[];
 }

@@ -80,7 +80,6 @@ export class PodDirectory {
   #reloading: Promise<EnvironmentSources> | undefined;
   /** True once the API has confirmed that none of the pod's host paths is on hold. */
   #hasCheckedPathHolds = false;
-  /** How many volumes are prepared. */
   #preparedCount = 0;
   /** When the volumes are next compared with the API, on the monotonic clock. */
   #refreshDueMs = 0;
@@ -104,8 +103,8 @@ export class PodDirectory {
 
   /** Sets up the pod's volumes, /etc/hosts and /etc/resolv.conf, once for each sandbox. */
   prepare(pod: Observed<Pod>, podIp: string): Promise<PreparedVolumes> {
-    // Set up again if the number of mounted volumes has changed. A new ephemeral container may mount a volume that no
-    // other container uses.
+    // Set up again if the number of mounted volumes has changed. That happens if a new ephemeral container mounts a
+    // volume that no other container uses.
     const volumeCount = mountedVolumes(pod).length;
     const preparing = (this.#preparedCount === volumeCount && this.#prepared) || this.#setUp(pod, podIp);
     this.#prepared = preparing;
@@ -121,6 +120,7 @@ export class PodDirectory {
     const { files, storage, hostInfo, dns } = context;
     this.#scheduleRefresh(pod);
     this.#writtenInputs = [];
+    // Wait until no terminating pod still uses this pod's data.
     await waitForPredecessors(this.#podContext, pod);
     // Check for holds before setting up the volumes, because setup would create a missing host path as an empty
     // directory. The first check waits for the API. Later checks give up after a timeout.
@@ -175,9 +175,9 @@ export class PodDirectory {
   }
 
   /**
-   * Throws VolumeError if one of the pod's volumes is on hold, for example while a backup is restored into it. Used if
-   * a container starts some time after the volumes were prepared. If the API is slow, the check is skipped after a
-   * second. That is safe because the component that placed the hold stops the pod before touching the data.
+   * Throws VolumeError if one of the pod's volumes is on hold. Call it if a container starts some time after the
+   * volumes were prepared. If the API does not respond within a second, the check passes. Missing a hold is safe,
+   * because the component that placed the hold stops the pod before it changes the data.
    */
   async checkHolds(pod: Observed<Pod>): Promise<void> {
     const { context, podDirectory } = this.#podContext;
@@ -234,8 +234,8 @@ export class PodDirectory {
       volumeMounts(pod, container, volumeStorage, env, supportsRecursiveReadOnly).map(
         async ({ subPath, ...requestedMount }, index): Promise<Mount> => {
           const { propagation, ...withoutPropagation } = requestedMount;
-          // Drop rslave if the source mount is private, because Docker would reject it. On a host without systemd, the
-          // root mount is private.
+          // Drop rslave if the host path is on a mount with private propagation, because Docker rejects that
+          // combination. For example, the root mount is private on a host without systemd.
           const mount =
             propagation === "rslave" && !(await files.receivesMountPropagation(requestedMount.hostPath))
               ? withoutPropagation

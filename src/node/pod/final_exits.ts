@@ -9,9 +9,9 @@ import type { Observed } from "../../kinds/kind.ts";
 import type { PodObservation } from "./actions.ts";
 
 /**
- * Marks exited containers that must not be restarted. An exit is final only if it is observed while the container's
- * sandbox is running. The exit code alone is not enough: a server process also exits with 0 when Docker or the host
- * shuts down, and must then be restarted.
+ * Marks exited containers that must not be restarted. An exit counts as final only if the container's sandbox is still
+ * running, which shows that the container exited by itself. The exit code cannot show this: a container may also exit
+ * with 0 because Docker or the host is shutting down, and it must then be restarted.
  */
 export class FinalExits {
   /**

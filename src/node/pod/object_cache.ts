@@ -35,7 +35,10 @@ export class ObjectCache {
     return this.getFresh(kind, namespace, name);
   }
 
-  /** Like `getCached`, but always reads from the API. Later calls of `getCached` never return an older version. */
+  /**
+   * Reads an object from the API and replaces its cache entry, so that `getCached` never returns an older version
+   * afterwards.
+   */
   getFresh<T extends KubeObject>(kind: Kind<T>, namespace: string, name: string): Promise<Observed<T> | undefined> {
     this.#expire();
     const key = keyOf(kind, namespace, name);

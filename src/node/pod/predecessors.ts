@@ -21,7 +21,8 @@ export async function waitForPredecessors(podContext: PodContext, pod: Observed<
   const { context, terminationSignal } = podContext;
   const { labels, namespace, uid } = pod.metadata;
   const writableVolumes = labels?.[composeProjectLabel] === undefined ? [] : writableStoragePaths(pod.spec);
-  // Do not wait if this pod already has containers, because they have been running alongside the terminating pod.
+  // Do not wait if this pod already has containers. In that case it is not a new replacement, and has already been
+  // sharing the data with the terminating pod.
   if (writableVolumes.length === 0 || context.runtimeCache.forPod(uid).containers.length > 0) return;
   const isPredecessor = ({ metadata, spec }: Observed<Pod>) =>
     metadata.namespace === namespace &&

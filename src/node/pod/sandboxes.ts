@@ -81,8 +81,8 @@ export class PodSandboxes {
       await Promise.race([context.networkReady(), rejectsOnTermination]);
       const { pod } = this.#podContext;
       const policiesEnforced = pod && context.policies.waitUntilEnforced(pod, address.split("/")[0] ?? address);
-      // Only a new sandbox waits for the NetworkPolicy rules. If containers have already run in the sandbox, the kernel
-      // still has the rules, so a restart need not wait for the API.
+      // Wait for the NetworkPolicy rules only if the sandbox is new. If containers have already run in it, the kernel
+      // still has the rules, so a restarted kubelet need not wait for the API server.
       const { containers } = this.#podContext.observation();
       const hasRun = containers.some((one) => one.sandboxId === sandboxId && one.state !== "created");
       if (!hasRun) await Promise.race([policiesEnforced, rejectsOnTermination]);

@@ -1,12 +1,12 @@
 /**
  * Limits how many pods Docker starts concurrently. Each start costs Docker about 100 ms of CPU time. Without a limit,
- * concurrent starts would share the CPU, and no pod would be ready until nearly all were. With a queue, the first pods
- * are ready immediately, and the last pod is ready no later than without the queue.
+ * the starts would share the CPU, and all pods would become ready at the very end. With a queue, the first pods are
+ * ready immediately, and the total time is no longer.
  *
- * A start consists of several steps, such as creating the sandbox. Each running step occupies one slot. A step can
- * hang, for example on an NFS mount. It then loses its slot after a timeout, so that it does not block other pods. The
- * timeout scales with the duration of recent steps. With a fixed timeout, an overloaded host would be given more and
- * more steps, until all of them timed out and no pod started.
+ * A start consists of several steps, such as creating the sandbox. Each running step occupies one slot. If a step
+ * hangs, for example on an NFS mount, it loses its slot after a timeout, so that it does not block other pods. The
+ * timeout scales with the duration of recent steps. A fixed timeout would mistake the slow steps of an overloaded host
+ * for hung steps. The queue would then admit more and more steps, until no pod started at all.
  */
 import type { Clock, Timer } from "../../env/clock.ts";
 

@@ -92,7 +92,7 @@ export class PodStatusWriter implements PodStatusReporter {
         this.observe(written);
         delayMs = firstDelayMs;
       } catch (error) {
-        // Give up, because the pod was deleted or replaced. The informer reports that change separately.
+        // The pod was deleted or replaced, so drop the status. The pod worker learns of that change from the informer.
         if (isNotFound(error) || isConflict(error)) {
           this.#pendingStatus = undefined;
           return;

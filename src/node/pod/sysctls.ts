@@ -22,8 +22,8 @@ const safeSysctls: ReadonlySet<string> = new Set([
 
 /**
  * Patterns that match all namespaced sysctls. Pods of Docker Compose services may set these sysctls, because Docker
- * allows them. This does not weaken Pod Security: the baseline level still rejects unsafe sysctls, and without that
- * level a pod could be privileged anyway.
+ * allows them. This does not weaken Pod Security. A namespace that enforces the baseline level still rejects unsafe
+ * sysctls, and a namespace that enforces no level already allows privileged pods.
  */
 export const dockerSysctls = ["net.*", "kernel.shm*", "kernel.msg*", "kernel.sem", "fs.mqueue.*"];
 

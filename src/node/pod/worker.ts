@@ -39,8 +39,8 @@ import { containerSpec, PodContext, type WorkerContext } from "./worker_context.
 const firstRetryMs = 1000;
 const maxRetryMs = 30_000;
 /**
- * The grace period if a running pod is force-deleted. The value matches Kubernetes. The kubelet only sees the pod
- * disappear from the API, so its last copy of the pod still has the grace period from before the forced deletion.
+ * The grace period for a running pod that is force-deleted, as in Kubernetes. It cannot be read from the pod object: a
+ * force-deleted pod simply disappears from the API, so the kubelet's last copy still has the earlier grace period.
  */
 const forcedGraceSeconds = 2;
 
@@ -312,7 +312,7 @@ export class PodWorker {
       this.#prober.stop();
       await this.#sandboxes.stop(plan.stopSandboxes);
     }
-    // `plan.discard` lists containers that never ran and whose sandbox is gone.
+    // These containers never ran, and their sandbox is gone.
     for (const id of plan.removeUnstarted) await this.#context.runtime.removeContainer(id);
     // Remove old sandboxes before creating another, so that repeated failures do not accumulate sandboxes and IPs.
     for (const id of plan.removeSandboxes) await this.#context.runtime.removePodSandbox(id);

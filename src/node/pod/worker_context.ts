@@ -54,7 +54,10 @@ export interface WorkerContext extends SourcesOptions {
   readonly devices: NodeDevices;
   readonly metrics: KubeletOperationMetrics;
   readonly probeEffects: ProbeEffects;
-  /** Returns when the pod was last frozen. A pod is frozen if this node's lease on one of its volumes expires. */
+  /**
+   * Returns the last time at which the pod was frozen. The node freezes (pauses) a pod if the pod uses a replicated
+   * volume and the node's lease on that volume expires.
+   */
   readonly lastFrozenMs?: ((podUid: string) => number | undefined) | undefined;
   /** Delays a pod's termination until Services have stopped sending it new connections. */
   readonly endpointGate: EndpointGate;
@@ -87,7 +90,10 @@ export class PodContext {
   readonly log: Log;
   /** Undefined for an orphan: a pod that still has containers, but no longer exists in the API. */
   readonly statusReporter: PodStatusReporter | undefined;
-  /** Rejects when the pod begins to terminate. Start steps race against this promise so that they can be cancelled. */
+  /**
+   * Rejects when the pod begins to terminate. The steps that start the pod race against this promise, so termination
+   * interrupts them.
+   */
   readonly rejectsOnTermination: Promise<never>;
   /** The IDs of the containers that were killed in order to be restarted. */
   readonly #idsToRestart = new Set<string>();
@@ -109,8 +115,8 @@ export class PodContext {
     this.#startQueueTicket = context.startQueue.newTicket();
     this.log = context.log.with({ pod: `${identity.namespace}/${identity.name}` });
     this.statusReporter = reporter ?? (pod && new PodStatusWriter(context.client, context.clock, this.log, pod));
-    // Restore `#idsToRestart` after a kubelet restart. A container that is waiting and has a `lastState` still has to
-    // be restarted.
+    // Rebuild `#idsToRestart` from the pod's status, because the set is lost when the kubelet restarts. If a container
+    // is waiting and its `lastState` is terminated, its restart is still pending.
     for (const { state, lastState } of pod?.status.containerStatuses ?? [])
       if (state?.waiting && lastState?.terminated?.containerID)
         this.#idsToRestart.add(lastState.terminated.containerID.replace("docker://", ""));
@@ -153,7 +159,7 @@ export class PodContext {
     const listed = this.context.runtimeCache.forPod(this.identity.uid);
     const observed = this.pod ? this.#finalExits.mark(this.pod, withRemovedContainers(this.pod, listed)) : listed;
     if (this.#idsToRestart.size === 0) return observed;
-    // `replaced` means that the container must be restarted, regardless of the restart policy.
+    // A container with `killedForRestart` is restarted regardless of the pod's restart policy.
     const withRestartFlag = (container: ObservedContainer) =>
       this.#idsToRestart.has(container.id) ? { ...container, killedForRestart: true } : container;
     return { ...observed, containers: observed.containers.map(withRestartFlag) };

@@ -74,8 +74,8 @@ export class PodWorkers {
   }
 
   /**
-   * Starts the pod workers. First waits for the container list, the kubelet's root directory and the pod list. `watch`
-   * must be called before this method.
+   * Starts the pod workers, once the runtime's containers have been listed, the kubelet's root directory is ready, and
+   * the pod informer has synced. Call `watch` before this method.
    */
   async start(rootDirectoryReady: Promise<void>): Promise<void> {
     const signal = this.#signal;

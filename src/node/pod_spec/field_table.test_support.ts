@@ -9,8 +9,9 @@ export type Settings = Readonly<Record<string, Json>>;
 
 export type Handling =
   /**
-   * The kubelet implements this leaf. The test runs a pod with the `base` settings twice, with and without `value`. The
-   * kubelet must behave differently with `value`, and the container must still start.
+   * The kubelet implements this leaf. The test runs two pods: one with only the `base` fields, and one that also sets
+   * the leaf to `value`. The kubelet must treat the two pods differently, and the second pod's container must still
+   * start.
    */
   | { readonly kind: "implemented"; readonly path: string; readonly value: Json; readonly base: Settings }
   /** The field and its subfields are unsupported: the container does not start, and an event matches `reason`. */

@@ -21,7 +21,10 @@ function leavesOf(type: Type, path: readonly string[] = []): string[] {
 const leaves = leavesOf(PodSpec);
 const isWithin = (leaf: string, path: string) => leaf === path || leaf.startsWith(`${path}.`);
 
-/** Returns a copy of `current` with `value` set at `path`. Within a list, the path continues in the first item. */
+/**
+ * Returns a copy of `current` with `value` set at `path`. If the path passes through a list, only the list's first item
+ * is changed.
+ */
 function withValue(type: Type, current: Json | undefined, path: readonly string[], value: Json): Json {
   const [name, ...rest] = path;
   if (name === undefined) return value;
@@ -68,7 +71,8 @@ function sourceText(source: string): string {
 
 /**
  * Returns true if the path can be skipped to save time. Init and ephemeral containers use the same code as regular
- * containers, so one subfield is enough to test each of their fields. Set `ALL_POD_FIELDS=1` to test all subfields.
+ * containers. So for each of their fields, such as `securityContext`, only the first subfield is tested. `seen`
+ * collects the fields that were tested. Set `ALL_POD_FIELDS=1` to test all subfields.
  */
 function canSkipPath(path: string, seen: Set<string>): boolean {
   const field = /^(init|ephemeral)Containers\.\w+/.exec(path)?.[0];

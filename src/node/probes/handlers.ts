@@ -64,8 +64,8 @@ export function expandProbeCommand(probe: AnyProbe, { env = [] }: AnyContainer):
 }
 
 /**
- * The maximum number of attempts for a probe that keeps being interrupted by container pauses. Volume replication can
- * pause a container every 10 s, so a slow probe might otherwise be retried forever.
+ * The maximum number of attempts for a probe that keeps being interrupted by container pauses. Without a limit, a slow
+ * probe might be retried forever, because volume replication can pause a container every 10 s.
  */
 const maxAttemptsIfPaused = 3;
 

@@ -45,8 +45,8 @@ export class MirrorPod implements PodStatusReporter {
   readonly #options: MirrorOptions;
   #pod: Observed<Pod>;
   /**
-   * The last known mirror pod. It is cached because fetching it is ambiguous: for a pod that does not exist, a node
-   * gets Forbidden instead of NotFound.
+   * The last known mirror pod. It is cached because a GET cannot show that the pod is missing: if a node requests a pod
+   * that does not exist, the API responds with Forbidden instead of NotFound.
    */
   #mirror: Observed<Pod> | undefined;
   #needsSync = false;

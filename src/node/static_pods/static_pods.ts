@@ -52,7 +52,10 @@ interface ManifestFile {
    * half-written.
    */
   readonly isParsed: boolean;
-  /** The pods of the file's last valid version, so that a typo does not terminate a pod. */
+  /**
+   * The pods from the file's last valid version. They keep running if the file becomes invalid, for example through a
+   * typo.
+   */
   readonly pods: readonly Observed<Pod>[];
 }
 

@@ -64,8 +64,8 @@ export function declaredMetadata(
     annotations,
     taints,
     /**
-     * Declared taints that are not applied, because an administrator's taint has the same key and effect with another
-     * value.
+     * Declared taints that are not applied, because an administrator has set a taint with the same key and effect but a
+     * different value.
      */
     conflictingTaints: flagTaints.filter((text) => !resultingTaints.includes(text)),
     /**

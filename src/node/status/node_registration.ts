@@ -22,7 +22,8 @@ import { networkProblemType, nodeLabels, nodeStatus, statusesDiffer } from "./no
 export interface RegistrationOptions {
   readonly client: Client;
   /**
-   * An admin client, which may set the Node's role and any label or taint. Set only on a server (control-plane node).
+   * A client with admin rights, which are needed to set the Node's role and arbitrary labels and taints. Undefined
+   * unless this node is a server (control-plane node).
    */
   readonly serverClient: Client | undefined;
   readonly events: EventRecorder;
@@ -256,8 +257,8 @@ export class NodeRegistration {
   }
 
   /**
-   * Applies the labels and taints from the flags. This runs before the first status write, so that a new node is never
-   * Ready without them.
+   * Applies --node-label and --node-taint to the Node. This runs before the first status write, so that a new node is
+   * never Ready without its labels and taints.
    */
   async #applyDeclaredMetadata(node: Observed<Node>): Promise<Observed<Node>> {
     const { client, serverClient, settings, nodeName, log } = this.#options;

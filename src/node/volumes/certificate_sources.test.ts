@@ -54,7 +54,8 @@ const createBundle = (name: string, trustBundle: string, labels = { live: "yes" 
   );
 
 /**
- * Acts as the signer: sets the condition `type` on the next pending PodCertificateRequest. Returns the request's key.
+ * Acts as the signer: sets the condition `type` on the next pending PodCertificateRequest. Returns the private key that
+ * the kubelet generated for the request.
  */
 async function respondToNextRequest(type: string, chain = ""): Promise<string> {
   await node.until(() => pendingRequests().length > 0, "a request", 40 * minuteMs);

@@ -36,8 +36,8 @@ export class CertificateSources {
   #savedText = "";
   #syncing: Promise<AllCertificateFiles> | undefined;
   /**
-   * The reason of each certificate's last warning event (renewal overdue, or expired), so that the event is not
-   * repeated.
+   * For each certificate, the `reason` field of the last warning event about an overdue renewal or an expiry. It
+   * prevents the same event from being recorded again.
    */
   readonly #reportedReasons = new Map<string, string | undefined>();
 

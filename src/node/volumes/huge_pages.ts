@@ -1,4 +1,4 @@
-/** The huge pages that a pod requests. Pure. */
+/** Computes the huge pages that a pod requests. This module does no I/O. */
 import { podResources } from "../../kinds/core/pod/resources.ts";
 import type { PodSpec } from "../../kinds/core/pod/spec.ts";
 import { integerValue, tryParseQuantity } from "../../kinds/machinery/quantity.ts";

@@ -11,8 +11,8 @@ import { VolumeError } from "./volume_error.ts";
 /** The directory of in-use markers: one empty subdirectory for each volume that the pod's containers may be using. */
 export const markersDir = (podDirectory: string) => `${podDirectory}/local-volumes`;
 /**
- * The directory in which local volumes are bind-mounted, and where backup agents look for them. Older Wherry versions
- * kept the in-use markers here.
+ * The directory in which local volumes are bind-mounted. Backup agents look for the volumes here. Older Wherry versions
+ * also used this directory for the in-use markers.
  */
 const mountsDir = (podDirectory: string) => `${podDirectory}/volumes/kubernetes.io~local-volume`;
 /** The directory of symlinks to block devices. */
@@ -76,8 +76,8 @@ export function localStorage(files: PodFiles): StoragePlugin {
       const kind = await requireFileKind(request);
       if (kind === "directory") await applyFsGroup(request);
       const failure = await markAndMount(request, kind);
-      // Without mountOptions, containers mount the volume's path directly. A failed bind mount then does not block the
-      // pod, and `refresh` reports it.
+      // Without mountOptions, containers mount the volume's path directly. The pod can therefore start even if the bind
+      // mount failed, and `refresh` reports the failure later.
       if (kind !== "directory" || mountOptionsOf(request).length === 0) return pathOf(request);
       // With mountOptions, containers must use the bind mount, because the options apply only to that mount.
       if (failure !== undefined) throw failure;

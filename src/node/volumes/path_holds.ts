@@ -21,9 +21,10 @@ import { VolumeError } from "./volume_error.ts";
 type Resolver = Pick<PodFiles, "resolve">;
 
 /**
- * Returns the name of the pod's hostPath volume that overlaps `path`, if any. A volume overlaps if it mounts `path` or
- * something below it, or if it is a writable mount of a parent of `path`. Parents that are system directories, such as
- * "/", are ignored. Symlinks are resolved before paths are compared.
+ * Returns the name of the pod's hostPath volume that overlaps `path`, if any. Symlinks are resolved first. A volume
+ * overlaps in two cases:
+ * - It mounts `path`, or something below `path`.
+ * - It mounts a parent directory of `path` read-write, unless that parent is a system directory such as "/".
  */
 export async function volumeUsingPath(files: Resolver, { spec }: Observed<Pod>, path: string) {
   const mounts = [...spec.containers, ...(spec.initContainers ?? [])].flatMap(({ volumeMounts = [] }) => volumeMounts);
@@ -46,8 +47,8 @@ export async function readPathHolds(client: Client, nodeName: string): Promise<P
   try {
     return [...parsePathHolds((await client.get(configMapKind, pathHoldsConfigMapRef(nodeName))).data).values()];
   } catch (error) {
-    // Servers from earlier releases respond with 403, because they do not let agents (worker nodes) read the holds. An
-    // agent cannot restore a backup through such a server either, so it is safe to assume that there are no holds.
+    // Treat 403 as "no holds". An agent (a worker node) gets that status from a server of an earlier release. Such a
+    // server cannot restore a backup onto an agent, so the agent has no holds.
     if (error instanceof StatusError && (error.code === 404 || error.code === 403)) return [];
     throw error;
   }

@@ -84,8 +84,8 @@ async function checkRequest(
   pending: NonNullable<CertificateState["pending"]>,
 ): Promise<CertificateState> {
   const { client, clock } = podContext.context;
-  // Use list instead of get. A node may always list its own PodCertificateRequests, but it may not get a new one until
-  // the Node authorizer has observed that object.
+  // Use list instead of get. The Node authorizer always lets a node list its own PodCertificateRequests. It allows a
+  // get only after its cache has seen the object, so a get of a new request could be denied.
   const { items } = await client.list(podCertificateRequestKind, {
     namespace: podContext.identity.namespace,
     fieldSelector: `spec.nodeName=${pod.spec.nodeName},metadata.name=${pending.name}`,

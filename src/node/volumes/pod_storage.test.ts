@@ -21,7 +21,7 @@ const dataClaimName = { namespace: "default", name: "data" };
 const claimVolume: Volume = { name: "v", persistentVolumeClaim: { claimName: "data" } };
 const containerWithMount = { name: "main", image: "nginx", volumeMounts: [{ name: "v", mountPath: "/v" }] };
 
-/** Creates the claim `dataClaimName`, bound to a volume with this source. */
+/** Creates the claim "data", bound to a volume with this source. */
 async function createBoundClaim(
   source: PersistentVolume["spec"],
   annotations: Record<string, string> = {},

@@ -313,8 +313,9 @@ export async function setUpVolume(
       const path = usesLegacyPath
         ? legacyPath
         : `${context.kubeletRoot.tmpfsDirectoryOf(sources.pod.metadata.uid)}/${volume.name}`;
-      // Use the same directory modes as the Kubernetes kubelet: 0777 (a directory on disk) for a ConfigMap, and 1777 (a
-      // tmpfs root) for the other types. These permissive modes are safe, because the mounts are read-only.
+      // Use the directory modes that pods see on Kubernetes. There, a ConfigMap volume is a directory on disk with mode
+      // 0777, and the other types are tmpfs mounts with mode 1777. These permissive modes are safe, because containers
+      // mount the volumes read-only.
       const mode = volume.configMap === undefined ? 0o1777 : 0o777;
       await files.writeDirectory(path, content, group === undefined ? mode : mode | 0o2000, group);
       return path;

@@ -8,7 +8,10 @@ import { readPem, writePem } from "../../lib/pem.ts";
 
 type Projection = DeepReadonly<ClusterTrustBundleProjection>;
 
-/** Returns the selected trust anchors as PEM, sorted and without duplicates or comments, or "" if no bundle matches. */
+/**
+ * Returns the selected trust anchors as PEM, or "" if no bundle matches. The anchors are sorted, and duplicates and
+ * comments are removed.
+ */
 export async function readTrustAnchors(
   client: Client,
   { name, signerName, labelSelector }: Projection,

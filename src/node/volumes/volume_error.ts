@@ -7,8 +7,8 @@ export class VolumeError extends Error {
   readonly problem: string;
 
   /**
-   * `volume` is the PersistentVolume's name, or the volume's name in the pod spec. `step` starts the message, and names
-   * the failed operation as the Kubernetes kubelet does.
+   * `volume` is the PersistentVolume's name, or the volume's name in the pod spec. `step` is the first part of the
+   * message. It names the failed operation in the same words as the Kubernetes kubelet.
    */
   constructor(volume: string, problem: string, cause?: unknown, step = "MountVolume.SetUp failed") {
     super(`${step} for volume "${volume}" : ${problem}`, { cause });

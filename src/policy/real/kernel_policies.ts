@@ -18,8 +18,8 @@ export class KernelPolicies implements PolicyFirewall {
       await runOrThrow("nft", ["-f", "-"], fullTableScript(view));
     else {
       const change = tableDiffScript(current, view);
-      // If the incremental change fails, rewrite the whole table, because another process must have removed or modified
-      // it.
+      // If the incremental change fails, another process must have removed or modified the table, so rewrite it
+      // completely.
       if (change !== "" && (await run("nft", ["-f", "-"], change)).code !== 0)
         await runOrThrow("nft", ["-f", "-"], fullTableScript(view));
     }

@@ -31,7 +31,10 @@ export class ClientConnection implements Http2ConnectionOwner {
    * call can compare by identity and skip validation.
    */
   lastValidHeaders: HeaderList | undefined;
-  /** The last trailers with status OK, cached for the same reason. */
+  /**
+   * The last trailers with status OK. As with `lastValidHeaders`, a call that receives the same array can skip
+   * validation.
+   */
   lastOkTrailers: HeaderList | undefined;
   readonly #endpoint: Endpoint;
   /**
@@ -101,7 +104,8 @@ export class ClientConnection implements Http2ConnectionOwner {
     timeoutMs: number | undefined,
     extraHeaders?: Readonly<Record<string, string>>,
   ): Uint8Array {
-    // The fixed marker "more" stands for `extraHeaders`, because they are the same for all streams of a channel.
+    // All streaming calls of a channel pass the same `extraHeaders`, so the cache key need not contain them. The suffix
+    // "more" only marks that they are present.
     const key = `${path} ${extraHeaders === undefined ? (timeoutMs ?? "") : "more"}`;
     const cached = this.#headerBlocks.get(key);
     if (cached !== undefined) return cached;

@@ -130,8 +130,8 @@ export interface ServeGrpcOptions {
   readonly tls: GrpcServerTls | undefined;
   readonly methods: GrpcMethods;
   /**
-   * Serves HTTP/1.1 on the same port. The protocol is chosen by ALPN, or else by the client's first bytes. Throwing
-   * closes the connection. If undefined, HTTP/1.1 clients are rejected.
+   * A handler for HTTP/1.1 requests on the same port. The protocol is chosen by ALPN, or else by the client's first
+   * bytes. If the handler throws, the connection is closed. Without a handler, HTTP/1.1 clients are rejected.
    */
   readonly http1?: (request: IncomingMessage, response: ServerResponse) => void;
   /** The maximum request size. Larger requests fail with `resourceExhausted`. Default 2 MiB. */
@@ -176,8 +176,8 @@ export interface GrpcServer {
 /** The options of `openChannel` (channel.ts). */
 export interface OpenChannelOptions {
   /**
-   * The server URLs, tried in order: "https://host:port", "http://host:port" or "unix:///path". A socket path may
-   * exceed the kernel's length limit.
+   * The server URLs, tried in order: "https://host:port", "http://host:port" or "unix:///path". Socket paths work even
+   * if they are longer than the kernel's limit for a Unix socket address.
    */
   readonly endpoints: readonly string[];
   /**

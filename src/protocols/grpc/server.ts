@@ -152,7 +152,8 @@ class ServerConnection implements Http2ConnectionOwner, CallConnection {
   }
 
   opened(stream: Http2Stream, headers: HeaderList, isEnd: boolean): StreamOwner {
-    // The HTTP/2 layer reuses the same array for repeated headers, so parse them only if the array differs.
+    // If a request has the same headers as the previous one, the HTTP/2 layer passes the same array again. The previous
+    // parse result is then reused.
     if (headers !== this.#lastHeaders) {
       this.#lastParsedHead = this.#parse(headers);
       this.#lastHeaders = headers;

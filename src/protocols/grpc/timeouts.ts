@@ -30,8 +30,8 @@ export interface CallWithDeadline {
 const granularityMs = 5;
 
 /**
- * Tracks many deadlines with one timer. The deadlines are not sorted, because most calls finish long before they
- * expire.
+ * Tracks many deadlines with one timer. Keeping the deadlines sorted would not pay off, because most calls finish long
+ * before their deadline.
  */
 export class Deadlines {
   readonly #clock: Clock;

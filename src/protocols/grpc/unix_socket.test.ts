@@ -46,7 +46,8 @@ test("a socket path may exceed the kernel's length limit", async () => {
   const top = tempDirectory();
   const longDirectory = join(top, "d".repeat(100), "e".repeat(100));
   mkdirSync(longDirectory, { recursive: true });
-  // The server binds a short path, as it would in a container that mounts the directory.
+  // The server binds the socket by a short relative path, like a server in a container that mounts the directory. Only
+  // the client uses the long path.
   const originalDirectory = process.cwd();
   process.chdir(longDirectory);
   await serve("a.sock").finally(() => process.chdir(originalDirectory));

@@ -8,8 +8,8 @@ const maxPooledBuffers = 8;
 const freeBuffers: Uint8Array[] = [];
 
 /**
- * Takes an output buffer from a pool that all connections share. New buffers are slow to allocate, because the kernel
- * has to zero the pages: for a large response, that would be a fifth of the send time.
+ * Takes an output buffer from a pool that all connections share. Allocating a new buffer is slow, because the kernel
+ * has to zero its pages. Without the pool, allocation would take a fifth of the time needed to send a large response.
  */
 export function acquireBuffer(): Uint8Array {
   return freeBuffers.pop() ?? Buffer.allocUnsafeSlow(pooledBufferBytes);

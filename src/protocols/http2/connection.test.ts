@@ -208,6 +208,7 @@ describe("a connection error causes GOAWAY", () => {
     expect(connection.isClosed).toBe(true);
     expect(owner.closeReasons).toHaveLength(1);
     expect(owner.closeReasons[0]).toStartWith("fault: ");
+    // The last word of a "closed" event is whether the request may have been processed.
     for (const { id } of owner.streams) expect(owner.events.at(-1)).toBe(`${id} closed ${code} true`);
     // Later frames are ignored, and nothing more is sent.
     const written = wire.bytesWritten;
@@ -334,8 +335,8 @@ describe("abusive peers are limited", () => {
     const part = Buffer.alloc(16_384);
     for (let id = 1; id < 200; id += 2)
       receive(openingFrame(id), frame(data, 0, id, part), frame(data, endStream, id, part));
-    // The server echoes 3 MB, but stops writing DATA once the transport buffers 512 KB. It keeps reading until the
-    // transport buffers 1 MB.
+    // The server has 3 MB to echo, but stops writing DATA once the transport has buffered 512 KB. It stops reading only
+    // at a higher threshold of 1 MB.
     expect(wire.bufferedAmount).toBeGreaterThan(500_000);
     expect(wire.bufferedAmount).toBeLessThan(600_000);
     expect(wire.isPaused).toBe(false);

@@ -50,7 +50,10 @@ export interface ByteDuplex {
   /** Stops input until `resume`. A little data may still arrive. */
   pause(): void;
   resume(): void;
-  /** Bytes written but not yet accepted by the kernel. `drained` is called when this is low again. */
+  /**
+   * The number of bytes written but not yet accepted by the kernel. When this number is low again, the connection's
+   * `drained` method must be called.
+   */
   readonly bufferedAmount: number;
 }
 
@@ -75,9 +78,9 @@ export interface Http2Options {
   /** The maximum size of a request's or response's headers. Applies to both the encoded and the decoded size. */
   readonly maxHeaderListBytes?: number;
   /**
-   * Server only: provides the timer for the case that a response ends while the client is still uploading. With a
-   * clock, the server discards the upload for `discardMs`, and then resets the stream. Without a clock, it resets the
-   * stream immediately, as gRPC clients expect.
+   * Server only: used if a response ends while the client is still uploading. If a clock is given, the server discards
+   * the incoming data for `discardMs`, and then resets the stream. Otherwise, the server resets the stream immediately,
+   * as gRPC clients expect.
    */
   readonly clock?: Pick<Clock, "schedule">;
 }
@@ -94,7 +97,7 @@ export interface Http2ConnectionOwner {
    * identity.
    */
   opened(stream: Http2Stream, headers: HeaderList, isEnd: boolean): StreamOwner;
-  /** Called when more streams may be available, or the connection stops accepting streams. */
+  /** Called when the connection may have capacity for more streams, or when it stops accepting new streams. */
   changed(): void;
   /** The connection has closed, and all streams have been notified. `isFault` means a protocol or internal error. */
   ended(reason: string, isFault: boolean): void;
@@ -649,9 +652,9 @@ export class Http2Connection implements FrameSink, HeaderSink {
   }
 
   /**
-   * Discards the rest of an upload after the response has already ended (RFC 9113, 8.1). The stream is closed for its
-   * owner, but must stay half-closed for the client. So it is replaced by a placeholder with the same ID, which drops
-   * the incoming data. The placeholder counts against the stream limit.
+   * Discards the rest of an upload after the response has ended (RFC 9113, 8.1). The owner is finished with the stream,
+   * but the client is still sending on it. So the stream is replaced by a placeholder that has the same ID and drops
+   * all incoming data. The placeholder counts against the stream limit.
    */
   #discardUpload(stream: Http2Stream): void {
     const { clock } = this.#options;
@@ -932,8 +935,9 @@ export class Http2Connection implements FrameSink, HeaderSink {
     if (!this.#fitsContentLength(stream, end - start, isEnd)) return;
     if (isEnd) stream.remoteEnded = true;
     else this.#refillStreamWindow(stream);
-    // If the owner has unread data, it is likely to buffer this payload too, so pass a small payload as a copy. A view
-    // would keep the entire network chunk in memory, although flow control counts only the payload.
+    // Copy a small payload if the owner already has unread data, and so will probably buffer this payload too. Without
+    // the copy, the buffered payload would keep the entire network chunk in memory, which is far more than flow control
+    // accounts for.
     if (stream.unreadBytes > end - start && (end - start) * 8 < bytes.length)
       stream.owner.data(copyOf(bytes, start, end), 0, end - start, isEnd);
     else stream.owner.data(bytes, start, end, isEnd);
@@ -950,8 +954,9 @@ export class Http2Connection implements FrameSink, HeaderSink {
   }
 
   /**
-   * Server only: whether the client must know that the stream is closed. If so, a further frame on the stream is an
-   * error. If the server reset the stream, the client may have sent the frame before it saw the reset.
+   * Server only: whether the client certainly knows that the stream is closed, which makes any further frame on it an
+   * error. Returns false if the server may have reset the stream, because the reset may not have reached the client
+   * yet.
    */
   #clientKnowsClosed(streamId: number): boolean {
     return this.#isServer && streamId <= this.#lastClientStreamId && !this.#closedStreams.mayHaveBeenReset(streamId);

@@ -40,10 +40,11 @@ const isInvalid = 1 << 18;
 
 /**
  * The decoder's transition table, indexed by (tree node * 16 + nibble). Each entry contains:
- * - Bits 0..7: the decoded symbol, if `hasSymbol` is set.
+ * - Bits 0..7: the decoded symbol, if `hasSymbolBit` is set.
  * - Bits 8..15: the next node.
- * - `mayEnd`: the input may end here, because the leftover bits are valid padding (up to seven 1 bits; RFC 7541, 5.2).
- * - `isInvalid`: the input contains the end-of-string symbol, which is an error.
+ * - `mayEndBit`: the input may end here, because the leftover bits are valid padding (up to seven 1 bits; RFC 7541,
+ *   5.2).
+ * - `invalidBit`: the input contains the end-of-string symbol, which is an error.
  *
  * A nibble completes at most one symbol, because every code has at least five bits.
  */

@@ -26,7 +26,10 @@ export class SocketDuplex implements ByteDuplex {
     this.#clock = clock;
   }
 
-  /** Starts passing the socket's data to `receiver`. `first` is data that has already been read. */
+  /**
+   * Starts passing the socket's data to `receiver`, beginning with `bufferedData`, which was already read from the
+   * socket.
+   */
   pipeTo(receiver: ByteReceiver, first?: Uint8Array): void {
     const socket = this.#socket;
     if (first !== undefined) receiver.receive(first);

@@ -9,8 +9,8 @@ export interface Message<T = unknown, Input = unknown> {
   readonly name: string;
   readonly fields: Readonly<Record<string, Field>>;
   /**
-   * Decodes a message, or throws MalformedMessage. Byte fields are views of `bytes`, so copy them if you store them for
-   * long.
+   * Decodes a message, or throws MalformedMessage. Fields of type bytes share memory with the input buffer, so copy
+   * them before you store them.
    */
   decode(bytes: Uint8Array): T;
   encode(value: Input): Uint8Array;

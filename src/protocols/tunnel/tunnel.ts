@@ -1,7 +1,8 @@
 /**
  * Multiplexes many streams over one connection. Either side can open a stream. Each stream has its own flow control, so
  * a slow reader does not block other streams. A frame consists of a type (1 byte), a channel (1 byte), a stream ID (4
- * bytes), a payload length (4 bytes) and the payload.
+ * bytes), a payload length (4 bytes) and the payload. The channel distinguishes kinds of data within a stream, such as
+ * stdout and stderr.
  */
 import { type Clock, type Timer, untilNextTickMs } from "../../env/clock.ts";
 import type { RawConnection } from "../../env/http.ts";

@@ -346,7 +346,8 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
   });
 
   describe("a Service that uses the userspace proxy", () => {
-    // Setting `relay`, even to `{}`, selects the userspace proxy. With undefined, the kernel forwards what it can.
+    // Setting `relay`, even to `{}`, selects the userspace proxy. If `relay` is undefined, in-kernel forwarding is used
+    // where possible.
     const userspaceService = (endpoints: EndpointAddress[], relay: Listener["relay"]): Listener => ({
       ...service(1, endpoints),
       ...(relay && { relay }),

@@ -19,8 +19,8 @@ import type { FlowBudget } from "./relay/udp.ts";
 import type { UdpSockets } from "./relay/udp_sockets.ts";
 
 /**
- * The interface to the ingress proxy (http/ingress_proxy.ts). That module is loaded only once a state has HTTP
- * listeners.
+ * The interface to the ingress proxy (http/ingress_proxy.ts). That module is loaded lazily, when the first HTTP
+ * listener is configured.
  */
 export interface HttpServer {
   readonly status: HttpStatus;
@@ -28,7 +28,7 @@ export interface HttpServer {
   readonly metrics: Readonly<Record<string, HttpMetrics>>;
   /**
    * Applies a state. Routes and endpoints take effect immediately. The ports are open once `opened` resolves.
-   * `lastPickMs` is the latest time at which a removed endpoint may have been picked.
+   * `lastPickMs` is the last time that the load balancer may have picked an endpoint that this state removes.
    */
   apply(state: HttpState): { readonly lastPickMs: number; readonly opened: Promise<void> };
   /** Starts handing the ports over to the next proxy process. Requests in flight finish normally. */
@@ -68,7 +68,10 @@ export interface DataplaneOptions {
   readonly restoreIntervalMs?: number;
 }
 
-/** A listening socket of the userspace proxy on a host-local address. nftables redirects a Service's traffic to it. */
+/**
+ * A listening socket of the userspace proxy on a host-local address. nftables redirects a Service's traffic to it, and
+ * its `relay` forwards the traffic to the endpoints.
+ */
 interface PrivateSocket {
   /** The listener's key. */
   readonly key: string;
@@ -78,6 +81,7 @@ interface PrivateSocket {
 }
 
 interface LiveListener {
+  /** The address, port and protocol that clients connect to, such as "10.43.0.3:80/TCP". */
   readonly frontend: string;
   listener: Listener;
   /** The listener's sockets by audience: "/outsiders" for clients outside the cluster, and "" for all other clients. */
@@ -122,7 +126,10 @@ export class Dataplane {
   readonly #health: HealthChecks;
   #http: HttpServer | undefined;
   #generation = 0;
-  /** The state that was last programmed. It is needed again if another process takes or releases an HTTP port. */
+  /**
+   * The state that was last programmed into nftables. It is kept so that the rules can be rebuilt if another process
+   * takes or releases an HTTP port.
+   */
   #state: ProxyState | undefined;
   #programmedHttpPorts = "";
   /** Whether the kernel can forward Service traffic. Undefined until the kernel has been probed. */
@@ -162,7 +169,7 @@ export class Dataplane {
 
   /**
    * Applies a state, and resolves when it is in effect. If one step fails, the other steps still run and then this
-   * method throws. In both cases, the userspace proxy no longer picks removed endpoints.
+   * method throws. Even after a failure, the userspace proxy no longer picks removed endpoints.
    */
   async apply(state: ProxyState): Promise<void> {
     const { clock } = this.#options;
@@ -226,7 +233,8 @@ export class Dataplane {
       await this.#replaceEndpoints(wantedListeners);
     let { lastPickMs } = endpointUpdate;
     await runStep("HTTP", async () => {
-      // Without Ingresses and Gateways, `http` is usually present but empty.
+      // Do not load the ingress proxy until there is an HTTP listener. `state.http` is usually set even without
+      // Ingresses and Gateways, so check its listeners.
       if ((state.http?.listeners ?? []).length === 0 && this.#http === undefined) return;
       this.#http ??= await this.#options.loadHttp(this.#budget);
       const { lastPickMs: httpLastPickMs, opened } = this.#http.apply(state.http ?? emptyHttpState);
@@ -242,7 +250,7 @@ export class Dataplane {
       if (this.#listeners.get(key)?.listener !== listener) await runStep(`listener ${key}`, () => this.#open(listener));
     await runStep("DNS", () => this.#serveDns(state));
     await runStep("health checks", () => this.#health.serve(state.healthChecks ?? []));
-    // The kernel uses the removed endpoints until it is programmed successfully.
+    // The kernel keeps forwarding to removed endpoints until `#programKernel` succeeds.
     this.#isKernelStale ||= removedKernelEndpoint;
     const wasKernelCurrent = !this.#isKernelStale;
     await runStep("kernel rules", async () => {

@@ -187,8 +187,9 @@ export class ProxyDirectory {
   }
 
   /**
-   * If this directory is a copy, returns the original directory's proxy. Returns undefined if that proxy runs in
-   * another network namespace, because its rules then cannot conflict with a new proxy's rules.
+   * If this directory is a copy, returns the proxy that runs in the original directory, because its forwarding rules
+   * would conflict with those of a new proxy. A proxy in another network namespace cannot conflict, and is not
+   * returned.
    */
   proxyOfOriginalDirectory(): { readonly pid: number; readonly directory: ProxyDirectory } | undefined {
     const pid = this.lockHolderPid();

@@ -41,7 +41,8 @@ export class HealthChecks {
   }
 
   /**
-   * Yields a pair for each health check: its node port, and the local port to which nftables redirects the node port.
+   * Yields two ports for each health check: its node port, and the port on which this process really listens. nftables
+   * redirects the first to the second.
    */
   *ports(): Iterable<readonly [nodePort: number, privatePort: number]> {
     for (const [port, { listener }] of this.#servers) yield [port, listener.port];

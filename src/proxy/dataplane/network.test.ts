@@ -158,7 +158,7 @@ describeEachForwardingPath(
       };
       connectNamespace(pod, "10.42.0.1/24", "10.42.0.5/24");
       connectNamespace(outside, "198.51.100.1/24", "198.51.100.2/24");
-      // The host's default route, which must never get a packet for the Service CIDR.
+      // Route the host's other traffic to `outside`, which counts any packets for the Service CIDR that leak out.
       ip("-n", host, "route", "add", "default", "via", "198.51.100.2");
       // Disable the ICMP rate limit, because these tests trigger many ICMP errors.
       const settings = "echo 1 > /proc/sys/net/ipv4/ip_forward; echo 0 > /proc/sys/net/ipv4/icmp_ratelimit";
@@ -222,7 +222,7 @@ describeEachForwardingPath(
       const hostPortListener = (address: string): Listener => ({
         key: `default/pod:${address}.8099/TCP/host`,
         protocol: "TCP",
-        // The type "clusterIP" stands for any single address.
+        // Despite its name, the frontend type "clusterIP" is used for any single address, including a hostIP.
         frontend: { type: "clusterIP", address, port: 8099 },
         endpoints: [web],
       });
@@ -594,9 +594,9 @@ describeEachForwardingPath(
     );
 
     /**
-     * Waits for the proxy's two accept rules in the INPUT chain, and checks that a further update does not duplicate
-     * them. One rule is for the userspace proxy's sockets, and the other is for endpoints on the host. A test request
-     * cannot replace this check, because traffic that is forwarded to a pod skips INPUT.
+     * Waits until the proxy has added its two accept rules to the INPUT chain: one for the userspace proxy's sockets,
+     * and one for endpoints on the host. Then checks that another update does not duplicate them. A successful request
+     * would not prove that the rules exist, because traffic that the kernel forwards to a pod skips INPUT.
      */
     async function untilAcceptRulesExist(rules: () => string): Promise<void> {
       const ruleCount = () => rules().match(/wherry-proxy/g)?.length ?? 0;

@@ -45,7 +45,7 @@ export interface ProxyProcessOptions {
   readonly signal?: AbortSignal;
   /** A substitute for the host's network configuration, for tests that run without root. */
   readonly network?: HostNetwork;
-  /** The address that the proxy's sockets bind to (see `PrivateSocket`). */
+  /** The host-local address that the proxy's sockets bind to. nftables redirects Service traffic to these sockets. */
   readonly privateAddress?: string;
   /** How often to check for rules and routes that another process has removed. The default is 5 s. */
   readonly restoreIntervalMs?: number;
@@ -227,8 +227,8 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
 }
 
 /**
- * Derives the connection and UDP flow limits from the file descriptor limit. A connection uses two descriptors and a
- * flow uses one. The remaining descriptors are reserved for listeners, files and child processes.
+ * Derives the connection and UDP flow limits from the file descriptor limit. Connections get 70% of the available
+ * descriptors, at two each. Flows get 15%, at one each. The rest are reserved for listeners, files and child processes.
  */
 function connectionLimits(): { maxConnections: number; maxFlows: number } {
   let descriptors = 1024;

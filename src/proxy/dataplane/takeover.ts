@@ -8,8 +8,8 @@ const handoverTimeoutMs = 3000;
 const pollMs = 20;
 
 /**
- * Replaces the old proxy process when Wherry starts from a copy of its data directory. Does nothing unless the proxy of
- * the original directory is still running.
+ * Handles the case that Wherry starts from a copy of its data directory while the original directory's proxy is still
+ * running. Does nothing in any other case.
  *
  * The old proxy is first asked to retire, as in an upgrade: it makes way for the new proxy, but keeps serving its open
  * connections. If it does not respond, for example because its directory was deleted, it is killed.

@@ -12,7 +12,7 @@ export interface KernelFlow {
   readonly to: number;
   /** The original destination port. */
   readonly port: number;
-  /** The source IP of replies. It differs from `to` if the flow was forwarded to a Service's endpoint. */
+  /** The source IP of replies. It differs from `destinationIp` if the flow was forwarded to a Service's endpoint. */
   readonly replyFrom: number;
   /** The bytes transferred in both directions since the flow began. */
   readonly bytes: number;

@@ -20,7 +20,8 @@ export interface TrafficNetworks {
 export const retentionMs = 120_000;
 
 /**
- * A source and a destination. Connections are grouped by path, and the report lists the groups in its `calls` field.
+ * A pair of source and destination. Connections are counted per pair, and each pair becomes one entry in the report's
+ * `calls` field.
  */
 type TrafficPath = Omit<NodeTraffic["calls"][number], "connections" | "bytes">;
 

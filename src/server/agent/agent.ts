@@ -163,8 +163,8 @@ function createNodeAccess(pool: ServerPool, cache: OfflineCache, settings: Agent
 }
 
 /**
- * Calls another node through a server, trying each server until one permits the call. This is needed during a volume
- * move, when only the server that runs the move gives permission.
+ * Calls another node through a server. If a server forbids the call, the next server is tried. During a volume move,
+ * only the server that runs the move permits the call.
  */
 async function callThroughServer(
   pool: ServerPool,
@@ -224,7 +224,8 @@ async function syncWithCluster(
 
 /**
  * Returns an ID for this host. The servers use it to detect a clone: another host with a copy of this agent's data
- * directory. Two agents on one host also get different IDs, because each locks its own data directory.
+ * directory. The ID includes the data directory's path, so two agents on one host also get different IDs. They cannot
+ * share a data directory, because each agent locks its own.
  */
 function hostIdOf({ dataDir, nodeIp }: Config, bootId: string): string {
   return createHash("sha256").update(`${bootId} ${nodeIp} ${dataDir}`).digest("hex").slice(0, 32);

@@ -21,8 +21,8 @@ type IdentityEnv = Pick<Env, "disk" | "pki" | "clock" | "log" | "httpClient">;
 
 const AgentState = z.object({ version: z.literal(1), nodeName: z.string(), settings: AgentSettings });
 /**
- * An agent gives up its permission to serve Ingresses when it runs with ingress disabled, and must join again to get it
- * back. This is the timeout for that join. If it expires, the agent starts without the permission.
+ * The timeout for joining the cluster again to regain the permission to serve Ingresses. An agent loses that permission
+ * when it runs with ingress disabled. If the join times out, the agent starts without the permission.
  */
 const ingressRejoinTimeoutMs = 10_000;
 const probeTimeoutMs = 3000;

@@ -106,8 +106,8 @@ export class OfflineCache implements Transport {
     const { subject, file } = entry;
     try {
       const object = await this.#transport.send(call, signal);
-      // Do not cache CSI volumes: the object specifies which node may use the volume, so a stale copy could start a pod
-      // on the wrong node.
+      // Do not cache a CSI PersistentVolume. It specifies which node may use the volume, so a stale copy could let a
+      // pod start on the wrong node.
       const isCsi = subject.plural === "persistentvolumes" && fieldOf(fieldOf(object, "spec"), "csi") !== undefined;
       if (!isCsi) await this.#runExclusive(() => this.#put(file, subject, object));
       return object;
@@ -123,8 +123,9 @@ export class OfflineCache implements Transport {
   async *watch(call: WatchCall, signal: AbortSignal): AsyncIterable<TransportEvent> {
     if (call.resource.plural !== "pods") return yield* this.#transport.watch(call, signal);
     if (this.#isListStale) {
-      // Open a watch only to wait for a server. Once an event arrives, fail with 410, so that the kubelet lists its
-      // pods again.
+      // The cached pod list has no resourceVersion to resume from, so the kubelet must list its pods again once a
+      // server is reachable. This watch only detects that moment: its first event is turned into a 410, which triggers
+      // the relist.
       const query = {
         ...call.query,
         resourceVersion: "",
@@ -156,8 +157,9 @@ export class OfflineCache implements Transport {
     } catch (error) {
       const items = isUnavailable(error) ? await this.#runExclusive(() => this.#cachedPods()) : undefined;
       if (!isUnavailable(error)) throw error;
-      // No pods are cached, so repeat the request and wait for a server. The transport (pool_transport.ts) waits for a
-      // connection only if a request has a `limit`. So set a limit of 0, which means unlimited.
+      // If no pods are cached, repeat the request, and this time wait for a server. The transport (pool_transport.ts)
+      // waits for a connection only if the request has a `limit` parameter, so pass limit=0, which still returns all
+      // pods.
       if (items === undefined)
         return this.#recordPods(await this.#transport.send({ ...call, query: { ...query, limit: "0" } }, signal));
       this.#isListStale = true;
@@ -188,8 +190,8 @@ export class OfflineCache implements Transport {
     const subject = podRef(pod);
     const file = fileOf(subject);
     if (!this.#index.has(file)) {
-      // Evict the new pod's PVCs and PersistentVolumes from the cache. A volume may have been put on hold (blocked for
-      // new pods) since it was cached, and the pod must not start in that case.
+      // This pod is new, so evict its PVCs and PersistentVolumes from the cache. One of the volumes may have been
+      // blocked for new pods since it was cached, and a stale copy would let the pod start anyway.
       const { claims } = podReferences(pod.spec, pod.metadata.name);
       for (const name of claims) {
         const claim = fileOf({ plural: "persistentvolumeclaims", namespace: subject.namespace, name });

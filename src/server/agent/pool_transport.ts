@@ -33,8 +33,8 @@ export function poolTransport(pool: ServerPool, userAgent: string, rewritePath?:
     httpTransport({ http: tunnelClient(server, rewritePath), server: server.url, userAgent });
   return {
     async send(call, signal) {
-      // A request with a `limit` is an informer's list. Let it wait for a connection instead of failing, so that the
-      // informer does not back off.
+      // A request with a `limit` is assumed to be an informer's list request. It waits for a connection, because a
+      // failure would make the informer back off.
       if (call.query?.limit !== undefined) await pool.untilConnected(signal ?? new AbortController().signal);
       const server = await pool.preferredServer();
       try {
@@ -51,7 +51,7 @@ export function poolTransport(pool: ServerPool, userAgent: string, rewritePath?:
     },
 
     async *watch(call, signal) {
-      // Waiting here, rather than failing, lets an informer resume without its back-off.
+      // Wait for a connection, because a failure would make the informer back off.
       await pool.untilConnected(signal);
       if (signal.aborted) return;
       const server = await pool.preferredServer();

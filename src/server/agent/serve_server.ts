@@ -14,6 +14,7 @@ export function serveStreamFromServer(
 ) {
   const httpHeader = HttpStreamHeader.safeParse(header).data;
   if (httpHeader === undefined) return serveKubeletStream(KubeletStreamHeader.parse(header), stream, kubelet);
+  // Despite its name, the type "volumes" is used for all node RPC operations.
   return serveHttpStream(httpHeader, stream, "http://agent", (request) =>
     httpHeader.type === "volumes"
       ? serveOperation(handlers, request)

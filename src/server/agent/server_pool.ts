@@ -191,7 +191,8 @@ export class ServerPool {
 
   async #dial(url: string, signal: AbortSignal): Promise<RawConnection> {
     const { httpRelay, clock, tls, hostId } = this.#options;
-    // Never abort this controller after the upgrade, because that would close the connection.
+    // Do not pass `signal` to the request directly, because aborting the request after the HTTP upgrade would close the
+    // tunnel's connection. This controller is aborted only while the dial is in progress.
     const attempt = new AbortController();
     const cancel = () => attempt.abort();
     const timeout = clock.schedule(dialTimeoutMs, cancel);

@@ -77,8 +77,8 @@ export async function openAgentHub(
     return admin;
   };
   const records = new NodeRecords(datastore, registry);
-  // `isReachable` is defined for every known server. Check it as well as `records`, because with an external etcd, a
-  // server that is down has no record.
+  // With an external etcd, `records` omits servers that are down. `isReachable` still recognizes them: it returns false
+  // for such a server, and undefined for an unknown name.
   const isServer = (name: string) =>
     name === nodeName || records.get(name)?.role === "server" || datastore.servers.isReachable(name) !== undefined;
   const podCidrs = new PodCidrs({ registry, client, clusterCidr: config.clusterCidr, isServer });
@@ -127,8 +127,8 @@ export async function openAgentHub(
         config,
       });
       const hostGate = new HostGate({ ...env, registry, tunnels });
-      // Skip the agent removal if the name belongs to a server or a witness (a Raft voter without data). Looking up an
-      // agent needs a quorum, which the cluster may not have.
+      // Resolves to true if an agent was removed. For a server or a witness (a Raft voter without data),
+      // `enrollment.remove` is not called, because that call needs a quorum and the cluster may not have one.
       const removeAgent = async (name: string) =>
         (records.get(name)?.role ?? "agent") === "agent" && enrollment.remove(name);
       const routeSecrets = new RouteSecrets({

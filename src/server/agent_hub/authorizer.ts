@@ -64,8 +64,8 @@ export class AgentAuthorizer implements Authorizer {
         // Leases record which node holds each load balancer address.
         return isRead && namespace === "kube-system";
       case "apps/deployments":
-        // The agent must be able to set the Recreate strategy on the Deployment of a Docker Compose service. It does so
-        // if the service's image declares volumes.
+        // If the image of a Docker Compose service declares volumes, the agent switches the service's Deployment to the
+        // Recreate strategy. It needs get and patch for that.
         return (verb === "get" || verb === "patch") && index.runsComposeService(agent, namespace, name);
       case "wherry/images":
         return verb === "get" && index.needsImage(agent, name);

@@ -54,12 +54,13 @@ export class Enrollment {
 
   /**
    * Registers an agent and issues its certificate. The caller must have checked the join token. An existing agent may
-   * join again with the same key, which renews its certificate and its rights.
+   * join again with the same key, which renews its certificate and updates its permission to read Ingress Secrets.
    */
   async join(request: AgentJoinRequest): Promise<AgentJoinResponse> {
     const { datastore, client, ca, log } = this.#options;
     const { nodeName: name, publicKeyPem: publicKey } = request;
-    // This throws if a node runs a release that is too old to support agents.
+    // Record that the cluster now stores agent records. This throws if any node runs a release that is too old to
+    // support agents.
     await markFormatInUse(client, "agents");
     // Validate the key by issuing a throwaway certificate, so that a request with an unusable key does not reserve the
     // name.
@@ -87,8 +88,8 @@ export class Enrollment {
     const stored = await registry.read(name);
     if (stored !== undefined) {
       const record = { ...stored.record, ingress };
-      // A different key means that another agent has just taken this name. That can happen despite `claimName`, if the
-      // other agent joined through a server of an earlier release, which does not lock names.
+      // If the keys differ, another agent has just taken this name. `claimName` normally prevents that with a lock, but
+      // the other agent may have joined through a server of an earlier release, which does not take the lock.
       if (record.publicKeyPem !== publicKeyPem) throw busyError();
       if (ingress !== stored.record.ingress && !(await registry.replace(stored, record))) throw busyError();
       return record;

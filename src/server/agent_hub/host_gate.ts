@@ -18,13 +18,14 @@ export interface HostGateOptions extends Pick<Env, "clock" | "log"> {
 }
 
 /**
- * The maximum time that data spends in transit. Data that arrives within this time of a probe's start may have been
- * sent before the probe, so it does not prove that the host is alive.
+ * The longest time that data is assumed to take from an agent to this server. A probe checks whether a host is alive by
+ * waiting for data from it. The probe ignores data for this long at first, because the host may have sent that data
+ * just before it died.
  */
 const inTransitMs = 1000;
 /**
- * How long to wait for data from a connected host, to see whether it is alive. This is long enough for a ping to arrive
- * after `inTransitMs`, and well below the agent's dial timeout.
+ * How long a probe waits for data. This must leave time for a ping to arrive after the initial `inTransitMs`. It must
+ * also be well below the agent's dial timeout, because the connecting host waits for the probe.
  */
 const probeMs = 4500;
 const probeStepMs = 100;
@@ -118,7 +119,8 @@ export class HostGate {
 
   /** Throws 503 if it is too early for `host` to replace the recorded host, which may still reconnect. */
   #requireGracePeriodOver({ name, clone }: AgentRecord, recordedHost: AgentHost, host: AgentHost): void {
-    // Refresh first: tunnels are also lost when their server fails, and that causes no change in the store.
+    // Update the states first, because they may be stale. They are normally updated when the registry changes, but a
+    // server that fails loses its tunnels without any change to the registry.
     this.#updateHostStates();
     const nowMs = this.#options.clock.monotonicMs();
     const { sinceMs = this.#startedMs, disconnectedAtMs = nowMs } = this.#hostStates.get(name) ?? {};

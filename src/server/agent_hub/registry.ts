@@ -1,6 +1,6 @@
 /**
- * Reads and writes the store keys that record the agents, the servers that each agent is connected to, and the pod CIDR
- * that each node has claimed (reserved).
+ * Stores and reads the agents' records, the list of agents connected to each server, and the pod CIDR claims. A claim
+ * reserves a pod CIDR for one node.
  */
 import { z } from "zod";
 import { sleep } from "../../env/clock.ts";
@@ -19,8 +19,9 @@ const tunnelsPrefix = `${prefix}tunnels/`;
  */
 const agentClaimsPrefix = `${prefix}cidrs/`;
 /**
- * The key prefix for the pod CIDR claims of nodes that are not agents. They are kept apart from the agents' claims,
- * because older releases delete an agent's claim only together with the agent, and so would never delete these.
+ * The key prefix for the pod CIDR claims of nodes that are not agents. These claims need a separate prefix because of
+ * older releases, which free a CIDR under `agentClaimsPrefix` only when they remove its agent. A claim there without an
+ * agent would never be freed.
  */
 const nonAgentClaimsPrefix = `${prefix}claims/`;
 const retryMs = 1000;
@@ -63,8 +64,8 @@ export interface PodCidrClaim {
 }
 
 /**
- * Maps each agent that is connected to one server to its host ID. The ID is undefined if that server's release does not
- * record host IDs.
+ * The agents that are connected to one server, as a map from agent name to host ID. The ID is undefined if the server's
+ * release does not record host IDs.
  */
 export type ConnectedAgents = ReadonlyMap<string, string | undefined>;
 
@@ -99,8 +100,8 @@ function unclaimedConditions(podCidr: string, staleClaim: PodCidrClaim | undefin
 }
 
 /**
- * An in-memory copy of the agent data in the store. It may lag behind the store. Only the methods whose names start
- * with `read` query the store itself. The methods throw StoreError.
+ * Reads and writes the agent data in the store. The synchronous methods use an in-memory copy, which may lag behind the
+ * store. The asynchronous methods access the store itself, and can throw StoreError.
  */
 export class AgentRegistry {
   readonly #store: Store;

@@ -7,8 +7,10 @@ import { holdAnnotation } from "../../kinds/storage/volume_hold.ts";
 import { AgentRestriction, type AgentRestrictionOptions } from "./restriction.ts";
 
 /**
- * A fake `client.get`. The "holder" of a replicated volume is the node with its primary copy, and the "standby" stores
- * its replica. The agent under test, "worker", holds the volume named "own". The server n1 holds all other volumes.
+ * A fake `client.get` that returns a replicated volume.
+ * - The volume's "holder" is the node with the primary copy, and its "standby" is the node with the replica.
+ * - The agent under test is named "worker". It is the holder of the volume named "own".
+ * - The server n1 is the holder of all other volumes.
  */
 const get = async (_: unknown, { name }: { name: string }) => replicatedVolume(name === "own" ? "worker" : "n1");
 const restriction = new AgentRestriction({ client: () => ({ get }) } as unknown as AgentRestrictionOptions);
@@ -91,8 +93,8 @@ describe("an agent's write to its own replicated volume", () => {
   });
 });
 
-// A "group" is a set of volumes that change their holder together. A "promotion" is such a change, and its `followers`
-// are the group's other volumes.
+// A "promotion" makes another node the holder of a volume. A "group" is a set of volumes that are promoted together. A
+// promotion's `followers` are the other volumes in the group.
 describe("an agent's write to the group or promotion field of its own volume", () => {
   const group = ["foreign", "own", "pv"];
   const promotion = (volume: string) => ({ from: "n1", at: "", kind: "switchover", followers: [{ volume }] });
@@ -131,7 +133,8 @@ describe("an agent's write to the group or promotion field of its own volume", (
   );
 });
 
-// The hold annotation blocks pods from using a volume during a move or a restore. It is unrelated to the holder.
+// The hold annotation blocks pods from using a volume during a move or a restore. Despite its name, it has nothing to
+// do with a replicated volume's holder.
 test("an agent can resize its local volume, but cannot change its hold annotation, node or path", async () => {
   const old = localVolume("worker");
   expect(await validateUpdate(old, localVolume("worker", { capacity: { storage: "2Gi" } }))).toBe("allowed");

@@ -1,7 +1,6 @@
 /**
- * The admission plugin for agents, which applies in addition to NodeRestriction. An agent may write only the volumes on
- * its own disk. It must not be able to attract other nodes' pods, because it can read the Secrets of the pods that it
- * runs.
+ * Restricts what agents can write, in addition to NodeRestriction. An agent may write only the volumes on its own disk.
+ * It also must not be able to get other nodes' pods scheduled to itself, because it could then read their Secrets.
  *
  * For a replicated volume, the holder is the node with the primary copy, and the standby is the node with the replica.
  * A promotion makes another node the holder. A group is a set of volumes that fail over together.
@@ -74,8 +73,9 @@ export class AgentRestriction implements AdmissionPlugin {
   }
 
   /**
-   * Removes stale entries from the declared-taints annotation, which lists the taints that the agent may remove. This
-   * runs for every Node write, not only an agent's, so that the annotation changes together with the taints.
+   * The declared-taints annotation lists the taints that the agent may remove. If a write removes one of those taints,
+   * this method removes it from the annotation too. It runs for Node writes by any user, so that the annotation never
+   * lags behind the taints.
    */
   mutate(request: AdmissionRequest): void {
     const { kind, object, identity } = request;
@@ -142,7 +142,8 @@ export class AgentRestriction implements AdmissionPlugin {
       return `can only use the pod CIDR ${podCidr}`;
     const problem = await this.#addressesProblem(agent, node, old);
     if (problem !== undefined || old !== undefined) return problem;
-    // A server of an earlier release may have taken the CIDR while this agent had no Node.
+    // The Node is being created. While it did not exist, a server running an earlier release may have taken this
+    // agent's pod CIDR.
     const { items } = await this.#options.client().list(nodeKind);
     const conflictingNode = items.find(({ metadata, spec }) => metadata.name !== agent && spec.podCIDR === podCidr)
       ?.metadata.name;
@@ -202,7 +203,8 @@ export class AgentRestriction implements AdmissionPlugin {
       return "can only create a replicated volume without a standby, a group or a promotion";
     const claim = await this.#find(persistentVolumeClaimKind, { namespace, name });
     if (claim !== undefined && claim.metadata.uid === uid && selectedNodeOf(claim) === agent) return undefined;
-    // Without an existing claim, allow only a volume that the image of one of the agent's Compose services declares.
+    // The claim may be missing only if the volume backs a Dockerfile VOLUME path of a Compose service that runs on this
+    // agent.
     const service = imageVolumeOf(volume)?.service ?? "";
     const isForImageVolumePath =
       name.startsWith(`${service}.`) && this.#options.index.runsComposeService(agent, namespace, service);
@@ -212,8 +214,8 @@ export class AgentRestriction implements AdmissionPlugin {
   }
 
   /**
-   * Checks changes to a replicated volume's group and promotion. The leader applies a promotion to every volume listed
-   * in `followers`, so an agent must not be able to list other nodes' volumes there.
+   * Checks changes to a replicated volume's group and promotion. `promotion.followers` lists the group's other volumes,
+   * and the leader promotes all of them. An agent therefore must not be able to list another node's volumes there.
    */
   async #groupProblem(agent: string, volume: Volume | undefined, old: Volume): Promise<Problem> {
     const [before, after] = [replicaRecordOf(old), volume && replicaRecordOf(volume)];
@@ -301,9 +303,9 @@ function volumeProblem(agent: string, volume: Volume | undefined, old: Volume): 
   });
   if (!isStoredOn(agent, old) && !equalJson([metadataOf(volume), volume.spec], [metadataOf(old), old.spec]))
     return "can only report a conflict on another node's volume";
-  // Agents must not change the hold annotation, which marks a move or restore in progress. While it is set, the API
-  // allows the volume's node to change. It also contains pod manifests, which are later created with an administrator's
-  // rights.
+  // The hold annotation marks a move or restore in progress. Agents must not change it, for two reasons. While a volume
+  // has the annotation, the API allows the volume's node to change. The annotation also contains pod manifests, and
+  // those pods are later created with an administrator's rights.
   if (volume.metadata.annotations?.[holdAnnotation] !== old.metadata.annotations?.[holdAnnotation])
     return "cannot change the hold on a volume";
   const isSame = equalJson({ ...volume.spec, capacity: null }, { ...old.spec, capacity: null });

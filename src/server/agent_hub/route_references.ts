@@ -4,7 +4,10 @@ import { ObservedRoutes } from "../../ingress/observed_routes.ts";
 import type { WatchOptions } from "../../ingress/on_demand_watcher.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
 
-/** Computes the routes in the same way as an agent's proxy, so that both agree on which objects are needed. */
+/**
+ * Tracks which Secrets and ConfigMaps the routes refer to. It computes the routes with the same code as the ingress
+ * proxy on an agent, so the server and the agent agree on which objects the agent needs.
+ */
 export class RouteReferences {
   readonly #routes: ObservedRoutes;
   readonly #listeners = new Set<() => void>();

@@ -93,9 +93,9 @@ export class RouteSecrets {
   }
 
   /**
-   * Serves a watch of one Secret. Sends the current state and then each change, regardless of the requested
-   * resourceVersion, because a route change can alter the served data without changing the Secret's version. The watch
-   * ends when no route refers to the Secret.
+   * Serves a watch of one Secret. Always sends the current state first, and then each change. The requested
+   * resourceVersion is ignored, because a route change can alter the filtered data without changing the Secret's
+   * version. The watch ends when no route refers to the Secret.
    */
   #watch(target: Target): Response {
     const { references, clock } = this.#options;

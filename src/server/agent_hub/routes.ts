@@ -86,7 +86,10 @@ export function withAgentRoutes(api: HttpHandler, options: AgentRoutesOptions): 
     return registry.onChange(check);
   };
 
-  /** Calls `revoke` once a host other than `hostId` is admitted as this agent. Returns a function that unsubscribes. */
+  /**
+   * Calls `revoke` when another host takes this agent's identity over from the host `hostId`. Returns a function that
+   * unsubscribes.
+   */
   const onHostReplaced = ({ name, host: initialHost }: AgentRecord, hostId: string, revoke: () => void) => {
     let lastHostId = initialHost?.id;
     const check = () => {

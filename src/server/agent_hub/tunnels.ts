@@ -22,8 +22,8 @@ export interface OpenTunnel {
 }
 
 /**
- * The minimum time between writes of the agent list, so that the writes are batched when all agents reconnect after a
- * restart.
+ * The minimum time between two writes of this server's list of connected agents to the store. It batches the writes
+ * when all agents reconnect after a restart.
  */
 const publishEveryMs = 250;
 const retryMs = 2000;
@@ -91,8 +91,8 @@ export class AgentTunnels {
   /** The URL of another server that can reach the agent. */
   forwardingUrlFor(agent: string): string | undefined {
     const { registry, servers, nodeName } = this.#options;
-    // Do not forward while the store still lists this server as connected to the agent. Other servers then forward
-    // their requests here, so forwarding again could create a loop.
+    // Just after a tunnel closes, the store may still list this server as connected to the agent. Other servers keep
+    // forwarding their requests here during that time, so do not forward to them, which could create a loop.
     if (registry.agentsConnectedTo(nodeName).has(agent)) return undefined;
     const server = this.serversOf(agent).find((name) => name !== nodeName);
     return server === undefined ? undefined : servers.urlOf(server);

@@ -1,6 +1,8 @@
 /**
- * Authorizes the volume operations that an agent calls on other nodes. A call is allowed if the agent has the volume's
- * primary copy (holder) or replica (standby), or if a server is moving the volume to or from the agent.
+ * Authorizes the volume operations that an agent (a worker node) calls on other nodes. A call is allowed if:
+ * - the agent is the volume's "holder", which has the primary copy;
+ * - the agent is the volume's "standby", which has the replica; or
+ * - a server is moving the volume to or from the agent.
  */
 import { z } from "zod";
 import type { NodeOperationRequest } from "../../additions/wherry_api/storage/node_operations.ts";
@@ -19,8 +21,8 @@ const delegatedOperations: ReadonlyMap<string, readonly string[]> = new Map([
   ["move-discard", ["directory-inspect"]],
 ]);
 /**
- * The operations that any agent may call. They list volume names and epochs (counters of holder changes), from which a
- * node detects that its copy is stale.
+ * The operations that any agent may call. They report each volume's name and epoch, a counter that increases whenever
+ * the holder changes. A node compares epochs to detect that its own copy is stale.
  */
 const unrestrictedOperations: ReadonlySet<string> = new Set(["replica-volumes", "replica-status"]);
 
@@ -40,8 +42,8 @@ export class AgentVolumeCalls {
   }
 
   /**
-   * Runs an operation on an agent by calling `send`. Until the response ends, the agent may call the operations that
-   * `delegatedOperations` lists for it.
+   * Runs `request` on an agent by calling `send`. Until the response ends, the agent may call the operations that
+   * `delegatedOperations` lists under `request.operation`.
    */
   runWithDelegation(
     request: NodeOperationRequest,

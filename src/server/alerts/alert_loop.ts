@@ -58,7 +58,10 @@ class AlertLoop {
   readonly #options: AlertOptions;
   readonly #events: EventRecorder;
   readonly #notifier: Notifier;
-  /** The ConfigMap's data as JSON; "" if it does not exist, and undefined before it is read. */
+  /**
+   * The ConfigMap's data as JSON. The value is undefined until the ConfigMap has been read, and "" if the ConfigMap
+   * does not exist.
+   */
   #storedJson: string | undefined;
   #report: AlertReport = { state: undefined, problem: undefined, testResult: undefined };
   #invalidSecretVersion = "";

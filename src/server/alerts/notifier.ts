@@ -23,8 +23,8 @@ interface Delivery {
 
 const [minBackoffMs, maxBackoffMs] = [30_000, 600_000];
 /**
- * How long deliveries to a target may fail before the failure counts as persistent. The alert loop then stops sending
- * heartbeats to the user's external monitor, which makes that monitor raise an alarm.
+ * A target's failure counts as persistent once its deliveries have failed for this long. The alert loop then stops
+ * sending heartbeats to the user's external monitor, so that the monitor raises an alarm instead.
  */
 const persistentFailureMs = 600_000;
 

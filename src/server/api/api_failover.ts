@@ -19,8 +19,8 @@ export interface ApiFailoverOptions extends Pick<Env, "clock" | "log"> {
 }
 
 /**
- * The timeout of a request to another server. It is longer than a server waits for a quorum, so that a lost quorum is
- * reported as such instead of as a timeout.
+ * The timeout of a request to another server. It exceeds the time for which that server waits for a quorum. If quorum
+ * is lost, the client therefore gets the server's quorum error instead of a timeout.
  */
 const requestTimeoutMs = 15_000;
 const checkEveryMs = 1000;

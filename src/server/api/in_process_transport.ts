@@ -10,7 +10,10 @@ export function inProcessTransport(
   core: ApiCore,
   identity: Identity,
   fieldManager: string,
-  /** The leader's term. If set, writes are rejected once another term has begun. */
+  /**
+   * The Raft term in which the calling server became the leader. If set, writes are rejected once another term has
+   * begun.
+   */
   term?: number,
 ): Transport {
   return {

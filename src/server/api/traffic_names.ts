@@ -22,8 +22,8 @@ type NamedPeer = Extract<TrafficPeer, { readonly name: string }>;
 type ConnectionStats = NodeTraffic["calls"][number];
 
 /**
- * Returns the flows, busiest first. Peers in namespaces that are not visible become "hidden", and flows without any
- * visible peer are omitted.
+ * Returns the flows, busiest first. If `isVisible` is false for a peer's namespace, the peer is replaced with `{ kind:
+ * "hidden" }`. A flow is omitted unless at least one end is a visible workload or Service.
  */
 export function resolveTrafficFlows(
   reports: readonly NodeTraffic[],

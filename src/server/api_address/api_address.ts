@@ -52,6 +52,8 @@ export async function openApiAddress(
   await link.release();
   const problem = await link.whyCannotAnnounce();
   if (problem === undefined) return link;
+  // A problem is fatal only for a newly configured address. If the server has started with this address before, it
+  // starts anyway.
   if ((await previousAddress(config, env)) !== apiAddress)
     throw new ConfigError(`cannot use --api-address ${apiAddress}: ${problem}`);
   env.log.error("this server cannot hold the API address", { address: apiAddress, problem });
@@ -116,8 +118,9 @@ export async function startApiAddress(
         const atMs = clock.monotonicMs();
         if (mac !== holderCheck.mac) holderCheck = { mac, atMs: Number.NEGATIVE_INFINITY, failures: 0 };
         const current = holderCheck;
-        // Verify that the host that holds the address serves this cluster's API. Retry soon after the first failure,
-        // because that host may be a server that was shutting down.
+        // Verify that the host that holds the address serves this cluster's API. The first failure may only mean that
+        // the host is a server that is shutting down, so check again soon, and log an error only from the second
+        // failure on.
         if (atMs - current.atMs < (current.failures === 1 ? 2 * requestTimeoutMs : verifyHolderEveryMs)) return;
         current.atMs = atMs;
         checkUrlResponds(`https://${address}:${config.httpsListenPort}/cacerts`).then(

@@ -36,8 +36,8 @@ const staleQuorumMs = 800;
  */
 const quorumTimeoutMs = 5000;
 /**
- * The ticks at which the address is announced, counted from when it was taken. There are several because neighbours may
- * miss an announcement.
+ * After taking the address, the server sends gratuitous ARP at these ticks. It does so several times, because a
+ * neighbour may miss a packet.
  */
 const announceAtTicks: ReadonlySet<number> = new Set([0, 1, 5, 25]);
 
@@ -61,9 +61,9 @@ function shouldHold(state: ElectionState): boolean {
   const { rank, serverCount, sinceQuorumMs, conflicts } = state;
   if (!state.isEligible || sinceQuorumMs > quorumTimeoutMs) return false;
   if (!state.isHolding) return state.isOnNetwork && state.unclaimedMs >= takeAfterMs + rank * tickMs;
-  // If two servers hold the address, only one of them must release it. Each server therefore tolerates a different
-  // number of conflicting polls. Servers that have recently reached a quorum keep the address longest. Ties go to the
-  // lower rank.
+  // If two servers hold the address, they must not both release it. Each server therefore waits for a different number
+  // of conflicting polls before it gives up. A server that has recently reached a quorum waits longer than a server
+  // that has not. If both have, or neither has, the server with the lower rank waits longer.
   const conflictsAllowedByRank = 2 * (serverCount - 1 - rank);
   return (
     conflicts <= (sinceQuorumMs < staleQuorumMs ? conflictsAllowedByRank + 2 * serverCount - 1 : conflictsAllowedByRank)

@@ -92,7 +92,7 @@ export async function openNodeBuilds(
       "build-context": async (body) => {
         const { piece, ...sender } = writeContext.request.parse(body);
         await queue.writeContextPiece(sender, piece);
-        // Count the received bytes towards the next memory garbage collection.
+        // Report the chunk's size, so that the JavaScript garbage collector runs periodically during a large upload.
         env.collectTransferGarbage?.(pieceBytes);
         return {};
       },

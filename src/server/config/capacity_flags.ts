@@ -84,8 +84,8 @@ export function checkReserved(settings: NodeSettings, host: HostInfo): void {
 
 /**
  * Returns the limits of the cgroup that contains all pods, or undefined if no CPU or memory is reserved. As in the
- * kubelet, the eviction threshold is not subtracted from the memory limit, so that pods are evicted before the OOM
- * killer acts.
+ * kubelet, the memory limit is capacity minus reservations, and ignores the eviction threshold. Pods therefore reach
+ * the eviction threshold first, and are evicted before the OOM killer acts.
  */
 export function podsCgroupLimitsOf(settings: NodeSettings, host: HostInfo) {
   const { reserved } = settings;

@@ -69,8 +69,8 @@ export interface Config extends AddressSettings, NetworkSettings {
   /** How reads are made linearizable (store/DESIGN.md). */
   readonly storeReads: "quorum" | "lease";
   /**
-   * How to recover from a corrupt single-server store ("snapshot") or from lost quorum ("majority"). If absent, a
-   * corrupt store fails the start, and a server without quorum waits.
+   * The disaster recovery mode: "snapshot" for a corrupt single-server store, or "majority" for a lost quorum. Without
+   * this setting, a server with a corrupt store fails to start, and a server without quorum waits.
    */
   readonly recover?: "snapshot" | "majority" | undefined;
   /** The arguments for `wherry restore`, which runs at startup if the data directory has no store. */

@@ -34,8 +34,8 @@ const endpoint = z
 
 const wholeSecondsError = "must be a whole number of seconds from 0 to 999999999, such as 30";
 /**
- * The schema of a toleration time. It avoids z.coerce, which would read an empty value as 0 and so evict pods
- * immediately.
+ * The schema of the --default-*-toleration-seconds flags. It does not use z.coerce, because that would turn an empty
+ * value into 0, and pods would be evicted immediately.
  */
 const tolerationSeconds = z
   .union([z.string(), z.number()], { error: wholeSecondsError })

@@ -226,8 +226,9 @@ export function readSettings<T>(
   const ownConfigPath = flags.config ?? variables.config;
   const path = ownConfigPath ?? inherited.config;
   const file = typeof path === "string" ? fromFile(command, path, sources.readYaml) : {};
-  // If the --config path is inherited from the installed service, that service's settings override the file. If this
-  // process sets --config itself, the file overrides the service's settings.
+  // The precedence of the file depends on who set --config:
+  // - The installed service set it: the service's settings override the file.
+  // - This process set it: the file overrides the service's settings.
   const fileAndInherited = ownConfigPath === undefined ? { ...file, ...inherited } : { ...inherited, ...file };
   const merged: Record<string, unknown> = { ...sources.defaults, ...fileAndInherited, ...variables, ...flags };
   const storedSourceOf = (name: string) =>

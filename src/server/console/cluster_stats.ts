@@ -59,16 +59,16 @@ export function clusterStats(options: ClusterStatsOptions): StatsService {
   return {
     async forecast(maySeeSecrets) {
       const startMs = options.clock.now();
-      // `silent` lists the nodes that returned no report. The legacy paths are used because older nodes serve only
-      // those.
+      // Use the legacy path, because nodes of earlier releases do not serve the new path. `silent` lists the nodes that
+      // returned no report.
       const [{ reports, silent }, certificates] = await Promise.all([
         queryNodes(options, legacyForecastPath, NodeForecastResponse),
         servedCertificates(options, { ...fromCache, isVisible: maySeeSecrets }),
       ]);
       const endMs = options.clock.now();
       /**
-       * Returns how far a node's clock is ahead of this server's. Returns 0 if the node's time lies between the start
-       * and the end of the request.
+       * Returns how far a node's clock is ahead of this server's clock (negative if it is behind). The node read its
+       * clock at some point during the request, so any time in that interval counts as 0.
        */
       const aheadMs = (nodeTimeMs: number) => nodeTimeMs - Math.min(endMs, Math.max(startMs, nodeTimeMs));
       const nodes = reports.map(({ name, report }) => ({ name, ...report, clockAheadMs: aheadMs(report.nowMs) }));

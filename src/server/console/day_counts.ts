@@ -54,7 +54,7 @@ export class DayCounts {
 
   /**
    * Returns a time series for each counter whose key starts with `prefix`. Each series is named after its key without
-   * the prefix. It has `steps` buckets of `stepMinutes` each, and the last bucket ends at `minute`.
+   * the prefix. It has `stepCount` buckets of `stepMinutes` each, and the last bucket ends at `minute`.
    */
   timeSeries(prefix: string, minute: number, stepMinutes: number, steps: number): CountSeries[] {
     return [...this.#increases].flatMap(([key, minutes]) => {

@@ -4,8 +4,8 @@ import { dayMinutes } from "./day_counts.ts";
 /** An estimate needs more than this many samples. There is one sample per minute. */
 const minSamples = 10;
 /**
- * The number of samples needed for a single linear regression over all of them. With fewer samples, one image pull
- * would dominate the slope.
+ * The minimum number of samples for fitting one line through all samples. With fewer samples, one image pull would
+ * dominate the slope.
  */
 const minSamplesForSingleFit = 120;
 
@@ -22,9 +22,9 @@ export class DiskGrowth {
   }
 
   /**
-   * Returns the disk's growth as the least-squares slope over the last day, so that a temporary file has little effect.
-   * In the first two hours, splits the samples into thirds and returns the lowest slope, so that only sustained growth
-   * is reported.
+   * Estimates the daily growth in disk usage. It uses the least-squares slope of the last day's samples, so that a
+   * temporary file has little effect. With less than two hours of samples, it computes a slope for each third of the
+   * samples and returns the lowest. This way, a single spike is not reported as growth.
    */
   bytesPerDay(): number | undefined {
     const points = [...this.#available];

@@ -36,7 +36,7 @@ test("a server without quorum serves everything that the console reads", async (
       expect([path, (await get(path)).status]).toEqual([path, status]);
     for (const path of ["/wherry/v1/forecast", "/wherry/v1/outlook"])
       expect(await (await get(path)).json()).toMatchObject({
-        // The nodes that did not respond.
+        // `silent` lists the nodes that did not respond.
         silent: expect.arrayContaining(["n2", "n3"]),
         certificates: [{ name: "the authority of the cluster" }],
       });

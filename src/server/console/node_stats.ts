@@ -50,7 +50,7 @@ export class NodeStatsRecorder {
   readonly #restarts = new DayCounts();
   readonly #requests = new DayCounts();
   readonly #bytesWritten = new DayCounts();
-  /** The growth of each file system. The key is the file system's total size in bytes, which serves as its ID. */
+  /** The usage growth of each file system. File systems are identified by their total size in bytes. */
   readonly #growth = new Map<number, DiskGrowth>();
   #disks: readonly (FileSystemStats & { readonly path: string })[] = [];
   #sampling: Promise<void> | undefined;

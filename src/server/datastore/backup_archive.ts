@@ -21,8 +21,8 @@ export interface BackupSource {
 }
 
 /**
- * Streams a backup archive of the cluster's state and credentials. Starts with a consistent read, which ensures that
- * this server's copy of the store is current.
+ * Streams a backup archive of the cluster's state and credentials. The initial read of the kube-system namespace is a
+ * consistent read, so this server's copy of the store is up to date before it is archived.
  */
 export async function* streamBackupArchive(source: BackupSource, hasVolumeData?: boolean): AsyncGenerator<Uint8Array> {
   const { store, clock, client, config, ca, adminToken, encryption, version } = source;

@@ -38,8 +38,8 @@ export interface ScheduledBackupsOptions extends BackupDependencies {
 const pollMs = 15_000;
 const retryMs = 10 * 60_000;
 /**
- * The retry delay after an attempt failed because earlier backups are missing from the destination. It is short because
- * such an attempt writes nothing.
+ * The retry delay if an attempt failed because earlier backups are missing from the destination. Such an attempt writes
+ * nothing, so it is cheap to retry often.
  */
 const lostBackupsRetryMs = 60_000;
 /**
@@ -56,8 +56,10 @@ const stallTimeoutMs = 20 * 60_000;
 const heartbeatIntervalMs = 10 * 60_000;
 
 /**
- * Returns when the next backup is due, or undefined if it never is. `state.set` is a copy of `configuredAt`. If the two
- * differ, the state belongs to an earlier schedule and is ignored.
+ * Returns when the next backup is due, or undefined if none will ever be due.
+ *
+ * `state.set` holds the `configuredAt` time of the schedule that the state was written for. If it differs from
+ * `schedule.configuredAt`, the state belongs to an earlier schedule and is ignored.
  */
 export function dueAt(schedule: BackupSchedule, state: BackupState | undefined, timeZone: string): number | undefined {
   if (state?.set !== schedule.configuredAt) return Date.parse(schedule.configuredAt);
@@ -236,7 +238,8 @@ class Scheduler {
     const { configuredAt, to } = schedule;
     const problem = `on ${nodeName}: ${describeError(error)}`;
     const due = previousState?.set === configuredAt ? previousState.due : configuredAt;
-    // Changing the schedule resets the state, so fall back to the time in the last archive's name.
+    // Find the time of the last successful backup. The state loses this time when the schedule is changed, so fall back
+    // to the timestamp in the last archive's file name.
     const last = previousState?.last ?? parseBackupName((await lastArchive(client, to)) ?? "")?.created;
     // `checked`, `checkedPart` and `checkProblem` describe the last integrity check of the volume data.
     const { file, kept, volumeProblem, checked, checkedPart, checkProblem } = previousState ?? {};

@@ -87,6 +87,7 @@ export async function openEmbeddedDatastore(
     recover: config.recover === "snapshot" ? "snapshot" : undefined,
     onFailure: env.onFatalError,
   };
+  // Quorum recovery, if requested, makes this server the only member of a new cluster.
   const founder = { ...ownMemberDetails(config), publicKey: identity.publicKeySha256 };
   const cluster = await startWithQuorumRecovery(
     options,
@@ -140,8 +141,9 @@ async function rejectTakenName(sources: NameSources, name: string, publicKey: st
   const problem = await readNameProblem(sources, { name, role: "server", publicKey });
   if (problem === undefined) return;
   const message = recordedName ? `Cannot rename the server "${recordedName}": ${problem}` : problem;
-  // The message suggests a command that needs a running server. If this is the only server, explain how to start it.
-  // That case arises if a backup is restored on a host whose name belongs to an agent (worker node).
+  // `problem` suggests running `wherry member remove`, which needs a running server. If this is the only server, also
+  // tell the user how to start it. This happens if a backup is restored on a host that has the same name as an agent
+  // (worker node) in the backup.
   const isOnlyServer = sources.cluster?.members().length === 1;
   const advice = ". That command needs a running server, so start this server with another --node-name first";
   throw new ConfigError(isOnlyServer ? message + advice : message);

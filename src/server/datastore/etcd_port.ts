@@ -32,7 +32,7 @@ const singleServerRemovalCheckIntervalMs = 5000;
 
 export interface EtcdPort {
   readonly port: number;
-  /** The background task that renews the certificate. It resolves after the signal is aborted. */
+  /** The loops that renew the certificate and disconnect removed servers. Resolves after the signal is aborted. */
   readonly renewalTask: Promise<void>;
   close(): Promise<void>;
 }
@@ -112,7 +112,7 @@ export async function loadEtcdCredentials(
   const caPath = `${dataDir}/pki/etcd/ca.crt`;
   const ca = new TextEncoder().encode(issuer.certificatePem);
   // If ca.crt is missing or differs, delete the server and client certificates, because another CA may have signed
-  // them. ca.crt is written last, so a matching file proves that they are from this CA.
+  // them. ca.crt is written only after both certificates, so if it matches, both were signed by the current CA.
   const isSameCa = (await disk.exists(caPath)) && Buffer.compare(await disk.readFile(caPath), ca) === 0;
   if (!isSameCa) for (const name of ["server", "client"]) await disk.remove(`${dataDir}/pki/etcd/${name}.crt`);
   const options = { disk, random, dataDir, nowMs: clock.now() };

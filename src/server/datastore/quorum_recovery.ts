@@ -17,11 +17,11 @@ export interface QuorumRecoveryOptions {
 }
 
 /**
- * Starts the store. With `--recover majority`, if no quorum forms within 30 seconds, the store continues as a
+ * Starts the store. If `--recover majority` is given and no quorum forms within 30 seconds, the store continues as a
  * single-server cluster, and logs which writes may be lost.
  *
- * The flag takes effect only once. To use it again, first start the server without it. Otherwise, a flag left
- * in a unit file would split the cluster the next time that all servers start.
+ * The flag takes effect only once, because a flag that was forgotten in a unit file could split the cluster at a later
+ * restart. To use the flag again, first start the server once without it.
  */
 export async function startWithQuorumRecovery(
   options: EmbeddedStoreOptions,

@@ -36,7 +36,7 @@ export interface BackupDependencies extends Pick<Env, "clock" | "log" | "disk" |
 export interface BackupAttempt {
   readonly schedule: BackupSchedule;
   readonly signal: AbortSignal;
-  /** The state after the schedule's previous backup. */
+  /** The status of the volume backups after the schedule's previous run. */
   readonly previousState?: VolumeState | undefined;
   /** Call this whenever data was transferred, so that the attempt is not treated as stalled. */
   readonly reportProgress: () => void;
@@ -66,8 +66,8 @@ export async function runScheduledBackup(
   const destination = destinationAt(to, s3, dependencies, signal);
   const encryption =
     "passphrase" in encryptionKey ? { ...encryptionKey, workFactor: lowScryptWorkFactor } : encryptionKey;
-  // Reports progress every minute while `work` runs, so that the attempt is not treated as stalled. Use it for work by
-  // other nodes and by restic, which can be silent for a long time and has its own timeouts.
+  // Reports progress every minute while `work` runs, so that the attempt is not treated as stalled. Use it to wait for
+  // other nodes or for restic. They can go a long time without reporting progress, and they enforce their own timeouts.
   const withKeepAlive = async <T>(work: Promise<T>): Promise<T> => {
     const done = new AbortController();
     void (async () => {

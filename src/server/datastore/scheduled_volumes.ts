@@ -23,8 +23,8 @@ export interface ScheduledVolumesOptions extends Pick<VolumeBackupOptions, "clie
 const nodeWaitMs = 120_000;
 
 /**
- * Prepares the backup of volume data. Call this before the archive of objects is taken, and call `save` on the result
- * after the archive is stored.
+ * Prepares the backup of volume data. Call this before the Kubernetes objects are archived, and call `save` on the
+ * result after the archive is stored.
  */
 export async function prepareScheduledVolumes(options: ScheduledVolumesOptions) {
   const { schedule, signal } = options;

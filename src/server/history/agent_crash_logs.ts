@@ -1,6 +1,6 @@
 /**
- * Records the last log lines of containers that crash on agents (worker nodes). The leader does this for them, because
- * agents cannot write to the store.
+ * Records the last log lines of containers that crash on agents (worker nodes). This runs on the leader, because agents
+ * cannot write to the store.
  */
 
 import type { KubeletLookup } from "../../additions/wherry_api/node/kubelet_request_handler.ts";

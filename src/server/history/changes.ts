@@ -38,7 +38,7 @@ export function recordChanges(store: Store, { clock, log }: Pick<Env, "clock" | 
       lastMs: clock.now(),
       uid: `${uid}/${generation}`,
       count: 1,
-      // The count of earlier events that were merged into this entry.
+      // `before` counts earlier occurrences of the event. A change is always a new event.
       before: 0,
     };
     storeHistoryRecord(store, leases, event).catch((error: unknown) =>

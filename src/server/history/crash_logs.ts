@@ -102,7 +102,7 @@ async function recordCrash(
     lastMs: finishedMs,
     uid: `${uid}/${status.name}`,
     count: Math.max(1, status.restartCount + (status.state?.terminated === undefined ? 0 : 1)),
-    // The count of earlier events that were merged into this entry.
+    // `before` counts the earlier events that were merged into this entry. A crash record has none.
     before: 0,
     lastLines: await readLastLines(options, { namespace, name, uid }, status, signal).catch(() => []),
   };

@@ -134,8 +134,8 @@ test(
       await createNamespaceWithCrash("print", "first");
       expect((await read()).lines).toBe("first");
       await deleteNamespace();
-      // Do not query the history until the namespace is deleted, so that the server first sees this crash record after
-      // its namespace is gone.
+      // Do not query the history between this crash and the namespace's deletion. The server then first sees the crash
+      // when the namespace is already gone.
       await createNamespaceWithCrash("print", "second");
       await deleteNamespace();
       expect((await read()).lines).toBe("second");

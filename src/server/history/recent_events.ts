@@ -43,8 +43,8 @@ export async function readNamespaces(client: Client): Promise<ReadonlyMap<string
 }
 
 /**
- * Parses the records, and adds the UID of each record's namespace. The UID is "" if that namespace has been deleted. A
- * namespace that is newer than the record was re-created under the same name, so its UID is not used.
+ * Parses the records, and adds the UID of each record's namespace. The UID is "" if that namespace has been deleted,
+ * even if a new namespace with the same name has been created since.
  */
 async function withNamespaceUids(client: Client, store: Store, records: readonly KeyValue[]): Promise<HistoryEvent[]> {
   if (records.length === 0) return [];

@@ -19,7 +19,7 @@ test.each([
   const dialer = await openNode(dialerIdentity, [movedIdentity.publicKeySha256]);
   const link = linkWithFallbackAddresses({ open: async () => dialer.network }, { peerPort: 2380, server });
   const network = await link.open({ listen: undefined, identity: dialerIdentity, clusterId: () => 7n }, unusedHandler);
-  // No process listens on this address.
+  // Give the peer an outdated address on which no process listens, so that only a fallback address can work.
   network.setPeers([
     { publicKey: movedIdentity.publicKeySha256, addresses: [`127.0.0.9:${moved.network.port}`], name },
   ]);

@@ -1,7 +1,7 @@
 /**
- * Adds fallback addresses for connecting to the other cluster members. A member is identified by its key, and its
- * recorded address may be out of date. If all addresses change at once, for example after a router is replaced, the
- * members could not find each other. Each member is therefore also tried at its hostname and at the host in --server.
+ * Adds fallback addresses for connecting to the other cluster members: the member's hostname, and the host in --server.
+ * These let the members find each other even if all recorded addresses become stale at once, for example after a router
+ * is replaced. Trying a wrong address is harmless, because a member is identified by its key.
  */
 import type { PeerLink, PeerTarget } from "../../env/peer_link.ts";
 

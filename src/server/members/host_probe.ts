@@ -5,8 +5,9 @@ import type { Dialer } from "../../node/host.ts";
 const probeTimeoutMs = 500;
 
 /**
- * Returns true if a host does not respond at all, because it has lost power or its network. Returns false if the host
- * refuses the connection: in that case only `wherry up` has exited or is restarting, and the pods are still running.
+ * Returns true if a host does not respond at all, for example after it has lost power or its network. Returns false if
+ * the host accepts or refuses the connection. A refusal means that the Wherry process is down, but the host and its
+ * pods are still running.
  */
 export async function isHostUnreachable(
   { dialer, clock }: { readonly dialer: Pick<Dialer, "connect">; readonly clock: Clock },

@@ -15,9 +15,9 @@ const token = formatJoinToken({
 const grant = { clusterId: "1", memberId: "2", members: [] };
 
 /**
- * Joins a fake server that sends the given responses in order, and then repeats the last response. `unansweredRequests`
- * is the number of initial requests that get no response. Returns the number of join requests and the outcome, which is
- * the response as JSON or the error message.
+ * Runs a join against a fake server. The server ignores the first `unansweredRequests` requests, then sends the given
+ * responses in order, repeating the last one. In the result, `outcome` is the join response as JSON, or the error
+ * message if the join failed.
  */
 async function join(
   responses: { readonly cacerts?: (() => Response)[]; readonly join?: (() => Response)[] },

@@ -1,7 +1,6 @@
 /**
  * Joins a server, a witness (which only votes in Raft) or an agent to a cluster. The joining node authenticates with a
- * token, and verifies the cluster by the CA hash in that token. The cluster's response to an accepted request is called
- * a grant.
+ * token, and verifies the cluster by the CA hash in that token.
  */
 import type { z } from "zod";
 import { caHash, type JoinRole, parseJoinToken } from "../../additions/wherry_api/cluster/bootstrap_token.ts";

@@ -30,7 +30,8 @@ export async function createJoinToken(
   { client, clock, random, ca }: TokenOptions & Pick<Env, "random"> & { readonly ca: KeyPair },
   { ttlSeconds, description, role }: JoinTokenRequest,
 ): Promise<GrantedToken> {
-  // Record that the cluster now has tokens that are bound to a role, because older releases do not understand them.
+  // Older releases do not understand tokens that are bound to a role, so first record that the cluster uses this
+  // format. This throws if a node runs such a release.
   if (role !== undefined) await markFormatInUse(client, "role-bound-tokens");
   const characters = (length: number) => randomTokenCharacters(length, (count) => random.bytes(count));
   const [id, secret] = [characters(6), characters(16)];

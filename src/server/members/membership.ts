@@ -93,6 +93,7 @@ export function createClusterService(options: ClusterServiceOptions): ClusterSer
   };
 }
 
+/** Awaits `work`, and converts a StoreError into a StatusError for the API client. */
 export async function withStatusErrors<T>(work: Promise<T>): Promise<T> {
   try {
     return await work;
@@ -145,7 +146,7 @@ export async function logLeaderChanges(
     // normal election finishes between two checks.
     const isStable = currentLeader === previousLeader || leaderId !== 0n;
     previousLeader = currentLeader;
-    // A removed server reports its removal instead (removal.ts).
+    // Log nothing here if this server was removed from the cluster, because removal.ts reports that.
     if (currentLeader !== loggedLeader && isStable && !store.wasRemoved()) {
       loggedLeader = currentLeader;
       if (leaderId !== 0n) log.info("the cluster has a leader", { leader: nameOf(leaderId), term });
@@ -231,9 +232,9 @@ export function memberServers(store: ClusterStore, ownAddress: string): Servers 
       const { memberId } = store.status();
       if (member.id === memberId) return true;
       const fullDisks = store.fullDisks();
-      // Only the leader judges node health, so `memberId` is the leader's ID. A member with a full disk renews its
-      // Lease through the leader. Judge that member by its Lease, unless the leader's disk is full too and the renewal
-      // cannot work.
+      // A member with a full disk can still renew its Lease through the leader, so return undefined to make the caller
+      // check that Lease. If the leader's disk is full too, the renewal cannot work, so the connection state is used
+      // instead. (`memberId` is the leader's ID here, because only the leader checks node health.)
       if (fullDisks.has(member.id) && !fullDisks.has(memberId)) return undefined;
       return store.connections().some(({ id, connected }) => id === member.id && connected);
     },

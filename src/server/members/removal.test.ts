@@ -12,7 +12,8 @@ test("a removal is confirmed only if the other members keep rejecting this membe
   const removal = untilRemoved(member, { clock }, new AbortController().signal).then((result) => {
     isConfirmed = result;
   });
-  // A member can briefly appear removed, such as when all members start together.
+  // Other members can briefly reject a member that was not removed, for example when all members start together. So two
+  // rejections of 7 s, with a gap between them, must not confirm the removal.
   await clock.advance(7000);
   isRejected = false;
   await clock.advance(2000);

@@ -10,18 +10,18 @@ import { ConfigError } from "../config/settings.ts";
 
 const checkEveryMs = 1000;
 /**
- * The check interval in a single-member cluster. The only member cannot be removed, so it checks less often to reduce
- * idle wake-ups.
+ * The check interval in a single-member cluster. The only member cannot be removed, so a longer interval is enough, and
+ * it reduces idle wake-ups.
  */
 const singleMemberCheckEveryMs = 5000;
 /**
- * The number of consecutive checks that confirm a removal. Several are needed, because members that start together can
- * appear removed until their first election.
+ * How many consecutive checks must report a removal before it counts as confirmed. One check is not enough, because
+ * members that start together can appear to be removed until their first election.
  */
 const requiredChecks = 10;
 /**
- * The number of checks that confirm a removal after this member has applied it from the Raft log. The short delay lets
- * this server respond to the removal request before it exits.
+ * Replaces `requiredChecks` once this member has applied its own removal from the Raft log. The removal is then
+ * certain, and the checks only give this server time to respond to the removal request before it exits.
  */
 const requiredChecksOnceApplied = 2;
 

@@ -18,7 +18,10 @@ interface TokenFlags {
   readonly dataDir: string;
 }
 
-/** On a witness, which gets no certificates, this file stores the hash of the cluster's CA. */
+/**
+ * The file in which a witness (a member that only votes) stores the hash of the cluster's CA. A witness gets no
+ * certificates, so it has no ca.crt to compute the hash from.
+ */
 const caHashPath = (dataDir: string) => `${dataDir}/pki/ca.sha256`;
 
 /**
@@ -40,7 +43,7 @@ export function rejectJoinTokenWithoutServer({ token }: Pick<TokenFlags, "token"
 /**
  * Checks `--token` on a node that has already joined. If the token is unsuitable and will be ignored, returns a warning
  * and saves it for `wherry doctor`. Even a token for another cluster causes only a warning, because earlier releases
- * started with such a token.
+ * tolerated such a token, and the node must still start after an upgrade.
  */
 export async function checkTokenAfterJoin(flags: TokenFlags, disk: Disk): Promise<string | undefined> {
   const warning = await tokenWarning(flags, disk);

@@ -34,8 +34,9 @@ export function serverAccess(
     imagePeers: serverImagePeers(rpc, servers),
     localServer: { apiPort, ports: serverPortsOf(config, apiPort) },
     podCidr: () => podCidrs.allocate(config.nodeName),
-    // A linearizable read succeeds only with a quorum, which a server needs to keep its load balancer addresses. If
-    // this server's disk is full, `failoverUrl` is set, and `api.admin` sends the read to that other server.
+    // A server may keep its load balancer addresses only while it can reach a quorum. Check that with a linearizable
+    // read, which fails without a quorum. If this server's disk is full, its store rejects reads and `failoverUrl`
+    // names another server. In that case, read through `api.admin`, which sends the request there.
     confirmQuorum: () =>
       servers.failoverUrl() === undefined
         ? store.range({ key: new Uint8Array([0]), countOnly: true })

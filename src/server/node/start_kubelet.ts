@@ -151,7 +151,7 @@ export async function startKubelet(
     clusterDns: config.clusterDns,
     clusterDomain: config.clusterDomain,
     settings: config.node,
-    // The proxy's metrics are briefly unavailable while it is being replaced.
+    // Ignore errors from the proxy, because its metrics are briefly unavailable while its process is being replaced.
     apiClientMetrics: async () => [
       ...access.requestMetrics(),
       ...httpMetricFamilies((await httpMetrics?.().catch(() => undefined)) ?? {}),
@@ -197,8 +197,8 @@ async function withImageVolumes(
 }
 
 /**
- * Records this node's 24-hour statistics for the console. Returns a wrapper around the kubelet that also serves these
- * statistics.
+ * Records this node's statistics of the last 24 hours, for the web console. Returns a `KubeletLink` that serves these
+ * statistics and passes all other requests to the kubelet.
  */
 export function startNodeStats(
   { link: kubelet, forgetUsage }: { readonly link: KubeletLink; readonly forgetUsage: (namespace: string) => void },

@@ -83,6 +83,7 @@ export async function startNode(
     lifecycle,
   });
   let exchange: ImageExchange | undefined;
+  // Under memory or disk pressure, the kubelet calls `reclaimBuilds` to stop an image build or delete build caches.
   const reclaimBuilds = startBuilds({ handlers, nodeRpc, runtime, images: () => exchange }, config, env);
   handlers.start();
   const kubeletDependencies = {

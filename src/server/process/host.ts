@@ -148,8 +148,8 @@ async function holderOf(path: string): Promise<string> {
 }
 
 /**
- * Removes the lock if it still names `holder`. If another process has taken the lock meanwhile, that process's lock is
- * put back.
+ * Removes the lock if it still names `holder`. A check followed by a delete would be racy, so the lock is renamed first
+ * and checked afterwards. If the renamed lock turns out to belong to another process, it is moved back.
  */
 async function removeStaleLock(path: string, holder: string): Promise<void> {
   const renamedPath = `${path}.${process.pid}`;
@@ -202,7 +202,8 @@ export async function lockNetwork(dataDir: string, name = networkLockSocket): Pr
  * user's commands and Secrets to a different cluster.
  */
 export async function runningNodeDataDir(name = networkLockSocket): Promise<string | undefined> {
-  // Use a long timeout. Commands behave differently on a host without a node, so a busy node must not be missed.
+  // Use a long timeout, because a busy node may be slow to respond. After a timeout, the CLI would wrongly act as if
+  // this host had no node.
   const message = await readHolderMessage(name, 20_000);
   const [, pid, dataDir] = /^process (\d+) with the data directory (.+)$/s.exec(message) ?? [];
   if (pid === undefined || dataDir === undefined) return undefined;

@@ -22,7 +22,7 @@ function recordingLog(lines: string[] = []): Log {
 }
 
 /**
- * Runs the setup steps of `wherry up`. With `fails`, the node fails before it joins or creates a cluster. In the
+ * Runs the setup steps of `wherry up`. If `fails` is true, the node fails before it joins or creates a cluster. In the
  * result, `startProblem` is the reason why the node was not allowed to start.
  */
 async function start(disk: Disk, argv: string[], { executable = "/usr/local/bin/wherry", fails = false } = {}) {

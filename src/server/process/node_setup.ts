@@ -1,7 +1,7 @@
 /**
- * Keeps `wherry up` and `wherry witness` consistent with the host's systemd service. A start from a shell inherits the
- * service's settings, and the first such start saves its settings for the service. A "pointer" file records which data
- * directory the service uses. See installation/DESIGN.md.
+ * Keeps `wherry up` and `wherry witness` consistent with the host's systemd service. If you run one of these commands
+ * from a shell, it inherits the service's settings. On the first such run, the command also saves its own settings for
+ * the service. A "pointer" file records which data directory the service uses. See installation/DESIGN.md.
  */
 
 import { readText } from "../../additions/installation/files.ts";
@@ -58,8 +58,8 @@ const without = (settings: Settings, isExcluded: (name: string) => boolean): Set
   Object.fromEntries(Object.entries(settings).filter(([name]) => !isExcluded(name)));
 
 function inheritedFrom(service: SystemdService, dataDir: string, ownSettings: Settings): Settings {
-  // The transient settings (such as --server and --token) belong together. If the command line has any of them, inherit
-  // none of them from the service.
+  // Transient settings apply to one start only, and depend on each other, as --server and --token do. If the command
+  // line has any of them, inherit none of them from the service.
   const replacesTransient = Object.keys(ownSettings).some(isTransient);
   return {
     ...without(service.explicitSettings, (name) => replacesTransient && isTransient(name)),

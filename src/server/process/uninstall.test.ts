@@ -98,7 +98,7 @@ test("the storage directory is removed if it is empty, and is otherwise kept and
 test.each(["default-local-storage-path", "volume-pool-path"])("the data in --%s is kept and reported", async (flag) => {
   const tempDir = mkdtempSync(join(tmpdir(), "wherry-uninstall-"));
   const [dataDir, disk] = [join(tempDir, "data"), join(tempDir, "disk")];
-  // Use a witness's directory, so that the host's network is not touched.
+  // Use the witness role, because uninstalling a witness does not touch the host's network.
   for (const path of [join(dataDir, "witness"), join(disk, "volume")]) mkdirSync(path, { recursive: true });
   writeFileSync(join(dataDir, "installation.json"), JSON.stringify({ role: "witness", settings: { [flag]: disk } }));
   const output: string[] = [];
@@ -139,7 +139,7 @@ test("uninstall keeps mounted volumes and storage disks when the data directory 
 
 test("upgrade backups and copies of the store are removed", async () => {
   const dataDir = mkdtempSync(join(tmpdir(), "wherry-uninstall-"));
-  // Use a witness's directory, so that nothing outside the directory is touched.
+  // Use the witness role, because uninstalling a witness touches nothing outside its data directory.
   for (const entry of ["witness", "upgrade/backups", "store.damaged-2", "store.restoring", "store.mine"])
     mkdirSync(join(dataDir, entry), { recursive: true });
   for (const file of ["upgrade/backups/passphrase", "minimum-version.json", "majority-recovered", "api-address"])

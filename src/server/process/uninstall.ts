@@ -125,7 +125,7 @@ export async function removeNode(
   const trashDirectories = trashDirectoriesOf(dataDir);
   const customPaths = await customVolumePathsOf(dataDir);
   try {
-    // A witness's host may also run a node, which then owns the containers and the network.
+    // A witness has no containers or pod network. If the host has any, they belong to a separate node and must stay.
     if (!isWitnessDirectory(dataDir)) await removeFromHost(dataDir, dockerHost, await findRunningNode(), print);
     const keptDiskImage = await unmountPoolImage(dataDir);
     if (keptDiskImage !== undefined)
@@ -167,8 +167,8 @@ export async function removeNode(
 }
 
 /**
- * Removes the node's state outside the data directory: containers, the proxy, the pod network and mounts.
- * `otherNodeDataDir` is the data directory of another node that is running on this host, and so owns the network.
+ * Removes the node's state outside the data directory: containers, the proxy, the pod network and mounts. If another
+ * node is running on this host, `otherNodeDataDir` is its data directory, and the pod network is kept for that node.
  */
 async function removeFromHost(
   dataDir: string,
@@ -187,9 +187,9 @@ async function removeFromHost(
       `${dataDir} was not removed, because the running node in ${otherNodeDataDir} belongs to the same cluster, and its pods may use files there. ` +
         "Stop that node, repeat this command, and start the node again. Its pods are restarted",
     );
-  // Whether a node has run from this directory, and so may have changed the network. A failed join, for example, does
-  // not count. A restore may have removed the cluster-uid file, so also look for the kubelet's and the proxy's
-  // directories.
+  // The network needs cleaning up only if a node has really run from this directory, which is not the case after a
+  // failed join. The cluster-uid file normally shows that a node has run. A restore may have removed that file, so also
+  // check for the kubelet and proxy directories.
   const hasRun = clusterUid !== undefined || ["kubelet", "proxy"].some((entry) => existsSync(join(dataDir, entry)));
   // The guard is a helper process that freezes containers while the node is cut off from its cluster. Remove it first,
   // because Docker cannot stop a frozen container.
@@ -281,7 +281,10 @@ function trashDirectoriesOf(dataDir: string): string[] {
   return [...bases].map((base) => join(base, trashDirectoryName));
 }
 
-/** The cluster UID in the labels of the node's containers; undefined if the node never joined or created a cluster. */
+/**
+ * Returns the cluster UID with which the node's containers are labelled. Returns undefined if the node never joined or
+ * created a cluster.
+ */
 function clusterUidOf(dataDir: string): string | undefined {
   const path = clusterUidPath(dataDir);
   return existsSync(path) ? readFileSync(path, "utf8").trim() : undefined;

@@ -132,8 +132,8 @@ export async function up(argv: readonly string[], version: string): Promise<numb
   };
   try {
     unlockCallbacks.push(await lockDataDirectory(config.dataDir));
-    // Allow only one node per network namespace, because two would share one bridge and one set of packet rules. A node
-    // without the kubelet and the proxy uses neither, so it needs no lock.
+    // Allow only one node per network namespace, because two nodes would share one bridge and one set of packet rules.
+    // If both the kubelet and the proxy are disabled, the node does not touch the network and needs no lock.
     const touchesNetwork = !(config.disable.includes("kubelet") && config.disable.includes("proxy"));
     if (touchesNetwork) {
       unlockCallbacks.push(await lockNetwork(config.dataDir));

@@ -10,9 +10,8 @@ const tokenSecret = bootstrapTokenSecret(id, secret, "2999-01-01T00:00:00Z", "")
 const data = Object.fromEntries(Object.entries(tokenSecret.stringData ?? {}).map(([key, value]) => [key, btoa(value)]));
 
 /**
- * Tries to join with the key of the existing member "two" (ID 2), which stays connected for `connectedMs`. The join
- * always fails, and this function returns the error message. The message contains "passed" if the join got past the
- * check for a copied key.
+ * Tries to join with the key of the existing member "two" (ID 2), which stays connected for `connectedMs`. Returns the
+ * join's error message. If the join gets past the check for a copied key, the fake store makes it fail with "passed".
  */
 async function join(
   nodeName: string,
@@ -51,7 +50,7 @@ test("a join does not replace the server that receives it", async () => {
 test("a disconnected member is replaced only by a join with the same name", async () => {
   expect(await join("copy", "voter", 0)).toContain("but another name");
   expect(await join("copy", "witness", 0)).toContain("but another name");
-  // A learner is exempt, because it never finished joining.
+  // A learner can be replaced under another name, because it never finished joining.
   expect(await join("copy", "learner", 0)).toContain("passed");
   expect(await join("two", "voter", 0)).toContain("passed");
 });

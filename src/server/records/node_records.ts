@@ -1,6 +1,6 @@
 /**
- * A uniform view of the identity and addresses of every server, witness and agent. A member is a server or a witness,
- * which both take part in Raft. See DESIGN.md.
+ * A uniform view of the identity and addresses of every server, witness and agent. Servers and witnesses take part in
+ * Raft, so they are called members. See DESIGN.md.
  */
 
 import type { JoinRole } from "../../additions/wherry_api/cluster/bootstrap_token.ts";

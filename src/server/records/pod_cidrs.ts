@@ -53,10 +53,10 @@ export class PodCidrs {
       const claims = await registry.readPodCidrs();
       const { items } = await client().list(nodeKind);
       const nodes = new Map(items.map(({ metadata, spec }) => [metadata.name, spec.podCIDR]));
-      // Drop stale claims. An agent's claim is never stale. Any other claim is stale in two cases:
-      // - The Node has a different CIDR. A Node's CIDR cannot change, so the claim is from an earlier Node of that
-      //   name.
-      // - No Node and no server has the claimant's name.
+      // Ignore stale claims. An agent's claim is never stale. Any other claim is stale in two cases:
+      // - The Node has a different CIDR. A Node's CIDR cannot change, so the claim belongs to an earlier Node with the
+      //   same name.
+      // - The claim's name matches neither a Node nor a server.
       const liveClaims = claims.filter(({ name: claimant, podCidr, isAgent }) => {
         const nodeCidr = nodes.get(claimant);
         return isAgent || (nodeCidr ? nodeCidr === podCidr : nodes.has(claimant) || isServer(claimant));

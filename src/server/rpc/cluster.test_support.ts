@@ -41,7 +41,7 @@ export class TestNodes {
   readonly urls = new Map(["n1", "n2", "old"].map((name) => [name, `https://${name}`]));
   /** The handler that every node uses for the RPC operation that upgrades Wherry. Tests replace it. */
   handleUpgrade: NodeUpgradeHandler["handle"] = rejectUnexpectedCall;
-  /** The number of connections from an HTTP Upgrade that the serving side has not closed. */
+  /** The number of upgraded connections (HTTP 101) that are still open on the server side. */
   openConnections = 0;
   /** The clock skew of each server. */
   readonly skewsMs = new Map<string, number>();

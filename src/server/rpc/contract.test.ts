@@ -17,8 +17,8 @@ import { confirmQuorum } from "./server_operations.ts";
 type Feature = "operations" | "kubelet" | "remote kubelet" | "processes";
 const allFeatures: readonly Feature[] = ["operations", "kubelet", "remote kubelet", "processes"];
 /**
- * The features of a server that runs an earlier release. "processes" is missing because that release runs exec over
- * WebSockets, which legacy_kubelet.test.ts covers.
+ * The features to test on a server that runs an earlier release. Such a server runs exec over WebSockets, so the
+ * "processes" feature is tested in legacy_kubelet.test.ts instead.
  */
 const earlierReleaseFeatures: readonly Feature[] = ["operations", "kubelet", "remote kubelet"];
 

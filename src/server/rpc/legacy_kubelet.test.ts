@@ -18,8 +18,8 @@ const text = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
 const frame = (channel: number, content: string) => Uint8Array.of(channel, ...new TextEncoder().encode(content));
 
 /**
- * Creates `link`, a kubelet client that talks to a fake server. The server responds with `frames`. `urls` records the
- * URLs that the client requests, and `sent` records the frames that the client sends.
+ * Creates a kubelet client that talks to a fake server. The server responds with `frames`. `urls` records the URLs that
+ * the client requests, and `sent` records the frames that the client sends.
  */
 function fakeServer(frames: readonly Uint8Array[], respond: () => Response = () => new Response("")) {
   const sent: Uint8Array[] = [];

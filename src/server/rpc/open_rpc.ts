@@ -46,7 +46,7 @@ export interface Rpc {
   readonly handlers: NodeRpcServer;
   /** Calls any node with the permissions of a server. */
   readonly nodeRpc: NodeRpcClient;
-  /** Calls all other servers, including those that are down. */
+  /** Sends a call to every other server. Servers that are down are not skipped. */
   readonly callServers: GroupCall;
   /** Delivers an already authorized request to its target node. */
   readonly route: RunNodeOperation;

@@ -14,8 +14,8 @@ export interface RouterOptions {
   /** Returns the link to a witness, or undefined if no witness has that name. */
   witnessLink(nodeName: string): NodeLink | undefined;
   /**
-   * Returns the server to which calls for the node are sent. For another server, this is that server itself. For an
-   * agent, it is a server with a tunnel to the agent.
+   * Returns the server to forward the node's calls to. If the node is a server, the result is that server. If the node
+   * is an agent, the result is a server that has a tunnel to it.
    */
   nextHopTo(nodeName: string): ServerAddress | undefined;
   /** Returns a link that reaches the node through `server`. */
@@ -35,8 +35,8 @@ export class NodeRouter {
    */
   async open(request: NodeOperationRequest): Promise<AsyncIterable<Uint8Array>> {
     const { nodeName, operation, isForwarded = false } = request;
-    // Witnesses (members that only vote) support only the upgrade operation, so look for one only in that case. This
-    // also keeps a witness from receiving calls that are meant for a Node with the same name.
+    // Look for a witness (a member that only votes) only if the operation is an upgrade, because witnesses support
+    // nothing else. If a witness and a Node have the same name, all other calls therefore go to the Node.
     const witness = operation === upgradeOperation.name ? this.#options.witnessLink(nodeName) : undefined;
     const link = witness ?? this.#linkTo(nodeName, isForwarded);
     if (link !== undefined) return link.open(request);

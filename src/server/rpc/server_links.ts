@@ -1,5 +1,6 @@
 /**
- * The client side of RPC calls to other servers, and through them to their agents. server_routes.ts is the server side.
+ * Sends RPC calls to other servers, and to agents by way of the server that they are connected to. server_routes.ts
+ * receives the calls.
  */
 
 import type { CallCredentials } from "../../additions/rpc/credentials.ts";
@@ -126,8 +127,9 @@ export class ServerLinks {
         if (code === undefined || code === 401 || code === 503) this.#urlsWithRpcRoute.delete(server.url);
         if (code === undefined) throw nodeUnreachableError(node, this.#describeFailure(error));
         if (code !== 401) throw error;
-        // A call that got 401 has not run, so it is safe to retry once. Report a second 401 as 503, because a 401 would
-        // wrongly tell the end user that their own credentials are invalid.
+        // Retry once after a 401. This is safe, because the call was not executed. If the retry gets a 401 too, throw a
+        // 503 instead. Passing the 401 on would suggest that the end user's credentials are invalid, although it is
+        // this server that was rejected.
         if (isRetry) throw nodeUnreachableError(node, `${server.url} rejected this server: ${describeError(error)}`);
       }
   }
@@ -175,8 +177,8 @@ export class ServerLinks {
   }
 
   /**
-   * Runs `work` with the connect timeout. Once `work` resolves, its signal is never aborted, because an abort would
-   * close a connection that was switched to the tunnel protocol.
+   * Runs `work`, and aborts it on timeout or if `signal` is aborted. The signal passed to `work` is never aborted after
+   * `work` has resolved, because `work` may return an upgraded connection that must stay open.
    */
   async #withConnectTimeout<T>(signal: Signal, work: (signal: AbortSignal) => Promise<T>): Promise<T> {
     signal?.throwIfAborted();

@@ -54,8 +54,9 @@ export const readPollTimesOperation = {
 } as const;
 
 /**
- * Returns the build log of the Git source `uid`, starting at `offset`. If `build` is not the ID of the latest build,
- * returns the latest log from its start. Fails with 404 if the called server is not the one that polls the sources.
+ * Returns the log of the latest build of the Git source `uid`. `build` and `offset` say which build the caller has been
+ * reading, and how far. If a newer build has started, its log is returned from the beginning. Fails with 404 if the
+ * called server is not the one that polls the sources.
  */
 export const readSourceBuildLog = {
   name: "source-build-log",

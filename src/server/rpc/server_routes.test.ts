@@ -21,8 +21,8 @@ const pod = { namespace: "default", name: "n2", uid: "" };
 const logRequest = { pod, container: "c", follow: false, previous: false, timestamps: false };
 
 /**
- * Starts a test cluster in which calls start at the server "n1". "n2" is another server, and "old" is a server of an
- * earlier release. Each server responds to the test operations with its own name.
+ * Starts a test cluster of three servers. "n1" makes the calls, "n2" runs the same release, and "old" runs an earlier
+ * release. Each server responds to the test operations with its own name.
  */
 function start() {
   const nodes = new TestNodes();

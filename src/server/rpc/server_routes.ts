@@ -28,7 +28,10 @@ export interface ServerRoutesOptions {
   readonly stopSignal: AbortSignal;
 }
 
-/** The maximum body size. It is higher than the API's own limit, so that an oversized body gets the API's error. */
+/**
+ * The maximum body size of an RPC call. It is higher than the API's own limit, so that a forwarded API request that
+ * exceeds the API's limit still reaches the API and gets its usual error.
+ */
 const maxBodyBytes = 4 * 1024 * 1024;
 /**
  * The only headers that are passed on to the API. The credential's signature does not cover headers, so do not list any

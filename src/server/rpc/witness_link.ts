@@ -23,8 +23,8 @@ const encode = (value: unknown) => new TextEncoder().encode(JSON.stringify(value
 const decode = (bytes: Uint8Array): unknown => JSON.parse(new TextDecoder().decode(bytes));
 
 /**
- * A call to the witness times out this much earlier than the enclosing RPC, so that the more specific error is
- * reported.
+ * The call to the witness runs inside an RPC that has its own timeout. The call times out this much earlier, so that
+ * the caller gets an error about the witness instead of a generic RPC timeout.
  */
 const timeoutMarginMs = 1000;
 

@@ -1,6 +1,6 @@
 /**
  * Sets up the API routes for Git sources, and the poller that runs on the leader. A Git source is a repository that
- * Wherry polls and deploys from. Their implementation is loaded when the first source is used.
+ * Wherry polls and deploys from. The route handlers and the poller are imported on first use.
  */
 
 import type { StatusReporters } from "../../additions/sources/commit_status/reporters.ts";
@@ -44,6 +44,7 @@ export function openSources(
   const log = env.log.with({ area: "sources" });
   const identity = componentIdentity("system:wherry", "system:masters");
   let serverClientAs: IdentityClientFactory | undefined;
+  // Marks the source's apps as manually managed, and deletes the release history of its plain manifests.
   const disownDeployments = async (sourceName: string) => {
     const store = await import("../../additions/deploy/record/store.ts");
     const { deleteSourceReleases } = await import("../../additions/deploy/releases/content.ts");
@@ -80,6 +81,7 @@ export function openSources(
 
   const runPoller = async (clientAs: IdentityClientFactory, term: number, signal: AbortSignal) => {
     const client = new Client(inProcessTransport(api.core, identity, "wherry", term));
+    // Each Git source is stored in a Secret.
     const secrets = new Informer(secretKind, { client, clock, random, log, select: sourceSecrets });
     let reporters: StatusReporters | undefined;
     const loadPoller = async () => {

@@ -34,7 +34,10 @@ export interface SourceRouteOptions extends Pick<Env, "clock"> {
   localPoller(): Pick<Poller, "lastPollTimes" | "buildLog"> | undefined;
 }
 
-/** The route that returns when each source was last polled. It exists for servers that run an earlier release. */
+/**
+ * The route that returns when each source was last polled. Only servers on an earlier release call it; current servers
+ * use RPC.
+ */
 const pollTimesPath = "/wherry/v1/source-checks";
 const bodyOptions: JsonBodyOptions = {
   maxBytes: 512 * 1024,

@@ -57,8 +57,8 @@ export const AgentSettings = z.object({
   /** The URLs of all servers, sorted. */
   servers: z.array(z.url()),
   /**
-   * The URL through which the agent joined. Set only if that URL is not in `servers`. Unlike the other fields, it is
-   * set by the agent.
+   * The URL through which the agent joined, if that URL is not in `servers`. The agent adds this field itself; the
+   * servers do not send it.
    */
   entryPoint: z.url().optional(),
 });

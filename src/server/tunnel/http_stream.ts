@@ -23,7 +23,8 @@ export type HttpStreamHeader = z.infer<typeof HttpStreamHeader>;
 const ResponseHead = z.object({ status: z.int().min(200).max(599), headers: HeaderList });
 
 /**
- * The maximum request body size. It is higher than the API's own limit, so that an oversized body gets the API's error.
+ * The maximum request body size. It is higher than the API server's limit, so that a slightly oversized body still
+ * reaches the API server, which rejects it with its usual error.
  */
 const maxRequestBytes = 4 * 1024 * 1024;
 /** A response up to this length is sent in a single write, which also ends the stream. */
@@ -52,7 +53,7 @@ export async function fetchViaTunnel(
     stream.reset("the request was cancelled");
   };
   signal?.addEventListener("abort", cancel);
-  // A write error need not be rethrown, because `stream.replied` below rejects in that case too.
+  // A write error need not be rethrown, because `stream.peerReply` below rejects in that case too.
   stream.writeLast(bytes).catch(cancel);
   try {
     const reply = ResponseHead.parse(await stream.replied);

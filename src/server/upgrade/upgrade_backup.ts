@@ -6,8 +6,9 @@ import type { Env } from "../../env/env.ts";
 const retainedBackupCount = 3;
 
 /**
- * Saves an encrypted backup in the data directory, and deletes the oldest backups there. Storing the passphrase next to
- * the backups is safe, because the data directory already contains the secrets that the backups protect.
+ * Saves an encrypted backup in the data directory, and deletes the oldest backups there. The passphrase is stored next
+ * to the backups. This exposes nothing new, because anyone who can read the data directory can already read the
+ * cluster's secrets.
  */
 export async function takeUpgradeBackup(
   archive: AsyncIterable<Uint8Array>,

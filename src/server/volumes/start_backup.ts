@@ -23,7 +23,8 @@ export function registerBackupHandlers(context: VolumeContext): void {
   const freezer = env.freezer ?? { whileFrozen: () => Promise.reject(new Error("this node cannot freeze pods")) };
   const createNodeBackup = async () => {
     const { NodeBackup } = await import("../../additions/volumes/backup/node_backup.ts");
-    // Wait for the complete list of pods, because a volume that is in use would otherwise look unused.
+    // Wait until the pod informer has synced. With an incomplete list of pods, a volume that is in use could look
+    // unused.
     await Promise.all([pods.synced, freezerRecovery]);
     const { nodeName, dataDir } = config;
     return new NodeBackup({

@@ -16,7 +16,8 @@ import type { VolumeContext } from "./volume_context.ts";
 
 /**
  * Starts this node's support for the `replicated` StorageClass. Its volumes are stored in the pool, a btrfs file
- * system. Other components may add checks to the returned `beforeMount` list.
+ * system. The returned `beforeMount` list holds the checks that run before a volume is mounted. Other components may
+ * add to the list.
  */
 export function startPool({ client, nodeRpc, handlers, config, env, runtime, lifecycle }: VolumeContext, trash: Trash) {
   const { clock, random, pool, podFiles: files } = env;
@@ -49,7 +50,7 @@ export function startPool({ client, nodeRpc, handlers, config, env, runtime, lif
   trash.registerStorage(poolStorage, {
     remove: (path) => pool.removeTrashed(path),
     contentsPathOf: (path) => `${path}/data`,
-    // List the volumes first, because that mounts the pool if it exists.
+    // `pool.volumes()` is called only for its side effect: it mounts the pool, if the pool exists.
     openRoot: () => pool.volumes().then(() => pool.root),
   });
   serveSnapshots(handlers, { ...options, runtime, freezer: env.freezer, files, podsDir });
@@ -65,8 +66,8 @@ export function startPool({ client, nodeRpc, handlers, config, env, runtime, lif
 }
 
 /**
- * Returns a function that looks up and caches Docker's root directory. The lookup gives up after a second, so that a
- * hanging Docker daemon cannot keep the pool from growing.
+ * Returns a function that looks up and caches Docker's root directory. The pool calls this function before it grows.
+ * The lookup therefore gives up after a second, so that a hung Docker daemon cannot block that growth.
  */
 function createDockerRootDirLookup(runtime: VolumeContext["runtime"], clock: Clock): () => Promise<string | undefined> {
   let cachedRootDir: string | undefined;

@@ -55,8 +55,9 @@ export function startReplication(
   };
   const replicas = new NodeReplicas(context, volumes, handlers);
   beforeMount.push((volume) => replicas.beforeMount(volume));
-  // The fence freezes a volume's pods if this node's lease on the volume expires. Replication decides when the fence
-  // may renew that lease, and when it may arm (enable) automatic failover.
+  // This node holds a lease on each replicated volume with automatic failover. If the lease expires, `fence` freezes
+  // the volume's pods. Let replication decide when the lease may be renewed, and when automatic failover may be enabled
+  // ("armed").
   fence.renewOnlyIf((name) => replicas.mayRenewLease(name));
   fence.armOnlyIf((name) => replicas.mayEnableFailover(name));
   lifecycle.run("replication", replicas.run(lifecycle.stopSignal));

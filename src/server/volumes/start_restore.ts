@@ -72,9 +72,10 @@ const maxBackupDelayMs = 3_600_000;
 /**
  * Continues a cluster restore, if `wherry restore` left a plan in the data directory. Every volume and host path that
  * still lacks its data gets a hold, which keeps pods from using it. The data is then restored in the background. Await
- * this function before starting the controllers and the kubelet. The returned `restoreFinished` resolves when the
- * restore ends, or after `maxBackupDelayMs`. Scheduled backups wait for it. Otherwise, an overdue backup would start at
- * once and find every volume on hold.
+ * this function before starting the controllers and the kubelet.
+ *
+ * The returned `backupsMayStart` resolves when the restore ends, or after `maxBackupDelayMs`. Without this delay, an
+ * overdue scheduled backup would start at once and find every volume on hold.
  */
 export async function resumeClusterRestore(
   { admin: client, restoreClient }: Pick<ApiServer, "admin" | "restoreClient">,
@@ -105,7 +106,8 @@ export async function resumeClusterRestore(
       return restoreClient.updateStatus(nodeKind, copy);
     };
     await applyTakeover({ client: restoreClient, clock, log, markUnreachable }, plan, takeover);
-    // Clear the finished work. `repins` lists the workloads that selected a replaced node by name.
+    // Empty the plan's to-do lists, because `applyTakeover` has processed them. (`repins` listed the workloads that
+    // selected a replaced node by name.)
     takeover = { ...takeover, pods: [], repins: [], isApplied: true };
     await save({ ...plan, takeover });
   }

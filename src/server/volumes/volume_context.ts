@@ -11,8 +11,8 @@ import type { Lifecycle } from "../lifecycle.ts";
 import type { ServerEnv } from "../server_env.ts";
 
 /**
- * The dependencies of a node's volume components. They include neither the store nor the cluster's keys, because agents
- * have neither.
+ * The dependencies of a node's volume components. These components also run on agents (worker nodes), so the context
+ * omits the store and the cluster's keys, which only servers have.
  */
 export interface VolumeContext {
   readonly client: Client;

@@ -79,7 +79,8 @@ function itemFamilies(statuses: ItemStatuses): MetricFamily[] {
 }
 
 /**
- * Returns the per-volume metrics. Each row describes one volume, and its `record` is the replication status, if any.
+ * Returns the per-volume metrics. Each row describes one volume. `row.record` holds the replication status of a
+ * replicated volume.
  */
 export function volumeFamilies(rows: readonly VolumeProtection[], nowMs: number): MetricFamily[] {
   const gauge = (

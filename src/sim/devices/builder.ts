@@ -116,6 +116,7 @@ class SimBuilder implements Builder {
     const { command, environment, volumes, ports } = state;
     const inputs = createHash("sha256").update(JSON.stringify(state.inputs)).digest("hex");
     this.#result = { inputs, command, environment, volumes };
+    // In an image config, Docker represents a set as an object whose values are empty objects.
     const asSet = (keys: readonly string[]) => Object.fromEntries(keys.map((key) => [key, {}]));
     const declared = portsAndVolumes({ ExposedPorts: asSet(ports), Volumes: asSet(volumes) });
     return { digest: idOfImage(this.#result), architecture: "amd64", sizeBytes: 1_000_000, ...declared };

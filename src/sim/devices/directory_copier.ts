@@ -16,7 +16,9 @@ export function simDirectoryCopies(files: SimPodFiles): DirectoryCopier {
   return {
     async recordBaseline(path) {
       const baselineTree = readTree(files, path);
-      // Returns a function that reads all directories (null entries), plus either the changed or the unchanged files.
+      // Creates a function that reads the current tree and filters it. The result has the files that differ from the
+      // baseline if `selectsChanged` is true, and otherwise the unchanged files. Directories (null entries) are always
+      // included.
       const createEntrySelector = (selectsChanged: boolean) => () => {
         const currentTree = readTree(files, path);
         return filterTree(

@@ -44,7 +44,10 @@ export class SimDocker implements SimDaemon {
   readonly #registry: Set<string>;
   readonly sandboxes = new Map<string, SimSandbox>();
   readonly containers = new Map<string, SimContainer>();
-  /** The pods that volume fencing has frozen. Their containers are listed as running, but cannot write. */
+  /**
+   * The pods that were frozen to fence them off from a volume. Their containers are listed as running, but cannot
+   * write.
+   */
   readonly frozenPods = new Set<string>();
   /**
    * Fake programs for `exec`, by name. Each function takes the container's configuration and returns the script to run.
@@ -187,7 +190,7 @@ export class SimDocker implements SimDaemon {
     if (pod) this.emit({ type: "removed", podUid: pod.uid });
   }
 
-  /** Makes calls of `verb` fail with the given probability, after hanging for `hangMs`. */
+  /** Makes calls of `operation` fail with the given probability, after hanging for `hangMs`. */
   setFailureRate(verb: RuntimeOperation, probability: number, code: RuntimeErrorCode = "Unknown", hangMs = 0): void {
     if (probability === 0) this.#faultsByOperation.delete(verb);
     else this.#faultsByOperation.set(verb, { probability, code, hangMs });

@@ -1,7 +1,7 @@
 /**
- * The fencing guard and the watchdog of a simulated host. The guard is a helper process that follows the node's orders
- * to freeze or kill pods when their volume lease expires. The watchdog resets the host if the guard dies. Both keep
- * running if the node's process exits.
+ * The fencing guard and the watchdog of a simulated host. The guard is a helper process. The node gives it an "order"
+ * for each protected pod: freeze the pod when its volume lease expires, or kill it now. The watchdog resets the host if
+ * the guard dies. The guard and the watchdog keep running if the node's process exits.
  */
 
 import { type Guard, type GuardOrder, watchdogSeconds } from "../../additions/volumes/fencing/guard.ts";

@@ -157,7 +157,7 @@ export class SimPodFiles implements PodFiles {
 
 /** A shutdown inhibitor whose host shuts down when the test calls `shutDown`. */
 export class SimShutdownInhibitor implements ShutdownInhibitor {
-  /** Whether the node is waiting for a shutdown. */
+  /** Whether the node has taken its inhibitor lock by calling `waitForShutdown`. */
   wasLockAcquired = false;
   /** Whether the node has released its inhibitor lock. */
   isReleased = false;

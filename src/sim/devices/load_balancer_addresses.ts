@@ -8,8 +8,9 @@ export interface Neighbour {
 }
 
 /**
- * The load balancer addresses that one host holds (has configured). If the node's process dies, an address with a
- * standby node is released, so that the standby can take it over. The other addresses stay configured.
+ * The load balancer addresses that are configured on one host. The host is said to "hold" these addresses. If the
+ * node's process dies, the host releases each address that has a standby node, so that the standby can take over. The
+ * other addresses stay configured.
  */
 export class SimAddresses implements HostAddressManager {
   #held: readonly HeldAddress[] = [];

@@ -1,4 +1,4 @@
-/** A user's files on a simulated host, as the command line reads them. */
+/** Gives the CLI access to the user's files on a simulated host. */
 import { posix } from "node:path";
 import { type Disk, DiskError } from "../../env/disk.ts";
 import type { LocalEntry, LocalFiles } from "../../env/local_files.ts";

@@ -142,7 +142,7 @@ export class SimulatedHost implements PeerHost {
   /** The PeerLink for processes on this host. */
   readonly link: PeerLink;
   readonly #listeners = new Map<number, SimulatedPeerNetwork>();
-  /** The open peer networks. Each holds the Raft connections of one process on this host. */
+  /** The processes' open endpoints on this host. A `SimulatedPeerNetwork` holds all Raft connections of one process. */
   readonly #openNetworks = new Set<SimulatedPeerNetwork>();
   readonly #random: SeededRandom;
   #nextPort = 50_000;

@@ -1,7 +1,10 @@
 import type { Clock, Timer } from "../../env/clock.ts";
 import type { SeededRandom } from "../random.ts";
 
-/** Per-frame probabilities of faults that no real link has, but that Raft must tolerate. */
+/**
+ * The probability of each injected fault, per frame. A real TCP connection never has these faults, but Raft must
+ * tolerate them.
+ */
 export interface FrameFaults {
   readonly drop: number;
   readonly duplicate: number;

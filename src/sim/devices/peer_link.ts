@@ -32,7 +32,10 @@ interface DialState {
   timer: Timer | undefined;
   failures: number;
   nextAddress: number;
-  /** The reason for the last failure. It is used to avoid tracing the same reason repeatedly. */
+  /**
+   * The reason for the last failure. A failure is written to the simulation trace only if its reason differs from this
+   * one.
+   */
   lastFailure: string | undefined;
 }
 

@@ -36,7 +36,7 @@ const sizeOf = (contents: Contents) => Object.values(contents).reduce((sum, text
 const isEqual = (first: Contents, other: Contents) => JSON.stringify(first) === JSON.stringify(other);
 
 export class SimPool implements Pool {
-  /** The reason why the node cannot have a pool. Set it to simulate such a node. */
+  /** Set this to simulate a node that cannot have a pool. */
   unsupported: string | undefined;
   /** Set to make the pool's disk disappear. */
   isMissing = false;
@@ -324,7 +324,7 @@ export class SimPool implements Pool {
     if (this.#checkInitialized()) await this.#files.removeTree(`${this.directoryOf(volume)}/stage`);
   }
 
-  /** The epoch and the lineage (below) are replication metadata, which the pool stores next to the volume's data. */
+  /** Reads the volume's replication epoch, which is stored in a file next to the volume's data. */
   async readEpoch(volume: string): Promise<number | undefined> {
     const text = this.#checkInitialized() ? this.#files.text(`${this.directoryOf(volume)}/epoch`) : undefined;
     return text === undefined ? undefined : Number(text);
@@ -335,6 +335,7 @@ export class SimPool implements Pool {
     this.#writeFile(`${this.directoryOf(volume)}/epoch`, String(epoch));
   }
 
+  /** Reads the list of snapshots that the volume's data descends from. */
   async readLineage(volume: string): Promise<string | undefined> {
     return this.#checkInitialized() ? this.#files.text(`${this.directoryOf(volume)}/lineage`) : undefined;
   }

@@ -36,8 +36,8 @@ type StoredSnapshot = Snapshot & { readonly content: FileTree | string };
 
 export class SimRestic implements Restic {
   /**
-   * The installed version, or undefined if restic is not installed. The version affects backups of an empty stream:
-   * they fail before 0.17, and from 0.17 on they are saved but reported as unreadable.
+   * The installed version, or undefined if restic is not installed. The version decides what happens when an empty
+   * stream is backed up. Before 0.17, the backup fails. From 0.17 on, restic saves a snapshot and reports a read error.
    */
   installedVersion: string | undefined = "0.14.0";
   /** How long each command takes. */

@@ -71,6 +71,7 @@ export interface SimDaemon {
   readonly sandboxes: Map<string, SimSandbox>;
   readonly containers: Map<string, SimContainer>;
   readonly frozenPods: ReadonlySet<string>;
+  /** Fake programs for `exec`, by name. Each function returns the script that the simulated process runs. */
   readonly programs: ReadonlyMap<string, (container: ContainerConfig) => readonly string[]>;
   readonly handlers: readonly RuntimeHandler[];
   readonly accounts: ImageAccounts;

@@ -1,7 +1,7 @@
 /**
- * Simulates a storage-backed Raft witness. A witness is a member that votes but stores no log. This kind runs no
- * process: its voting state is kept in a compare-and-swap register that the other members read and write. Tests can
- * make the registers slow or unavailable.
+ * Simulates a storage-backed Raft witness. A witness is a member that votes but stores no log. A storage-backed witness
+ * is not a process. Its voting state is kept in a compare-and-swap register that the other members read and write.
+ * Tests can make the registers slow or unavailable.
  */
 import { type Clock, sleep } from "../../env/clock.ts";
 import { emptyWitnessRecord, type WitnessRecord, type WitnessRegister } from "../../raft/raft.ts";
@@ -57,7 +57,7 @@ export class SimulatedWitnessRegisters {
     };
   }
 
-  /** The interface that the members use. */
+  /** The handler through which the other Raft members send messages to the witnesses. */
   get registers(): WitnessMessageHandler {
     return createWitnessHandler((id) => this.#registerOf(id));
   }

@@ -183,7 +183,8 @@ test("an agent reads only what its pods and its proxy need, and writes only its 
       expect([path, (await requestAsAgent(ingressAgent, path)).status]).toEqual([path, 403]);
     const pods = await complete((await requestAsAgent(ingressAgent, "/wherry/v1/agent/pods")).text());
     expect([pods.includes('"other"'), pods.includes("hunter2")]).toEqual([true, false]);
-    // With a NetworkPolicy in place, this pod can start only if the agent is able to watch all pods.
+    // A node needs to watch all pods to enforce the NetworkPolicy above. This pod starts only if the agent is allowed
+    // to do that.
     await runPod("policed", "a2");
 
     const relabel = { metadata: { labels: { "kubernetes.io/hostname": "n1" } } };
@@ -443,7 +444,7 @@ test("a node's labels and taints follow its flags across restarts", async () => 
 test("an agent can host a replicated volume, but cannot access a volume on another node", async () => {
   await simulate(8, async (sim) => {
     const { complete, admin, runPod, join, until, requestAsAgent, outcome } = await oneServer(sim);
-    // The holder is the node with a volume's primary copy, and the standby has its replica.
+    // `holder` is the node with the volume's primary copy. `standby` is the node with the replica.
     const [holder, otherAgent] = [await join(1), await join(2)];
     const resources = { requests: { storage: "1Gi" } };
     const spec = { storageClassName: "replicated", accessModes: ["ReadWriteOnce"], resources };

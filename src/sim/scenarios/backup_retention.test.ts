@@ -43,7 +43,7 @@ async function startWithDatabase(sim: Simulation) {
     await wherry("wait --for=condition=Ready pod/db");
     await node.files.writeFile(`${directoryOf("data")}/file`, Buffer.from(text), 0o644);
   };
-  // Changes the backup schedule and waits, because setting a schedule triggers an immediate backup.
+  // Changes the backup schedule, which triggers an immediate backup. Then waits for that backup to finish.
   const changeSchedule = async (flags: string) => {
     await wherry(`backup schedule ${flags}`);
     await clock.advance(45_000);

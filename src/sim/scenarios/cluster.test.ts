@@ -135,7 +135,7 @@ test("a join request without a valid token gets 401 before its body is checked",
   });
 });
 
-/** Whether `plaintext` appears in any file below `directory`, literally or in base64 at any offset. */
+/** Whether any file below `directory` contains `plaintext`, either literally or as part of a base64-encoded value. */
 async function containsPlaintext(disk: SimulatedDisk, directory: string, plaintext: string): Promise<boolean> {
   const encodings = [plaintext, ...[0, 1, 2].map((offset) => btoa(" ".repeat(offset) + plaintext).slice(4, -4))];
   for (const name of await disk.list(directory)) {

@@ -23,6 +23,7 @@ for (const [kind, extraFields] of [
       [() => shop.mustRun("compose stop -t 0"), true],
     ] as const) {
       await shop.mustRun("compose up -d");
+      // The first stop is interrupted after 10 s, while the pod is still shutting down.
       await cluster.wherry(projectDir, ["compose", "stop"], 10_000);
       const [before, startMs] = [await readAnnotations(), cluster.nowMs()];
       expect(await runningServices(shop)).toEqual(["db"]);

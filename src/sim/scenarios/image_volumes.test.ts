@@ -1,7 +1,7 @@
 /**
- * Tests the volumes that preserve the data under the VOLUME paths of a Compose service's image. Wherry calls them
- * "image volumes"; they are unrelated to Kubernetes' `image` volume source. Runs on simulated nodes with Docker volumes
- * in memory.
+ * Tests "image volumes". If a Compose service's image declares a VOLUME path, Wherry creates such a volume to preserve
+ * the data there. They are unrelated to Kubernetes' `image` volume source. The tests run on simulated nodes, with
+ * Docker volumes in memory.
  */
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { composeProjectLabel, composeServiceLabel } from "../../additions/wherry_api/storage/image_volumes.ts";

@@ -167,7 +167,8 @@ describe("a cloned agent", () => {
       await startNode(replacement);
       expect(sim.clock.monotonicMs() - killedMs).toBeLessThan(3000);
 
-      // The original host was only partitioned. It now counts as the clone, and is rejected.
+      // The original agent kept running during the partition. When it reconnects, the servers treat it as a clone of
+      // the replacement and reject it.
       await sim.clock.runUntil(() => original.failure !== undefined, 15_000, "the refusal");
       expect(replacement.failure).toBeUndefined();
     }));
@@ -400,7 +401,8 @@ test("an agent cannot publish an address that is already in use", () =>
       for (const address of [n1.address, other.address, `::ffff:${n1.address}`, "10.42.0.7", "10.43.0.10", "127.0.0.1"])
         expect(await publish(address, type)).toContain("cannot use the address");
     expect(await publish("192.0.2.200")).toBe("ok");
-    // Agents behind different NAT gateways may have the same private address, if the Node is marked as roaming.
+    // Agents behind different NAT gateways may have the same private address. An agent may therefore reuse another
+    // Node's private address if that Node has the roaming annotation.
     const annotate = { metadata: { annotations: { "wherry.io/wireguard-roaming": "true" } } };
     other.kill();
     expect(await publish("192.168.1.10", "InternalIP", admin, "a2")).toBe("ok");
@@ -409,7 +411,8 @@ test("an agent cannot publish an address that is already in use", () =>
     expect(await publish("192.168.1.10")).toBe("ok");
     expect(await publish(other.address, "InternalIP", admin, "a2")).toBe("ok");
     expect(await publish(other.address)).toContain('node "a2" has it');
-    // Simulate a new DHCP lease: a powered-off node still lists the address from which the agent now connects.
+    // Simulate DHCP giving a2's address to a1 while a2 is powered off. Node a2 still lists the address, but a1 may
+    // publish it because a1 connects from it.
     expect(await publish(worker.address, "InternalIP", admin, "a2")).toBe("ok");
     expect(await publish(worker.address)).toBe("ok");
     expect((await complete(admin.get(nodeKind, { name: "a1" }))).status.addresses?.[0]?.address).toBe(worker.address);

@@ -108,8 +108,8 @@ function createHost(sim: Simulation, name: string, snapshots: readonly Snapshot[
   const cli = { env, session, print: write, warn: write } as unknown as Cli;
 
   /**
-   * Returns the contents of the `last` file in each running container's volume. Throws if a container runs on
-   * incomplete data.
+   * Returns one line per running container, with its pod's name and the contents of the file `last` in its volume.
+   * Throws if that file is missing, because the container is then running on a partly restored volume.
    */
   const runningPodData = () =>
     [...node.docker.containers.values()]
@@ -237,7 +237,8 @@ test("a restore on one of the original hosts keeps that host's volume data, and 
     await complete(node.start());
     expect((await nodeReadiness()).slice(1)).toEqual(["n2 Unknown", "n3 Unknown"]);
     expect(await watchPodData(10_000)).toEqual(["shop/db-0 live"]);
-    // The missing nodes' volumes have a hold, which keeps pods from using them. Its reason suggests a command.
+    // Each volume of a missing node has a "hold", which keeps pods from using the volume. The hold's reason quotes the
+    // command to run.
     const reasons = (await complete(client.list(persistentVolumeKind))).items.flatMap(
       (each) => holdOf(each)?.reason ?? [],
     );

@@ -1,7 +1,9 @@
 /**
- * Tests restores into a running cluster through the command line: groups, backups of other clusters, copies and
- * exclusions. A group is a set of volumes that one workload uses, and that must be restored from the same point in
- * time. Data from different times is "mixed".
+ * Tests CLI restores into a running cluster. The tests cover volume groups, backups of other clusters, restores under a
+ * new name, and excluded files.
+ *
+ * A group is the set of volumes that one workload uses. They must all be restored to the same point in time, or else
+ * their data is "mixed".
  */
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { runWherry } from "../command_line.ts";

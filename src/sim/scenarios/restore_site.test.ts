@@ -67,8 +67,8 @@ function createHost(sim: Simulation, name: string, previousNode?: SimulatedNode)
     ...(previousNode && { backups: previousNode.backups, address: "198.51.100.9" }),
   });
   const run = async (argv: string | string[], options = {}) => {
-    // Keep a timer pending. Otherwise, if no server is running, the virtual clock would jump to its time limit while a
-    // module is loading.
+    // Keep a short timer pending while the command runs. The virtual clock always skips ahead to the next timer, and
+    // there may be none if no server is running. The command would then time out while it waits for a module to load.
     const done = new AbortController();
     void (async () => {
       while (!done.signal.aborted) await sleep(clock, 100, done.signal);
@@ -170,6 +170,7 @@ test("a restored cluster's first scheduled backup waits until the data is restor
     expect(await waitForFileContents(120_000)).toEqual(allSaved);
     await sim.clock.advance(60_000);
     const { data } = JSON.parse(await wherry("get configmap wherry-backup -n kube-system -o json"));
+    // `unadopted` counts the backups that this schedule must not prune, because another schedule wrote them.
     expect([data.problem, data.volumeProblem, data.unadopted]).toEqual([undefined, undefined, "1"]);
     const { items } = JSON.parse(await wherry("volume list -o json"));
     expect(items).toMatchObject([{ lastBackupResult: "good" }, { lastBackupResult: "good" }]);

@@ -39,7 +39,10 @@ async function deliver(shop: Shop, { path, secret }: WebhookSetup, commitId: str
   return `${response.status} ${await response.text()}`;
 }
 
-/** Enables commit statuses, and returns the fake provider. `states` lists the states that each commit has had. */
+/**
+ * Enables commit statuses, and returns the fake provider. `states()` returns one string per commit with the states that
+ * were reported for it, such as "pending success".
+ */
 async function connectProvider(shop: Shop, type = "forgejo") {
   const received: { url: string; body: string }[] = [];
   const states = () =>

@@ -204,7 +204,8 @@ for (const [fault, inject] of Object.entries({ "loses power": powerOff, "is isol
       inject(holder);
       expect(await untilWritingOn(standby)).toBeWithin(30_000, 45_000);
       await wait(2000);
-      // An isolated holder loses more writes, because it keeps writing until its lease expires.
+      // An isolated holder loses more writes than one that loses power, because it keeps writing until its lease
+      // expires.
       expect(ledger.losses[0]?.lostMs).toBeLessThanOrEqual(inject === isolate ? 26_000 : 11_000);
       holder.sharedNetwork.network.heal();
       if (!holder.isRunning) await holder.start();

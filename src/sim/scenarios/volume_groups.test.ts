@@ -71,8 +71,9 @@ test("a failover during a copy uses the last complete copy and cancels a pending
       expect(counters(standby)[0]).toBeGreaterThan(0);
       expect((await volumes()).map(holdOf)).toEqual([undefined, undefined]);
       expect((await wherry("get", "events")).stdout).toContain("RollbackCancelled");
-      // Only the first volume's latest snapshot reached the standby. The failover does not use it, but retains it
-      // because no other reachable node has that data.
+      // The interrupted copy delivered the first volume's snapshot to the standby, but not the second volume's. The
+      // failover therefore cannot use that snapshot. The standby still retains it, because no other reachable node has
+      // that data.
       await until("kept", async () => (await retainedSnapshots(standby)).length === 1);
     },
   ));
@@ -233,6 +234,8 @@ test("reverting the holder's disk to an older state causes a conflict, and resol
         await until("kept", async () => (await retainedSnapshots(other)).length > 0);
         await wait(11_000);
         const [first, second] = counters(other, (await retainedSnapshots(other)).at(-1));
+        // Both retained volumes are from the same instant. They are ahead of the reverted disk only if they are the
+        // standby's copies.
         expect([first, (first ?? 0) > restoredCounter + 30]).toEqual([second, other === standby]);
       }
     },

@@ -45,8 +45,8 @@ export class ViolationList<Name extends string> {
   }
 
   /**
-   * Discards violations of these invariants that were recorded in the current step. Call it if the command under test
-   * warned the user about the problem.
+   * Discards the current step's violations of the named invariants. A test calls this if the command warned the user
+   * about the problem, which makes the problem acceptable.
    */
   withdraw(names: readonly Name[]): void {
     this.#found = this.#found.filter(({ name, step }) => step !== this.step || !names.includes(name));

@@ -11,8 +11,9 @@ import type { RenameGuard } from "./peer_discovery.ts";
 /** The maximum number of entries by which a learner may lag when it is promoted. */
 const maxLagEntries = 1000;
 /**
- * How long to retry a rejected membership change. Slightly longer than an election timeout, because the leader contacts
- * a witness (a voter without data) only once per election timeout.
+ * How long to retry a rejected membership change. The leader may reject a change until it has heard from the witness (a
+ * voter without data), which it contacts only once per election timeout. This value is therefore slightly longer than
+ * an election timeout.
  */
 const retryTimeoutMs = 2000;
 
@@ -21,10 +22,11 @@ export interface MemberChangesOptions {
   readonly clock: Clock;
   readonly random: Random;
   /**
-   * Whether a witness register is configured. A witness is a voter without data. A register is external storage that
-   * plays this role, so that no witness process is needed.
+   * Whether a witness register is configured. A register is external storage that acts as a witness, so that no witness
+   * process is needed.
    */
   readonly hasWitnessRegister: boolean;
+  /** Wraps the write that renames a member, and may reject the new name. */
   readonly guardRename?: RenameGuard | undefined;
 }
 
@@ -43,13 +45,12 @@ export class MemberChanges {
 
   async add(member: NewMember): Promise<Member> {
     if (member.publicKey === "") throw new StoreError("InvalidArgument", "A member needs a public key");
-    // `placeholderPublicKey` is the placeholder public key of a witness that is backed by a register.
     if (member.publicKey === placeholderPublicKey && !this.#options.hasWitnessRegister)
       throw new StoreError(
         "InvalidArgument",
         "Cannot add a register-backed witness: this member has no register configured",
       );
-    // Listen first, so that a port conflict is reported to the caller before the membership changes.
+    // Open the peer port first, so that a port conflict is reported to the caller before the membership changes.
     await this.#replica.openPeers();
     await this.#replica.readBarrier();
     const { members } = this.#replica.state;

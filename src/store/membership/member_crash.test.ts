@@ -104,8 +104,8 @@ async function checkHealthy(cluster: StoreCluster, machine: StoreMachine): Promi
 }
 
 /**
- * Runs a scenario repeatedly, cutting the power at disk operation 1, then 2, and so on. Stops when `runScenario`
- * returns true, which means that it finished before the cut. Returns the number of operations.
+ * Runs a scenario repeatedly, cutting the power at disk operation 1, then 2, and so on. `runScenario` returns true if
+ * it finished before the power cut. This function then stops, and returns the scenario's number of disk operations.
  */
 async function cutPowerAtEveryOperation(runScenario: (cutAtOperation: number) => Promise<boolean>): Promise<number> {
   for (let cutAtOperation = 1; cutAtOperation < 1000; cutAtOperation++) {

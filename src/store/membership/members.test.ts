@@ -348,8 +348,8 @@ describe("a multi-member store", () => {
     for (const fault of ["pause", "suspend"] as const) {
       leader[fault]();
       await clock.advance(800);
-      // The read must not be served locally. No Raft ticks happen during the pause, so this would fail if the lease
-      // were measured in ticks instead of clock time.
+      // The read must time out instead of being served locally. This checks that the lease is measured in clock time:
+      // no Raft ticks happen during a pause, so a lease measured in ticks would still seem valid.
       const [value, afterMs] = await timedRead();
       expect([value, afterMs]).toEqual(["none", 500]);
       leader.resume();

@@ -4,14 +4,17 @@ import type { Member } from "../cluster.ts";
 import { StoreError } from "../store.ts";
 import { formatHexId } from "./members_file.ts";
 
-/** A membership command. All but `memberUpdate` change the Raft configuration by a single step (Raft thesis §4.1). */
+/**
+ * A membership command. Each command except `memberUpdate` is a single-server change of the Raft configuration (Raft
+ * thesis §4.1).
+ */
 export type MemberChange =
   | { readonly type: "memberAdd"; readonly member: Member }
   | { readonly type: "memberPromote"; readonly id: bigint }
   | { readonly type: "memberRemove"; readonly id: bigint }
   /**
-   * Removes a member that lost its data, and re-adds it under a new ID in the same step. It returns as a learner,
-   * unless it was a witness (a voter without data).
+   * Removes a member that lost its data, and re-adds it under a new ID in the same step. A witness (a voter without
+   * data) is re-added as a witness. Any other member is re-added as a learner.
    */
   | { readonly type: "memberReplace"; readonly id: bigint; readonly member: Member }
   | { readonly type: "memberUpdate"; readonly member: Omit<Member, "role"> };

@@ -79,7 +79,7 @@ export class RejoinRequiredError extends StoreError {
   }
 }
 
-/** The marker file. Its name means that this member has lost its place (its member ID) in the cluster. */
+/** The path of the marker file, which exists if this member's ID is no longer valid and the member must rejoin. */
 const rejoinMarkerPath = (directory: string) => `${directory}/place-lost`;
 
 /** Records that this member's ID is no longer valid, so that it rejoins at the next start. */

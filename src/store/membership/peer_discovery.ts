@@ -117,8 +117,8 @@ export class PeerDiscovery {
   }
 
   /**
-   * Retries `open` until it succeeds. Used when a log entry adds peers after startup. At that point, there is no caller
-   * to report a failure to.
+   * Retries `open` until it succeeds. Used when a log entry adds peers after startup, because in that case no caller is
+   * waiting that could handle an error.
    */
   async openWithRetries(): Promise<void> {
     const { cluster, clock, log, isStopped } = this.#options;
@@ -174,12 +174,12 @@ export class PeerDiscovery {
 
   /**
    * Sends the member list to a peer. Without this, a peer that was offline would not recognize a leader that joined in
-   * the meantime. Every member sends its list, even right after startup, and the peer keeps the list with the highest
-   * log index.
+   * the meantime. An outdated list, as sent right after startup, is harmless because the peer keeps the list with the
+   * highest log index.
    *
-   * Witnesses are skipped here, and get only up-to-date lists from `notifyWitness`. A witness may have forgotten the
-   * highest index that it has seen. It could then accept a list from before it joined, and conclude that it was
-   * removed.
+   * This method skips witnesses, because a witness may have forgotten the highest index that it has seen. The witness
+   * could then accept a list from before it joined, and conclude that it was removed. Witnesses get their lists from
+   * `notifyWitness`, which sends only up-to-date lists.
    */
   sendMemberList(id: bigint): void {
     const role = this.#knownMembers().find((member) => member.id === id)?.role;
@@ -238,8 +238,8 @@ export class PeerDiscovery {
   }
 
   /**
-   * Saves all known members, including those not yet in the applied list. Called just before this member stops to
-   * rejoin the cluster.
+   * Saves all known members, including those not yet in the applied list. Called just before this member shuts down in
+   * order to rejoin the cluster.
    */
   saveKnown(): Promise<void> {
     return this.#write(this.#knownMembers());

@@ -1,6 +1,6 @@
 import { StoreError } from "../store.ts";
 
-/** The placeholder ID in a CORRUPT alarm when the members' data differs but it is not known which member is wrong. */
+/** The member ID that a CORRUPT alarm has if the members' data differs, but the faulty member is not known. */
 export const unknownFaultyMember = 0n;
 
 /**

@@ -11,8 +11,8 @@ export interface CompactionPolicy {
 export const defaultCompaction: CompactionPolicy = { maxAgeMs: 300_000, maxRevisions: 10_000 };
 
 /**
- * The minimum wait before a small compaction, as a multiple of `maxAgeMs`, counted from the previous compaction. A
- * compaction is small if it removes less than 1% of `maxRevisions`.
+ * A small compaction is postponed until `maxAgeMs` times this factor has passed since the previous compaction (one hour
+ * by default). A compaction is small if it removes less than 1% of `maxRevisions`.
  */
 const smallCompactionDelayFactor = 12;
 
@@ -29,8 +29,8 @@ export class AutoCompaction {
   #lastCompactionMs = Number.NEGATIVE_INFINITY;
 
   /**
-   * The time and revision of the previous `dueRevision` call. After an idle period, this becomes a sample, because the
-   * revision did not change during that period.
+   * The time and revision of the previous `dueRevision` call. If the store was idle after that call, the next call adds
+   * this pair to `#samples`, so that the last revision before the idle period is recorded with its true age.
    */
   #previousCall: { readonly atMs: number; readonly revision: number } | undefined;
 

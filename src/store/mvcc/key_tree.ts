@@ -176,8 +176,8 @@ export class KeyTree<V> {
   }
 
   /**
-   * Splits a full leaf. `isAppending` is true if keys are being inserted in ascending order, in which case the left
-   * node is kept almost full.
+   * Splits a full leaf, normally in half. `isAppending` means that the new key is the leaf's last key. Later keys will
+   * then probably go to the right leaf too, so the left leaf is kept almost full.
    */
   #splitLeaf(leaf: Leaf<V>, isAppending: boolean): void {
     const middle = isAppending ? maxNodeKeys - 2 : maxNodeKeys >> 1;

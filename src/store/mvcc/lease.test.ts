@@ -131,7 +131,8 @@ describe("Leases", () => {
       acknowledged = true;
     });
     await clock.advance(1);
-    // The checkpoint entry (1800 s remaining) is not committed yet, so the reset to 0 must not be proposed yet.
+    // The keep-alive must clear the checkpoint by proposing 0, but only after the pending checkpoint (1800 s remaining)
+    // has been committed.
     expect([log.map(({ remainingSeconds }) => remainingSeconds), acknowledged]).toEqual([[1800], false]);
     log[0]?.commit();
     await clock.advance(1);

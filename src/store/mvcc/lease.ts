@@ -38,8 +38,8 @@ export interface LeaseProposals {
 }
 
 /**
- * A checkpoint is scheduled only if the lease has at least this much time left. It is written halfway to the lease's
- * expiry. The threshold is high so that an idle store rarely writes.
+ * A checkpoint is scheduled only if the lease has at least this much time left. The checkpoint is written when half of
+ * the remaining time has passed. The threshold is high so that an idle store rarely writes.
  */
 const minCheckpointSeconds = 600;
 const retryMs = 1000;
@@ -163,8 +163,8 @@ export class Leases implements LeaseLookup {
   }
 
   /**
-   * Schedules a check unless an earlier one is pending. A keep-alive therefore does not touch the heap: the lease is
-   * checked at its old deadline and rescheduled then.
+   * Schedules a check of the lease, unless an earlier check is already scheduled. A keep-alive only postpones the
+   * deadline, so it adds nothing to the heap: the earlier check still runs, and schedules the next check.
    */
   #scheduleCheck(lease: Lease, atMs: number): void {
     if (!this.#isLeader || atMs >= lease.checkAtMs) return;
@@ -244,7 +244,10 @@ export class Leases implements LeaseLookup {
     return lease.ttlSeconds;
   }
 
-  /** Clears the checkpoint. Waits for any checkpoint in flight, which must reach the log first. */
+  /**
+   * Clears the lease's checkpoint. First waits for any checkpoint that is still being proposed, because that checkpoint
+   * would undo the reset if it reached the log later.
+   */
   async #clearCheckpoint(lease: Lease): Promise<void> {
     const { checkpointProposal } = lease;
     await checkpointProposal;

@@ -5,8 +5,8 @@ import { KeyTree } from "./key_tree.ts";
 const noBytes = new Uint8Array(0);
 
 /**
- * One version of a key. Readers get it without a copy, because it is immutable. The only exception is `previous`, which
- * compaction clears.
+ * One version of a key. It is immutable, so it is returned to readers without being copied. The only field that changes
+ * is `previous`, which compaction clears.
  */
 export class Version implements KeyValue {
   /** The key as a Latin-1 string, shared by all of its versions. */
@@ -294,8 +294,8 @@ export class Mvcc {
     if (revision > this.revision)
       throw new StoreError("FutureRevision", `Cannot compact to ${revision}: the store is at ${this.revision}`);
     this.compactRevision = revision;
-    // Rewind to the start of the history. The previous compaction kept the changes of its own revision, and these can
-    // now be freed.
+    // Rewind to the start of the history. The previous compaction skipped the changes made exactly at its compaction
+    // revision, because a watch could still start there. Those changes can now be freed.
     this.#nextToFree = this.#historyStart;
     this.#isFreeingPending = true;
     this.freeCompacted(versionsFreedPerCall);

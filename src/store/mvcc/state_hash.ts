@@ -4,14 +4,17 @@ import type { StateHash } from "../cluster.ts";
 import type { StatePoint } from "../replication/corruption_check.ts";
 import { type FrozenView, retainedVersionsOf } from "./mvcc.ts";
 
-/** The overhead of hashing one version, as an equivalent number of bytes. It counts towards `bytesPerSlice`. */
+/**
+ * Hashing a version has a fixed cost, however small its value is. To decide when to yield, that cost is counted as this
+ * many bytes.
+ */
 const overheadBytesPerVersion = 500;
 
 /**
- * Hashes the versions of all keys up to `revision`, except those that a compaction to `compactRevision` discards.
- * Versions are hashed in key order, then oldest first. The result does not depend on how many compacted versions a
- * member has freed so far, or on whether the member started from a snapshot. Yields after hashing about `bytesPerSlice`
- * bytes.
+ * Hashes the versions of all keys up to `revision`, in key order and then oldest first. Skips the versions that a
+ * compaction to `compactRevision` discards, even if this member has not freed them yet. Members with the same data
+ * therefore get the same hash, including a member that started from a snapshot. Yields after hashing about
+ * `bytesPerYield` bytes.
  */
 export function* hashFrozenView(
   frozen: FrozenView,

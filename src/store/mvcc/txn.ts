@@ -75,12 +75,12 @@ interface ChangedKeys {
 }
 
 /**
- * Throws DuplicateKey if any path through a branch puts a key twice, or deletes a key and then puts it. The two
- * branches of a nested transaction may change the same keys, because only one of them runs.
+ * Throws DuplicateKey if a branch could put a key twice, or both put and delete it. The success and failure branches of
+ * a nested transaction may change the same keys, because only one of them runs.
  *
- * As in etcd, the branch's deletions are collected first, then its nested transactions are checked, and then its puts.
- * As a result, one nested transaction may put a key and a later nested transaction may delete it. Unlike in etcd,
- * deletions without an upper bound are checked too.
+ * The order of the checks follows etcd: collect the branch's own deletions, check its nested transactions, and then
+ * check its own puts. This order allows one exception: a nested transaction may delete a key that an earlier nested
+ * transaction puts. Unlike etcd, this function also checks delete ranges that have no upper bound.
  */
 function checkNoDuplicateKeys(operations: readonly Operation[]): ChangedKeys {
   const deletes = operations.flatMap((operation) => (operation.type === "deleteRange" ? [spanOf(operation)] : []));

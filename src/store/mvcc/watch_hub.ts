@@ -143,7 +143,7 @@ export class WatchHub {
     if (this.#synced.size > 0) publishTo(this.#synced, revision, changes, 0);
   }
 
-  /** Called after a snapshot was restored. Each watcher gets the changes that it skipped, or a Compacted error. */
+  /** Called after a snapshot was restored. Each watcher gets the changes that it missed, or a Compacted error. */
   resyncAfterRestore(): void {
     for (const watcher of this.#synced.watchers()) {
       this.#synced.remove(watcher);
@@ -191,8 +191,8 @@ function publishTo(
 }
 
 /**
- * Delivers changes to a group's watchers, and returns how many listeners were called. The watchers share the event
- * arrays, because most of them use the same options.
+ * Delivers changes to a group's watchers, and returns how many listeners were called. Each event array is built once
+ * and reused, because most watchers in a group have the same options.
  */
 function deliver(group: WatcherGroup, revision: number, versions: readonly Version[], compactRevision: number): number {
   let eventsWithoutPrevious: readonly WatchEvent[] | undefined;

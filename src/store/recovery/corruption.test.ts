@@ -151,7 +151,7 @@ describe("A full disk", () => {
     }
     expect(error?.code).toBe("NoSpace");
     expect(store.status().alarm).toBe("NOSPACE");
-    // The same applies to concurrent writes: every accepted write must fit on the disk.
+    // Concurrent writes must also be accepted only if they fit on the disk.
     const concurrentWrites = await Promise.allSettled(
       Array.from({ length: 30 }, (_, at) => put(store, `m${at}`, bytes("w".repeat(400)))),
     );

@@ -87,8 +87,9 @@ const ignoreStorageErrors = async (work: () => Promise<void>) => {
 };
 
 /**
- * Runs the store once for each entry of `cuts`, cutting the power at that disk operation, and checks the data after
- * each restart. Returns the number of operations in an uninterrupted run.
+ * Runs the store several times, and checks the data after each restart. Each entry of `cuts` is one run, and gives the
+ * number of the disk operation at which the power is cut. A final run has no power cut, and its count of disk
+ * operations is returned.
  */
 async function runWithCuts(seed: number, cuts: readonly number[], ignoresSyncs = false): Promise<number> {
   const random = new SeededRandom(seed);
@@ -137,9 +138,9 @@ async function restartAndCheck(
 }
 
 /**
- * Returns test cases for a power cut. Each case is a predicate that says which of the `count` unsynced changes survive.
- * If there are at most `limit` combinations, all are returned. Otherwise the result is a sample: no change, all
- * changes, a single change, all but one, the first few, and some random sets.
+ * Returns possible outcomes of a power cut with `count` unsynced changes. Each outcome is a predicate that says whether
+ * a given change survives. If there are at most `limit` outcomes, all are returned. Otherwise the result is a sample,
+ * in which the survivors are: none, all, exactly one, all but one, the first few, or a random set.
  */
 function survivalCases(count: number, limit: number, random: SeededRandom): ((change: number) => boolean)[] {
   if (count < 20 && 2 ** count <= limit)

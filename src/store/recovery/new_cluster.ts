@@ -55,7 +55,9 @@ export interface ForcedClusterResult {
   readonly oldStorePath: string;
   /** The former members that are not part of the new cluster. */
   readonly formerMembers: readonly Member[];
-  /** The newest change on this member. Later writes that only the other members had are lost. */
+  /**
+   * The most recent write that this member had stored. Any later writes existed only on other members, and are lost.
+   */
   readonly newest: { readonly key: string; readonly revision: number; readonly value: Uint8Array } | undefined;
 }
 
@@ -82,8 +84,7 @@ export async function forceNewCluster(options: RecoveryOptions, self: FoundingMe
 
 /**
  * Returns each key's version at `revision`, in key order. Throws Compacted or FutureRevision if the snapshot lacks that
- * revision. A key is omitted if its lease has since expired or been revoked, because the key would have been deleted
- * with the lease.
+ * revision. A key is omitted if its lease no longer exists in the snapshot, because a key must not outlive its lease.
  */
 export function keyVersionsAt({ state, versions }: LoadedSnapshot, revision: number): Version[] {
   const oldestRevision = Math.max(1, state.compactRevision);

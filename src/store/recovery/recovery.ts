@@ -53,8 +53,8 @@ export interface RecoveryResult {
 export const revisionBumpAfterLoss = 100_000_000;
 
 /**
- * The highest index of an initial snapshot, which is written when a store is created. Any later snapshot must be
- * accompanied by a log.
+ * The highest index that the initial snapshot of a new store can have. That snapshot may exist without a log. A
+ * snapshot with a higher index always has a log.
  */
 const bootstrapIndex = 1;
 
@@ -194,9 +194,9 @@ export async function writeStoreFiles(
 }
 
 /**
- * Builds a new store by calling `fill`, and swaps it in. Returns the old store's new path. A power failure leaves
- * either the old or the new store. It never leaves an empty directory, because the member would then bootstrap a new
- * cluster.
+ * Builds a new store by calling `fill`, and swaps it in. Returns the path to which the old store was moved. After a
+ * power failure, either the old or the new store is left. The directory must never be left empty, because the member
+ * would then bootstrap a new cluster.
  */
 export async function replaceStore(
   disk: Disk,
@@ -222,9 +222,10 @@ export async function completeRecovery(disk: Disk, directory: string): Promise<v
 }
 
 /**
- * Whether this member has already joined or bootstrapped a cluster. A single snapshot or log file is enough. After a
- * power failure, the previous snapshot may be the only snapshot. If only the log remains, the member rejoins
- * automatically.
+ * Whether this member has already joined or bootstrapped a cluster. Any one of these files counts:
+ * - The newest snapshot.
+ * - The previous snapshot, which may be the only snapshot left after a power failure.
+ * - A log file. A member that has only its log rejoins automatically.
  */
 export async function containsStore(disk: Disk, directory: string): Promise<boolean> {
   // Finish an interrupted rebuild first. The rebuilt store already has a member ID, so the member must not request a

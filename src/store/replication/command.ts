@@ -5,8 +5,10 @@ import type { Compare, KeyRange, Operation, RangeRequest, TxnRequest } from "../
 
 /**
  * A state machine command in a log entry. The entry also has a `session` and a `number` (see `Proposal`), which let the
- * proposing member match the result to its client's request. Neither field affects the result. Encoding: u8 format
- * version, u8 kind, u64 session, varint number, then fields that depend on the kind.
+ * proposing member match the result to its client's request. Neither field affects the result.
+ *
+ * An entry is encoded as: u8 format version, u8 kind, u64 `session`, varint `number`, and then the fields of that kind
+ * of command.
  */
 export type Command =
   | { readonly type: "txn"; readonly request: TxnRequest }

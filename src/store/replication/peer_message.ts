@@ -15,9 +15,11 @@ import { readMessage, readSnapshotMeta, writeMessage, writeSnapshotMeta } from "
 export type PeerFrame =
   | { readonly kind: "raft"; readonly message: Message }
   /**
-   * Proposals forwarded to the leader of `term`. Each forwarding attempt is called an offer. The leader may append the
-   * proposals only during that term, so once a later term starts, the sender can tell from the log whether they were
-   * committed. The leader replies only to reject an offer, and never appends an offer that it has rejected.
+   * Proposals that a member forwards to the leader of `term`. One attempt to forward a proposal is called an offer.
+   *
+   * The leader may append the proposals only during `term`. Once a later term has started, the sender can therefore
+   * tell from the log whether they were committed. The leader replies only if it rejects an offer. A rejected offer is
+   * never appended.
    */
   | {
       readonly kind: "proposals";
@@ -40,8 +42,8 @@ export type PeerFrame =
       readonly session: bigint | undefined;
     }
   /**
-   * Reports which log entry kinds the sender supports (versions.ts). If `wantsReply` is true, the receiver replies with
-   * its own version.
+   * Reports the sender's version, which determines the kinds of log entry that it supports (see versions.ts). If
+   * `wantsReply` is true, the receiver replies with its own version.
    */
   | { readonly kind: "version"; readonly version: number; readonly wantsReply: boolean }
   | { readonly kind: "call"; readonly number: number; readonly call: PeerRequest }
@@ -98,7 +100,7 @@ export type PeerRequest =
   | { readonly type: "leave"; readonly id: bigint }
   /** Requests the state hash of a member, which need not be the leader. */
   | { readonly type: "hashState"; readonly revision: number; readonly compactRevision: number }
-  /** The sender, identified by its key, has lost its data and requests a new ID. */
+  /** The sender has lost its data and requests a new member ID. The leader recognizes the sender by its key. */
   | { readonly type: "rejoin"; readonly member: Member }
   /** The sender, identified by its key, updates its name and addresses. */
   | { readonly type: "update"; readonly member: Member };
@@ -116,10 +118,7 @@ export type PeerResponse =
       readonly keys: readonly Uint8Array[];
     }
   | { readonly type: "stateHash"; readonly hash: number; readonly revision: number; readonly compactRevision: number }
-  /**
-   * The response to "rejoin". It gives the rejoining member its new place in the cluster: a new ID and the current
-   * member list.
-   */
+  /** The response to "rejoin". It contains the sender's new member ID and the current member list. */
   | {
       readonly type: "place";
       readonly clusterId: bigint;

@@ -49,8 +49,8 @@ const privilegedFrames: readonly PeerFrame[] = [
 ];
 
 /**
- * Opens the peers of member 1. `receive` delivers a frame from member 3. Calls get no response until `callGate`
- * resolves.
+ * Creates the `Peers` instance of member 1. `receive` delivers a frame from member 3 to it. Member 1 does not respond
+ * to calls until `callGate` resolves.
  */
 async function openPeers(members: readonly Member[], callGate?: Promise<void>) {
   let handler: PeerHandler | undefined;

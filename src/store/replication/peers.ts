@@ -26,10 +26,7 @@ interface PendingCall {
   readonly timer: Timer;
 }
 
-/**
- * The Raft messages that a witness (a voter without data) may send. Besides sending these messages, a witness may only
- * update its address, request a new ID and respond to a server's call.
- */
+/** The Raft messages that a witness (a voter without data) may send. */
 const witnessReplies: readonly Message["type"][] = [
   "requestVoteResponse",
   "requestPreVoteResponse",
@@ -37,6 +34,7 @@ const witnessReplies: readonly Message["type"][] = [
   "heartbeatResponse",
   "recoveryResponse",
 ];
+/** The requests that a witness may send: to update its address, and to get a new member ID. */
 const witnessCalls: readonly PeerRequest["type"][] = ["update", "rejoin"];
 
 function isAllowedFromWitness(frame: PeerFrame): boolean {
@@ -68,14 +66,15 @@ export class Peers {
   /** The keys of the voting members. */
   #voterKeys: ReadonlySet<string> = new Set();
   /**
-   * The keys of the witnesses. Witness hosts hold no cluster secret, so they may not write, read or act as the leader.
+   * The keys of the witnesses. A witness is not trusted with cluster secrets, so it may not read or write the store, or
+   * act as the leader.
    */
   #witnessKeys: ReadonlySet<string> = new Set();
   readonly #pendingCalls = new Map<number, PendingCall>();
   #nextCallNumber = 1;
   /**
-   * The disconnected peers, by key. `sinceMs` is the time of the disconnection (monotonic clock), and
-   * `wasEverConnected` is whether the peer was ever connected.
+   * The disconnected peers, by key. `sinceMs` is the monotonic time at which the peer disconnected, or was added if it
+   * has never connected.
    */
   readonly #disconnectedPeers = new Map<string, { readonly sinceMs: number; readonly wasEverConnected: boolean }>();
   /** How many times each peer has connected. */
@@ -185,6 +184,8 @@ export class Peers {
    */
   get isRejectedByPeers(): boolean {
     const members = this.#network.status().filter(({ publicKey }) => this.#idsByKey.has(publicKey));
+    // `hasOurKey` means that the peer rejects this member as a duplicate: another process is connected to the peer with
+    // this member's key.
     const rejectingVoters = members.filter(
       ({ publicKey, deniedAdmission, hasOurKey }) => (deniedAdmission || hasOurKey) && this.#voterKeys.has(publicKey),
     );

@@ -22,9 +22,8 @@ export interface Proposal {
  * Tracks the outcome of this process's proposals.
  *
  * A proposal is submitted to the leader of one term, and that leader may append it only in that term. Terms in the log
- * never decrease. So once an entry of a later term is applied, a proposal from the earlier term that is still pending
- * can no longer commit, and is safe to submit again. A leader change therefore delays a client but does not make the
- * outcome uncertain.
+ * never decrease. For example, once an entry of term 6 is applied, a pending proposal from term 5 can no longer commit,
+ * so it is safe to submit again. A leader change therefore delays a client, but does not make the outcome uncertain.
  */
 export class Proposals {
   readonly #pending = new InFlightMap<Proposal>();
@@ -70,8 +69,8 @@ export class Proposals {
   }
 
   /**
-   * Requeues a proposal whose submission in `term` did not commit. Term 0 means that it was never submitted. Does
-   * nothing if the proposal has been resubmitted since.
+   * Requeues a proposal that was submitted in `term` but did not commit. Omit `term` for a proposal that has not been
+   * submitted. Does nothing if the proposal has since been submitted in another term.
    */
   requeue(number: number, term = 0): void {
     const proposal = this.#pending.get(number);
@@ -80,7 +79,10 @@ export class Proposals {
     this.#unsubmitted.add(proposal);
   }
 
-  /** Like `requeue`, but fails the proposal with `error`. */
+  /**
+   * Fails a proposal that was submitted in `term` with `error`. Does nothing if the proposal has since been submitted
+   * in another term.
+   */
   reject(number: number, error: StoreError, term = 0): void {
     if (this.#pending.get(number)?.term === term) this.#take(number)?.reject(error);
   }
@@ -96,7 +98,10 @@ export class Proposals {
     else this.reject(proposal.number, error, term);
   }
 
-  /** The pending offers to the leader of `term`, for resending under the same numbers. */
+  /**
+   * Returns the pending proposals that were offered to the leader of `term`, so that they can be resent with the same
+   * offer numbers.
+   */
   pendingOffers(term: number): ForwardedProposal[] {
     return this.#pending
       .list()
@@ -167,8 +172,8 @@ function toForwardedProposal({ offerNumber = 0, isMembershipChange, data }: Prop
 }
 
 /**
- * How many offers a leader remembers per session (one run of a sending process). This is far more than can be in
- * flight.
+ * The number of offers that a leader remembers per session, which is far more than can be in flight. A session lasts
+ * until the sending member's process restarts.
  */
 const maxRememberedOffers = 20_000;
 

@@ -20,7 +20,7 @@ const messageTypes = [
   "readIndexResponse",
   // Replaces appendEntries for a witness, a member that votes but stores no data.
   "witnessAppend",
-  // A starting member's query for another member's state.
+  // A member that is starting up sends this message to query another member's Raft state.
   "recovery",
   "recoveryResponse",
 ] as const;

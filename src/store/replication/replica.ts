@@ -32,6 +32,7 @@ export interface ReplicaOptions {
   readonly random: Random;
   readonly log: Log;
   readonly directory: string;
+  /** The minimum growth of the log, in bytes, that triggers a new snapshot. */
   readonly snapshotBytes: number;
   readonly maxRequestBytes: number;
   readonly requestTimeoutMs: number;
@@ -44,7 +45,10 @@ export interface ReplicaOptions {
   readonly onCall: (publicKey: string, call: LeaderRequest) => Promise<PeerResponse>;
   /** Validates a membership change on the leader before it is proposed. Throws a StoreError to reject it. */
   readonly checkChange: (command: Command) => void;
-  /** Called whenever entries may have been applied. A leader is active once it has applied an entry of its own term. */
+  /**
+   * Called after each run of the Ready loop, whether or not it applied entries. `isActiveLeader` is true if this member
+   * is the leader and has applied an entry of its own term.
+   */
   readonly onApplied: (isActiveLeader: boolean) => void;
   readonly onFailure: ((error: Error) => void) | undefined;
 }
@@ -96,8 +100,8 @@ const hashPauseMs = 5;
 /** The timeout for a hash request to another member. Far longer than hashing the largest state takes. */
 const hashTimeoutMs = 10 * 60_000;
 /**
- * How long the disk must be full before the leader steps down. The delay gives a brief shortage time to clear, because
- * the WAL retries every 500 ms.
+ * How long the disk must be full before the leader steps down. The WAL tries to allocate space again every 500 ms, so
+ * with this delay a brief shortage does not cause a change of leader.
  */
 const fullDiskGraceMs = 1000;
 /**
@@ -106,8 +110,9 @@ const fullDiskGraceMs = 1000;
  */
 const transferRetryMs = 30_000;
 /**
- * If peers address this member by a different ID for this many ticks, its own ID is obsolete and it rejoins the
- * cluster. The wait rules out delayed messages, because no message stays in flight this long.
+ * If peers keep addressing this member by a different ID for this many ticks, the member concludes that its ID is
+ * obsolete, and rejoins the cluster. The wait is longer than any message stays in flight, so a delayed old message
+ * cannot trigger a rejoin.
  */
 const idMismatchTimeoutTicks = 80;
 /**
@@ -316,8 +321,8 @@ export class Replica {
   /** Throws Unavailable if there has been no leader for longer than an election takes, so that requests fail fast. */
   checkHasLeader(): void {
     this.checkAlive();
-    // Also check `#knownLeader`. Until `#trackLeaderChange` clears it, `#leaderlessSinceMs` still refers to an earlier
-    // outage.
+    // Raft may have lost its leader a moment ago, before `#trackLeaderChange` has run. In that case `#knownLeader` is
+    // still set and `#leaderlessSinceMs` is left over from an earlier outage, so do not throw.
     if (this.raft.leader !== noMember || this.#knownLeader !== noMember || this.#isSoleMember) return;
     if (this.#options.clock.monotonicMs() - this.#leaderlessSinceMs >= quorumLostAfterMs)
       throw new StoreError("Unavailable", this.noLeaderReason());
@@ -475,9 +480,9 @@ export class Replica {
   }
 
   /**
-   * Resends pending offers (proposals forwarded to the leader) after a reconnect, because they may have been lost. The
-   * leader ignores duplicates. A broken connection usually clears the known leader, so this does nothing until a leader
-   * is known again.
+   * After a reconnect, resends the proposals that were forwarded to the leader ("offers") and are still pending,
+   * because they may have been lost. The leader ignores duplicates. If no leader is known, as is usual after a broken
+   * connection, the resend is postponed until there is a leader.
    */
   #resendOffers(): void {
     const { term, leader } = this.raft;
@@ -532,9 +537,9 @@ export class Replica {
   }
 
   /**
-   * Appends forwarded proposals if this member is still the leader of `term`. A former leader must not send a
-   * rejection, because it may have appended the same proposals while it was the leader. The sender learns the outcome
-   * when it applies an entry of a later term.
+   * Appends forwarded proposals if this member is still the leader of `term`. Otherwise it ignores them. It must not
+   * reject them, because they may be duplicates of proposals that it appended while it was the leader, and those can
+   * still commit. The sender learns the outcome when it applies an entry of a later term.
    */
   async #appendForwarded(from: MemberId, { term, session, proposals }: ForwardedProposals): Promise<void> {
     for (const { number, isMembershipChange, data } of proposals) {
@@ -764,8 +769,9 @@ export class Replica {
       }
     }
     if (message.type === "installSnapshot" || message.type === "propose") return;
-    // A member with an empty Raft configuration must not vote. It looks newly joined, but its disk may have been rolled
-    // back to that state. In that case it has forgotten its votes and could vote twice in one term.
+    // A member with an empty Raft configuration must not vote. It may be a new member, but it may also be an old member
+    // whose disk was rolled back to the time when it joined. Such a member has forgotten its votes, and could vote
+    // twice in one term.
     const isVote = message.type === "requestVote" || message.type === "requestPreVote";
     if (isVote && this.raft.conf.voters.length === 0) return;
     this.#dropLeaseIfTicksLag();
@@ -949,14 +955,17 @@ export class Replica {
     });
   }
 
-  /** Drops the leader lease if ticks have fallen behind real time. Must run before Raft can serve a read (§6.4.1). */
+  /**
+   * Drops the leader lease if ticks have fallen behind real time. Must run before Raft can serve a read (Raft thesis
+   * §6.4.1).
+   */
   #dropLeaseIfTicksLag(): void {
     if (this.#tickMonitor?.detectDrift() === true) this.raft.dropLease();
   }
 
   /**
-   * Drops the leader lease if the process has stalled since the last tick. Checks both clocks, because the monotonic
-   * clock stops while the host is suspended.
+   * If the process has stalled since the last tick, drops the leader lease and marks the peers' earlier responses as
+   * stale. Checks both clocks, because the monotonic clock stops while the host is suspended.
    */
   #dropLeaseIfStalled(): void {
     const { clock } = this.#options;

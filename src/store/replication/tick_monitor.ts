@@ -2,8 +2,8 @@ import type { Clock } from "../../env/clock.ts";
 
 /**
  * Detects when Raft's ticks diverge from real time. This matters because leader leases are measured in ticks
- * (raft/DESIGN.md). Ticks diverge if the process is stopped, the event loop is blocked, the host is suspended (which
- * only the wall clock shows), or a clock is set back.
+ * (raft/DESIGN.md). Ticks diverge if the process is stopped, the event loop is blocked, the host is suspended, or a
+ * clock is set back. The monotonic clock stops while the host is suspended, so the wall clock is checked too.
  *
  * Guarantee: if `detectDrift` returns false, the last `n` ticks took at most `n + 2` tick periods.
  */

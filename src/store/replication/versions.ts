@@ -18,9 +18,9 @@ export const ownVersions: EntryVersions = {
 };
 
 /**
- * Supports rolling upgrades by tracking the versions that peers have reported since this member started. A new entry
- * kind is not proposed until every member that stores data has reported support for it. This includes offline members,
- * which may still run an old release.
+ * Tracks which version each peer has reported since this member started, to make rolling upgrades safe. The leader does
+ * not propose a new kind of log entry until every member that stores data has reported support for that kind. An
+ * offline member must have reported too, because it may still run an old release.
  */
 export class PeerVersions {
   readonly #ownVersions: EntryVersions;

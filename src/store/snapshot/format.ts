@@ -18,8 +18,9 @@ import { StoreError } from "../store.ts";
  *   20  u32  CRC-32 of bytes 0 to 20
  *   24  frames: u32 length, u32 CRC-32 of the length and payload (seeded with the frame number), payload
  *
- * The first frame holds all state except the keys. The next frames hold the versions, sorted by key and then oldest
- * first. The last frame holds the number of versions and the SHA-256 of all earlier frames, and ends the file.
+ * The first frame holds all state except the keys. The next frames hold the MVCC versions of all keys, sorted by key
+ * and then oldest first. The last frame holds the number of versions and the SHA-256 of all earlier frames, and ends
+ * the file.
  *
  * The frames depend only on the replicated state, so snapshots of different members at the same index have identical
  * frames.
@@ -78,8 +79,8 @@ function encodeSnapshotHeader(memberId: bigint): Uint8Array {
 }
 
 /**
- * Encodes a snapshot in chunks of about 128 KiB, so that the caller can yield to the event loop between chunks. `heads`
- * holds each key's newest version, in key order.
+ * Encodes a snapshot in chunks of about 128 KiB, so that the caller can yield to the event loop between chunks.
+ * `newestVersions` holds each key's newest version, in key order.
  */
 export function* encodeSnapshot(state: SnapshotState, heads: Iterable<Version>): Generator<Uint8Array, void> {
   yield encodeSnapshotHeader(state.memberId);
@@ -108,7 +109,8 @@ export function* encodeSnapshot(state: SnapshotState, heads: Iterable<Version>):
     for (const version of retainedVersionsOf(head, state.revision, state.compactRevision)) {
       writeVersion(writer, version, includeKey);
       count++;
-      // Each frame starts with a full key, so that it can be decoded independently.
+      // If the frame is full, start a new frame. Its first version must include the key again, so that each frame can
+      // be decoded independently.
       includeKey = writer.length >= targetFrameBytes;
       if (!includeKey) continue;
       yield endFrame();
@@ -123,8 +125,9 @@ export function* encodeSnapshot(state: SnapshotState, heads: Iterable<Version>):
 }
 
 /**
- * Decodes a snapshot incrementally, buffering about one frame. If the input is corrupt, it throws Corrupt with `path`
- * and the offset. With `versions: "verifyOnly"`, it only verifies the file and discards the versions.
+ * Decodes a snapshot incrementally, buffering about one frame. Corrupt input causes a StoreError with the code
+ * "Corrupt", whose message contains `path` and the byte offset. With `versions: "verifyOnly"`, the decoder checks the
+ * file without keeping the keys and values.
  */
 export class SnapshotDecoder {
   readonly #path: string;
@@ -138,8 +141,8 @@ export class SnapshotDecoder {
   #memberId = 0n;
   #frameCount = 0;
   /**
-   * The last complete frame. Decoding waits for the next frame, because the final frame of a file (the trailer) has a
-   * different layout.
+   * The most recent complete frame, not yet decoded. It may be the file's final frame (the trailer), which has a
+   * different layout, so it is decoded only when another frame arrives or the input ends.
    */
   #lastFrame: Uint8Array | undefined;
   #state: SnapshotState | undefined;

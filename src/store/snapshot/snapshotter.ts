@@ -13,7 +13,7 @@ import { type LoadedSnapshot, previousSnapshotBytes, writeSnapshot } from "./sna
 const maxExtraLogBytes = 64 * 1024 * 1024;
 /** A new snapshot is worth writing once the state has shrunk by this factor. */
 const shrinkFactor = 4;
-/** After a failed snapshot, a shrunken state does not trigger another snapshot for this long. */
+/** After a snapshot has failed, `#hasShrunk` is false for this long, which delays the retry. */
 const shrinkRetryMs = 60_000;
 
 export interface SnapshotterOptions {
@@ -83,8 +83,9 @@ export class Snapshotter {
   }
 
   /**
-   * Starts writing a snapshot. Does nothing while a peer's snapshot is being installed. A local snapshot would
-   * overwrite that file with older state, and the entries between that state and the start of the log would be missing.
+   * Starts writing a snapshot, unless a peer's snapshot is being installed. A local snapshot would replace the peer's
+   * snapshot with older state. The log continues from the peer's snapshot, so the entries between the two snapshots
+   * would be lost.
    */
   startSnapshot(): void {
     if (!this.#isInstalling) this.#inProgress ??= this.#write();

@@ -106,7 +106,10 @@ class TransferFixture {
   }
 }
 
-/** Gives up silently after 20,000 microtasks, so a condition of `() => false` just lets pending work finish. */
+/**
+ * Runs microtasks until `condition` is true, or at most 20,000 times. Pass `() => false` to simply let pending work
+ * finish.
+ */
 async function runMicrotasksUntil(condition: () => boolean): Promise<void> {
   for (let turn = 0; turn < 20_000 && !condition(); turn++) await Promise.resolve();
 }

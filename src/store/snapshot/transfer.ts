@@ -113,7 +113,7 @@ export class SnapshotTransfer {
     }
   }
 
-  /** Times out stalled transfers, because a frame may have been lost. */
+  /** Fails outgoing transfers whose receiver has gone silent, for example because a frame was lost. */
   tick(): void {
     for (const [to, outgoing] of this.#outgoing) {
       if (++outgoing.silentTicks % resendTicks !== 0) continue;
@@ -170,7 +170,10 @@ export class SnapshotTransfer {
     }
   }
 
-  /** Verifies the local snapshot after a rejection, because a corrupt file would be resent and rejected forever. */
+  /**
+   * Verifies the local snapshot after a receiver has rejected it. If the file is corrupt, it must be rewritten, or it
+   * would be resent and rejected forever.
+   */
   async #verifyLocalSnapshot(): Promise<void> {
     const { disk, directory, log, onCorrupt } = this.#options;
     try {

@@ -78,8 +78,8 @@ export function decodeSegmentHeader(bytes: Uint8Array): SegmentHeader | string {
 }
 
 /**
- * Reads the salt from a header that may be damaged. This is safe, because with a wrong salt no record passes its
- * checksum.
+ * Reads the salt from a segment header without verifying the header's checksum. A damaged salt cannot cause bad data to
+ * be accepted, because every record would then fail its own checksum.
  */
 export function segmentSalt(bytes: Uint8Array): number {
   return bytes.length < 16 ? 0 : new DataView(bytes.buffer, bytes.byteOffset).getUint32(12, true);
@@ -108,8 +108,8 @@ function hasDataInEverySector(record: Uint8Array, offset: number): boolean {
 }
 
 /**
- * Completes the record in `writer`, which holds 32 bytes reserved for the header and then the payload. The record is
- * valid only at `offset`.
+ * Pads and masks the record in `writer`, and fills in its header. `writer` must hold 32 reserved bytes, followed by the
+ * payload. The record must be written at `offset`, because the header's checksum depends on the offset.
  */
 export function finishRecord(writer: ByteWriter, sequence: number, salt: number, offset: number): Uint8Array {
   const payloadLength = writer.length - recordHeaderBytes;
@@ -121,9 +121,9 @@ export function finishRecord(writer: ByteWriter, sequence: number, salt: number,
   view.setUint32(0, payloadLength, true);
   view.setBigUint64(8, BigInt(sequence), true);
   let mask = 0;
-  // Try masks until every sector has at least two non-zero bytes. A mask fails only if some sector consists almost
-  // entirely of that byte value, which XOR turns into zeros. Only a deliberately crafted payload could make all masks
-  // fail.
+  // Try masks until every sector has at least two non-zero bytes. XOR turns each byte that equals the mask into zero,
+  // so a mask fails only if almost all bytes of some sector equal the mask. Only a deliberately crafted payload could
+  // make all masks fail.
   while (mask < 255 && !hasDataInEverySector(record, offset)) {
     const nextMask = mask + 1;
     for (let at = 0; at < payload.length; at++) payload[at] = (payload[at] ?? 0) ^ mask ^ nextMask;

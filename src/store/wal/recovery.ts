@@ -195,7 +195,8 @@ function readSegment(
     lastRecordOffset = at;
     at += length;
   }
-  // A record is written only after the previous one is durable. So if a later record exists, this is not a torn tail.
+  // Check that no intact record follows the point where reading stopped. A record is written only after the previous
+  // one is durable, so a later record means that the log is corrupt, and not just cut off by a power failure.
   for (let laterOffset = at + recordAlignment; laterOffset < bytes.length; laterOffset += recordAlignment) {
     const record = bytes[laterOffset + 5] === 0xa5 ? decodeRecordHeader(bytes, laterOffset, header.salt) : undefined;
     if (record !== undefined && record.sequence > (sequence ?? -1) + 1)
@@ -214,7 +215,7 @@ function readSegment(
  * the log is truncated at that index and continues with the new entry (Raft thesis §3.5).
  *
  * If the log conflicts with the snapshot's last entry, no entries are returned. This happens if a member installs a
- * peer's snapshot and then crashes before it writes the `restartAfter` batch.
+ * peer's snapshot and then crashes before it writes the batch that marks its old log as obsolete (`restartAfter`).
  */
 export function replayBatches(
   segments: readonly RecoveredSegment[],

@@ -53,7 +53,8 @@ export async function salvageLog(
     }
     const found = intactRecords(bytes, segmentSalt(bytes));
     records.push(...found.records);
-    // The last non-empty segment decides whether the tail is damaged. An empty segment was only preallocated.
+    // Ignore empty segments, which are preallocated but not yet used. The tail of the log is in the last non-empty
+    // segment.
     if (found.records.length > 0 || found.hasTrailingData) isTailDamaged = found.hasTrailingData;
   }
   // A member that has ever run has written at least one record. If none was found, all records were lost.
@@ -113,8 +114,8 @@ function joinRecords(
     highestSeenIndex = Math.max(highestSeenIndex, batch.hardState.commit, last?.index ?? 0);
     const isConsecutive = previousSequence === undefined || sequence === previousSequence + 1;
     previousSequence = sequence;
-    // Missing records do not matter while `entries` is empty, because the snapshot may cover them. The index check
-    // below verifies that.
+    // Records that are missing before the first salvaged entry are not necessarily a gap, because the snapshot may
+    // contain their entries. If it does not, the index check below finds the gap.
     if (!isConsecutive && entries.length > 0) hasGap = true;
     if (hasGap || first === undefined) continue;
     if (first.index > snapshotIndex + entries.length + 1) {

@@ -45,8 +45,8 @@ export class WalSpaceReservations {
   }
 
   /**
-   * Clears all reservations. Call this when no entries are waiting to be written. A new leader can truncate entries
-   * before they are written, and their reservations would otherwise leak.
+   * Clears all reservations. Call this when no entries are waiting to be written, because any reservation that remains
+   * then has leaked. That happens if a new leader discards entries before they are written.
    */
   releaseAll(): void {
     this.#reservedBytes = 0;
@@ -58,7 +58,8 @@ export class WalSpaceReservations {
    */
   async waitForSpace(bytes: number): Promise<void> {
     await this.#waitAndReserve(bytes);
-    // The reservation only protected the space until this method resumed, so release it.
+    // `#waitAndReserve` reserved the space so that no other caller could take it before this line runs. Release that
+    // temporary reservation, because the caller makes its own.
     this.release(bytes);
     // The store may have stopped during the wait.
     this.#options.checkAlive();
@@ -79,7 +80,8 @@ export class WalSpaceReservations {
           "NoSpace",
           `${describeFullDisk()}: nothing was changed. Writes resume automatically when disk space is freed`,
         );
-      // Trigger a write, because entries proposed earlier in this tick hold their reservations until they are written.
+      // Entries that were proposed earlier in this event-loop tick hold reservations until they are written. Trigger
+      // that write, so that the reservations are released.
       scheduleWrite();
       await new Promise<void>((resolve) => {
         this.#waiters.push(resolve);

@@ -55,7 +55,7 @@ interface Segment {
 
 /** The retry interval for a write that failed because the disk was full. */
 const fullDiskRetryMs = 500;
-/** The space reserved for the member's own records, such as a vote. Client data may not use it. */
+/** The space that is reserved for Raft's own records, such as this member's vote. Client writes may not use it. */
 const reservedBytes = 4096;
 
 /**
@@ -129,8 +129,9 @@ export class Wal {
       last?.end ?? firstRecordOffset,
       recovered.reduce((sequence, segment) => segment.lastSequence ?? sequence, 0),
     );
-    // The recovered data may be only in the page cache, so make it durable. Rewrite the last record first: if its sync
-    // failed, the kernel has marked its pages clean, and another sync alone would do nothing.
+    // The recovered data may be only in the page cache, so sync it. Rewrite the last record first, in case the previous
+    // process failed to sync it. After a failed sync, the kernel marks the pages clean and does not flush them until
+    // they are written again.
     if (last !== undefined) {
       const { lastRecordOffset, end } = last;
       if (end > lastRecordOffset)
@@ -325,8 +326,9 @@ export class Wal {
   }
 
   /**
-   * Deletes the segments that hold only entries up to `index`. The segment with the last durable record is always kept,
-   * because that record has the term and vote. It is not always the current segment, which may still be empty.
+   * Deletes the segments that hold only entries up to `index`. The newest segment that has a durable record is always
+   * kept, because its last record holds the term and vote. Keeping just the current segment would not be enough,
+   * because that segment may still be empty.
    */
   async deleteSegmentsThrough(index: number): Promise<void> {
     let removedCount = 0;

@@ -6,9 +6,10 @@ import type { NewMember } from "../cluster.ts";
 /**
  * Processes a Raft message on behalf of a register-backed witness, and returns the reply.
  *
- * A witness is a voter without data. A register-backed witness has no process. Its state is stored in a register: an
- * initially empty compare-and-swap value in external storage. Instead of sending the witness a message, a member runs
- * the witness's Raft logic locally against that register.
+ * A witness is a Raft voter that stores no data. A register-backed witness does not run anywhere. It consists only of
+ * its state, which is stored in a "register": a single value in external storage that starts empty and supports
+ * compare-and-swap. To send this witness a message, a member runs the witness's Raft logic itself, against the
+ * register.
  */
 export type WitnessMessageHandler = (message: Message) => Promise<Message | undefined>;
 

@@ -145,8 +145,9 @@ describe("two data members and a witness", () => {
     const restarting = witness.start();
     restarting.catch(() => undefined);
     await cluster.clock.advance(20_000);
-    // The witness cannot rejoin while the follower is down. Its new ID needs a quorum, and the witness cannot count
-    // towards that quorum because it has forgotten its earlier votes and acknowledgements.
+    // The witness cannot rejoin while the follower is down. Re-adding it under a new ID is a membership change, which
+    // needs a quorum. The witness cannot be part of that quorum, because it has forgotten its earlier votes and
+    // acknowledgements.
     expect(witness.isUp).toBe(false);
     await cluster.wait(follower.start());
     await cluster.wait(restarting);

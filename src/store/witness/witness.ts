@@ -45,8 +45,8 @@ export interface Witness {
   members(): readonly Member[];
   connections(): readonly MemberConnection[];
   /**
-   * Whether the other members reject this witness's connections. This is how a witness that missed its removal finds
-   * out about it (cluster.ts). A witness that is notified of its removal stops with `WitnessRemoved` instead.
+   * Whether the other members reject this witness's connections, which suggests that the witness was removed without
+   * being notified. If the witness is notified, it stops with a `WitnessRemoved` error instead.
    */
   wasRemoved(): boolean;
   /** Always returns false, because a witness has no log in which its removal could be applied. */
@@ -63,8 +63,8 @@ const maxQueuedMessages = 256;
 const callTimeoutMs = 2000;
 const retryMs = 1000;
 /**
- * The witness rejoins the cluster if, for this long, it receives only messages that are addressed to another member ID.
- * The timeout is longer than any message can be in flight.
+ * If the witness receives only messages for another member ID during this timeout, it rejoins the cluster. The timeout
+ * is longer than any message can be in flight, so delayed messages alone cannot trigger a rejoin.
  */
 const wrongIdTimeoutMs = 8000;
 
@@ -135,7 +135,8 @@ class WitnessProcess implements Witness {
   /** Set while the witness is reporting a changed address or name. */
   #reporting: Promise<void> | undefined;
   /**
-   * Since when all incoming messages have been addressed to another member ID. Undefined if the last ID was correct.
+   * The time at which messages for another member ID began to arrive. A correctly addressed message resets it to
+   * undefined.
    */
   #wrongIdSinceMs: number | undefined;
   /** Whether the leader has rejected the name that this process was started with. */
@@ -251,8 +252,9 @@ class WitnessProcess implements Witness {
   }
 
   /**
-   * Handles a message addressed to a different ID. If such messages keep arriving, the witness has been replaced and
-   * must rejoin. This can happen if the response to an earlier rejoin request arrived too late.
+   * Handles a message addressed to another member ID. If such messages keep arriving, the cluster knows this witness
+   * under that other ID, and the witness must rejoin. This can happen if an earlier rejoin request was granted, but the
+   * response with the new ID arrived too late.
    */
   #onWrongId(): void {
     const { clock, disk, directory, log } = this.#options;
@@ -279,9 +281,9 @@ class WitnessProcess implements Witness {
     const ownMember = members.find(({ id }) => id === this.memberId);
     const { publicKey } = this.#options.cluster;
     if (ownMember === undefined) {
-      // Stop only if the list lacks this witness's key as well as its ID. A list that has the key under another ID may
-      // date from before the witness rejoined, so it is ignored. If the witness really was replaced, `#onWrongId`
-      // detects that.
+      // The list lacks this witness's ID. If it also lacks the witness's public key, the witness was removed. Otherwise
+      // ignore the list, because it may date from before the witness rejoined with a new ID. If the other ID is in fact
+      // the current one, `#onWrongId` detects that.
       if (!members.some((member) => member.publicKey === publicKey)) this.#stopAsRemoved();
       return;
     }

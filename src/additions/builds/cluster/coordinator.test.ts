@@ -37,7 +37,7 @@ beforeEach(() => {
 });
 
 const imageOf = (version: number) => builtImageName("shop", "web", String(version).padStart(32, "0"));
-/** A build of this version or a higher version fails after the node has stored the image. */
+/** Builds with a version number from this value upwards fail, but only after the node has stored the image. */
 const firstFailingVersion = 99;
 const idOf = (image: string) => `sha256:${image.slice(-32).repeat(2)}`;
 

@@ -177,7 +177,10 @@ export async function removeOldImages(
   { client, nodeRpc }: CoordinatorOptions,
   repository: ImageRepository,
 ): Promise<void> {
-  /** Removes the images from the nodes. Returns the ones that no node has any more. */
+  /**
+   * Removes the images from the nodes, except images whose ID is in `keptIds`. Returns the images that are now gone
+   * from every node.
+   */
   const remove = async (images: readonly string[], keptIds: readonly string[]) => {
     const { items: nodes } = await client.listAll(nodeKind);
     const calls = callAll(

@@ -1,4 +1,4 @@
-/** Lists the cluster's addresses, which a build must not reach. Pure. */
+/** Lists the cluster's addresses, which a build must not reach. Does no I/O. */
 
 import type { Node } from "../../../kinds/core/node.ts";
 import type { Service } from "../../../kinds/core/service.ts";

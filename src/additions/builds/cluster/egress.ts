@@ -35,8 +35,8 @@ export function egressPolicyOf(
 }
 
 /**
- * Removes the rule's selectors and named ports, because they match only pods, which a build cannot reach. Drops the
- * rule if this removes all of its peers or all of its ports, because an empty list would match everything.
+ * Removes the rule's selectors and named ports. They match only pods, and a build cannot reach pods. If that removes
+ * every peer or every port, the whole rule is dropped, because an empty list would match everything.
  */
 function withoutPodTargets(rule: PolicyRule): PolicyRule[] {
   const peers = rule.peers.filter(({ ipBlock }) => ipBlock !== undefined);

@@ -1,4 +1,4 @@
-/** Chooses the node for a build. Pure. */
+/** Chooses the node for a build. Does no I/O. */
 import type { Node } from "../../../kinds/core/node.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { minMemoryBytes } from "../node/resources.ts";
@@ -33,8 +33,9 @@ function problemOf({ node, status }: Candidate): string | undefined {
 }
 
 /**
- * Whether the node has too little memory or disk space to start a build. (A node with a full disk reports 0 free
- * memory.) Always false for a busy node, because its current build frees those resources before the next build starts.
+ * Whether the node has too little memory or disk space to start a build. The memory check covers both, because a node
+ * that is short of disk space reports `freeMemoryBytes` as 0. A node that is running a build never counts as lacking
+ * resources, because that build frees its resources before the next one starts.
  */
 const lacksResources = ({ status }: Candidate) => status.builds === 0 && status.freeMemoryBytes < minMemoryBytes;
 

@@ -10,8 +10,8 @@ import { BuildSpec } from "../protocol.ts";
 import { readRegistryLogins } from "./registry_logins.ts";
 
 /**
- * Returns the user name that a build would use for each registry. `users` is the content of the pull Secret, as a map
- * from registry to user name.
+ * Returns the user name that a build would use for each registry. `users` maps registries to user names, and is stored
+ * in the namespace's image pull Secret.
  */
 async function registryUsersFor(users: Record<string, string>, dockerfile: string, namespace = "shop") {
   const client = new Client(new FakeApi(new VirtualClock(), new SeededRandom(1)));

@@ -16,9 +16,9 @@ const maxRepositories = 64;
 
 /**
  * Returns registry logins from the imagePullSecrets of the namespace's default ServiceAccount. BuildKit accepts only
- * one login per registry. The build's first image from a registry decides which login is used, by the same matching
- * rules as for a pod. Registries that the build does not mention get a login too, because a Dockerfile can compute an
- * image's name.
+ * one login per registry. If the build uses several images from a registry, the first image with matching credentials
+ * decides the login. Credentials are matched as for a pod. The other registries in the Secrets get a login too, because
+ * a Dockerfile can compute an image's name at build time.
  */
 export async function readRegistryLogins(client: Client, namespace: string, spec: BuildSpec): Promise<RegistryLogin[]> {
   const account = await findObject(client, serviceAccountKind, namespace, "default");

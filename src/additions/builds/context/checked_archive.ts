@@ -1,4 +1,7 @@
-/** Checks an uploaded context, and rewrites it so that `tar` sees exactly the entries that were checked. */
+/**
+ * Validates an uploaded build context (a tar archive). The archive is also rewritten, so that `tar` later extracts
+ * exactly the entries that were validated.
+ */
 import { posix } from "node:path";
 import { describeError } from "../../../env/log.ts";
 import { type ReadEntry, readTar, tarEnd, tarHeader, tarPadding } from "../../../lib/tar.ts";

@@ -36,7 +36,8 @@ export class IgnoreRules {
   }
 
   /**
-   * Whether a "!" pattern may include something below this excluded directory. If not, the directory need not be read.
+   * Whether a "!" pattern might re-include a path inside this excluded directory. If not, the caller can skip the
+   * directory.
    */
   mayIncludeBelow(directory: string): boolean {
     return this.#patterns.some(({ isException, text }) => {

@@ -27,7 +27,10 @@ export interface PackedContext {
   archive(): AsyncIterable<Uint8Array>;
 }
 
-/** Lists the files without reading them. Throws BuildFailed if they exceed a limit. */
+/**
+ * Lists the files to include, and returns an object that can stream them as an archive. No file is read yet. Throws
+ * BuildFailed if the files are too many or too large.
+ */
 export async function packContext(contexts: readonly ContextFiles[]): Promise<PackedContext> {
   const entries: LocalEntry[] = [];
   let sizeBytes = tarEnd.length;

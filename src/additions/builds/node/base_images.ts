@@ -20,7 +20,9 @@ function expand(word: string, variables: ReadonlyMap<string, string>): string {
   return expanded.length > maxWordLength ? "" : expanded;
 }
 
-/** The variables that `FROM` can use, which are the arguments that are declared before the first stage. */
+/**
+ * Returns the values of the `ARG`s that are declared before the first `FROM`. Only these can be used in `FROM` lines.
+ */
 function globalArguments(dockerfile: string, args: BuildSpec["args"]): Map<string, string> {
   const [preamble = ""] = dockerfile.split(/^[ \t]*FROM[ \t]/im, 1);
   const [overrides, variables] = [new Map(Object.entries(args)), new Map<string, string>()];

@@ -30,7 +30,7 @@ export type BuildResult = Omit<BuiltImage, "image"> & { readonly digest: string 
 
 /** A running builder container. Once `remove` is called, pending calls and new calls fail. */
 export interface Builder {
-  /** Unpacks a context archive, which the caller must have checked. */
+  /** Unpacks an archive of the build context. The caller must have validated the archive. */
   unpack(archive: AsyncIterable<Uint8Array>): Promise<void>;
   /** Resolves when the daemon responds. Throws with the daemon's last output if it has exited. */
   ready(): Promise<void>;

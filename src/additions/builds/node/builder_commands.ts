@@ -1,6 +1,6 @@
 /**
- * The commands and files inside a builder, the temporary container that runs one build with its own Docker daemon.
- * Pure.
+ * Generates the commands and files that are used inside a builder. A builder is a temporary container that runs one
+ * build with its own Docker daemon. This module does no I/O.
  */
 import { tarEnd, tarHeader, tarPadding } from "../../../lib/tar.ts";
 import type { EgressPolicy, RegistryLogin } from "../operations.ts";
@@ -98,8 +98,8 @@ export function inputsArchive({ dockerfile, secrets }: BuildSpec, logins: readon
   const files: [path: string, content: Uint8Array][] = [
     ["docker/config.json", Buffer.from(JSON.stringify(dockerConfigOf(logins)))],
     ["dockerfile/Dockerfile", Buffer.from(dockerfile)],
-    // This empty file overrides the context's .dockerignore, because the client has already applied the ignore rules,
-    // possibly from a different file.
+    // This file has no rules. It overrides the context's .dockerignore, because the client has already applied the
+    // ignore rules, possibly from a different file.
     ["dockerfile/Dockerfile.dockerignore", Buffer.from("# No rules.\n")],
     ...Object.entries(secrets).map(([id, value]): [string, Uint8Array] => [
       `secrets/${id}`,

@@ -1,4 +1,4 @@
-/** Explains a failed build from the end of its log. Pure. */
+/** Explains a failed build from the end of its log. This module does no I/O. */
 import type { Failure, FailureReason } from "../protocol.ts";
 
 const maxMessageLength = 1000;

@@ -44,5 +44,6 @@ test("a node does not remove the most recently stored image of a repository", as
   const images = new BuiltImages(runtime, new FakeNodes(new VirtualClock()).nodeRpc, async () => undefined);
   const names = ["1", "2"].map((digit) => builtImageName("shop", "web", digit.repeat(32)));
   for (const name of names) await images.copy(name, "agent", new AbortController().signal);
+  // `remove` returns the images that it kept.
   expect(await images.remove(names, [])).toEqual(names.slice(1));
 });

@@ -51,8 +51,9 @@ export class BuiltImages {
   }
 
   /**
-   * Protects the image from `remove` until the node gets another image in the same repository. This prevents a race: a
-   * build can reproduce an old image just after a server has selected that image for removal.
+   * Records the image as the latest in its repository, which keeps `remove` from deleting it. This prevents a race: a
+   * server selects an old image for removal, and before the request arrives, a new build produces exactly the same
+   * image.
    */
   markLatest(image: string): void {
     this.#latest.set(repositoryOf(image), image);
@@ -63,8 +64,8 @@ export class BuiltImages {
   }
 
   /**
-   * Pulls the image from the node `from`. That node may be an agent, which is less trusted than a server, so the
-   * archive may set only the tag `image`.
+   * Copies the image from the node `from`. The archive is verified, and cannot set any tag other than `image`, because
+   * the sending node may be an agent, which is less trusted than a server.
    */
   async copy(image: string, from: string, signal: AbortSignal): Promise<void> {
     this.markLatest(requireBuiltImageName(image));

@@ -34,7 +34,10 @@ export function cachesToDelete(caches: readonly CacheUsage[], limitBytes: number
 /** A cache is renamed to this before it is deleted, so that a crash cannot leave a partial cache in use. */
 const trashName = "deleted";
 
-/** The caller must not run two methods at once, or delete a cache that a builder uses. */
+/**
+ * Manages the cache directories. The caller must not run two methods at once, or delete a cache that a builder is
+ * using.
+ */
 export class BuildCaches {
   readonly #options: CacheOptions;
 
@@ -54,7 +57,8 @@ export class BuildCaches {
   async delete(namespaceUid: string): Promise<void> {
     const { files, directory } = this.#options;
     await files.removeTree(`${directory}/${trashName}`);
-    // `deleteAll` and `trim` pass directory names, which can include a leftover trash directory.
+    // `deleteAll` and `trim` call this method with directory names, so the name may be that of a leftover trash
+    // directory. That directory was removed above.
     if (namespaceUid === trashName) return;
     await files.moveDirectory(`${directory}/${namespaceUid}`, `${directory}/${trashName}`);
     await files.removeTree(`${directory}/${trashName}`);

@@ -37,8 +37,8 @@ export class ContextUpload {
   }
 
   /**
-   * Hands a piece to `read`. Waits until the piece is taken, so that only this piece and the previous one are in
-   * memory.
+   * Passes a piece to `read`, and waits until `read` has taken it. This back-pressure keeps at most two pieces in
+   * memory: this piece, and the one that the reader is still processing.
    */
   async write(piece: ContextPiece): Promise<void> {
     if (this.#signal.aborted || this.#isComplete) throw uploadClosedError();

@@ -1,4 +1,4 @@
-/** The Docker config from which buildx reads registry logins. Pure. */
+/** Builds the Docker config.json from which buildx reads registry logins. Does no I/O. */
 import type { RegistryLogin } from "../operations.ts";
 
 interface DockerConfig {
@@ -19,6 +19,9 @@ export const dockerConfigOf = (logins: readonly RegistryLogin[]): DockerConfig =
   ),
 });
 
-/** The values to mask in the log, in base64. A registry's error message may quote them. */
+/**
+ * Returns the credentials to mask in the build log, because a registry's error message may quote them. Each is
+ * base64-encoded, which is the form that `BuildLog` expects.
+ */
 export const loginSecretsOf = (logins: readonly RegistryLogin[]): string[] =>
   logins.flatMap((login) => [login.password, login.identityToken ?? "", authOf(login)]).map(base64);

@@ -81,7 +81,8 @@ export async function executeBuild(options: ExecuteOptions, build: BuildHandle):
       buildLog.write(Buffer.from("The namespace's NetworkPolicies limit this build's connections and image pulls\n"));
     build.report({ type: "upload" });
     await builder.unpack(checkedArchive(build.upload.read(), uploadedDirectories(job)));
-    // If the builder's Docker daemon fails to start, assume that its cache is corrupt.
+    // Treat the cache as unusable until the builder is ready, because a corrupt cache is assumed to be the cause if the
+    // builder's Docker daemon fails to start.
     isCacheUsable = false;
     await builder.ready();
     isCacheUsable = true;
@@ -171,7 +172,10 @@ async function buildAndStore(
   }
 }
 
-/** Copies a local image into the builder, if the node may share the image and the builder lacks that version. */
+/**
+ * Copies one of the node's images into the builder. Does nothing if the image is not shareable, or if the builder
+ * already has an identical copy.
+ */
 async function copyBaseImage({ images, runtime }: ExecuteOptions, builder: Builder, name: string, signal: AbortSignal) {
   // Fetch a missing Wherry-built base image, because it may have been built on another node.
   if (name.startsWith(builtImagePrefix) && (await runtime.imageStatus(name)) === undefined)

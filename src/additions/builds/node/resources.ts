@@ -30,7 +30,10 @@ function thresholdOf({ thresholds }: NodeResources, signal: Signal, capacity: nu
   return Math.max(0, ...matching.map(({ minAvailable }) => absoluteAmount(minAvailable, capacity)));
 }
 
-/** The memory that a build can use before it must stop. Negative if the node has too little already. */
+/**
+ * The memory that a build can use before it must stop. Negative if the node is already too close to its eviction
+ * threshold.
+ */
 export function freeMemoryBytes(node: NodeResources): number {
   return node.availableMemoryBytes - thresholdOf(node, "memory.available", node.memoryBytes) - memoryMarginBytes;
 }
@@ -47,8 +50,8 @@ export interface MemoryLimit {
  */
 export function memoryLimitOf(node: NodeResources, configuredBytes: number | undefined): MemoryLimit {
   const wanted = configuredBytes ?? node.memoryBytes / 2;
-  // `freeMemoryBytes` has already subtracted the margin. Subtract it again, so that a build reaches its own limit
-  // before the node has to stop it.
+  // The node stops a build that uses up the headroom. Keep the limit one more margin below that, so that the build
+  // reaches its own limit first.
   const free = Math.max(minMemoryBytes, freeMemoryBytes(node) - memoryMarginBytes);
   return { bytes: Math.floor(Math.min(wanted, free) / mebibyte) * mebibyte, isCappedByFreeMemory: free < wanted };
 }

@@ -16,9 +16,9 @@ const systemPathPattern =
   /^\/(?:dev|proc|run|sys|var\/run|lib\/modules|usr\/src|etc\/(?:localtime|timezone|machine-id))(?:\/|$)|^\/$/;
 
 /**
- * Converts a bind mount. If the deploy command runs on a cluster node, the source is usually mounted in place with a
- * hostPath volume. On any other host, small files are copied to the cluster, and an empty or large directory is
- * replaced by a PVC.
+ * Converts a bind mount. The result depends on where the deploy command runs:
+ * - On a cluster node, the source is usually mounted in place with a hostPath volume.
+ * - On any other host, small files are copied to the cluster, and an empty or large directory is replaced by a PVC.
  */
 export async function mountBind(
   context: ConversionContext,
@@ -86,7 +86,6 @@ export async function mountBind(
     );
   }
   if (localSource?.kind === "file") {
-    // The last argument records that the local files are left out.
     collector.recordMount(volume, identity, { type: "none" }, { omitsFiles: true });
     return context.note(`${where} is too large to copy to the cluster, and is not mounted: add it to the image`);
   }

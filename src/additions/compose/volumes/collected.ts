@@ -25,8 +25,8 @@ export class MountCollector {
   /** One record per mount, which says what data is mounted and how the cluster stores it. */
   readonly mountRecords: Mount[] = [];
   /**
-   * The mount paths of the volumes to fill: the node first copies the image's files at that path into the volume, as
-   * Docker does.
+   * The mount paths of the volumes that start with the image's content. As in Docker, the node copies the files that
+   * the image has at the mount path into the volume.
    */
   readonly fill: string[] = [];
   /** The tmpfs options, by mount path. */
@@ -34,8 +34,8 @@ export class MountCollector {
   /** The device permissions, such as "rwm", by path in the container. */
   readonly devices: Record<string, string> = {};
   /**
-   * True if the service may run on nodes other than the local node. Mounting a single file must then not pin the pod to
-   * the local node.
+   * True if the service may run on nodes other than the one from which it is deployed. In that case, a bind mount of a
+   * single file must not pin the pod to that node.
    */
   mayRunOnOtherNodes = false;
   /** True if the Compose file sets the placement, with `deploy.placement` or global mode. */

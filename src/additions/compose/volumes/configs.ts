@@ -24,7 +24,8 @@ export async function mountConfigOrSecret(
   const mountPath = path.startsWith("/") ? path : isSecret ? `/run/secrets/${path}` : `/${path}`;
   const name = uniqueObjectName(context, kind.slice(0, -1), explicitNameOrKey(definition, source));
   if (isExternal(definition)) {
-    // An external Secret or ConfigMap must store the file under the key `source`.
+    // For an external config or secret, the user creates the ConfigMap or Secret. Its data key must be the name that
+    // the Compose file uses (the value of `source`).
     const volume = isSecret ? { secret: { secretName: name } } : { configMap: { name } };
     return collector.add(volume, { mountPath, subPath: source, readOnly: true });
   }
@@ -33,8 +34,9 @@ export async function mountConfigOrSecret(
   const sourceFile =
     localContent?.kind === "file" && localContent.files !== "tooLarge" ? localContent.files[0] : undefined;
   const isWorldReadable = (bits: number) => (bits & 0o004) !== 0;
-  // Compose mounts the original file, which keeps its Unix owner and mode. A copy is equivalent only if the file is
-  // readable by all users.
+  // Docker Compose bind-mounts the original file, so the file keeps its owner and mode. A copy in a Secret or ConfigMap
+  // is owned by root. Prefer the original if it cannot be copied, or if it is not world-readable and the pod runs only
+  // on this node.
   const needsOriginal =
     localContent !== undefined &&
     (sourceFile === undefined || (!isWorldReadable(sourceFile.mode) && !collector.mayRunOnOtherNodes));

@@ -62,8 +62,8 @@ export async function mountVolume(
   const identity = { type: "volume", name: dockerName } as const;
   const nfsOrHostPath = await volumeFromDriverOptions(context, collector, source, options);
   if (nfsOrHostPath !== undefined) {
-    // Only one pod at a time may use a writable volume. The exception is an NFS share of a multi-node service, because
-    // its replicas are meant to share it.
+    // Only one pod at a time may use a writable volume. The exception is an NFS share whose service may run on several
+    // nodes, because the replicas are meant to use that share together.
     collector.pod.needsExclusiveAccess ||=
       readOnly !== true && (nfsOrHostPath.backing.type === "hostPath" || !collector.mayRunOnOtherNodes);
     collector.recordMount(volume, identity, nfsOrHostPath.backing);
@@ -109,7 +109,8 @@ async function volumeFromDriverOptions(
   const where = `volumes.${volume}.driver_opts.device`;
   const localNode = await directories.nodeName();
   const node = collector.hasPlacement ? undefined : localNode;
-  // An unreadable directory may just belong to another user, so do not treat it as missing. The node checks it later.
+  // Do not treat a read error as a missing directory, because the directory may just belong to another user. In that
+  // case, the node checks the directory later.
   const isMissing = async () => (await directories.read(path).catch(() => null)) === undefined;
   if (!path.startsWith("/")) reject(`${where} is "${path}", but bind options need a directory. Set it to a path`);
   else if (localNode === undefined && project.relativePaths?.has(path) === true)
@@ -119,8 +120,8 @@ async function volumeFromDriverOptions(
       `${where}: ${path} does not exist on ${node}. Mount its disk or create it. If it is on another node, apply the file there`,
     );
   collector.pod.node ??= node;
-  // Use "Directory", not "DirectoryOrCreate" as for a bind mount. A missing directory may mean that its disk is not
-  // mounted, so it must not be created.
+  // Use the hostPath type "Directory", which never creates the directory, because a missing directory may mean that its
+  // disk is not mounted. (Ordinary bind mounts use "DirectoryOrCreate".)
   const backing = { type: "hostPath", path: cleanPath(path), ...(node === undefined ? {} : { node }) } as const;
   return { source: { hostPath: { path, type: "Directory" } }, backing };
 }

@@ -73,8 +73,8 @@ export async function fetchApi(path: string, options: RequestOptions = {}): Prom
   let response: Response;
   try {
     const prefetched = method === "GET" && accept === "application/json" ? takeEarlyResponse(path, signal) : undefined;
-    // Retry a read once. A browser aborts all requests when its host's network changes, and even starting a container
-    // can cause such a change.
+    // Retry a read once, because a browser aborts all requests when the computer's network configuration changes.
+    // Starting a container on that computer is enough to cause this.
     response = await (prefetched ?? send()).catch((error) =>
       (options.isRead ?? method === "GET") && signal?.aborted !== true ? send() : Promise.reject(error),
     );

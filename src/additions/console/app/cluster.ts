@@ -90,8 +90,8 @@ export function useCluster(namespace: string | undefined, nowMs: number): Cluste
       (route) => namespace === undefined || route.namespace === namespace,
     ),
     events: events.value?.items,
-    // Withhold the TLS Secrets until the events have loaded. If a Secret is missing, only the events show whether
-    // issuance has failed or is still in progress.
+    // Leave `tlsSecrets` undefined until the events have loaded too. A missing Secret can mean that certificate
+    // issuance has failed or that it is still in progress, and only the events show which.
     tlsSecrets: events.value && secrets.value && (secrets.value.items ?? []),
   };
   const requiredLists = [deployments, statefulSets, daemonSets, replicaSets, pods];

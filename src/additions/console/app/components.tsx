@@ -25,7 +25,9 @@ export function Health({ health }: { readonly health: AppHealth }) {
   );
 }
 
-/** Like `Health`, but distinguishes a degraded app from one that is down, and a completed app from a stopped one. */
+/**
+ * Like `HealthBadge`, but distinguishes a degraded app from one that is down, and a completed app from a stopped one.
+ */
 export function AppStatus({ app: { health, status, typeName } }: { readonly app: App }) {
   const { tone, icon } = status.state === "degraded" ? degradedStyle : healthStyles[health];
   return (

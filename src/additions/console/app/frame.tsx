@@ -19,7 +19,8 @@ export function Frame({ user }: { readonly user: string }) {
   const nowMs = useNow();
   const cluster = useCluster(namespace, nowMs);
   const members = usePolled<Members>(membersPath, 5000);
-  // Scroll to the top when the page changes. The fourth parameter selects a tab within an app's page, so it is ignored.
+  // Scroll to the top when the user opens another page. Only the first three route parameters identify the page. The
+  // fourth selects a tab, and switching tabs should not scroll.
   useEffect(() => void scrollTo(0, 0), [route, routeParams.slice(0, 3).join("/")]);
   // Status 0 means that the request got no response.
   const isUnreachable = members.failure?.status === 0 || cluster.failure?.status === 0;

@@ -77,9 +77,9 @@ export class LiveLogs {
         this.#onLine(label, text, Date.parse(time));
       }
     };
-    // These restart counts prevent reading a finished log twice:
-    // - `restartsAtFollow`: the count when the log was last followed to its end (-1 means never).
-    // - `restartsAtPreviousLog`: the count when the previous container's log (`previous=true`) was last requested.
+    // To avoid reading a finished log twice, remember the container's restart count at each kind of read:
+    // - `restartsAtLastFollow`: when a `follow=true` read last finished, or -1 if none has.
+    // - `restartsAtPreviousLog`: when the previous container's log (`previous=true`) was last requested.
     let [restartsAtFollow, restartsAtPreviousLog] = [-1, 0];
     let lastError = "";
     while (!signal.aborted) {

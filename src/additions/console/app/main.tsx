@@ -36,8 +36,8 @@ function Console() {
   return <Frame user={user} />;
 }
 
-// Reload when a sign-in link is pasted into an open console. The browser would not reload, because only the fragment
-// changes.
+// Reload the page if the user pastes a sign-in link into a tab that already shows the console. The browser does not
+// reload by itself, because only the URL fragment changes.
 addEventListener("hashchange", () => signInFragment.test(location.hash) && location.reload());
 addStyleNonces();
 document.body.replaceChildren();

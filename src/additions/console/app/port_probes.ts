@@ -24,7 +24,8 @@ function isPortClosed({ namespace, name }: NamedObject["metadata"], port: number
       resolve(errorText.includes("connection refused"));
     };
     const timer = setTimeout(finish, timeoutMs);
-    // Half-close the data channel. In this protocol, 255 means "close", and 0 is the channel's number.
+    // Half-close the data channel. The first byte, 255, means "close a channel", and the second byte is the data
+    // channel's number.
     socket.onopen = () => socket.send(Uint8Array.of(255, 0));
     socket.onmessage = ({ data }: MessageEvent<ArrayBuffer>) => {
       const bytes = new Uint8Array(data);

@@ -11,8 +11,8 @@ export interface Route {
   readonly name: string;
   readonly View: ComponentType<ViewProps>;
   /**
-   * The route's entry in the navigation menu. A route without an entry can name another route here, and that route's
-   * entry is then highlighted.
+   * Either the route's entry in the navigation menu, or the name of another route. If it is a name, the menu highlights
+   * that other route's entry while this route is open.
    */
   readonly nav?: { readonly title: string; readonly icon: IconName } | string;
 }

@@ -149,7 +149,7 @@ export const strings = {
     title: "Volumes and configuration",
     name: "Name",
     usedAs: "Used as",
-    // `use` is a mount path, "$NAME" for a variable, "$*" for `envFrom`, or "pull" for an image pull secret.
+    // `usage` is a mount path, "$NAME" for a variable, "$*" for `envFrom`, or "pull" for an image pull secret.
     use: (describeUse: string) =>
       describeUse === "$*" ? "environment variables" : describeUse === "pull" ? "image pull secret" : describeUse,
     missing: "missing",
@@ -233,7 +233,10 @@ export const strings = {
   typeToConfirm: (text: string) => `Type ${text} to confirm`,
   loading: "Loading...",
   ago: "ago",
-  /** Formats an age, which may be negative because the page's time is updated only every few seconds. */
+  /**
+   * Formats an age. `ms` may be negative for a new object, because the page updates its current time only every few
+   * seconds.
+   */
   age: (ms: number) => {
     const minutes = Math.floor(ms / 60_000);
     if (Number.isNaN(minutes)) return "unknown";

@@ -3,8 +3,8 @@ import type { LocalEntry } from "../../../env/local_files.ts";
 import type { FileTree } from "../read/input.ts";
 
 /**
- * Read access to a project's files. The methods take paths as they appear in a `ServiceBuild`: absolute for a project
- * on disk, and relative for an in-memory file tree, whose root is "".
+ * Read access to a project's files. For a project on disk, paths are absolute. For an in-memory file tree, they are
+ * relative to the tree's root, and "" is the root itself. The paths in a `ServiceBuild` have the same form.
  */
 export interface BuildFiles {
   /** Follows symbolic links. Returns undefined if the path does not exist. */

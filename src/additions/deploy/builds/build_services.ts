@@ -28,7 +28,10 @@ export interface BuildServicesOptions {
   onEvent?(event: Exclude<BuildEvent, { type: "done" }>, build: PreparedService): void | Promise<void>;
   /** Replaces `build.context.archive()`, for example to show the upload's progress. */
   archiveOf?(build: PreparedService): AsyncIterable<Uint8Array>;
-  /** Wraps each build. It can return the image of an earlier build with the same inputs, instead of calling `run`. */
+  /**
+   * A hook for caching builds. It either calls `run` to build the image, or returns the image of an earlier build with
+   * the same inputs.
+   */
   withCache?(build: PreparedService, run: () => Promise<BuiltImage>): Promise<BuiltImage>;
 }
 

@@ -93,7 +93,10 @@ async function readSecret(files: BuildFiles, secret: BuildSecret): Promise<[id: 
   return [secret.id, bytes.toString("base64")];
 }
 
-/** A file in `preferredIgnoreFiles` takes precedence over the directory's `.dockerignore`. */
+/**
+ * Describes the directory as a build context. The ignore rules come from the first existing file in
+ * `preferredIgnoreFiles`, or else from the directory's `.dockerignore`.
+ */
 async function contextFiles(
   files: BuildFiles,
   directory: string,

@@ -36,5 +36,6 @@ export async function omitUnchangedVariables(
     const [before, after] = [oldSecrets.get(field.before), secret].map((one) => isRecord(one?.data) && one.data[key]);
     if (before !== after) shown.push({ path, before: "***", after: "***" });
   }
+  // If that would leave the diff empty, return the raw diff, because the workload still changes.
   return shown.length === 0 ? fields : shown;
 }

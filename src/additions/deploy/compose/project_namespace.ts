@@ -22,8 +22,8 @@ async function labelledObjects(api: RestClient, namespace: string | undefined, p
 }
 
 /**
- * Returns the project's name as the user wrote it. The label holds only a normalized form, so `my_app` and `my-app`
- * share a label.
+ * Returns the project's name as the user wrote it, or undefined if that spelling is not known. The project label cannot
+ * provide it, because label values are normalized: both `my_app` and `my-app` become `my-app`.
  */
 async function exactProjectName(api: RestClient, namespace: string, name: string, objects: readonly AnyObject[]) {
   const record = await readRecord(api, { type: "compose", name, namespace });
@@ -43,9 +43,8 @@ export async function projectNameIn(api: RestClient, namespace: string, name: st
 }
 
 /**
- * Returns the first candidate namespace that holds the project's deployment record. The record is a ConfigMap that
- * lists the deployed objects. It may be the project's only trace after `compose down`, because a project that stores
- * its data in host directories leaves no PVCs.
+ * Returns the first candidate namespace that has the project's deployment record, a ConfigMap that lists the deployed
+ * objects. This also finds a project that has no workloads or PVCs left after `compose down`.
  */
 export async function recordedNamespace(
   api: RestClient,

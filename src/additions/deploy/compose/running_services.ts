@@ -1,6 +1,6 @@
 /**
  * Finds the services of a Compose project that exist in the cluster. A "guest" is a service that runs in another
- * service's pod. An inactive guest is one that the current Compose profiles do not select.
+ * service's pod. A guest is inactive if the current Compose profiles do not select it.
  */
 import type { RestClient } from "../../../client/rest/api_connection.ts";
 import { daemonSetKind } from "../../../kinds/apps/daemon_set.ts";
@@ -25,9 +25,9 @@ export async function deployedServiceNames(api: RestClient, project: string, nam
 }
 
 /**
- * Wraps `reader` so that a deploy does not remove inactive guests that are already running. If the first read finds
- * such guests, the project is read again with those guests enabled. `namespace` is the namespace that the user chose,
- * if any.
+ * Wraps `reader`, so that a deploy keeps running guests even if its profiles do not select them. If the first read
+ * finds such guests, the project is read again with them enabled. `namespace` is the namespace that the user chose, if
+ * any.
  */
 export function withRunningGuestsPreserved(api: RestClient, reader: Reader, namespace: string | undefined): Reader {
   return async (input) => {

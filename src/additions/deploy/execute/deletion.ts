@@ -74,8 +74,8 @@ export async function shortenPodGracePeriods(
     }
   };
   while (!done.aborted) {
-    // Ignore errors: the preview has already checked permissions, and any other failure is retried in the next
-    // iteration.
+    // Ignore errors, because the next iteration retries. A permission error is not expected, since the deploy's preview
+    // has checked the permissions.
     await shorten().catch(() => undefined);
     await sleep(clock, pollMs, done);
   }

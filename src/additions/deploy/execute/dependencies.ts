@@ -87,8 +87,9 @@ async function waitForCondition(
     dependency,
     Math.max(1000, deadlineMs - clock.monotonicMs()),
     async (live) => {
-      // A missing workload counts as failed only if it was deleted during the wait. If it is missing from the start, it
-      // shares a pod with a service that the plan applies later, so there is nothing to wait for.
+      // If the workload disappears during the wait, it was deleted, which counts as a failure. If it is missing from
+      // the start, the dependency runs in the pod of another service that is applied later, so there is nothing to wait
+      // for.
       isFailed = live === undefined ? hasReportedWait : hasJobFailed(live);
       if (live === undefined || isFailed || isMet(live, needsCompletion)) return true;
       if (!hasReportedWait)

@@ -165,9 +165,9 @@ class Execution {
   }
 
   /**
-   * Runs a "close" step, which removes old ports or routes from a Service or an Ingress. The new ones are added later,
-   * after its workloads are updated. If those workloads are already up to date, the object's final version is applied
-   * now instead.
+   * Runs a "close" step, which removes old ports or routes from a Service or an Ingress. A later "apply" step adds the
+   * new ports or routes, after the workloads behind them have been updated. If those workloads are already up to date,
+   * this method runs that "apply" step immediately instead.
    */
   async #restrictExposure(step: StepOf<"close">): Promise<void> {
     const applies = this.#checkedPlan.plan.steps.filter((one) => one.type === "apply");

@@ -36,8 +36,8 @@ export async function ingressOrServiceOutcome(api: RestClient, ref: ObjectRef): 
 
 /**
  * Checks whether the Ingress's hosts are served. Wherry serves a host only for the namespaces to which it has granted
- * that host. A grant is recorded on the Namespace immediately. A rejection appears only in an Event, which says where
- * the host is already used.
+ * that host. A grant is recorded on the Namespace immediately, as the namespace's "role" for the host. A rejection
+ * appears only in an Event, which says where the host is already used.
  */
 async function hostsOutcome(api: RestClient, { namespace = "", name }: ObjectRef): Promise<Outcome> {
   const [ingress, namespaceObject] = await Promise.all([

@@ -31,8 +31,9 @@ export class LockLostError extends Error {
 }
 
 /**
- * The Lease's `holderIdentity` for a stop command and for a Git sync. After a takeover, each command reads the other's
- * identity to tell the user what happened.
+ * The values of the Lease's `holderIdentity` for a stop command and for a Git sync. They let a takeover be explained to
+ * the user: the interrupted command reports that a stop took over, and the new holder reports which Git sync it
+ * interrupted.
  */
 export const stopHolderIdentity = "stop";
 export const gitSyncHolderIdentity = (source: string, shortCommit: string) => `source/${source}@${shortCommit}`;
@@ -57,7 +58,7 @@ const transitionsOf = (lease: AnyObject | undefined) => Number(fieldOf(lease, "s
 
 /**
  * Runs `work` while holding the lock. If another deploy takes the lock over, writes through the context fail and its
- * signal is aborted. `work` runs without a lock if `name` is undefined or the user may not use Leases.
+ * signal is aborted. `work` runs without a lock if `lockId` is undefined or the user may not use Leases.
  */
 export async function withLock<T>(
   context: DeployContext,

@@ -71,8 +71,9 @@ const statusesOf = ({ status }: Observed<Pod>) => [
 ];
 
 /**
- * Whether the pod's node has stopped responding. Such a pod is ContainersReady but not Ready: the kubelet sets both
- * conditions together, but the node controller clears only Ready.
+ * Whether the pod's node has stopped responding. The sign of this is a pod that is ContainersReady but not Ready.
+ * Without readiness gates, the kubelet always gives both conditions the same value. When a node is lost, the node
+ * controller clears only Ready.
  */
 export function isOnLostNode({ spec, status }: Observed<Pod>): boolean {
   const isConditionTrue = (type: string) =>
@@ -147,7 +148,7 @@ async function hostPortOutcome(
 
 /**
  * Polls `check` until the outcome is known. A possibly transient problem (`mayBeTransient`) is returned only after it
- * has lasted for `transientMs`.
+ * has lasted for `transientProblemGraceMs`.
  */
 export async function awaitOutcome(
   context: DeployContext,
@@ -171,8 +172,8 @@ export const isLoadBalancerService = ({ object }: Workload): boolean =>
   isRecord(object.spec) && object.spec.type === "LoadBalancer";
 
 /**
- * Reports an error for each Ingress host or Service port that is already in use elsewhere. Waits for a result only for
- * the objects that `isChanged` selects; the other objects are checked once.
+ * Reports an error for each Ingress host or Service port that is already in use elsewhere. If `isChanged` returns true
+ * for an object, the object is polled until its result is known. Other objects are checked only once.
  */
 export async function reportHostAndPortConflicts<T extends Workload>(
   context: DeployContext,
@@ -189,8 +190,8 @@ export async function reportHostAndPortConflicts<T extends Workload>(
 }
 
 /**
- * Warns if a current pod started without the earlier data of one of its image's VOLUME paths. Only the node can detect
- * this loss, and reports it in an Event.
+ * Warns if a pod has lost the data of an image volume, which is the volume behind a VOLUME instruction in its image.
+ * Only the node can detect that the earlier data is gone, and it reports this in an Event.
  */
 export async function reportLostVolumes(context: DeployContext, workloads: readonly Workload[]): Promise<void> {
   for (const [namespace, namespaceWorkloads] of Map.groupBy(workloads, (each) => each.namespace)) {

@@ -56,8 +56,8 @@ export function imagesRecordedAtStop(workload: AnyObject): LastImages | undefine
 }
 
 /**
- * Returns the images that `stop` recorded, or an empty list if the workload has changed since then. One extra
- * generation is allowed, because the stop's own patch increments it.
+ * Returns the images that `stop` recorded, or an empty list if the workload has changed since then. `stop` records the
+ * generation before it patches the workload, so an unchanged workload can be one generation ahead.
  */
 function imagesBeforeStop({ object }: LiveObject): LastImages["containers"] {
   const recorded = imagesRecordedAtStop(object);

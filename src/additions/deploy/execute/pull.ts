@@ -1,7 +1,7 @@
 /**
- * Pre-pulls a workload's new images while its old pods still run. A short-lived "pull pod" triggers the pull, because
- * that needs no access to the node and uses the workload's own credentials. The pull pod mounts nothing, and runs
- * nothing from the image.
+ * Pre-pulls a workload's new images while its old pods still run. A short-lived "pull pod" triggers the pull. With a
+ * pod, the deploy needs no access to the node, and the pull uses the workload's own credentials. The pull pod mounts
+ * nothing, and runs nothing from the image.
  */
 import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { type AnyObject, anyObject, findObject } from "../../../client/rest/object.ts";
@@ -28,8 +28,8 @@ const [pollMs, startTimeoutMs, pullTimeoutMs] = [250, 30_000, 15 * 60_000];
 const maxNodes = 10;
 const pullFailureReasons = /^(ErrImagePull|ImagePullBackOff|ErrImageNeverPull|InvalidImageName)$/;
 /**
- * The container waiting reasons that mean the pull has finished. The Create and Run reasons come from nodes of older
- * Wherry releases, which try to start the pull pod's container.
+ * Matches the values of a container's `state.waiting.reason` that show that the pull has finished. CreateContainer and
+ * RunContainer errors come from nodes of older Wherry releases, which try to start the pull pod's container.
  */
 const pullFinishedReasons = new RegExp(`^(${imagePulledReason}|CreateContainer|RunContainer)`);
 /**

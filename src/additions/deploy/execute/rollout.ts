@@ -1,6 +1,6 @@
 /**
- * Waits until a service is fully rolled out. A new port or route is published only then, because the previous version
- * may lack a protection such as authentication.
+ * Waits until a service is fully rolled out. A deploy publishes a new port or route only after the rollout. Publishing
+ * it earlier would expose the previous version, which may lack a protection such as authentication.
  */
 import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { type AnyObject, findObject } from "../../../client/rest/object.ts";
@@ -60,6 +60,7 @@ export async function waitForRollout(
   if (await waitForObject(context, workload, progressMessageDelayMs, hasOnlyCurrentPods)) return;
   await context.report({ type: "progress", text: `waiting for the new version of ${name} before it is published` });
   const outcome = await awaitOutcome(context, () => workloadOutcome(context, workload), deadlineMs);
+  // A string outcome is "ok" or "pending", which means that no problem was found so far.
   if (typeof outcome === "string")
     do {
       const waitMs = Math.min(crashGraceMs, Math.max(1000, deadlineMs - context.clock.monotonicMs()));

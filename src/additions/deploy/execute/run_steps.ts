@@ -101,7 +101,10 @@ function containerImagesPatch(workload: AnyObject, images: ReadonlyMap<string, s
   return Object.fromEntries(lists);
 }
 
-/** Re-creates the Job from its last applied configuration, because the stored Job has fields that depend on its UID. */
+/**
+ * Deletes the Job and creates it again from its last applied configuration. The live Job cannot be copied, because its
+ * generated selector and labels contain the old UID.
+ */
 async function recreateJob(
   context: DeployContext,
   job: LiveObject,

@@ -39,7 +39,7 @@ export interface ResumeChange {
 }
 
 /**
- * Returns the change that resumes a stopped workload after its manifest is re-applied. The change removes the fields
+ * Returns the patch that must accompany a re-applied manifest to resume a stopped workload. The patch undoes the fields
  * that `stopPatch` added. Returns undefined if the workload was not stopped.
  */
 export function resumeChangeFor(live: AnyObject): ResumeChange | undefined {

@@ -13,8 +13,8 @@ export function withLastApplied(object: AnyObject): AnyObject {
 }
 
 /**
- * Returns the object without the last-applied annotation. This is the form that kubectl records, so `annotations` is
- * always present, even if empty.
+ * Returns the object without the last-applied annotation. The result always has an `annotations` field, even if it is
+ * empty, to match the copy that kubectl stores.
  */
 export function withoutLastApplied(object: AnyObject): AnyObject {
   const { [lastAppliedAnnotation]: _, ...annotations } = object.metadata?.annotations ?? {};

@@ -6,9 +6,11 @@ import { isRecord } from "../../../lib/record.ts";
 type JsonObject = Readonly<Record<string, unknown>>;
 
 /**
- * Computes the strategic merge patch that sets the fields of `modified` in `current`, and removes the fields that are
- * in `original` (the last applied configuration) but not in `modified`. Fields in neither belong to other managers and
- * are left alone. Returns undefined if there is nothing to change.
+ * Computes a strategic merge patch for the live object (`current`), as `kubectl apply` does. `modified` is the new
+ * configuration, and `original` is the last applied configuration.
+ *
+ * The patch sets every field of `modified`, and removes the fields that `original` has but `modified` lacks. All other
+ * fields belong to other managers and are left alone. Returns undefined if there is nothing to change.
  */
 export function threeWayPatch(
   original: JsonObject | undefined,

@@ -1,6 +1,6 @@
 /**
  * An in-memory fake API server for testing the deploy planner. It executes plans instantly, without controllers or
- * pods. A "record" is the ConfigMap that lists a deployment's objects, and a "hazard" is a risky change that the user
+ * pods. A "record" is the ConfigMap that lists a deployed app's objects, and a "hazard" is a risky change that the user
  * must confirm.
  */
 import type { ApiRequest, RestClient } from "../../../client/rest/api_connection.ts";

@@ -92,8 +92,9 @@ export function serviceChanges(observed: ClusterSnapshot, bundle: Bundle): Servi
   const removedServices = previousServices.filter(
     (one) => !all.some(({ next }) => isSame(one, next)) && !isDeclaredInComposeFiles(bundle, one.name),
   );
-  // The record also lists services that an earlier deploy removed. Such an entry counts only if its workload still
-  // exists. Otherwise a service that reuses the name is treated as new, and goes through rename detection.
+  // The record also lists services that an earlier deploy removed, marked with `isRemoved`. If a service in the files
+  // reuses such a name, it counts as existing only if its workload is still in the cluster. Otherwise, it counts as
+  // added, and is checked for being a renamed service.
   const existedBefore = ({ manifest, next }: (typeof all)[number]) =>
     previousServices.some(
       (one) => isSame(one, next) && (!one.isRemoved || objects.some((live) => targetKey(live) === targetKey(manifest))),
@@ -111,7 +112,10 @@ export function serviceChanges(observed: ClusterSnapshot, bundle: Bundle): Servi
 /** Whether the Compose files define the service, even if its profile is not active. */
 export const isDeclaredInComposeFiles = ({ declared }: Bundle, name: string): boolean => declared.includes(name);
 
-/** Returns the image's repository, without the service name suffix that Compose adds to the images it builds. */
+/**
+ * Returns the image's repository without a trailing service name, which Compose appends to the images that it builds.
+ * For the service "web", the image "shop-web:1" gives "shop-".
+ */
 export function repositoryOf({ image, name }: RecordedService): string {
   const repository = image.replace(/(:[^/]*)?(@.*)?$/, "").replaceAll("_", "-");
   return repository.endsWith(`-${name}`) ? repository.slice(0, -name.length) : repository;

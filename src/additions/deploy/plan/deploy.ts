@@ -25,6 +25,7 @@ import { reuseExistingVolumes } from "./reuse_volumes.ts";
 import { withRollingUpdates } from "./rolling_updates.ts";
 import { orderedSteps } from "./steps.ts";
 
+/** A bundle holds the manifests and settings to deploy. */
 export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, options: PlanOptions = {}): Plan {
   const { bundle: bundleWithExistingVolumes, notes } = reuseExistingVolumes(observed, originalBundle);
   const bundle = withRollingUpdates(observed, bundleWithExistingVolumes);
@@ -90,8 +91,9 @@ function compare(
   originalBundle: Bundle,
   { only, ...options }: PlanOptions,
 ): Comparison {
-  // Evaluate the `only` filter on the original manifests, because `reuseExistingVolumes` may have renamed PVCs.
-  // `originalObject` is the object as it was read from its file, so it is the same in both bundles.
+  // Apply the `only` filter to the original manifests, because `reuseExistingVolumes` may have renamed PVCs in
+  // `bundle`. Then find the selected manifests in `bundle` through `originalObject` (the object as read from its file),
+  // which both bundles share.
   const chosen = new Set(
     originalBundle.manifests.filter((one) => only?.(one) !== false).map((one) => one.originalObject),
   );

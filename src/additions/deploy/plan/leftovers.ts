@@ -1,6 +1,7 @@
 /**
- * Classifies the live objects of a deployment that are not in its new files, and decides which of them may be deleted.
- * A deployment is a Compose project or a named set of manifests, and its record lists the objects that it has applied.
+ * Classifies a deployment's leftovers, and decides which of them may be deleted. A leftover is an object that still
+ * exists in the cluster but is no longer in the files being deployed. Here, a "deployment" is a Compose project or a
+ * named set of manifests. Its "record" lists the objects that earlier deploys applied.
  */
 
 import { composeEnvironmentLabel } from "../../wherry_api/deploy/compose_label.ts";
@@ -128,8 +129,8 @@ export function whyNotPruned({ observed, bundle, options }: Comparison, orphan: 
     );
   if (foreignManager !== undefined) return `${foreignManager} has applied it since`;
   const entry = (isSource ? options.previous : observed.record?.objects)?.find((one) => keyOf(one) === key);
-  // Every object from a Compose project's previous deploy is safe to prune. Unlike plain manifests, a project never
-  // adopts an existing object that lacks the project's label.
+  // A Compose project never adopts an existing object that lacks the project's label, so every object from its previous
+  // deploy is safe to prune. Plain manifests can adopt existing objects, and need the check below.
   if (bundle.project !== undefined && entry !== undefined) return undefined;
   const wasCreatedByDeployment =
     entry !== undefined && !entry.isAdopted && entry.uid !== undefined && entry.uid === uid;

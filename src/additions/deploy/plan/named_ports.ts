@@ -17,8 +17,8 @@ const namedPortOf = (workload: AnyObject) =>
 const isTcp = ({ protocol = "TCP" }: { readonly protocol?: unknown }) => protocol === "TCP";
 
 /**
- * Gives the workload's container port the name `imagePortName`. Does nothing unless `ports` contains exactly one number
- * and that name is still unused.
+ * Assigns the name `imagePortName` to the container port in `ports`. Does nothing unless `ports` contains exactly one
+ * number, and the workload has no port of that name yet.
  */
 export function withNamedPort(workload: Manifest, ports: readonly unknown[]): Manifest {
   const [containerPort] = ports;
@@ -37,8 +37,8 @@ export function withNamedPort(workload: Manifest, ports: readonly unknown[]): Ma
 }
 
 /**
- * Rewrites a Service or NetworkPolicy to refer to its workload's port by name. This starts when the port number first
- * changes, and continues in later deploys.
+ * Rewrites a Service or NetworkPolicy to refer to its workload's port by name. The object keeps using the port number
+ * until a deploy changes that number. From that deploy on, the object uses the name.
  */
 export function withNamedTargets(
   { objects }: ClusterSnapshot,

@@ -1,6 +1,6 @@
 /**
- * Computes the deployment record to store after a plan succeeds. The record lists a deployment's objects and services,
- * and which PVC holds the data of each Compose volume (its `identity`).
+ * Computes the deployment record to store after a plan succeeds. The record lists a deployment's objects and services.
+ * It also maps each Compose volume (`identity`) to the PVC that holds its data (`backing`).
  */
 import { keyOf, refOf } from "../manifest.ts";
 import type { DeploymentRecord, RecordedData, RecordedObject, RecordedService } from "../record/record.ts";

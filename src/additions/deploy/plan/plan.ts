@@ -1,6 +1,8 @@
 /**
- * The input and output types of the deploy planner. A "record" is the stored description of a deployment's last deploy.
- * A "hazard" is a risky change that the user must confirm. See "The plan" in ../DESIGN.md.
+ * The input and output types of the deploy planner. See "The plan" in ../DESIGN.md.
+ * - A "deployment" is a Compose project or a set of manifests, not a Kubernetes Deployment.
+ * - A "record" is the stored description of what was last deployed.
+ * - A "hazard" is a risky change that the user must confirm.
  */
 import type { AnyObject } from "../../../client/rest/object.ts";
 import type { Mount } from "../../compose/mounts.ts";
@@ -43,17 +45,16 @@ export type Step =
   /** Pulls the workload's images while the old version still runs. A failure aborts the deploy. */
   | { readonly type: "pull"; readonly manifest: Manifest }
   /**
-   * Removes an old port or route from a Service or an Ingress, without opening its replacement yet. A later `apply`
-   * step opens the replacement. If the backend workloads are already up to date, the `apply` step runs right away
-   * instead.
+   * Removes old ports or routes from a Service or an Ingress. A later `apply` step adds the new ports or routes, after
+   * the backend workloads are updated. If those workloads are already up to date, that `apply` step runs in place of
+   * this step.
    */
   | { readonly type: "close"; readonly manifest: Manifest }
   /**
    * Creates or patches an object. An object that cannot be patched, such as a Job, is replaced.
    *
    * For a workload, the step first waits until the `depends_on` conditions are met and the pods of deleted workloads
-   * have released the volumes. For a Service or an Ingress, it first waits for the rollout of the workloads that the
-   * object exposes (`publishes`).
+   * have released the volumes. For a Service or an Ingress, it first waits for the rollout of `exposedWorkloads`.
    */
   | { readonly type: "apply"; readonly manifest: Manifest; readonly publishes?: readonly Manifest[] | undefined }
   /**
@@ -92,7 +93,7 @@ export interface PlanOptions {
   readonly recreatedJobs?: readonly string[] | undefined;
   /** Selects the objects to apply (default: all). The others are not changed, and not waited for. */
   readonly only?: ((manifest: Manifest) => boolean) | undefined;
-  /** Selects the live objects that can count as removed from the files (default: all). */
+  /** Limits which live objects the planner may treat as "removed from the files" (default: no limit). */
   readonly scope?: ((target: Target) => boolean) | undefined;
   /**
    * Whether to delete objects that were removed from the files, except volumes. Set by `--remove-orphans`, or by a Git
@@ -100,15 +101,15 @@ export interface PlanOptions {
    */
   readonly prunes?: boolean | undefined;
   /**
-   * The instruction for enabling pruning that hazard messages show. By default, they mention `--remove-orphans` or the
-   * Git source's setting.
+   * The text in hazard messages that tells the user how to enable pruning. The default text mentions `--remove-orphans`
+   * or the Git source's `prune` setting.
    */
   readonly howToPrune?: string | undefined;
   /** The IDs of the hazards that the user has confirmed. */
   readonly allow?: readonly string[] | undefined;
   /**
-   * The previously applied objects, from a list that the caller trusts. Objects that this deployment created have a
-   * `uid`.
+   * The objects that were applied earlier, according to the caller's own trusted list, such as a Git source's status.
+   * An entry has a `uid` if this deployment created the object.
    */
   readonly previous?: readonly RecordedObject[] | undefined;
 }
@@ -125,11 +126,11 @@ export interface RemovalRequest {
   /** Also deletes the claims that only these workloads use. */
   readonly volumes?: boolean | undefined;
   /**
-   * The mounts that the Compose files declare for the removed services, if the caller has the files. Other PVCs are not
-   * deleted.
+   * The mounts that the Compose files declare for the removed services, if the caller has the files. If this is set, a
+   * PVC is deleted only if it backs one of these mounts or an image's VOLUME.
    */
   readonly declaredMounts?: readonly Mount[] | undefined;
-  /** Keeps a PVC that replaces a bind mount, because Docker Compose never deletes a host directory. */
+  /** Keeps a PVC that was created in place of a bind mount, because Docker Compose never deletes bind-mounted data. */
   readonly keepsBindMounts?: boolean | undefined;
   /** Deletes a PVC only if its data goes to the volume trash, from which it can be restored. */
   readonly onlyToTrash?: boolean | undefined;

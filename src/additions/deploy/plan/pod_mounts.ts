@@ -18,8 +18,9 @@ function withEditedPodSpec(manifest: Manifest, edit: (podSpec: Fields) => void):
 }
 
 /**
- * Returns the manifest with `backing` (a PVC or a host directory) mounted at `path` in the service's container. The pod
- * volume keeps its name if possible, so that unchanged pods are not replaced.
+ * Returns the manifest with `backing` (a PVC or a host directory) mounted at `path` in the service's container. The
+ * entry in the pod's `volumes` keeps its name if possible, because a new name alone would change the pod template and
+ * replace the pods.
  */
 export function withBacking(manifest: Manifest, service: string, path: string, backing: Backing): Manifest {
   const source =
@@ -64,8 +65,8 @@ export function withPinnedNode(manifest: Manifest, node: string | undefined): Ma
 }
 
 /**
- * Sets a Deployment's strategy to Recreate unless it has a strategy, so that the old pod stops before the new pod
- * starts.
+ * Sets a Deployment's strategy to Recreate, so that the old pod stops before the new pod starts. A Deployment that
+ * already specifies a strategy is left unchanged.
  */
 export function withRecreateStrategy(manifest: Manifest): Manifest {
   const { kind, object } = manifest;

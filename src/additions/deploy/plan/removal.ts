@@ -1,7 +1,8 @@
 /**
- * Plans the removal of an app for `compose down`, `delete -f` and the web console. Does no I/O. The "record" is the
- * stored description of a deployment, and "saved files" are the copy of its source files in a Secret. A request with
- * `forgets` removes the app permanently, including its saved files.
+ * Plans the removal of an app for `compose down`, `delete -f` and the web console. Does no I/O.
+ * - The "record" is the stored description of a deployment.
+ * - The "saved files" are a copy of the deployment's source files, stored in a Secret.
+ * - `request.forgets` makes the removal permanent, which also deletes the saved files.
  */
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { replicatedDriver } from "../../../kinds/storage/replicated.ts";
@@ -113,8 +114,8 @@ function attachedObjects({ request, objects, project, workloads, isEntireProject
       workloads.some((workload) => isAttached(one, workload)) ||
       (isEntireProject && (projectOf(one) === project || (request.forgets === true && isSavedFiles(one)))),
   );
-  // `compose down` keeps an Ingress that a user added. Deleting the whole app removes that Ingress, unless it also
-  // routes to another app.
+  // The remaining candidates are the Ingresses that a user added. `compose down` keeps them. Deleting the whole app
+  // removes them, except for those that also route to another app.
   if (project !== undefined && !request.forgets) return { deleted: attached, kept: [] };
   const others = objects.filter(
     (one) => one.object.metadata?.ownerReferences === undefined && !workloads.includes(one),
@@ -142,7 +143,9 @@ const addedRestrictions = (one: LiveObject) =>
 const isSettingsSecret = ({ project }: Scope, { kind, name }: Pick<ObjectRef, "kind" | "name">) =>
   project !== undefined && kind === "Secret" && name === savedSettingsSecret(project);
 
-/** Returns a reason if the object holds something that the next deploy cannot re-create from the files. */
+/**
+ * Returns the reason to keep the object, if it holds something that the next deploy cannot re-create from the files.
+ */
 function whyAttachedStays(scope: Scope, one: LiveObject): string | undefined {
   const { request, record } = scope;
   if (request.forgets) return undefined;
@@ -151,7 +154,8 @@ function whyAttachedStays(scope: Scope, one: LiveObject): string | undefined {
     return `the next deploy would not restore its access control (${restrictions.join(", ")}). To delete it, run: wherry delete ingress ${one.name} -n ${request.namespace}`;
   if (!isSettingsSecret(scope, refOf(one))) return undefined;
   const isRolledBack = record?.objects.some((entry) => entry.isOrphan && isSettingsSecret(scope, entry));
-  // Keep the variables even if the project has no claims, because an earlier removal may have moved them to the trash.
+  // Keep the variables even if the project has no claims. An earlier removal may have moved its volumes to the trash,
+  // and their data may need the variables after a restore.
   const hasVariables = Object.keys(settingsIn(one.object)?.variables ?? {}).length > 0;
   return hasVariables && !isRolledBack
     ? "the project's data may need its saved variables. The next deploy uses them"
@@ -222,7 +226,8 @@ function declarationsOf({ request, record }: Scope, claim: LiveObject): Mount[] 
 }
 
 /**
- * Whether the removal covers the claim. A claim can outlive its workload, so the record and the files are checked too.
+ * Whether the removal covers the claim. Checking the live workloads is not enough, because a claim can outlive its
+ * workload. The claim is therefore also looked up in the record and in the Compose files.
  */
 function isClaimInScope(scope: Scope, claim: LiveObject): boolean {
   const { request, record, project, workloads } = scope;
@@ -312,8 +317,8 @@ function nextRecord(scope: Scope, deleted: readonly LiveObject[]): DeploymentRec
   const stillExists = (workload: string, mount: Mount) => {
     const { type } = mount.backing;
     if (type === "imageVolume") return claims.some(({ object }) => imageVolumeOf(object)?.service === workload);
-    // Wherry never deletes a host or NFS directory. Keep a writable mount in the record, unless the request deletes
-    // volumes and covers this mount path.
+    // Wherry never deletes a host or NFS directory, so a writable mount stays in the record. The mount is dropped only
+    // if the request deletes volumes and covers this mount path.
     if (type === "hostPath" || type === "nfs")
       return (
         mount.isWritable &&

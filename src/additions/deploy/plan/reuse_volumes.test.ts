@@ -20,9 +20,9 @@ const newDb = {
 };
 
 /**
- * Each case has a title, a sequence of deploys, and the PVCs or host paths (with their node) that the pods mount
- * afterwards. The "record" is the stored description of the previous deploy. A deploy from a server runs on a cluster
- * node, and a deploy from a laptop runs outside the cluster.
+ * Each case has a title, a sequence of deploys, and the storage that the pods must mount afterwards, as a PVC name or
+ * as "HOST_PATH NODE". In the titles, the "record" is the stored description of the previous deploy. "From a server"
+ * means that the deploy command runs on a cluster node, and "from a laptop" that it runs outside the cluster.
  */
 const cases: [string, ScenarioStep[], string[]][] = [
   ["a renamed volume key that keeps the Docker volume name", [withNamedVolume, withRenamedVolumeKey], ["data"]],

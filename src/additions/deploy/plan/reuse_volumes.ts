@@ -99,8 +99,10 @@ const withClaimName = (claim: Manifest, name: string): Manifest =>
     : { ...claim, name, object: { ...claim.object, metadata: { ...claim.object.metadata, name } } };
 
 /**
- * Sets the node selector for the new backing. A pod with a host directory must run on that directory's node. A pod with
- * a PVC runs on the volume's node, which may be another host.
+ * Updates the node selector after a mount's backing has changed. If the new backing is a host directory, the pod is
+ * pinned to that directory's node. If a PVC replaces a host directory, the pin is removed, because the PVC's volume may
+ * be on another node. The pin stays if the pod has other host paths or published ports, or if the live workload was
+ * already pinned.
  */
 function withNodeSelectorFor({ objects }: ClusterSnapshot, manifest: Manifest, from: Backing, to: Backing): Manifest {
   if (to.type === "hostPath") return withPinnedNode(manifest, to.node);
@@ -125,8 +127,9 @@ function keepRunningTemplate(
 
 /**
  * Keeps the Recreate strategy for a service with image volumes, because a rolling update would give the new pod empty
- * volumes. Normally the node sets Recreate on the live Deployment. But if the previous manifest had a strategy and the
- * new manifest has none, the apply would delete the field.
+ * volumes. The node sets this strategy directly on the live Deployment, and an apply normally leaves it alone. But if
+ * the last applied manifest had a strategy and the new manifest has none, the three-way merge would delete the field.
+ * In that case the new manifest must set it.
  */
 function keepRecreateStrategy(
   { objects }: ClusterSnapshot,
@@ -264,10 +267,11 @@ class DataLocator {
   }
 
   /**
-   * Adds a numeric suffix to the generated PVC name if another volume already uses that name.
+   * Resolves a clash between the generated PVC name and the PVC of another volume.
    *
-   * If the files no longer mount the other volume, the name is reused instead. This keeps the data when a volume
-   * becomes external, for example. However, a bind mount never reuses the PVC of another bind mount.
+   * If the Compose file still mounts the other volume, or if both volumes are bind mounts, the name gets a numeric
+   * suffix. Otherwise this volume takes over the other volume's PVC. That preserves the data if only the volume's
+   * definition has changed, for example to `external`.
    */
   #withUnusedClaimName(identity: DataIdentity, backing: Backing & { type: "claim" }): Backing {
     const findDataOnClaim = (name: string) =>

@@ -7,8 +7,9 @@ import { usesRollingUpdate, withRollingUpdates } from "./rolling_updates.ts";
 
 const portAndVolume = 'expose: [80], volumes: ["data:/data"]';
 
-// Each case has a title, the service's Compose fields, bundle options, and whether a startup probe and a rolling update
-// are expected. `overlapsVersions` requests rolling updates, as `wherry deploy` does.
+// The columns are: the title, the service's Compose fields, the bundle options, whether a startup probe is expected,
+// and whether a rolling update is expected. `wherry deploy` sets the bundle option `overlapsVersions` to request
+// rolling updates.
 test.each<[string, string, Partial<Bundle>, boolean, boolean]>([
   ["compose up does not probe a port that may be closed", "expose: [9229]", {}, false, false],
   ["compose up probes a port that is known to be open", "expose: [80]", { listeningWorkloads: ["web"] }, true, true],

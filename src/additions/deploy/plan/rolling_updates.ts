@@ -1,11 +1,14 @@
 /**
- * Rewrites a stateless Compose service to use a rolling update, so that its old pod serves requests until the new pod
- * accepts connections. By default, Compose stops a container before it starts the replacement.
- * `Bundle.overlapsVersions` requests rolling updates: for all stateless services (true), only for a new project
- * ("ifNew"), or only for services that already use them ("asRunning").
+ * Adds rolling updates to stateless Compose services. By default, Compose stops a container before it starts the
+ * replacement. With a rolling update, the old pod serves requests until the new pod accepts connections.
  *
- * A service without rolling updates may still get a TCP startup probe, so that the deploy fails if the service does not
- * listen. This applies if it is built from source or serves the app's domain.
+ * `Bundle.overlapsVersions` selects which stateless services get rolling updates:
+ * - true: all of them.
+ * - "ifNew": all of them, but only if the project is deployed for the first time.
+ * - "asRunning": only those that already use rolling updates.
+ *
+ * If a service is built from source or serves the app's domain, it may get a TCP startup probe even without rolling
+ * updates. The probe makes the deploy fail if the service does not listen on its port.
  */
 
 import type { AnyObject } from "../../../client/rest/object.ts";
@@ -36,14 +39,16 @@ export function withRollingUpdates(observed: ClusterSnapshot, bundle: Bundle): B
     const isTemplateUnchanged = ({ object }: Manifest) =>
       equalJson(fieldOf(object, "spec", "template"), fieldOf(applied, "spec", "template"));
     const withProbe = withPortProbe(manifest, bundle);
-    // Do not restart the pods only to name their port.
+    // Naming the container port changes the pod template, which restarts the pods. Skip the name if it would be the
+    // only change.
     const withProbeAndPortName = isTemplateUnchanged(withProbe)
       ? withProbe
       : withNamedPort(withProbe, targetPorts(bundle, manifest.object));
     const isRolling = mayUseRollingUpdate(observed, bundle, manifest, live);
     const nonRollingManifest = needsStartupProbe(observed, bundle, manifest) ? withProbeAndPortName : manifest;
     const preferred = isRolling ? withRollingStrategy(withProbeAndPortName) : nonRollingManifest;
-    // Add or remove the probe only if the pods are replaced anyway, because either change restarts them.
+    // Adding or removing the probe restarts the pods. To avoid a needless restart, choose the variant whose pod
+    // template is already applied. If there is none, the pods are replaced anyway, so use `preferred`.
     if (isTemplateUnchanged(preferred)) return preferred;
     if (isTemplateUnchanged(manifest)) return manifest;
     if (!isTemplateUnchanged(withProbeAndPortName)) return preferred;
@@ -87,8 +92,8 @@ const wantsRollingUpdatesForAll = (observed: ClusterSnapshot, bundle: Bundle) =>
 
 /** Whether a service without rolling updates still gets a TCP startup probe. */
 function needsStartupProbe(observed: ClusterSnapshot, bundle: Bundle, manifest: Manifest): boolean {
-  // Do not probe a service with host ports. A port on the host's loopback address is often for a debugger, and is
-  // usually closed.
+  // Do not probe a service that has host ports, because the probe might never pass. For example, a port that is
+  // published on the host's loopback address is often for a debugger that is not running.
   if (usesHostPorts(manifest.object) || !wantsRollingUpdatesForAll(observed, bundle)) return false;
   return runsBuiltImage(manifest) || servesDomain(bundle, manifest.object);
 }
@@ -106,9 +111,9 @@ function servesDomain({ manifests, domain }: Bundle, workload: AnyObject): boole
 }
 
 /**
- * Returns the port that a rolling update would probe, for a stateless service that is built from source. A service need
- * not listen on a port that it declares, so the Compose commands check that the port is open before they enable rolling
- * updates.
+ * Returns the port that the startup probe would check if the service got rolling updates. Applies only to a stateless
+ * service that is built from source. A service may declare a port without listening on it, and the probe would then
+ * never pass. The Compose commands therefore check that this port is open before they enable rolling updates.
  */
 export function assumedPort(bundle: Bundle, manifest: Manifest): number | undefined {
   const port = runsBuiltImage(manifest) && isStateless(manifest.object) && portToProbe(bundle, manifest.object);

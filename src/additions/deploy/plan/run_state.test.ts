@@ -89,6 +89,7 @@ test.each(cases)("checks for two writers on one volume when starting %s", async 
       (): string[] => [],
       (error: unknown) => (error instanceof HazardError ? error.hazards.map(({ id }) => id) : Promise.reject(error)),
     );
+  // The start reports the expected hazards. It succeeds once the user allows those hazards.
   expect([await hazards([]), await hazards(expected)]).toEqual([expected, []]);
 });
 

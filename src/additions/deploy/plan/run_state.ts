@@ -23,7 +23,10 @@ export interface RunRequest {
    * "resume" starts only the services that were stopped. "start" also re-runs the services that exited by themselves.
    */
   readonly action: "stop" | "resume" | "start" | "restart";
-  /** The names of the workloads (default: all, except orphans that a renamed service has replaced). */
+  /**
+   * The names of the workloads to act on (default: all). By default, an orphan is not started if another service has
+   * taken over its data.
+   */
   readonly workloads?: readonly string[] | undefined;
   /** Shortens the time that containers get to exit. */
   readonly graceSeconds?: number | undefined;
@@ -51,8 +54,8 @@ export interface RunPlan extends Pick<Plan, "hazards" | "problems" | "notes"> {
    */
   readonly groups: readonly (readonly RunStep[])[];
   /**
-   * The workloads whose `depends_on` conditions are enforced. A starting service does not wait for any other
-   * dependency.
+   * The workloads that a starting service may have to wait for. A `depends_on` entry is ignored if it names a workload
+   * that is not in this list.
    */
   readonly awaited: readonly LiveObject[];
 }
@@ -113,7 +116,10 @@ export function planRunState(observed: ClusterSnapshot, request: RunRequest): Ru
   };
 }
 
-/** Rejects a timeout above a workload's grace period, because a deleted pod's grace period cannot be extended. */
+/**
+ * Reports each workload whose grace period is shorter than `graceSeconds` (the --timeout flag). Once a pod is deleted,
+ * its grace period can be shortened but not extended.
+ */
 export function gracePeriodProblems(workloads: readonly LiveObject[], graceSeconds: number | undefined): string[] {
   return workloads.flatMap(({ kind, name, object }) => {
     const workloadGraceSeconds =
@@ -125,8 +131,8 @@ export function gracePeriodProblems(workloads: readonly LiveObject[], graceSecon
 }
 
 /**
- * Finds the stopped orphans that a renamed service has replaced. A current workload counts as the replacement if it
- * writes to the same data.
+ * Finds the stopped orphans whose data another workload now writes to. This happens when a service is renamed: the
+ * workload with the old name is the orphan, and the one with the new name is its successor.
  */
 function replacedOrphans({ record }: ClusterSnapshot, workloads: readonly LiveObject[]) {
   const orphans = new Set(record?.objects.filter(({ isOrphan }) => isOrphan).map(keyOf));

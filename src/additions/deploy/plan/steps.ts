@@ -86,7 +86,7 @@ function workloadsExposedBy({ bundle, manifestsToApply, liveOf }: Comparison, ma
  */
 function applyStepsWithPublishingLast(comparison: Comparison, manifests: readonly Manifest[]): Step[] {
   const steps = manifests.map((manifest) => ({ manifest, publishes: workloadsExposedBy(comparison, manifest) }));
-  // Adding 0.5 sorts a Service or Ingress directly after the last workload that it exposes (`publishes`).
+  // Adding 0.5 sorts a Service or Ingress directly after the last workload that it exposes.
   const position = ({ manifest, publishes }: (typeof steps)[number]) =>
     Math.max(manifests.indexOf(manifest), ...publishes.map((one) => manifests.indexOf(one) + 0.5));
   return steps

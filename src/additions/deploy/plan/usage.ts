@@ -82,8 +82,8 @@ export function uses(consumer: AnyObject, object: AnyObject): boolean {
 const listFields = /^(containers|initContainers|ephemeralContainers|env|envFrom|imagePullSecrets|volumes|sources)$/;
 
 /**
- * Turns each list field into an array of objects, because the manifest has not been validated yet. For example, an
- * empty `env:` is parsed as null.
+ * Makes sure that each list field is an array of objects. An unvalidated manifest may have other values there: for
+ * example, an empty `env:` is parsed as null.
  */
 function normalizeLists<T>(value: T): T {
   if (!isRecord(value)) return value;
@@ -162,8 +162,10 @@ export function backendNames(ingress: AnyObject): string[] {
 }
 
 /**
- * Whether `object`, from a Compose project, belongs to the workload: it is the workload itself, routes to or selects
- * its pods, or is used by its pods.
+ * Whether `object`, from a Compose project, belongs to the workload. That is the case if the object:
+ * - is the workload itself,
+ * - selects the workload's pods or routes to them, or
+ * - is used by the workload's pods.
  */
 export function belongsTo(object: AnyObject, workload: AnyObject): boolean {
   if (object.kind === "Ingress") return backendNames(object).includes(nameOf(workload));
@@ -174,7 +176,7 @@ export function belongsTo(object: AnyObject, workload: AnyObject): boolean {
 export const belongsToAny = (object: AnyObject, workloads: readonly AnyObject[]): boolean =>
   workloads.some((workload) => belongsTo(object, workload));
 
-/** Whether Kubernetes deletes `object` with `owner`, directly or through a Deployment's ReplicaSet. */
+/** Whether `owner` owns `object`, either directly or through a Deployment's ReplicaSet. */
 export function isOwnedBy(object: AnyObject, owner: AnyObject): boolean {
   const replicaSetName = `${nameOf(owner)}-${object.metadata?.labels?.["pod-template-hash"]}`;
   return listAt(object, "metadata", "ownerReferences").some((reference) =>

@@ -36,8 +36,9 @@ export function generatedValues(
     ...Object.keys(userValues).flatMap((name) => (userValues[name] ? canonicalVariableName(name) : [])),
     ...variables.flatMap(({ name, isInEnvFile }) => (isInEnvFile ? canonicalVariableName(name) : [])),
   ]);
-  // Drop a stored value if it would take precedence over a value from the user. This happens if the user's value is in
-  // .env, or is in an equivalent variable. For example, SERVICE_URL_X and SERVICE_FQDN_X set the same domain.
+  // Drop a stored value that would hide a value that the user has set. There are two such cases:
+  // - The user set the variable in .env, which has a lower precedence than stored values.
+  // - The user set another variable for the same domain, such as SERVICE_FQDN_X for a stored SERVICE_URL_X.
   const isOverridden = (name: string) =>
     userSetNames.has(canonicalVariableName(name)) && (canonicalVariableName(name) !== name || !userValues[name]);
   const values = Object.fromEntries(Object.entries(stored).filter(([name]) => !isOverridden(name)));
@@ -52,7 +53,8 @@ export function generatedValues(
       const nameParts = label.match(/[a-z0-9]+/g) ?? ["app"];
       const host = `${nameParts.join("-").slice(0, 50)}-${nameSuffix(random, 8)}.${address}.sslip.io`;
       values[name] = name.startsWith("SERVICE_URL_") ? `http://${host}` : host;
-      // Variables for the same domain share one hostname, unless their names end in different ports.
+      // Equivalent variables, such as SERVICE_URL_APP and SERVICE_FQDN_APP, share this hostname. Variables with
+      // different ports, such as SERVICE_URL_APP_80 and SERVICE_URL_APP_3000, each get their own.
       if (!variables.some((other) => isSameDomainWithDifferentPort(name, other.name)))
         storedDomains.push(canonicalVariableName(name));
     }

@@ -31,11 +31,14 @@ export interface DeployInput extends DomainOptions {
    * Whether to deploy the Dockerfile as an app:
    * - true: always, even if there are other files.
    * - false: never.
-   * - undefined: only as a fallback, and only if `type` is not set. Otherwise, deleting a project's Compose file would
-   *   turn the project into a different app.
+   * - undefined: only if `type` is not set and there is nothing else to deploy. The condition on `type` prevents a
+   *   Compose project from turning into a Dockerfile app when its Compose file is deleted.
    */
   readonly isDockerfileApp?: boolean | undefined;
-  /** The images that were built for `ReadResult.builds`. A service that has none yet gets a placeholder. */
+  /**
+   * The images that the caller has built from an earlier result's `builds`. A service whose image is not built yet gets
+   * a placeholder image.
+   */
   readonly images?: BuiltImages | undefined;
   /** If true, a service that has both `image` and `build` is built. Otherwise it runs its `image`. */
   readonly buildsNamedImages?: boolean | undefined;
@@ -53,8 +56,10 @@ export interface DeployInput extends DomainOptions {
 }
 
 export interface ReadObject {
+  /** The file that the object comes from. */
   readonly source: string;
   readonly object: AnyObject;
+  /** The line number in `source` of each field path, such as "spec.replicas". */
   readonly lines?: Readonly<Record<string, number>> | undefined;
 }
 
@@ -94,8 +99,9 @@ export interface ReadResult {
   /** The differences from Docker Compose that apply to nearly every project. Undefined for manifests. */
   readonly generalNotes?: readonly string[] | undefined;
   /**
-   * The guests whose profile is inactive. A guest is a service that runs in another service's pod. An inactive guest is
-   * kept if it is already running, so the caller must supply `DeployInput.running` if this list is not empty.
+   * The services that run in another service's pod ("guests") and whose profile is inactive. The reader keeps such a
+   * service if it is already running. If this list is not empty, the caller must therefore list the running services in
+   * `DeployInput.running`.
    */
   readonly inactiveGuests?: readonly string[] | undefined;
   readonly notes: readonly string[];

@@ -38,7 +38,8 @@ export function selectInput({ files, paths = [], type, isDockerfileApp, host }: 
     throw new DeployError(
       `there is no Dockerfile at ${path}, but this app is built from one. Restore it, or deploy the new files separately`,
     );
-  // If `isDockerfileApp` is not specified, consider the Dockerfile only if no `type` is required.
+  // Ignore the Dockerfile if the caller has ruled it out: either `isDockerfileApp` is false, or it is unset and the
+  // caller requires a specific `type`.
   if (dockerfile === undefined || !(isDockerfileApp ?? type === undefined)) return selectFiles(files, paths, type);
   const dockerfileApp = (skipped?: string): Selection => ({
     type: "compose",
@@ -54,8 +55,9 @@ export function selectInput({ files, paths = [], type, isDockerfileApp, host }: 
     // The user gave a domain (`host`), which manifests do not support. Assume that they want to deploy the Dockerfile.
     if (selection.type === "manifests" && host) return dockerfileApp(first);
     if (!selection.isGuessed) return selection;
-    // Deploy the Dockerfile if the guessed file has no other Compose keys. A `services` key alone is not enough,
-    // because files such as Symfony's config/services.yaml also have that key.
+    // The Compose file was guessed from its `services` key, but unrelated files such as Symfony's config/services.yaml
+    // have that key too. If the file has none of these other Compose keys, assume that the guess is wrong and deploy
+    // the Dockerfile.
     if (!/\b(image|build|extends|include)["']?\s*:/.test(decodeLeniently(files, first))) return dockerfileApp();
     // Do not publish a guessed Compose file on a domain, because the file may describe a test or development setup.
     if (host) throw new DeployError(`both ${dockerfile} and ${first} could be deployed: give one of them as the path`);

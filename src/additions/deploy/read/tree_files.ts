@@ -9,8 +9,8 @@ const parent = "/.deploy";
 const root = `${parent}/files`;
 
 /**
- * The limits on mounted files that are copied into a ConfigMap or Secret. They match the CLI's limits. Copied files are
- * also stored in the last-applied annotation, which may not exceed 256 KiB.
+ * The limits on mounted files that are copied into a ConfigMap or Secret. The CLI has the same limits. The size limit
+ * is low because the files are stored a second time in the last-applied annotation, which may not exceed 256 KiB.
  */
 const [maxCopiedBytes, maxCopiedFiles] = [150_000, 500];
 

@@ -24,16 +24,16 @@ type Writer = Pick<DeployContext, "api" | "manager">;
 export async function recordApplied(writer: Writer, bundle: Bundle, options: PlanOptions): Promise<void> {
   const observed = await observe(writer.api, bundle, options);
   const plan = planDeploy(observed, bundle, options);
-  // If the bundle has generated variables, store the record of the live objects instead of the planned record. Older
-  // Wherry versions left these variables empty. The planned record would mark them as set, so they would never be
-  // generated.
+  // The plan's record is accurate only if the cluster already matches the plan. It does not if the bundle has generated
+  // variables, because older Wherry versions left those empty. Storing the plan's record would mark them as set, so
+  // they would never get a value. In that case, store the record that was derived from the live objects.
   const planMatchesCluster = plan.hazards.length === 0 && Object.keys(bundle.generated ?? {}).length === 0;
   await annotateAndWriteRecord(writer, observed, planMatchesCluster ? plan.record : observed.record);
 }
 
 /**
- * Returns the name of the Compose project that all of the workloads belong to, if any. Their project label holds a
- * normalized name (my-app). If `expected` is a spelling of that name (my_app), returns `expected` instead of the label.
+ * If all of the workloads belong to one Compose project, returns its name. The name comes from the project label, which
+ * is normalized (my-app). If `expected` normalizes to the same value (my_app), `expected` is returned instead.
  */
 export function runningProject(objects: readonly LiveObject[], expected: string | undefined): string | undefined {
   const [label, ...others] = objects.filter(isTopLevelWorkload).map(projectOf);

@@ -62,8 +62,9 @@ export function currentRecord(inputs: RecordInputs): DeploymentRecord | undefine
   const services = [...running, ...stopped]
     .map((service) => withImageVolumes(service, claims))
     .filter((service) => isRunning(service) || service.mounts.length > 0);
-  // Keep the stored name unless the deployment is empty. An empty record takes the requested name, so that the project
-  // my-app can reuse the record of a removed project my_app.
+  // Different project names, such as my_app and my-app, can map to the same record. The record keeps its stored name
+  // while it has objects or services. Once it is empty, it takes the requested name, so that the other project can
+  // reuse it.
   const name = recorded.length + services.length === 0 ? id.name : stored?.id.name;
   if (stored !== undefined)
     return { ...stored, id: { ...id, name: name ?? id.name }, objects: recorded, services, data };
@@ -82,7 +83,8 @@ export function currentRecord(inputs: RecordInputs): DeploymentRecord | undefine
         id.name,
     },
     owner: previous.length > 0 ? owner : { type: "user" },
-    // `isReleased` means that the Git source was removed, so another source may take the deployment over.
+    // A Git source applied these workloads, but no source lists them any more. `isReleased` lets another source take
+    // the deployment over.
     ...(previous.length === 0 && isFromGit ? { isReleased: true } : {}),
     objects: recorded,
     services,
@@ -120,9 +122,9 @@ function currentObjects({ id, stored, objects, previous = [] }: RecordInputs, pr
 }
 
 /**
- * Returns a function that checks whether a volume's storage (its `backing`) still holds the recorded data. If a PVC's
- * UID has changed, its data counts as lost. The exception is a PVC with the project's label, which may have been
- * restored from a backup.
+ * Returns a function that checks whether a volume's storage (its `backing`) still holds the recorded data. A PVC with a
+ * new UID was re-created, so its data counts as lost. However, if that PVC has the project's label, its data counts as
+ * present, because the PVC may have been restored from a backup.
  */
 function dataExistenceCheck({ objects, stored }: RecordInputs, project: string | undefined) {
   return (backing: RecordedMount["backing"], namespace: string): boolean => {
@@ -135,7 +137,7 @@ function dataExistenceCheck({ objects, stored }: RecordInputs, project: string |
 }
 
 /**
- * Fills in the node of hostPath mounts that have none. If the workload has exactly one pod, that pod's node is used.
+ * If the workload has exactly one pod, records that pod's node in each hostPath mount that does not name a node yet.
  */
 function withHostPathNode(
   service: RecordedService,
@@ -167,7 +169,8 @@ function withStoredFields(
     if (storedMount !== undefined) return { ...storedMount, ...mount, backing: storedMount.backing };
     return { ...mount, ...data.find(({ backing }) => isSameBacking(backing, mount.backing)) };
   });
-  // The backing "none" stands for a file that was too large to copy, so the live pod has no mount for it.
+  // Keep the stored mounts whose backing is "none". Each stands for a file that was too large to copy, so the live pod
+  // does not mount it.
   const omittedMounts = stored?.mounts.filter(
     ({ backing, path }) => backing.type === "none" && !mounts.some((one) => one.path === path),
   );

@@ -23,7 +23,8 @@ test.each(cases)(
   "a forged deployment record cannot claim another deployment's object, even with the right UID: %j",
   async ({ namespace, source, hasSecretInSameNamespace }) => {
     const cluster = new Cluster();
-    // The forged record belongs to "shop" in the namespace "shop". The victim differs either in name or in namespace.
+    // The deployment "shop" in the namespace "shop" forges its record. The victim is either "books" in the same
+    // namespace, or another deployment named "shop" in the namespace "bank".
     const otherRecord = await deploy(cluster, {
       name: namespace === "shop" ? "books" : "shop",
       namespace,
@@ -52,7 +53,8 @@ test("a forged record that lists another deployment's object does not prevent up
   const bank = { name: "books", namespace: "bank", manifests: [otherWorkload] };
   const { objects } = await deploy(cluster, bank);
   const record = await deploy(cluster, { manifests: [workload("app")] });
-  // If several records list an object, the highest `takeovers` count normally wins.
+  // Forge a high `takeovers` count. If several records list an object, the record with the highest count normally owns
+  // it.
   await writeRecord(cluster.api, { ...record, objects: objects.map((one) => ({ ...one, takeovers: 9 })) });
   expect((await cluster.plan({ ...bank, manifests: [workload("ledger")] })).hazards).toEqual([]);
   expect((await cluster.plan({ ...bank, manifests: [secret("a: b")], prunes: true })).kept).toEqual([]);

@@ -130,8 +130,8 @@ export async function observeRemoval(api: RestClient, request: RemovalRequest): 
 }
 
 /**
- * Reads the state needed to stop or start a project. Throws if the caller may not list its workloads and pods. A
- * missing record is not derived from the live objects.
+ * Reads the state needed to stop or start a project. Throws if the caller may not list its workloads and pods. If the
+ * project has no stored record, `record` is undefined, whereas `observe` would reconstruct it from the live objects.
  */
 export async function observeRunState(
   api: RestClient,
@@ -161,8 +161,8 @@ const isSameRecord = (a: DeploymentId, b: DeploymentId | undefined) =>
   a.namespace === b?.namespace && recordName(a) === recordName(b);
 
 /**
- * If a Compose project has no record, returns its Namespace as an extra object to read. An annotation on the Namespace
- * may hold the project's original name (my_app rather than my-app).
+ * Returns the project's Namespace if it must be read, which is the case for a Compose project without a stored record.
+ * An annotation on the Namespace may then provide the project's original name (my_app rather than my-app).
  */
 const namespaceToRead = (id: DeploymentId | undefined, stored: DeploymentRecord | undefined): Target[] =>
   id?.type === "compose" && stored === undefined

@@ -10,8 +10,9 @@ import { podTemplateOf } from "../plan/usage.ts";
 const networkLabel = /^network\.compose\.wherry\.io\/(.+)$/;
 
 /**
- * Returns the original name for the label value `project`. It is taken from a Namespace annotation, or from a
- * workload's network labels, which have the form PROJECT_NETWORK. Undefined if none of the objects contains it.
+ * Returns the project's original name, given its normalized name `project`. The original name is read from a Namespace
+ * annotation, or from a workload's network labels, whose keys end in "<project>_<network>". Returns undefined if none
+ * of the objects has the original name.
  */
 export function derivedProjectName(project: string, objects: readonly AnyObject[]): string | undefined {
   const names = objects.flatMap((object) => {
@@ -25,8 +26,9 @@ export function derivedProjectName(project: string, objects: readonly AnyObject[
 }
 
 /**
- * Whether two names certainly refer to different projects. This requires both names to be valid in Docker Compose.
- * Older Wherry versions also accepted names such as "My_App", which may mean the same project as "my_app".
+ * Returns true only if the two names are certain to refer to different projects. Returns false if either name is
+ * invalid in Docker Compose, because such a name is ambiguous. For example, older Wherry versions accepted "My_App",
+ * which may be the same project as "my_app".
  */
 export const isOtherProject = (a: string, b: string): boolean =>
   a !== b && [a, b].every((name) => normalisedProjectName(name) === name);

@@ -49,8 +49,8 @@ export const RecordedMount = z.extend(Mount, {
   /** True if the mount is a single file on the host. */
   isFile: z.optional(z.boolean()),
   /**
-   * True if the mount is filled with the image's files when it is empty. This implies a volume rather than a bind
-   * mount, because Docker fills only volumes.
+   * True if Docker's copy-on-first-use applies: an empty mount is populated with the image's files. Docker does this
+   * only for volumes, so true also means that the mount is not a bind mount.
    */
   isFilled: z.optional(z.boolean()),
 });
@@ -74,10 +74,11 @@ export const RecordedService = z.object({
   routes: z.array(z.string()),
   /** The access restrictions, such as "policy:db-networks" or "route:shop.example.com/admin:auth". */
   restrictions: z.array(z.string()),
-  /** The names of the variables that have a value. The values are never recorded. */
+  /** The names of the environment variables that have a value. The values are never recorded. */
   variables: z.array(z.string()),
   /**
-   * The names of the interpolated variables that have a value. Undefined if the record was derived from live objects.
+   * The names of the variables that the Compose file references as `${NAME}` and that have a value. Undefined if the
+   * record was reconstructed from the objects in the cluster.
    */
   interpolated: z.optional(z.array(z.string())),
   /** The names of the variables that get a value from an `env_file`. */
@@ -98,11 +99,13 @@ export const DeploymentRecord = z.object({
   id: DeploymentId,
   owner: Owner,
   /**
-   * True if the deployment has lost its Git source, because the source was removed. Another source may take the
-   * deployment over.
+   * True if the Git source that managed this deployment was removed. Another source may then take the deployment over.
    */
   isReleased: z.optional(z.boolean()),
-  /** True if stateless services start their new pod before the old pod stops. The project's first deploy sets this. */
+  /**
+   * True if stateless services use rolling updates by default, so the new pod starts before the old pod stops. The
+   * value is chosen at the project's first deploy.
+   */
   overlapsVersions: z.optional(z.boolean()),
   objects: z.array(RecordedObject),
   /** The services. A removed service stays in this list as long as its data exists. */

@@ -9,9 +9,9 @@ import { ignoreForbiddenOrNotFound } from "./store.ts";
 import { projectOf, targetKey } from "./workloads.ts";
 
 /**
- * Re-adds the annotation that marks objects as part of the deployment `id`, because `kubectl replace` drops it.
- * `applied` lists the objects that the deployment applied. It is trusted, so it must come from storage that users
- * cannot edit.
+ * Re-adds the annotation that marks an object as part of the deployment `id` (a named set of manifests). The annotation
+ * is lost if a user runs `kubectl replace`. `applied` lists the deployment's objects. This function trusts that list,
+ * so the caller must read it from storage that users cannot edit.
  */
 export async function restoreMembershipAnnotations(
   { api, manager }: Pick<DeployContext, "api" | "manager">,

@@ -22,8 +22,8 @@ const systemPaths =
 export const withoutTrailingSlash = (path: unknown): string => String(path).replace(/(?<=.)\/+$/, "");
 
 /**
- * Returns a key that is equal for backings that hold the same data, ignoring the node of a host directory. Undefined if
- * the backing stores no data.
+ * Returns a key that identifies the backing's data, or undefined if the backing stores no data. For a host directory,
+ * the key contains the path but not the node.
  */
 export function dataKey(backing: Backing, namespace: string | undefined): string | undefined {
   if (backing.type === "claim") return `claim:${namespace}/${backing.name}`;

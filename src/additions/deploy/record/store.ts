@@ -45,8 +45,8 @@ export function parseRecord(object: AnyObject | undefined): DeploymentRecord | u
 }
 
 /**
- * Reads a record. The result may belong to a project whose name normalizes to the same value, such as my_app for
- * my-app.
+ * Reads a deployment's record. Similar project names share one record (see `recordName`), so a lookup of my-app may
+ * return the record of my_app.
  */
 export async function readRecord(api: RestClient, id: DeploymentId): Promise<DeploymentRecord | undefined> {
   return parseRecord(await findObject(api, recordPath(id)).catch(ignoreForbiddenOrNotFound));
@@ -54,7 +54,7 @@ export async function readRecord(api: RestClient, id: DeploymentId): Promise<Dep
 
 /**
  * Lists the records in `namespace`, or in all namespaces if it is omitted. If that is forbidden, lists the records in
- * the `fallback` namespaces.
+ * `fallbackNamespaces`.
  */
 export async function listRecords(
   api: RestClient,
@@ -97,7 +97,10 @@ export async function deleteRecord(api: RestClient, id: DeploymentId): Promise<v
   await deleteObject(api, target).catch(ignoreForbiddenOrNotFound);
 }
 
-/** Hands a deployment over to users. `isReleased` lets another Git source take it over later. */
+/**
+ * Returns the record with a user as its owner instead of a Git source. `isReleased` means that the source has given the
+ * deployment up, so another Git source may take it over.
+ */
 export const withoutGitOwner = (record: DeploymentRecord): DeploymentRecord => ({
   ...record,
   owner: { type: "user" },

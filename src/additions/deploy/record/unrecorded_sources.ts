@@ -34,8 +34,9 @@ function recordOf(secret: AnyObject): DeploymentRecord[] {
 }
 
 /**
- * Returns derived records for all Git sources except the bundle's owner. Their Secrets are read only when needed: one
- * of the bundle's objects was applied from Git, but is not listed in any record.
+ * Returns derived records for all Git sources, except the source that owns the bundle. The records are needed only if
+ * one of the bundle's objects was applied from Git and no stored record lists it. In all other cases, this returns an
+ * empty list without reading the sources' Secrets.
  */
 export async function unrecordedSources(
   api: RestClient,
@@ -52,8 +53,8 @@ export async function unrecordedSources(
   const list = await readAnyList(api, secretKind, namespace, { fieldSelector }).catch(ignoreForbiddenOrNotFound);
   const sources = (list?.items ?? []).flatMap(recordOf).filter((record) => !isSameOwner(owner, record.owner));
   return sources.map((source) =>
-    // A stored record for this source could be forged. So do not skip the source, but return its objects that no record
-    // lists.
+    // Do not skip a source just because it has a stored record, since that record could be forged. Instead, keep only
+    // those of the source's objects that no stored record lists.
     records.some((record) => isSameOwner(record.owner, source.owner))
       ? { ...source, objects: source.objects.filter((one) => !listed.has(keyOf(one))) }
       : source,

@@ -12,7 +12,7 @@ import { containersOf, findIn, isKind } from "../record/workloads.ts";
 
 export const isConfig = (one: LiveObject): boolean => isKind(one, "ConfigMap", "Secret");
 
-/** `objects` are the live workloads, ConfigMaps and Secrets. */
+/** `liveObjects` must include the workloads, ConfigMaps and Secrets. */
 export function workloadsWithChangedConfig(manifests: readonly Manifest[], objects: readonly LiveObject[]): Manifest[] {
   const liveOf = ({ kind, namespace, name }: Manifest) => findIn(objects, kind.kind, namespace, name);
   const changes = manifests.filter(isConfig).map((config) => ({ config, keys: changedKeys(config, liveOf(config)) }));

@@ -22,11 +22,14 @@ import { noFallback, rollBackTrial, visibleReleases } from "./trial_rollback.ts"
 import { type LiveWorkload, type RolloutIssue, readWorkloads, rolloutIssuesOf } from "./workloads.ts";
 
 export interface ConcludeOptions extends Pick<ReleaseOrigin, "via" | "user"> {
-  /** How long the workloads may take to become ready. A rollback gets the same time again. */
+  /**
+   * How long the workloads may take to become ready. After a rollback, the timeout starts again for the restored
+   * workloads.
+   */
   readonly timeoutMs: number;
   /** Whether a failed release is rolled back (default: true). */
   readonly rollsBack?: boolean | undefined;
-  /** Values to mask in the log lines, besides those of the pod's Secrets. */
+  /** Variables whose values are masked in the reported log lines. Values from the pod's Secrets are masked as well. */
   readonly variables?: Readonly<Record<string, string>> | undefined;
 }
 
@@ -70,14 +73,16 @@ export async function concludeRelease(
   });
   const failure = await awaitTrial(context, result, options.timeoutMs);
   if (typeof failure === "string") return { outcome: "failed", message: failure, logLines: [] };
-  // An incomplete release is rolled back even if its pods run, because it may have closed the app's port or domain.
+  // Roll back after a failed apply even if the pods run, because the partial apply may have left the app's port or
+  // domain unreachable.
   if (failure !== undefined || !result.isOk) {
     // Read the log first, because the rollback deletes the pod.
     const conclusion = failure === undefined ? incompleteRelease : await failedConclusion(failure);
     return options.rollsBack === false ? conclusion : { ...conclusion, ...(await rollBack(context, result, options)) };
   }
   const unchanged = result.preview.changes.flatMap(({ object, action }) => (action === "unchanged" ? object : []));
-  // If this deploy repeats an interrupted deploy, the pods are unchanged but must still prove that they stay ready.
+  // If the user repeats an interrupted deploy, no workload changes, but the earlier release is still on trial. Its pods
+  // must then stay ready for `stableMs`, as new pods would.
   const minStableMs = (await isEarlierReleaseOnTrial(context, result)) ? stableMs : 0;
   const otherFailure = await awaitWorkloads(context, result, unchanged, { ...options, minStableMs });
   if (typeof otherFailure === "string") return { outcome: "failed", message: otherFailure, logLines: [] };
@@ -94,7 +99,10 @@ async function isEarlierReleaseOnTrial(context: DeployContext, { record, release
   return current !== undefined && isOnTrial(current);
 }
 
-/** The workload that failed, or a message if another command has interfered. Undefined if all workloads run. */
+/**
+ * The result of waiting: the issue of a failed workload, a message if another command has changed the app meanwhile, or
+ * undefined if all workloads are ready.
+ */
 type WaitResult = RolloutIssue | string | undefined;
 
 /** Waits for the changed workloads. If a workload fails, marks the release as failed. */
@@ -117,8 +125,8 @@ async function awaitWorkloads(
   const { api, clock, signal } = context;
   const serverNow = () => clock.now() + (result.trial?.clockOffsetMs ?? 0);
   const startedMs = serverNow();
-  // After a failed apply, count the timeout from the start of the apply. The apply may have left a port closed, so the
-  // rollback must not wait for a second full timeout.
+  // After a failed apply, count the timeout from the start of the apply, because the apply may already have used it up.
+  // The app may be unreachable until the rollback, so waiting for another full timeout would prolong the outage.
   const deadlineMs = (!result.isOk && result.trial ? Date.parse(result.trial.startedAt) : startedMs) + timeoutMs;
   const reported = new Set<string>();
   for (let readySinceMs = startedMs; ; await sleep(clock, pollMs, signal)) {
@@ -159,6 +167,7 @@ async function findInterference(
     return `release ${current.number} has replaced release ${release} in the meantime`;
   // Skip the next check after a failed apply, because a workload may never have been created or started.
   if (!isOk) return undefined;
+  // Only a stopped workload has `imagesRecordedAtStop`.
   const isActive = (workload: ObjectRef) =>
     live.some(({ ref, object }) => keyOf(ref) === keyOf(workload) && imagesRecordedAtStop(object) === undefined);
   const inactive = workloads.find((one) => one.apiVersion === "apps/v1" && one.kind !== "ReplicaSet" && !isActive(one));

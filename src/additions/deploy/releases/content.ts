@@ -1,6 +1,6 @@
 /**
- * Reads and writes the Secret that holds a release's deployed objects and its log. The content is untrusted, because
- * any editor of the namespace can write the Secret.
+ * Reads and writes the Secret that holds the objects and the log of a release (one stored deploy of an app). The
+ * content is untrusted, because any user with the namespace's `edit` role can write the Secret.
  */
 import { gunzipSync, gzipSync } from "node:zlib";
 import * as z from "zod/mini";
@@ -53,9 +53,12 @@ const ReleaseContent = z.object({
   declared: z.array(z.string()),
   // True if stateless services start their new pod before the old pod stops.
   overlapsVersions: z.optional(z.boolean()),
-  /** The deployed objects that are not stored, because editors of the namespace may not write them (see scope.ts). */
+  /**
+   * The objects that were deployed but left out of `objects`. A release stores only objects that the namespace's `edit`
+   * role can write (see scope.ts).
+   */
   omitted: z.array(z.object({ title: z.string(), isWorkload: z.boolean() })),
-  /** The console's request, with the files and variables that the user edits. */
+  /** The deploy request from the web console. It contains the files and variables that the user can edit there. */
   request: z.optional(z.unknown()),
 });
 export type ReleaseContent = z.infer<typeof ReleaseContent>;
@@ -70,7 +73,7 @@ export interface ReleaseLogs {
   readonly buildLog?: string | undefined;
 }
 
-/** Compresses the end of the build log, because errors come last. */
+/** Compresses the build log. If the log exceeds `maxBytes`, only its end is kept, because errors come last. */
 function compressBuildLog(buildLog: string, maxBytes: number): string {
   const bytes = Buffer.from(buildLog);
   if (bytes.length <= maxBytes) return gzipSync(bytes).toString("base64");
@@ -98,8 +101,8 @@ export async function writeContent(
   if (existingSecret !== undefined && existingSecret.metadata?.labels?.[releaseLabel] === undefined)
     throw new Error(`the Secret ${name} exists and is used for something else`);
   if (existingSecret === undefined) await freeSecretQuota(api, id, content);
-  // Make the deployment's record (a ConfigMap) the Secret's owner. The Secret is then garbage-collected even if an
-  // older Wherry version deletes the record.
+  // The deployment's record (a ConfigMap) owns the Secret. An older Wherry version deletes only the record, so it
+  // relies on garbage collection to delete the Secret.
   const uid = (await findObject(api, recordPath(id)))?.metadata?.uid;
   if (uid === undefined) throw new Error("the app was removed in the meantime");
   const ownerReferences = [{ apiVersion: "v1", kind: "ConfigMap", name: recordName(id), uid }];
@@ -123,11 +126,11 @@ export async function writeContent(
 
 /**
  * Deletes old release Secrets if the namespace is near its quota of Secrets, because a full quota would block later
- * deploys. Room must remain for a new copy of each of the app's Secrets, plus one more. Throws if that much room cannot
- * be freed.
+ * deploys. After the new release is stored, the quota must still allow one new Secret for each Secret of the app, and
+ * one spare. Throws if not enough Secrets can be deleted.
  *
- * The Secrets of failed builds are deleted first. If the new release is itself a failed build (`content` is undefined),
- * only those Secrets may be deleted.
+ * The Secrets of failed builds are deleted first, then those of applied releases. If the new release is a failed build
+ * (`content` is undefined), the Secrets of applied releases are kept.
  */
 async function freeSecretQuota(api: RestClient, id: DeploymentId, content: ReleaseContent | undefined): Promise<void> {
   const quotas = await readAnyList(api, resourceQuotaKind, id.namespace, {}).catch(ignoreForbiddenOrNotFound);
@@ -200,8 +203,8 @@ export async function deleteReleases(api: RestClient, id: DeploymentId): Promise
 }
 
 /**
- * Deletes the releases of a Git source's plain manifests, once the source no longer deploys them. No later command
- * would delete these releases, because users remove plain manifests one object at a time.
+ * Deletes the releases of a Git source that has stopped deploying plain manifests. Nothing else would delete these
+ * releases, because there is no command like `compose down` for plain manifests: users delete the objects one by one.
  */
 export async function deleteSourceReleases(api: RestClient, source: string): Promise<void> {
   for (const { id, owner } of await listRecords(api))

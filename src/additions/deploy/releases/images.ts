@@ -19,9 +19,9 @@ export interface PinnedManifest {
 }
 
 /**
- * Returns the manifest with the release's images. `objects` lists the live workloads and pods, which are used to avoid
- * needless restarts. Pass an empty list if the pods restart anyway. Throws DeployError if a node no longer has an
- * image.
+ * Returns the manifest with the release's images. `liveObjects` holds the cluster's workloads and pods. If those pods
+ * already match the release, their image references are kept, so that they do not restart. Pass an empty list if the
+ * pods restart anyway. Throws DeployError if a node no longer has an image.
  */
 export async function withReleaseImages(
   manifest: Manifest,
@@ -37,8 +37,9 @@ export async function withReleaseImages(
   const notes: string[] = [];
   let preferredNode: string | undefined;
   for (const { name = "", image = "", imagePullPolicy } of containersOf(manifest.object)) {
-    // Images with a digest and images built in the cluster need no pinning, because their names are immutable. Unlike
-    // an image ID, such a name also works on other nodes and after a restore.
+    // Skip images with a digest and images built in the cluster, because their names always refer to the same content.
+    // Replacing such a name with an image ID would be worse: the name also works on other nodes and after a restore,
+    // but an ID does not.
     if (image.includes("@") || image.startsWith(builtImagePrefix)) continue;
     const { id, node } = entries.find(({ container }) => container === name) ?? {};
     if (id === undefined || node === undefined) {
@@ -50,7 +51,7 @@ export async function withReleaseImages(
       throw new DeployError(
         `nothing was changed, because ${name} ran an image that ${node} no longer has. To use the current ${image} instead, add --by-tag`,
       );
-    // "unknown" means that the node gave no reference.
+    // If the node could not provide a reference ("unknown"), fall back to the image ID that the release recorded.
     const reference = lastImage === "tagUnchanged" ? image : lastImage === "unknown" ? id : lastImage.reference;
     if (reference.startsWith("sha256:")) preferredNode = node;
     if (reference === image) continue;

@@ -45,8 +45,8 @@ export async function lastLogLines(
     } as const;
     const lines = await Array.fromAsync(readLines(await api.stream(request, timeout.signal)));
     const secrets = (await readAnyList(api, secretKind, namespace, {})).items.filter((secret) => uses(pod, secret));
-    // Mask `variables` as well as the Secrets, because a variable may appear in the pod's command, or be only part of a
-    // Secret's value.
+    // Masking the Secrets' values is not enough. A variable's value may be in the pod's command instead of a Secret, or
+    // be just one part of a Secret's value, such as the password in a URL.
     const values = [...Object.values(variables), ...secrets.flatMap((secret) => [...decodedDataOf(secret).values()])];
     const masker = SecretMasker.forLogs(values);
     return lines.map((line) =>

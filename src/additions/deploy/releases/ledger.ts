@@ -1,6 +1,6 @@
 /**
- * Stores a deployment's releases (its deploy history). They share a ConfigMap with the deployment's record, which lists
- * its objects.
+ * Stores the releases (the deploy history) of an app. They are in the same ConfigMap as the app's "record", which lists
+ * the app's objects.
  */
 import type { RestClient } from "../../../client/rest/api_connection.ts";
 import { findObject, readAnyList } from "../../../client/rest/object.ts";

@@ -1,6 +1,6 @@
 /**
- * Runs on the leader, and publishes the names of recent releases' images in a ConfigMap, so that nodes do not
- * garbage-collect those images. Nodes are not allowed to read the deployment records, which list the releases.
+ * Lists the images of recent releases in a ConfigMap, so that nodes do not garbage-collect them. The leader maintains
+ * this list, because nodes are not allowed to read the deployment records that contain the releases.
  */
 import type { Client } from "../../../client/client.ts";
 import { Informer } from "../../../client/informer.ts";

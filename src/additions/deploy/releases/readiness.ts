@@ -1,6 +1,6 @@
 /**
- * Waits for workloads to become ready after a manual rollback. DESIGN.md explains how a normal deploy waits
- * differently.
+ * Waits for workloads to become ready after a manual rollback. A normal deploy uses different rules for waiting (see
+ * DESIGN.md).
  */
 
 import { resourcePath } from "../../../client/rest/api_connection.ts";

@@ -36,15 +36,15 @@ export interface ReleaseOrigin extends Pick<Release, "source" | "commit" | "rest
   readonly buildLog?: string | undefined;
   readonly request?: ReleaseContent["request"];
   /**
-   * The objects that the restored release did not store (see scope.ts), and that the bundle therefore lacks. Set only
-   * for a rollback.
+   * Set only for a rollback. Lists the objects that cannot be rolled back, because the original release did not store
+   * them (see scope.ts).
    */
   readonly omitted?: ReleaseContent["omitted"] | undefined;
 }
 
 /**
- * The maximum number of characters in the log. Even at three bytes per character, the log fits in the release's Secret
- * next to content of the maximum size.
+ * The maximum number of characters in the log. The log shares one Secret with the release's objects. This limit ensures
+ * that both fit, even if each character takes three bytes.
  */
 const maxLogLength = 15_000;
 
@@ -122,7 +122,8 @@ export class ReleaseRecorder {
     const previousReleases = await readReleases(api, id).catch(ignoreForbiddenOrNotFound);
     if (previousReleases === undefined) return;
     const [latest] = appliedReleases(previousReleases);
-    // Record a rollback even if it changes nothing, so that the next rollback goes further back.
+    // Do not record a deploy that changes nothing. The exception is a rollback to a different release: it must be
+    // recorded, so that the next rollback goes to an even older release.
     const isSameRelease = restores === undefined || restores === (latest?.restores ?? latest?.number);
     if (isNoOp && isSameRelease && latest?.outcome === "deployed") return;
     const snapshot = snapshotOf(this.#bundle, observed, this.#manifestFilter);
@@ -238,7 +239,9 @@ export async function recordFailedBuild(
   }
 }
 
-/** Updates the newest applied release from its pods. Call this before the pods are stopped or removed. */
+/**
+ * Stores the current state of the app's pods in its current release. Call this before the pods are stopped or removed.
+ */
 export async function recordPodStates({ api, clock, report, signal }: DeployContext, id: DeploymentId): Promise<void> {
   try {
     if ((await readReleases(api, id)).length === 0) return;

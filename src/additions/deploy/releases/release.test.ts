@@ -3,8 +3,9 @@ import { imageList } from "./publish_images.ts";
 import { keptImages, parseReleases, previousRelease, type Release, withoutOldReleases } from "./release.ts";
 
 /**
- * Parses a history, oldest first: "d" is deployed, "f" is failed, "b" is a failed build, and a digit is a rollback to
- * that release.
+ * Builds a release history from a string with one character per release, oldest first: "d" is a successful deploy, "f"
+ * is a failed deploy, "b" is a failed build, and a digit is a rollback to the release with that number. Returns the
+ * releases newest first.
  */
 function history(text: string): Release[] {
   const releases = [...text].map(

@@ -68,7 +68,7 @@ export type Release = z.infer<typeof Release>;
 const maxReleases = 10;
 /** The number of deployed releases that are always kept: the running release and the five before it. */
 const maxRestorable = 6;
-/** Failed builds are counted separately, so that they cannot displace other releases. */
+/** Failed builds have their own limit, so that they cannot push other releases out of the list. */
 const maxFailedBuilds = 5;
 
 /** Parses a stored list, newest first. Damaged entries are dropped. */
@@ -88,7 +88,10 @@ export function parseReleases(stored: unknown): Release[] {
 export const appliedReleases = (releases: readonly Release[]): Release[] =>
   releases.filter(({ isFailedBuild }) => !isFailedBuild);
 
-/** Whether the pods can still change the release's outcome. They cannot if the apply itself failed. */
+/**
+ * Whether the release's workloads are still being monitored, so that its outcome can still change. A release whose
+ * objects could not be applied is never on trial.
+ */
 export const isOnTrial = ({ onTrial = [], outcome, failure }: Release): boolean =>
   onTrial.length > 0 && (outcome === "deployed" || failure !== undefined);
 
@@ -101,7 +104,7 @@ export function withCurrentRelease(releases: readonly Release[], change: (curren
 const newestDeployed = (releases: readonly Release[]) =>
   releases.filter(({ outcome }) => outcome === "deployed").slice(0, maxRestorable);
 
-/** Drops old releases. A series of failures cannot displace the releases that worked. */
+/** Drops old releases. The newest successful releases are always kept, even after a long series of failures. */
 export function withoutOldReleases(releases: readonly Release[]): Release[] {
   const kept = [
     ...appliedReleases(releases).slice(0, maxReleases),
@@ -121,8 +124,9 @@ export function keptImages(releases: readonly Release[]): string[] {
 }
 
 /**
- * The release that a rollback restores by default: the newest deployed release whose content is older than what is
- * running. A second rollback therefore goes further back, instead of undoing the first.
+ * Returns the release that a rollback restores by default: the newest successful release whose content is older than
+ * the running content. For example, if release 4 is a rollback to release 2, the next rollback restores release 1, not
+ * release 3.
  */
 export function previousRelease(releases: readonly Release[]): Release | undefined {
   const [newest, ...older] = appliedReleases(releases);

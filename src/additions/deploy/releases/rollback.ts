@@ -32,11 +32,17 @@ export interface RollbackRequest {
   readonly owner: Owner;
   /** The release to restore (default: see `previousRelease`). */
   readonly number?: number | undefined;
-  /** Whether to also restore the one-shot steps, such as Jobs. A step that differs from the live one runs again. */
+  /**
+   * Whether to also restore one-shot workloads, such as Jobs. Restoring such a workload runs it again if it differs
+   * from the version in the cluster.
+   */
   readonly runsJobs?: boolean | undefined;
   /** Whether to use the images that the tags point to now, instead of the images that the release ran. */
   readonly usesTags?: boolean | undefined;
-  /** Selects the workloads that are pinned to the release's exact images and may be restarted (default: all). */
+  /**
+   * Selects workloads (default: all). A selected workload is pinned to the exact images that the release ran. Only
+   * selected workloads are restarted if their ConfigMaps or Secrets change.
+   */
   readonly shouldPin?: ((manifest: Manifest) => boolean) | undefined;
 }
 
@@ -68,8 +74,9 @@ export async function prepareRollback(
   const objects = content.objects.map((object) => ({ source: `release ${release.number}`, object }));
   const project = type === "compose" ? name : undefined;
   const { services, declared } = content;
-  // `overlapsVersions` turns on rolling updates. If only the current release sets it, use "asRunning", which keeps
-  // rolling updates for the services that have them now.
+  // `overlapsVersions` enables rolling updates for Compose services. The release being restored may lack this setting
+  // although the current release has it. In that case, use "asRunning", so that the services that have rolling updates
+  // now keep them.
   const [current = release] = appliedReleases(releases);
   const overlapsVersions: Bundle["overlapsVersions"] =
     content.overlapsVersions ??
@@ -164,8 +171,8 @@ function chooseRelease(releases: readonly Release[], { id, number }: RollbackReq
     );
   if (release.isFailedBuild)
     throw new DeployError(`release ${number} cannot be restored, because its build failed. ${listHint}`);
-  // Allow a failed release if only its pods failed (`failure` is set). Such a release was applied completely, and may
-  // have failed for an external reason.
+  // Reject a release that was not applied completely. If `failure` is set, the apply did complete, and only the pods
+  // failed afterwards. Such a release may be restored, because the cause may have been external.
   if (release.outcome !== "deployed" && release.failure === undefined)
     throw new DeployError(
       `release ${number} cannot be restored, because it ${release.outcome === "failed" ? "failed" : "did not finish"}. ${listHint}`,
@@ -215,7 +222,10 @@ function withCurrentClaimSize(manifest: Manifest, objects: readonly LiveObject[]
   return { ...manifest, object: { ...object, spec: { ...object.spec, resources } } };
 }
 
-/** Restores the files and variables that the console offers for editing, so that the next edit starts from them. */
+/**
+ * The web console keeps a copy of the deployed files and variables for editing. This function resets that copy to the
+ * restored release, so that the user's next edit is based on that release.
+ */
 async function restoreSavedFiles(context: DeployContext, id: DeploymentId, stored: unknown, preview: Preview) {
   if (stored === undefined) return;
   const objects = id.type === "compose" ? [] : preview.changes.filter(({ action }) => action !== "delete");

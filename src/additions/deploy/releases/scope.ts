@@ -1,7 +1,7 @@
 /**
- * Limits the objects in a release (a stored deploy) to those that a user with the namespace's `edit` role may write.
- * Such a user can also modify a stored release, so a rollback must not apply anything that they could not apply
- * themselves.
+ * Limits which objects a release (a stored deploy) may contain. Any user with the namespace's `edit` role can modify a
+ * stored release, and a rollback then applies it. To prevent privilege escalation, a release may contain only objects
+ * that the `edit` role can write.
  */
 import type { ObjectRef } from "../manifest.ts";
 

@@ -60,7 +60,8 @@ export function snapshotOf(bundle: Bundle, observed: ClusterSnapshot, only: Plan
       imageVolumes: one.imageVolumes?.slice(),
     })),
     declared: [...bundle.declared],
-    // Store the rolling-update setting only if it is a boolean. Its string values are conditions for a single deploy.
+    // `overlapsVersions` turns on rolling updates. The values "ifNew" and "asRunning" are not stored, because they
+    // depend on the state of the cluster at the time of one deploy.
     overlapsVersions: typeof bundle.overlapsVersions === "string" ? undefined : bundle.overlapsVersions,
     omitted: all
       .filter((one) => !stored.includes(one) && !isKind(one, "Namespace"))
@@ -69,7 +70,10 @@ export function snapshotOf(bundle: Bundle, observed: ClusterSnapshot, only: Plan
   return { content, images: stored.flatMap(imagesOf).slice(0, maxImages) };
 }
 
-/** The last applied configurations of the workloads that the deploy skips, and of the objects that belong to them. */
+/**
+ * Returns the workloads that the deploy skips, and the objects that belong to them. Each is returned as it was last
+ * applied.
+ */
 function untouchedObjects(bundle: Bundle, { objects }: ClusterSnapshot, isApplied: (manifest: Manifest) => boolean) {
   const keysOf = (manifests: readonly Manifest[]) => new Set(manifests.map(targetKey));
   const [applied, inFiles] = [keysOf(bundle.manifests.filter(isApplied)), keysOf(bundle.manifests)];

@@ -38,7 +38,10 @@ export interface Trial {
 const minTrialMs = 60_000;
 const workloadKinds: readonly string[] = ["Deployment", "StatefulSet", "DaemonSet", "Job", "CronJob", "Pod"];
 
-/** Returns the workloads to monitor: those of the unfinished trial, if any, and those that the new deploy changes. */
+/**
+ * Returns the workloads to monitor: those that the new deploy changes, plus `previousWorkloads`, which an earlier trial
+ * was still monitoring.
+ */
 export function watchedWorkloads(previousWorkloads: readonly ObjectRef[], changes: readonly Change[]): ObjectRef[] {
   const changed = changes
     .filter(({ object, action }) => workloadKinds.includes(object.kind) && /^(create|change|replace)$/.test(action))
@@ -64,7 +67,8 @@ export function verdictOf(
 ): RolloutIssue | "passed" | "undecided" {
   const watched = new Set(trial.workloads.map(keyOf));
   const pending = rollouts.filter(({ object }) => watched.has(keyOf(object)));
-  // Also check the health state, which stays "degraded" while a container looks ready between two crashes.
+  // A crash-looping container can look ready between two crashes. So also check the workload's health state, which
+  // stays "degraded" during that time.
   const isUnstable = workloads.some(({ ref, health }) => watched.has(keyOf(ref)) && health && hasProblem(health.state));
   const hasPassed = pending.length === 0 && !isUnstable && ageMs >= minTrialMs;
   return pending.find(({ isFailing }) => isFailing) ?? (hasPassed ? "passed" : "undecided");
@@ -89,8 +93,8 @@ export function possibleMigration(
       startedContainerNames(pod).map((container) => ({ pod, container })),
     );
     if (kind === "Job") {
-      // A Job's pods, or the Job itself, may have been deleted. So assume that it has run unless the live objects show
-      // otherwise.
+      // A Job may have run without leaving a trace, because its pods or the Job itself may have been deleted. So assume
+      // that the Job has run if it is gone, or if it was created during the trial and has no pods.
       const hasNoEvidence =
         !workload || (pods.length === 0 && isSinceTrialStart(workload.object.metadata?.creationTimestamp));
       if (hasNoEvidence || startedContainers.length > 0) return `the one-shot step ${name} has run`;
@@ -99,8 +103,8 @@ export function possibleMigration(
     if (kind === "CronJob" && isSinceTrialStart(fieldOf(workload.object, "status", "lastScheduleTime")))
       return `the CronJob ${name} has run`;
     const isServer = trial.servers?.some((one) => keyOf(one) === keyOf(refOf(workload)));
-    // A Deployment with a Succeeded pod is also a one-shot step. Wherry leaves the pod completed if the Compose service
-    // has no `restart` policy, or has `on-failure`.
+    // A Deployment also counts as a one-shot step if its pod has Succeeded. That is possible because Wherry does not
+    // restart a Compose service that exits with 0, if its `restart` policy is unset or `on-failure`.
     const isOneShot = (pod: AnyObject) =>
       isOneShotStep(workload, fallback) ||
       (!isServer && fieldOf(pod, "status", "phase") === "Succeeded" && pod.metadata?.deletionTimestamp === undefined);
@@ -140,7 +144,7 @@ export function describeNewImageWithVolume(
 ): string | undefined {
   for (const { kind, namespace, name } of workloads) {
     const workload = findIn(objects, kind, namespace, name);
-    // Skip Jobs, because a rollback does not restore them. A Job's old image therefore never runs on the new data.
+    // Skip Jobs. The risk is that an old image runs on migrated data, but a rollback never restores a Job's old image.
     if (workload === undefined || kind === "Job") continue;
     const claims = imageVolumeClaims(objects, namespace, projectOf(workload));
     const hasImageVolume = claims.some((claim) => claim.workload === name);

@@ -1,7 +1,7 @@
 /**
- * Runs on the leader, and monitors the pods of each new release until they stay ready. This period is the release's
- * "trial" (see trial.ts). The monitor is needed because `compose up` and the console do not wait for the pods. It only
- * updates the release's outcome, and never rolls back.
+ * Monitors each new release during its "trial", which lasts until its pods have proven stable (see trial.ts). The
+ * monitor runs on the leader, because `compose up` and the console do not wait for the pods. It only updates the
+ * release's outcome, and never rolls back.
  */
 import type { Informer } from "../../../client/informer.ts";
 import type { RestClient } from "../../../client/rest/api_connection.ts";

@@ -1,6 +1,6 @@
 /**
- * Marks a user's release as deployed or failed, based on the state of its workloads. A release is "on trial" until its
- * changed workloads have stayed ready.
+ * Marks a release that a user has applied as deployed or failed, based on the state of its workloads. A new release is
+ * "on trial" for at least a minute, until the workloads that it changed are ready and stable.
  */
 import { rfc3339 } from "../../../env/clock.ts";
 import type { DeployContext } from "../context.ts";
@@ -35,9 +35,11 @@ export async function storeVerdict(
 }
 
 /**
- * Checks the current release once, if it is on trial. `expectedRelease` gives the release's number and the time of its
- * apply, which starts the grace period for crashes. Omit `expectedRelease` to skip the grace period, for example
- * because the pods are about to be replaced or stopped.
+ * If the current release is on trial, inspects its workloads once, and stores the verdict if there is one.
+ *
+ * If `expectedRelease` is given, only the release with that number is checked. Crashes are then tolerated for a grace
+ * period after `atMs`, the time at which the release was applied. Omit `expectedRelease` to decide without a grace
+ * period, for example because the pods are about to be replaced or stopped.
  */
 export async function checkTrial(
   context: Context,
@@ -50,8 +52,8 @@ export async function checkTrial(
   const [nowMs, appliedMs] = [context.clock.now(), expectedRelease?.atMs ?? 0];
   const workloads = (release.onTrial ?? []).map((one) => ({ ...one, namespace: id.namespace }));
   const live = await readWorkloads(context.api, workloads, nowMs);
-  // If the release has already failed, it recovers only when its services with ports are running. Exit code 0 is not
-  // enough.
+  // A failed release can still pass later, but under a stricter rule: every service that has a port must be running.
+  // Such a service counts as failing even if it exited with code 0.
   const issues = rolloutIssuesOf(live, rfc3339(appliedMs), nowMs, { portsMustServe: release.failure !== undefined });
   const verdict = verdictOf({ workloads }, issues, live, nowMs - appliedMs);
   // A failed release must not pass merely because its failing workload was stopped or deleted.

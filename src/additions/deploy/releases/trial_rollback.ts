@@ -27,7 +27,10 @@ import { pendingStep, possibleMigration, type Trial } from "./trial.ts";
 export const visibleReleases = async ({ api }: DeployContext, id: DeploymentId) =>
   appliedReleases((await readReleases(api, id).catch(ignoreForbiddenOrNotFound)) ?? []);
 
-/** Lists the objects that show whether data was migrated. */
+/**
+ * Lists the namespace's workloads, PVCs and ConfigMaps, which `possibleMigration` inspects for signs of a data
+ * migration.
+ */
 export async function listMigrationEvidence({ api }: DeployContext, { namespace }: DeploymentId) {
   const live = await listWorkloads(api, namespace);
   await live.list([persistentVolumeClaimKind, configMapKind].map((kind) => ({ kind, namespace })));
@@ -54,8 +57,8 @@ export async function findMigration(
 export type RollbackOutcome =
   | { readonly result: ApplyResult; readonly release: number }
   /**
-   * `obstacle` is the reason why there was no rollback, as a clause that follows "because". `migration` is set if the
-   * data may have changed.
+   * No rollback took place. `obstacle` is the reason, worded to follow "because". If the reason is a possible data
+   * migration, `migration` describes it.
    */
   | { readonly obstacle: string; readonly migration?: string };
 
@@ -72,8 +75,8 @@ export interface FailedTrial {
 }
 
 /**
- * Restores the trial's fallback release, or returns the reason why it cannot be restored. Throws only for errors that
- * are worth retrying.
+ * Restores the trial's fallback, which is an earlier release that is known to work. If that is not possible, returns
+ * the reason. Throws only for errors that are worth retrying.
  */
 export async function rollBackTrial(
   context: DeployContext,
@@ -93,12 +96,12 @@ export async function rollBackTrial(
       return { obstacle: `${migration}, so the data may no longer fit release ${number}`, migration };
     const step = pendingStep(trial, fallback, (await listWorkloads(context.api, id.namespace)).objects);
     if (step !== undefined) return { obstacle: `the one-shot step ${step} may still run` };
-    // Pin images only for the workloads on trial. The other workloads keep their pods, even if those pods run a newer
-    // image with the same tag.
+    // Pin only the workloads on trial to the fallback release's exact images. Other workloads may run a newer image
+    // under the same tag, and pinning would needlessly replace their pods.
     const shouldPin = (manifest: Manifest) => trial.workloads.some((one) => keyOf(one) === keyOf(refOf(manifest)));
     const rollback = await prepareRollback(context, { id, owner, number, shouldPin });
     if ((await listStopIds(context.api, rollback.bundle)).length > 0) return { obstacle: "a service was stopped" };
-    // Check again under the deploy lock, which a newer deploy may have held in the meantime.
+    // A newer deploy may have run since the first check, so check again once this rollback holds the deploy lock.
     const onChecked = async () => {
       requireTrialIsCurrent(await visibleReleases(context, id));
       await context.report({ type: "progress", text: `rolling back to release ${number}` });

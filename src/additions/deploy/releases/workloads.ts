@@ -88,9 +88,10 @@ export async function readWorkloads(
 const startupGraceMs = 45_000;
 
 /**
- * Returns the workloads that are failing or not ready. A Compose service with a port counts as failing even if it exits
- * with 0. By default, this rule covers only images that were built in the cluster. With `portsMustServe`, it covers all
- * images.
+ * Returns the workloads that are failing or not ready.
+ *
+ * A Compose service with a port is expected to keep running, so even an exit with 0 is a failure. This rule applies to
+ * every service if `portsMustServe` is set, and otherwise only to services whose image was built in the cluster.
  */
 export function rolloutIssuesOf(
   workloads: readonly LiveWorkload[],
@@ -127,8 +128,8 @@ function isExitedServer({ object, health }: LiveWorkload, portsMustServe: boolea
 }
 
 /**
- * Returns the earlier permanent failures whose workloads no longer exist. A failed Job may be deleted by its TTL, but
- * must still be reported.
+ * Returns the permanent failures in `earlier` whose workloads no longer exist. For example, a failed Job must still be
+ * reported after ttlSecondsAfterFinished has deleted it.
  */
 export function failuresOfDeletedWorkloads(
   earlier: readonly RolloutIssue[] = [],
@@ -138,8 +139,8 @@ export function failuresOfDeletedWorkloads(
 }
 
 /**
- * Whether the app is failing right now. This is false for a recovered app, although its health state stays "degraded"
- * for a while.
+ * Whether the app is failing right now. The health state alone does not show this, because it stays "degraded" for a
+ * while after the app has recovered.
  */
 function isBroken({ state, ready, wanted, failingPods }: Health, nowMs: number): boolean {
   if (!hasProblem(state)) return false;

@@ -62,8 +62,8 @@ async function buildAndApply(context: DeployContext, loaded: RequestToApply): Pr
       return context.report({ type: "note", text });
     });
   };
-  // Store the request with the release only if the saved files are in the same namespace as the release record.
-  // Otherwise, users who may not read the files could read the request.
+  // The request contains the user's files. Store it with the release only if the saved files and the release record are
+  // in the same namespace. Otherwise, a user who may not read the saved files could read them from the release.
   const release = { ...origin, buildLog, request: savedFilesRef?.namespace === bundle.namespace ? request : undefined };
   const hasBuilds = loaded.buildPlan !== undefined;
   const result = await applyBundle(context, bundle, {
@@ -94,8 +94,9 @@ function describeFailure(failure: Extract<Conclusion, { outcome: "failed" }>): s
 }
 
 /**
- * Runs the request's builds, and returns the final bundle with its digest. The user approved a preview with placeholder
- * images. That preview's digest is verified both before and after the builds.
+ * Runs the request's builds, and returns the bundle with the built images, together with its preview digest. The user
+ * approved a preview that had placeholders for these images. This function checks that the approved preview is still up
+ * to date, both before and after the builds.
  */
 async function withBuiltImages(context: DeployContext, loaded: RequestToApply, origin: ReleaseOrigin) {
   const { bundle, digest, options, buildPlan } = loaded;
@@ -109,8 +110,9 @@ async function withBuiltImages(context: DeployContext, loaded: RequestToApply, o
   });
   const built = { bundle: await loaded.bundleWith(images), builds, buildLog: log };
   if (digest === undefined) return { ...built, digest };
-  // Compute the final digest before verifying the user's digest again. In this order, a concurrent change in the
-  // cluster always invalidates at least one of the two.
+  // Compute the final digest first, and only then recheck the digest that the user approved. If the cluster changes
+  // before the recheck, the recheck fails. If it changes later, the final digest no longer matches when the bundle is
+  // applied.
   const finalPreview = await preview(context, built.bundle, options);
   await requireCurrentPreview();
   return { ...built, digest: finalPreview.digest };

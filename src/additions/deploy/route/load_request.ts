@@ -33,13 +33,14 @@ export interface LoadedRequest {
   /** Where the files are saved for later editing. */
   readonly savedFilesRef: SavedFilesRef | undefined;
   /**
-   * The domain to save. For a Compose project it has the form SERVICE=HOST, so that a later edit cannot move the domain
-   * to another service.
+   * The app's hostname, to be saved in its settings. For a Compose project it has the form SERVICE=HOST, so that the
+   * hostname stays with the same service if the files are edited later.
    */
   readonly host: string | undefined;
   readonly options: PreviewOptions;
   /** Undefined if no service has a build. */
   readonly buildPlan?: BuildPlan;
+  /** Returns the objects to apply, with the given images in place of the placeholders. */
   bundleWith(images: BuiltImages): Promise<Bundle>;
 }
 
@@ -54,7 +55,8 @@ export async function loadRequest(
   const { api } = context;
   const { variables = {}, namespace, allow, prune: prunes, recreate = false } = request;
   const input = toDeployInput(request);
-  // A "guest" is a Compose service that runs in another service's pod.
+  // A "guest" is a Compose service that runs in another service's pod. Keep the guests that are already running, even
+  // if this request does not enable them.
   const readInput = withRunningGuestsPreserved(api, readFiles, namespace);
   const load = async (images?: BuiltImages) => {
     const reader = async (values: typeof variables) => {
@@ -82,8 +84,8 @@ export async function loadRequest(
 }
 
 /**
- * Adds the previous deploy's variable names to a Dockerfile app, because a Dockerfile does not declare its variables.
- * The planner then asks for confirmation if the request omits one of these variables.
+ * Makes a Dockerfile app expect the variables that its previous deploy used. If the request omits one of them, the user
+ * is then asked to confirm. This is needed because, unlike a Compose file, a Dockerfile does not declare its variables.
  */
 async function withExpectedVariables(api: RestClient, bundle: Bundle): Promise<Bundle> {
   const record = await readRecord(api, { type: "compose", name: bundle.project ?? "", namespace: bundle.namespace });
@@ -98,8 +100,9 @@ async function withExpectedVariables(api: RestClient, bundle: Bundle): Promise<B
 }
 
 /**
- * Lists the variables whose saved value would be replaced by the uploaded .env file, because the request does not set
- * them. This is risky, because a .env file often holds development values.
+ * Lists the saved variables that the uploaded .env file would overwrite. That is risky, because a .env file often holds
+ * development values. Variables that the request sets are not listed, because the request takes precedence over the
+ * file.
  */
 async function findReplacedByDotEnv(
   api: RestClient,

@@ -37,6 +37,7 @@ const Request = z.strictObject({
   host: ShortString.optional(),
   port: z.int().min(1).max(65_535).optional(),
   tls: z.enum(tlsModes).optional(),
+  // Whether to also build the Compose services that have both `image` and `build`.
   buildsNamedImages: z.boolean().optional(),
   builds: z
     .array(z.object({ fingerprint: ShortString, built: BuiltImage }))
@@ -60,6 +61,7 @@ const Rollback = Release.extend({
   digest: ShortString.optional(),
   prune: z.boolean().optional(),
   runJobs: z.boolean().optional(),
+  // If true, uses the images that the tags point to now, instead of the exact images that the release ran.
   byTag: z.boolean().optional(),
 });
 const WorkloadRef = z.strictObject({
@@ -74,9 +76,10 @@ const Removal = z
     project: ProjectName.optional(),
     workloads: z.array(WorkloadRef).max(500).optional(),
     volumes: z.boolean().optional(),
-    // Deletes a volume only if its data can be restored from the trash.
+    // If true, a volume is deleted only if its data goes to the trash, from where it can be restored.
     onlyToTrash: z.boolean().optional(),
-    // Also deletes the saved files, the variables and the deployment record.
+    // If true, also deletes what the cluster has stored about the project: its uploaded files, its variables and the
+    // record of what was deployed.
     forgets: z.boolean().optional(),
     allow: ConfirmedHazardIds,
     digest: ShortString.optional(),

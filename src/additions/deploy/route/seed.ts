@@ -1,7 +1,7 @@
 /**
- * Makes a deploy generate the same random variable values (such as passwords) as its preview, although the preview
- * stores nothing. Both derive the values from a random seed, which is appended to the preview's digest and sent back by
- * the client.
+ * Makes a deploy generate the same random values (such as passwords) as its preview did, even though the preview stores
+ * nothing. The preview derives its values from a random seed, and appends that seed to the digest that it returns. The
+ * client sends the digest back with the deploy request, so the deploy can use the same seed.
  */
 import { sha256 } from "@noble/hashes/sha2.js";
 import type { Random } from "../../../env/random.ts";

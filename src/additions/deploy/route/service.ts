@@ -86,6 +86,8 @@ export class DeployService {
   preview(caller: Caller, request: DeployRequest): Promise<PreviewResponse> {
     const runInSlot = this.#reserveSlot(caller, previewTimeoutMs);
     return runInSlot(async (context) => {
+      // The digest carries the seed for generated values such as passwords, so that a preview and its apply generate
+      // the same values.
       const { seed } = splitDigest(request.digest, this.#options.random);
       let inspection: Inspection = { variables: [], missingFiles: [] };
       try {
@@ -131,7 +133,8 @@ export class DeployService {
       previewTimeoutMs,
     )((context) =>
       previewRemoval(context, request).catch((error: unknown) => {
-        // A preview returns its problems instead of throwing, so a DeployError here means a missing permission.
+        // `previewRemoval` throws DeployError only for a missing permission. It reports all other problems in its
+        // result.
         throw error instanceof DeployError ? new StatusError(403, "Forbidden", error.message) : error;
       }),
     );
@@ -181,7 +184,8 @@ export class DeployService {
   async #planRollback(context: DeployContext, { id, prune, runJobs, byTag, ...rest }: ReleaseRollbackRequest) {
     const record = await readRecord(context.api, id);
     if (record === undefined) {
-      // `readRecord` also returns undefined on 403 Forbidden. Read the record directly, so that this error is thrown.
+      // `readRecord` returns undefined both for a missing record and for 403 Forbidden. Repeat the read with
+      // `findObject`, which throws on 403, so that the user sees the real cause.
       await findObject(context.api, recordPath(id));
       throw new DeployError(`the namespace ${id.namespace} has no app ${id.name}`);
     }
@@ -268,8 +272,8 @@ export class DeployService {
 }
 
 /**
- * Wraps the client so that each request first yields to the event loop. Requests inside the server need no I/O, so
- * hundreds in a row would otherwise block Raft.
+ * Wraps the client so that each request first yields to the event loop. In-process requests do no I/O, so hundreds of
+ * them in a row would otherwise block the event loop and stall Raft.
  */
 export function withEventLoopYield(api: RestClient, clock: Clock, stop: AbortSignal): RestClient {
   const withStopSignal = (signal: AbortSignal | undefined) =>

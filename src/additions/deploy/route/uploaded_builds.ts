@@ -1,6 +1,6 @@
 /**
- * Builds the images of uploaded files. A service keeps its image while its build inputs are unchanged, so editing a
- * variable needs no build.
+ * Builds the images of a project whose files were uploaded to the server. A service's image is reused while its build
+ * inputs are unchanged, so editing a variable needs no build.
  */
 
 import { sha256 } from "@noble/hashes/sha2.js";
@@ -44,14 +44,16 @@ export async function planBuilds(
     const fingerprint = await fingerprintOf(build);
     const match = reusable.find((one) => one.fingerprint === fingerprint);
     if (match !== undefined) reused.push(match);
-    // Put the fingerprint in the placeholder's tag, so that the preview's digest changes if any build input changes.
+    // If the service needs a build, return a placeholder image. Its tag is the fingerprint, so that any change to a
+    // build input also changes the digest of the deploy preview.
     return match?.built ?? { ...unknownImage, image: `${placeholderImage}:${fingerprint.slice(0, 12)}` };
   };
   const planned = await buildServices(context, { ...project, withCache }).catch((error: unknown) => {
     throw error instanceof ServiceBuildFailed ? new DeployError(error.message) : error;
   });
   const pending = Object.entries(planned.images).filter(([, { image }]) => image.startsWith(placeholderImage));
-  // Keep only the name of each placeholder. Empty lists would wrongly state that the image has no ports or volumes.
+  // Keep only the name of each placeholder image. Its ports and volumes are unknown, but the empty lists from
+  // `unknownImage` would mean that it has none.
   const placeholders = Object.fromEntries(pending.map(([service, { image }]) => [service, { image }]));
   return {
     project,

@@ -47,8 +47,8 @@ export function certificateStatus({ ingress, host, events, secret, nowMs }: Cert
   const isAboutHost = ({ message = "" }: Observed<Event>) =>
     mentions(message, host) || !otherHosts.some((other) => mentions(message, other));
   const failureReasons = issuerMode === undefined ? secretFailureReasons : issuanceFailureReasons;
-  // For a user-provided Secret, ignore failure events from before its last write. That write may have repaired the
-  // Secret, and no event reports a repair.
+  // If the user provides the Secret, ignore failure events that are older than the last write to the Secret. That write
+  // may have fixed the problem, and no event is reported for a fix.
   const writes = issuerMode === undefined ? (secret?.managedFields ?? []) : [];
   const lastWriteMs = Math.max(0, ...writes.map(({ time }) => Date.parse(time ?? "") || 0));
   const isFailure = (event: Observed<Event>) =>

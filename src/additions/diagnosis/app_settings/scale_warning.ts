@@ -25,7 +25,9 @@ export interface Scalable extends WithMetadata {
  */
 const systemPath = /\.sock$|^\/(dev|proc|sys|run|var\/run)(\/|$)|^\/etc\/(localtime|timezone)$/;
 
-/** The persistent volumes that every pod of the workload can write to, such as "the volume db-data". */
+/**
+ * Returns a phrase such as "the volume db-data" for each persistent volume that all pods of the workload can write to.
+ */
 export function sharedVolumes({ spec: { template, volumeClaimTemplates = [] } = {} }: Scalable): string[] {
   const { containers = [], initContainers = [], volumes = [] } = template?.spec ?? {};
   const isMountedWritable = (volume: string) =>

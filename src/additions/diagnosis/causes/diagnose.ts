@@ -42,7 +42,7 @@ export function diagnose(fullObservation: Observation): Diagnosis {
   // Ignore pods that are stuck in Terminating if the workload has already replaced them.
   const isReplaced = subject.kind !== "Pod" && subject.kind !== "Node" && readyCount > 0 && readyCount >= desiredCount;
   const stuckPodProblems = isReplaced ? [] : stuckPodCauses(observation);
-  // A stuck pod can prevent its replacement from being created. In that case, it is listed early among the causes.
+  // If a stuck pod is preventing its replacement from being created, the stuck pod is listed early among the causes.
   // Otherwise it is listed after the problems of the replacement pod.
   const isReplacementBlocked = activePods.length < Math.max(1, desiredCount);
   const isVolumeUnavailable = volumeProblems.some(({ id }) => id !== "VolumeDirectoryMissing");

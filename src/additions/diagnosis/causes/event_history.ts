@@ -11,8 +11,8 @@ type SubjectObjects = Pick<Observation, "subject" | "workload" | "pods" | "claim
 /** A character that Kubernetes uses in random name suffixes. */
 const suffixChar = "[bcdf-hj-np-tv-xz24-9]";
 /**
- * Matches the suffixes that controllers append to their own name: random characters for ReplicaSets and pods, and
- * numbers for a StatefulSet's pods and a CronJob's Jobs.
+ * Matches the suffix that is appended to an owner's name to name its dependents. The suffix consists of random
+ * characters for ReplicaSets and pods, and of a number for a StatefulSet's pods and a CronJob's Jobs.
  */
 const generatedSuffix = new RegExp(
   `^(-${suffixChar}{5,10})?-${suffixChar}{5}$|^-${suffixChar}{8,10}$|^-\\d+(-${suffixChar}{5})?$`,

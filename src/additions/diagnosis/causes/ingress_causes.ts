@@ -43,7 +43,7 @@ function rejectedHostProblems(
     .filter(({ reason = "" }) => reason === rulesAcceptedReason || rejectionReasons.includes(reason))
     .sort((a, b) => lastSeenMs(b) - lastSeenMs(a));
   if (latestEvent === undefined || latestEvent.reason === rulesAcceptedReason) return [];
-  // The event is repeated for as long as the rejection lasts, so an old event no longer applies.
+  // While a rejection lasts, its event is repeated regularly. So if the last event is old, the rejection has ended.
   if (nowMs - lastSeenMs(latestEvent) > 2 * rejectionRepeatMs) return [];
   const isPartlyServed = (status?.loadBalancer?.ingress ?? []).length > 0;
   return [
@@ -112,7 +112,7 @@ function certificateProblems(
   const exists = (secret: string) =>
     tlsSecrets?.some(({ metadata }) => metadata.name === secret && metadata.namespace === namespace);
   const areAllSecretsMissing = secretNames.every((secret) => exists(secret) === false);
-  // The latest event decides whether there is a problem. Without an event, there is one only if all Secrets are
+  // Report a problem if the latest event is a failure. If there is no event, report a problem only if all Secrets are
   // missing.
   if (latestEvent === undefined ? !areAllSecretsMissing : !isFailure(latestEvent.reason)) return [];
   const isBeingIssued = latestEvent === undefined && isWithinGrace(creationTimestamp, nowMs);

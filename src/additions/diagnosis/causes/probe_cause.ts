@@ -53,8 +53,10 @@ export function probeCause(
 }
 
 /**
- * Returns the probe's action as `text`, such as " (GET /up on port 80)". Also returns the probed port as `wrongPort` if
- * the connection was refused and the container declares ports, but not that port.
+ * Returns these fields:
+ * - `text` describes the probe's action, such as " (GET /up on port 80)".
+ * - `wrongPort` is the probed port. It is set only if the connection was refused and the container declares only other
+ *   ports.
  */
 function describeProbe(
   { ports = [] }: DeepReadonly<Container>,

@@ -56,8 +56,8 @@ function missingAddressProblems(
   const unassignedCondition = service.status?.conditions?.find(
     (one) => one.type === "AddressAssigned" && one.status === "False",
   );
-  // Skip the reason NoNode (no node can serve the Service) if no pod is ready. With externalTrafficPolicy Local, the
-  // unready pods are the real cause.
+  // NoNode means that no node can serve the Service. With externalTrafficPolicy Local, that happens whenever no pod is
+  // ready. Report nothing in that case, because the unready pods are the real problem.
   if (unassignedCondition?.reason === "NoNode" && !pods.some(isReady)) return [];
   const isOnlyEntryPoint = ingresses.length === 0 && !services.some(hasAddress);
   const isNew = isWithinGrace(creationTimestamp, nowMs);
@@ -81,7 +81,10 @@ function missingAddressProblems(
   ];
 }
 
-/** Reports a port that is already in use: a node port, an external IP's port, or a port added to a load balancer. */
+/**
+ * Reports a Service port that cannot be published because it is already in use. This applies to node ports, ports on an
+ * external IP, and new ports of a LoadBalancer Service that already has an address.
+ */
 function portConflictProblems(service: Observed<Service>): ReachabilityProblem[] {
   const { name, namespace } = service.metadata;
   const conflict = service.status?.conditions?.find(

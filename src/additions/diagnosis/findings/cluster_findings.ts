@@ -41,7 +41,7 @@ export interface ClusterSnapshot {
   /** The nodes' Leases. Each renewal time comes from its node's clock. */
   readonly leases: readonly Observed<Lease>[];
   readonly pods: readonly Observed<Pod>[];
-  /** The candidates for "pod is failing" findings. If omitted, all of `pods` are checked. */
+  /** The pods that may be reported as failing (default: all of `pods`). */
   readonly failingPods?: readonly Observed<Pod>[] | undefined;
   readonly claims: readonly Observed<PersistentVolumeClaim>[];
   readonly volumes?: readonly Observed<PersistentVolume>[];

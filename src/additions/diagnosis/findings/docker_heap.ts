@@ -7,7 +7,7 @@ import type { Finding } from "../finding.ts";
  */
 export const dockerGogc = 25;
 
-/** Suggests lowering GOGC. The check runs before installation, when restarting Docker is least disruptive. */
+/** Suggests lowering GOGC. This check runs before Wherry is installed, when restarting Docker is least disruptive. */
 export function dockerHeapFindings({ docker, dockerSetsGogc, units }: HostDiagnostics): Finding[] {
   // The fix is a systemd drop-in, so it needs Docker to run as a systemd unit. `units` is undefined without systemd.
   if ("problem" in docker || dockerSetsGogc !== false || units === undefined || units.docker === "absent") return [];

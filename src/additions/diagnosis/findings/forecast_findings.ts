@@ -17,8 +17,8 @@ export function daysUntilFull({ availableBytes, growthBytesPerDay }: DiskForecas
 }
 
 /**
- * How long a node must have sampled its disk usage (`watchedMinutes`) for a reliable forecast. With fewer samples,
- * growth is reported only if the disk will be full within a day.
+ * For a reliable forecast, a node must have sampled its disk usage for this long. Until then, growth is reported only
+ * if the disk will be full within a day.
  */
 const minSampleMinutes = 120;
 const [urgentDays, warningDays] = [3, 14];

@@ -227,8 +227,8 @@ function hugePageFindings({ memory, units }: HostDiagnostics): Finding[] {
 /** The memory (PSS) of one idle shim, measured with `bun run bench idle`. */
 const shimBytes = 2.6e6;
 /**
- * Upgrading to Docker 24, where pods can share shim processes, is suggested only if at least this many containers run.
- * With fewer containers, it saves too little memory.
+ * The minimum number of running containers for suggesting an upgrade to Docker 24, which lets pods share shim
+ * processes. With fewer containers, the upgrade would save too little memory.
  */
 const minContainers = 20;
 

@@ -1,6 +1,7 @@
 /**
- * Reports problems with Git sources (repositories that the cluster deploys from): as findings for `wherry doctor`,
- * `wherry status`, alerts and the console, and as causes for `wherry why`.
+ * Reports problems with Git sources (repositories that the cluster deploys from) in two forms:
+ * - Findings, for `wherry doctor`, `wherry status`, alerts and the console.
+ * - Causes, for `wherry why`.
  */
 import type { Cause } from "../diagnosis.ts";
 import type { Finding } from "../finding.ts";

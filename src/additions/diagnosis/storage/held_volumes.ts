@@ -63,8 +63,8 @@ export function heldVolumeCauses(state: StorageState): Cause[] {
 }
 
 /**
- * Diagnoses a pod that is missing because of a hold. To free a volume, Wherry deletes the standalone pods that use it,
- * and saves their manifests in the hold to re-create them later.
+ * Diagnoses a pod that does not exist because its volume is held. When Wherry holds a volume, it deletes the standalone
+ * pods that use the volume, and saves their manifests in the hold to re-create them later.
  */
 export function diagnoseSavedPod(
   name: string,

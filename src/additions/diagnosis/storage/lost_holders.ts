@@ -10,8 +10,8 @@ import { podsUsing, restoreCommand } from "./local_volumes.ts";
 import type { StorageState, VolumeProblem } from "./storage_state.ts";
 
 /**
- * Whether a volume with a lost holder fails over by itself. "Fencing" means that failover has begun. "Protected" means
- * that the standby has a recent copy. `armed` means that automatic failover is enabled.
+ * True if a failover has already begun ("Fencing"), or if it will begin because the standby has a recent copy
+ * ("Protected") and automatic failover is enabled (`armed`).
  */
 const isFailingOver = ({ state, armed }: ReplicaRecord) => state === "Fencing" || (state === "Protected" && armed);
 

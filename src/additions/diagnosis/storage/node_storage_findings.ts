@@ -19,10 +19,7 @@ export interface NodeStorage {
   readonly resticProblem?: string | undefined;
   readonly poolSpace?: { readonly totalBytes: number; readonly freeBytes: number } | undefined;
   readonly poolProblem?: { readonly isFull: boolean; readonly message: string } | undefined;
-  /**
-   * The unreadable files that a btrfs scrub found. `part` is "copy" if the file is in a standby copy instead of the
-   * live volume.
-   */
+  /** The unreadable files that a btrfs scrub found. For a file in a standby copy of a volume, `part` is "copy". */
   readonly poolDamage?:
     | { readonly volumes: readonly { readonly volume: string; readonly part: string; readonly file: string }[] }
     | undefined;

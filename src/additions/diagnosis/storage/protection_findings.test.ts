@@ -48,8 +48,11 @@ function replicatedVolume(fields: object, volumeAttributes = {}) {
   return volume({ "wherry.io/replica": JSON.stringify({ ...record, ...fields }) }, { csi });
 }
 /**
- * Builds the status of a backup schedule. The times are when the schedule was saved (`set`), when the next backup is
- * `due`, when the `last` backup succeeded, and when the data was verified (`checked`).
+ * Builds the status of a backup schedule. Its timestamps are:
+ * - `set`: when the schedule was saved.
+ * - `due`: when the next backup should run.
+ * - `last`: when the last backup succeeded.
+ * - `checked`: when the backed-up data was last verified.
  */
 const scheduleStatus = (fields: object = {}, problem?: string) => ({
   problem,

@@ -170,8 +170,8 @@ function riskFindings(protection: VolumeProtection, record: ReplicaRecord, input
         : `${wherryCommand(["get", "nodes"])}   # another server must be ready, and have btrfs-progs installed`,
     );
   const ageMs = copyAgeMs(record, input.nowMs);
-  // "Protected" means only that the standby's lag is within the StorageClass's `maxLoss`. A large `maxLoss` could hide
-  // that copying has stopped, so check the copy's age too.
+  // A volume stays "Protected" as long as the standby's copy is no older than the StorageClass's `maxLoss`. With a
+  // large `maxLoss`, that can be long after copying has stopped, so check the copy's age too.
   const isStalled = state === "Protected" && (ageMs ?? 0) >= transitionGraceMs;
   if (state === "Behind" || isStalled || (state === "Copying" && stateAgeMs(record, input) >= firstCopyGraceMs)) {
     const noFailoverNote = isStalled ? "" : ", and there is no automatic failover";
@@ -196,7 +196,10 @@ function riskFindings(protection: VolumeProtection, record: ReplicaRecord, input
   );
 }
 
-/** Reports "stranded" data: old files that a former holder could not move into a snapshot. */
+/**
+ * Reports "stranded" data. When a node stops being the holder, it moves its old files into a snapshot. The files are
+ * stranded if that step fails.
+ */
 function strandedFindings({ about, volume, claim, namespace }: VolumeProtection, input: ReplicaInput): Finding[] {
   return (input.nodeStorage ?? []).flatMap(({ node, copies }): Finding[] => {
     const stranded = copies?.find((copy) => copy.volume === volume.metadata.name)?.stranded;

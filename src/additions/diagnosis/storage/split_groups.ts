@@ -19,8 +19,8 @@ export function splitGroupFindings({ volumes, claims, pods }: ProtectionInput): 
     );
     const [first] = members;
     if (first === undefined || members.every(({ node }) => node === first.node)) return [];
-    // The volumes may be on different nodes temporarily, during a failover or while a move or restore has locked one of
-    // them (a "hold").
+    // Do not report a temporary split. One can occur during a failover, or while a move or restore has a lock (a
+    // "hold") on one of the volumes.
     if (members.some(({ volume }) => holdOf(volume) || unsettledReplicaStates.includes(replicaRecordOf(volume)?.state)))
       return [];
     const locations = members.map(({ name, node }) => `${name} on ${node}`).join(", ");

@@ -23,11 +23,17 @@ export interface NodeCopies {
   readonly copies?:
     | readonly {
         readonly volume: string;
-        /** The age of the newest copy that was taken at the same instant as the workload's other volumes. */
+        /**
+         * The age of the newest consistent copy, for which all of the workload's volumes were copied at the same
+         * instant.
+         */
         readonly ageMs?: number | undefined;
-        /** The age of the newest copy of this volume alone. */
+        /** The age of this volume's newest copy, whether or not it is consistent with the other volumes. */
         readonly ownAgeMs?: number | undefined;
-        /** Old data that the node could not move aside after it stopped being the volume's primary. */
+        /**
+         * Set if this node used to hold the volume's live data, and failed to move that outdated data aside. Gives the
+         * data's path and the reason for the failure.
+         */
         readonly stranded?: { readonly path: string; readonly reason: string } | undefined;
       }[]
     | undefined;
@@ -40,8 +46,8 @@ export interface VolumeProblem {
   /** The pods that need the volume. */
   readonly pods: readonly Observed<Pod>[];
   /**
-   * The end of the sentence that describes the risk. For example, " until n2 is back" gives "db-0 cannot run until n2
-   * is back".
+   * A suffix for the sentence that describes the risk. For example, " until n2 is back" turns "db-0 cannot run" into
+   * "db-0 cannot run until n2 is back".
    */
   readonly risk: string;
   /** Where and when to run the remedy's command. */

@@ -16,8 +16,8 @@ import {
 } from "./volume_protection.ts";
 
 /**
- * The command to suggest for retrying. Saving the backup schedule again immediately starts a backup and verifies its
- * data.
+ * The command to suggest for retrying a backup. It saves the schedule again, which starts a backup right away and then
+ * verifies the data.
  */
 const retryBackupCommand = wherryCommand(["backup", "schedule", "--volumes"]);
 /**
@@ -63,9 +63,9 @@ function itemFinding(item: ItemProtection, isScheduled: boolean, nowMs: number):
   return {
     id: kind === "dump" || kind === "image" ? "BackupIncomplete" : id,
     about: claim === undefined ? item.id : `${item.namespace}/${claim}`,
-    // Without a schedule, the severity is low: the user ran the backup manually and saw its error, and no later backup
-    // would clear the finding.
-    // For an image, the severity is medium, because an image can usually be rebuilt.
+    // Without a schedule, the severity is low. The user ran that backup manually and has already seen the error, and
+    // the finding would stay until the next manual backup. For an image, the severity is medium, because an image can
+    // usually be rebuilt.
     severity: !isScheduled ? "low" : kind === "image" ? "medium" : severity,
     finding: `the backup of ${nameOf(item)} ${text}${backup === "overdue" ? "" : `: ${backupProblem}`}`,
     risk:
@@ -183,8 +183,11 @@ function incompleteBackupFindings({ volumeProblem }: ScheduleState): Finding[] {
 }
 
 function verificationFindings(schedule: ScheduleState, items: readonly ItemProtection[]): Finding[] {
-  // `to` is the destination. The times are when the schedule was saved (`set`), when the `last` backup succeeded, and
-  // when the data was last verified (`checked`).
+  // The schedule's stored fields:
+  // - `to`: the destination.
+  // - `set`: when the schedule was saved.
+  // - `last`: when the last backup succeeded.
+  // - `checked`: when the data was last verified.
   const { to, file = "FILE", set, last, checked, checkProblem } = schedule;
   if (checkProblem !== undefined)
     return [

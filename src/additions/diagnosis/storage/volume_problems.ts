@@ -68,8 +68,9 @@ function unavailableNodeProblems({ nodes, pods, volumes = [] }: StorageState): V
 }
 
 /**
- * Replaces the problem's remedy if the volume has a hold, which is a lock taken by a move or restore. The usual remedy,
- * `wherry volume adopt`, rejects such a volume, so the user is told to finish the operation instead.
+ * A volume move or restore locks its volume with a "hold". The usual remedy, `wherry volume adopt`, rejects a held
+ * volume. So if there is a hold, this function replaces the problem's remedy with the command that finishes the move or
+ * restore.
  */
 function withHoldRemedy(problem: VolumeProblem, hold: VolumeHold | undefined): VolumeProblem {
   if (hold === undefined) return problem;

@@ -46,11 +46,11 @@ export interface ProtectionInput extends Pick<InventoryInput, "volumes" | "claim
 }
 
 /**
- * The backup status of an item.
+ * The backup status of an item. The less obvious values are:
  * - "none": no backup was attempted.
- * - "unsupported": an NFS, CSI or block volume, or a path that its node refuses to back up.
- * - "not-requested": a host path without the opt-in annotation, or a bind mount if the schedule predates bind mount
- *   backups.
+ * - "unsupported": the item is an NFS, CSI or block volume, or a path that its node refuses to back up.
+ * - "not-requested": the user has not opted in. Either the item is a host path without the opt-in annotation, or it is
+ *   a bind mount and the schedule was saved before Wherry could back up bind mounts.
  */
 export type BackupResult =
   | "good"
@@ -108,8 +108,8 @@ export function volumeProtection({ volumes, claims, backups }: ProtectionInput):
 }
 
 /**
- * Returns the status of every item of stored data, sorted by ID and followed by the locally built images. Images have
- * no Kubernetes objects, so they are taken from the results of earlier backups.
+ * Returns the status of every item of stored data. The items are sorted by ID, except that locally built images come
+ * last. Images have no Kubernetes objects, so they are found in the results of earlier backups.
  */
 export function itemProtection({ volumes, claims, pods, backups, backupObjects }: ProtectionInput): ItemProtection[] {
   const { itemStatuses = {}, ...objects } = backupObjects ?? {};
@@ -184,8 +184,9 @@ function overdueBaselineMs(
 ) {
   const attemptMs = timeMs(attempt?.time);
   if (item.volume !== undefined) return Math.max(attemptMs ?? 0, timeMs(item.volume.metadata.creationTimestamp) ?? 0);
-  // Other items have no creation time, and count as overdue only if the schedule also reports a problem. An old result
-  // alone is not enough, because a leader on an older release backs these items up without recording the result.
+  // An item that is not a volume has no creation time. An old result does not prove that such an item was skipped,
+  // because a leader on an older release backs it up without recording the result. The item therefore counts as overdue
+  // only if the schedule also reports a problem.
   const hasProblem = typeof backups === "object" && (backups.problem ?? backups.state?.volumeProblem) !== undefined;
   return hasProblem && attempt?.result === "good" ? attemptMs : undefined;
 }

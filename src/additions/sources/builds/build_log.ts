@@ -22,8 +22,8 @@ export interface LogPosition {
 
 const maxRunningLength = 500_000;
 /**
- * A finished log has a lower limit, because it is stored in the Git source's Secret, which is rewritten on every status
- * change.
+ * The length limit for the log of a finished build. It is small because that log is stored in the Git source's Secret,
+ * and the Secret is rewritten on every status change.
  */
 const maxFinishedLength = 60_000;
 

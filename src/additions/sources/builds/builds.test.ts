@@ -12,8 +12,8 @@ import { findImage, markImagesApplied, withImage } from "./stored_builds.ts";
 const commit = { id: "", subject: "", author: "", time: "" };
 
 /**
- * Packs a directory of a commit, and describes each entry of the archive. In `texts`, a content that starts with "->"
- * is a symlink, and one that starts with "#!" is executable.
+ * Packs a directory of a commit, and describes each entry of the archive. `contentByPath` defines the commit's files. A
+ * file is a symlink if its content starts with "->", and is executable if its content starts with "#!".
  */
 async function archiveOf(texts: Record<string, string>, directory: string, dockerignoreText = "") {
   const fetched = commitInMemory(commit, texts);

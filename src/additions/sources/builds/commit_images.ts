@@ -1,4 +1,7 @@
-/** Provides the images of a commit's services. An image is built only if its inputs have not been built before. */
+/**
+ * Provides the container images for the Compose services in a Git commit. An image is built only if the cache has no
+ * usable image with the same build inputs.
+ */
 import { createHash } from "node:crypto";
 import { canonicalJson } from "../../../lib/json/fields.ts";
 import { mayImageBeRemoved } from "../../builds/cluster/retention.ts";

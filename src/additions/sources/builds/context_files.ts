@@ -1,4 +1,7 @@
-/** Serves a fetched commit as build contexts. There is no work tree, and files are read as they are uploaded. */
+/**
+ * Provides the files of a fetched commit to image builds. The commit is not checked out: each file is read from Git
+ * while the build context is uploaded.
+ */
 import { type Clock, sleep } from "../../../env/clock.ts";
 import type { LocalEntry } from "../../../env/local_files.ts";
 import { buildFailedError, maxRequestBytes } from "../../builds/protocol.ts";
@@ -7,7 +10,10 @@ import { type CommitTree, outsideRepository } from "../git/commit_tree.ts";
 import type { FetchedCommit, TreeEntry } from "../git/git.ts";
 import { maxDownloadBytes } from "../git/git_output.ts";
 
-/** Files up to this size are read in batches, because each read starts a git process. */
+/**
+ * The size limit of one batch. Files are read in batches, because each read starts a git process. A file above the
+ * limit is streamed.
+ */
 const batchBytes = 2 * 1024 * 1024;
 const batchFiles = 500;
 /**

@@ -11,8 +11,9 @@ export type Images = Readonly<Record<string, BuiltImage>>;
 
 export const StoredBuilds = z.object({
   /**
-   * The cached images, newest first. `signature` is an HMAC of the image and its build inputs, and serves as the lookup
-   * key. A tampered entry is therefore never found.
+   * The cached images, newest first. `signature` is an HMAC of the image and its build inputs. A lookup recomputes the
+   * HMAC and compares it, so an entry that was tampered with never matches. `isApplied` marks the images of the applied
+   * commit.
    */
   images: z.array(z.object({ signature: z.string(), built: BuiltImage, isApplied: z.boolean() })),
   /** The log of the last finished build. */
@@ -35,9 +36,9 @@ export const findImage = ({ images }: StoredBuilds, key: Uint8Array, inputsDiges
   images.find(({ signature, built }) => signature === signatureOf(key, inputsDigest, built));
 
 /**
- * Whether the source's status suggests that the nodes have lost the image, for example after `docker image prune`. This
- * is true if an error message names the image. Any other ImagePull error may concern a different image, so it counts
- * only when the same commit is synced again.
+ * Whether the source's status suggests that the nodes have lost the image, for example after `docker image prune`. An
+ * error that names the image always counts. An ImagePull error that does not name it may be about another image, so it
+ * counts only if `commitId` is the commit that had the error.
  */
 export function mayImageBeMissing({ applied, rollouts = [] }: SourceStatus, commitId: string, image: string): boolean {
   const failures = [applied?.error, ...rollouts].map((one) => one?.message).join("\n");
@@ -59,7 +60,8 @@ export function withImage(
 export function markImagesApplied(stored: StoredBuilds, applied: Images): StoredBuilds {
   if (stored.images.length === 0) return stored;
   const names = new Set(Object.values(applied).map(({ image }) => image));
-  // Several entries can have the same image. Mark only the newest, because entries with `isApplied` are never evicted.
+  // Several entries can have the same image. Mark only the newest, because marked entries are never evicted and would
+  // pile up. `delete` returns true only the first time for each image.
   const images = stored.images.map((entry) => ({ ...entry, isApplied: names.delete(entry.built.image) }));
   return { ...stored, images, releasedBuild: stored.log?.build };
 }

@@ -33,7 +33,10 @@ export const StatusTarget = z.object({
   apiUrl: z.string(),
   /** The repository's path at the provider, such as "team/shop". */
   repository: z.string(),
-  /** The repository URL at the time this target was configured. If the source's URL changes, no statuses are sent. */
+  /**
+   * The source's repository URL when this target was configured. Statuses are sent only while the source still has this
+   * URL.
+   */
   sourceUrl: z.string(),
   context: z.string(),
   token: z.string(),

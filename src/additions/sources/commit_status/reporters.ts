@@ -106,8 +106,8 @@ class Reporter {
   }
 
   async #report(signal: AbortSignal): Promise<void> {
-    // Store the statuses before sending them. After a failover, the new leader can then complete every status that the
-    // provider shows as pending.
+    // Store the statuses before sending them. If the leader fails, the next leader then knows every commit that may be
+    // shown as "pending", and can send its final status.
     await this.#store();
     this.#error =
       this.#source.definition.spec.url === this.#target.sourceUrl
@@ -127,8 +127,8 @@ class Reporter {
       try {
         const pipelineId = await sendStatus(httpClient, this.#target, { ...status, ref }, signal);
         const sent = { ...status, sentAt: rfc3339(clock.now()) };
-        // The commit's status may have been replaced during the request. Record the GitLab pipeline ID in either case,
-        // so that the newer status goes to the same pipeline.
+        // A newer status for this commit may have replaced `status` during the request. If so, the newer status stays
+        // unsent, but it also gets the GitLab pipeline ID, so that it goes to the same pipeline.
         this.#statuses = this.#statuses.map((one) =>
           one.commit === status.commit ? { ...(one === status ? sent : one), pipelineId } : one,
         );

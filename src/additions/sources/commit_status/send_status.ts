@@ -21,8 +21,9 @@ const permissions = {
 const GitLabResponse = z.object({ pipeline_id: z.number() });
 
 /**
- * Returns the request fields that select a GitLab pipeline. Without them, GitLab would update the commit's newest
- * pipeline on any branch, and the status in the original pipeline would stay "running".
+ * Returns the request fields that tell GitLab which pipeline the status belongs to. A commit can have several
+ * pipelines, and by default GitLab updates the newest one, on any branch. A status that was sent to an older pipeline
+ * would then stay "running" forever.
  */
 function pipelineSelector(pipelineId: number | undefined, ref: string) {
   if (pipelineId !== undefined) return { pipeline_id: pipelineId };
@@ -30,8 +31,9 @@ function pipelineSelector(pipelineId: number | undefined, ref: string) {
 }
 
 /**
- * Throws SourceError unless the provider has accepted the status. The error contains no text from the provider. `ref`
- * is the source's branch or tag. Returns the ID of the status's pipeline if the provider is GitLab.
+ * Sends the status. `ref` is the branch or tag of the Git source. For GitLab, returns the ID of the pipeline that
+ * received the status. Throws SourceError if the provider does not accept the status. The error contains no text from
+ * the provider.
  */
 export async function sendStatus(
   http: HttpClient,

@@ -37,16 +37,19 @@ function appliedStatus({ status, pausedBy }: SourceState, before: Statuses): Com
   const commit = applied.commit.id;
   if (applied.error !== undefined) return { commit, ...statusOfFailure(applied.error) };
   const previous = before.find((one) => one.commit === commit);
-  // A success is final, so a later outage such as a failed node does not change it. There are two exceptions:
-  // - The commit is in its `trial`, the period in which it can be rolled back automatically.
-  // - One of its Jobs has failed. A Job, such as a slow migration, is part of the deploy however late it ends.
+  // Once a commit is reported as a success, a later outage such as a failed node does not change its status. The status
+  // can still change in two cases:
+  // - The commit is still in its `trial`, the period in which it can be rolled back automatically.
+  // - One of the commit's Jobs has failed. A Job, such as a slow migration, counts as part of the deploy even if it
+  //   finishes much later.
   const hasFailedJob = rollouts.some(({ object, isFinal }) => object.kind === "Job" && isFinal);
   if (previous?.state === "success" && trial === undefined && !hasFailedJob) return previous;
   if (error?.commit?.id === commit) return { commit, ...statusOfFailure(error) };
   if (trial?.failure !== undefined || rollouts.some(({ isFailing }) => isFailing))
     return { commit, ...statusOfFailure({ reason: "Degraded", message: "" }) };
   if (pausedBy !== undefined) return { commit, ...paused };
-  // An error that is not tied to a commit may have prevented the workload check, so keep the previous status.
+  // Keep the previous status if the error is not about a specific commit. Such an error may have occurred before the
+  // workloads were checked, so their state is unknown.
   if (error !== undefined && error.commit === undefined) return previous ?? { commit, ...pending("Deploying") };
   if (!matchesAppliedCommit(status)) {
     if (previous?.state === "failure") return previous;

@@ -1,7 +1,4 @@
-/**
- * Enables and disables commit status reporting for a Git source. The `read` callbacks must authorize the user and
- * return the source.
- */
+/** Enables and disables commit status reporting for a Git source. */
 import { rfc3339 } from "../../../env/clock.ts";
 import type { HttpClient } from "../../../env/http.ts";
 import { nameSuffix } from "../../../env/random.ts";
@@ -23,8 +20,8 @@ export async function enableCommitStatus(
 ): Promise<StoredSource> {
   const source = await read();
   const { spec, credentials } = source.definition;
-  // Reuse only the provider and the context from the old settings. Never reuse the API URL or CA, because another user
-  // could have pointed them at their own server to steal the new token.
+  // Reuse only the provider and the context (the status's name) from the old settings. Never reuse the API URL or the
+  // CA. Another user could have set both to match a server that they control, in order to steal the new token.
   const old = source.statusTarget?.sourceUrl === spec.url ? source.statusTarget : undefined;
   const target: StatusTarget = {
     ...locateApi(spec.url, { ...request, provider: request.provider ?? old?.provider }),

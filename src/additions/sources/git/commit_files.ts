@@ -56,7 +56,10 @@ export class CommitFiles {
     return [...this.#notes.values()];
   }
 
-  /** Returns what the reader would return for the full commit. Throws SourceError. */
+  /**
+   * Runs `reader`, and loads more files until the result is the same as if the whole commit had been loaded. Throws
+   * SourceError.
+   */
   async read(reader: Reader, input: Omit<DeployInput, "files" | "paths">): Promise<ReadResult> {
     if (this.#files.size === 0) await this.#load(this.#firstSelection(), this.#directory);
     const paths = this.#path === "" ? undefined : [this.#path];
@@ -120,7 +123,8 @@ export class CommitFiles {
 
   /**
    * Throws if the deployed directory has a symlink to outside the repository. A link such as `storage -> /data` is
-   * allowed if only an image build uses it, because it resolves inside the image.
+   * allowed if only an image build uses the link, because its target is then a path inside the image. Also drops the
+   * notes about omitted paths that only an image build uses.
    */
   #checkOmittedPaths({ builds = [], requestedPaths = [], problem, type }: ReadResult): void {
     const mayBuild = builds.length > 0 || (problem !== undefined && type === "compose");

@@ -2,8 +2,10 @@ import { createHash } from "node:crypto";
 import type { Commit, FetchedCommit, TreeEntry } from "./git.ts";
 
 /**
- * Creates a commit for tests and the simulator. In `files`, a text that starts with "->" is a symlink, one that starts
- * with "#!" is an executable file, and "submodule" is a submodule.
+ * Creates a commit for tests and the simulator. `files` maps paths to contents. Three kinds of content are special:
+ * - "->TARGET" creates a symlink.
+ * - Content that starts with "#!" creates an executable file.
+ * - "submodule" creates a submodule.
  */
 export function commitInMemory(commit: Commit, files: Readonly<Record<string, string>>): FetchedCommit {
   const blobs = new Map<string, Uint8Array>();

@@ -47,8 +47,8 @@ export interface FetchedCommit {
   /** Reads one blob in chunks, without holding all of it in memory. */
   streamBlob(blob: TreeEntry): AsyncIterable<Uint8Array>;
   /**
-   * Frees this commit's slot in the limit on concurrent fetches. Call it before a build, so that the build does not
-   * block other fetches.
+   * Stops counting this commit towards the limit on concurrent fetches. Call it before a build, so that the build does
+   * not block other fetches.
    */
   releaseSlot?(): void;
 }

@@ -76,8 +76,8 @@ export function parseBlobs(output: Buffer): Map<string, Uint8Array> {
 export const maxDownloadBytes = 256 * 1024 * 1024;
 
 /**
- * Maps git's standard error to a predefined message. The original text is never shown, because it can quote the
- * remote's response. A user could otherwise read responses from any host that Wherry can reach.
+ * Maps git's standard error to a predefined message. The original text is never shown, because it can quote the remote
+ * host's response. Showing it would let a user read responses from any host that Wherry can reach.
  */
 export function gitFailure(stderr: string, { host, port, transport }: RepositoryUrl): SourceError {
   const localOutput = stderr.replace(/^(remote:|fatal: remote error:).*$/gm, "");
@@ -85,8 +85,8 @@ export function gitFailure(stderr: string, { host, port, transport }: Repository
     new SourceError("Unreachable", `cannot connect to ${host} port ${port}: ${reason}. Check the URL and the network`);
   const authenticationError = (message: string) => new SourceError("AuthenticationFailed", message);
   const status = /returned error: (\d{3})/.exec(localOutput)?.[1];
-  // Detect whether the file size limit killed index-pack. In that case, git's "invalid index-pack output" is the only
-  // error. For any other failure, index-pack adds an error of its own.
+  // If the file size limit kills git's index-pack subprocess, the subprocess prints nothing, so "invalid index-pack
+  // output" is the only error line. If index-pack fails for another reason, it prints a second error line.
   const hitFileSizeLimit =
     /invalid index-pack output/.test(localOutput) && localOutput.match(/^(fatal|error):/gm)?.length === 1;
   if (hitFileSizeLimit || /File too large|died of signal 25|Out of memory|Cannot allocate memory/i.test(localOutput))

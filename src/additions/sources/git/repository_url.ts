@@ -13,8 +13,8 @@ export interface RepositoryUrl {
   readonly port: number;
   readonly path: string;
   /**
-   * The URL to pass to git. It is rebuilt from the validated parts, so that git cannot parse a different host from it
-   * than Wherry did.
+   * The URL to pass to git. It is rebuilt from the validated parts, so that git connects to the same host that Wherry
+   * validated.
    */
   readonly text: string;
 }

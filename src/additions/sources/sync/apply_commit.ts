@@ -35,8 +35,8 @@ import type { SyncState } from "./sync_state.ts";
 const historyLength = 10;
 
 /**
- * Adopts a commit that was already applied by a previous leader or an older Wherry version. Only writes the record, if
- * it is missing.
+ * Adopts a commit that a previous leader or an older Wherry version has already applied. The commit is not applied
+ * again, but its record is written if there is none yet.
  */
 export async function adoptCommit(
   state: SyncState,
@@ -101,8 +101,8 @@ export async function applyCommit(
     if (isRetry) await requireNoNewStop(attempt.api, bundle, unfinished.stops);
     else state.update({ unfinished: { commitId: commit.id, revision, stops: await listStopIds(attempt.api, bundle) } });
     if (switchingHazards.length > 0) await state.context.disownDeployments(name);
-    // Clear `applied.revision`, so that the previous commit no longer counts as applied. An interrupted apply would
-    // leave it partly overwritten.
+    // Clear `applied.revision`, so that the previous commit no longer counts as applied. If this apply is interrupted,
+    // the cluster holds a mix of both commits.
     const applied = before && { ...before, revision: "" };
     state.update({ applying: commit, applied, trial, error: undefined, deployment: deploymentIdOf(bundle) });
     await state.store(source);
@@ -112,12 +112,12 @@ export async function applyCommit(
   const applyOptions = { ...options, onChecked, release };
   const result = await applyBundle({ ...attempt, holder }, bundle, applyOptions).catch((cause) => {
     if (cause instanceof HazardError) requireConfirmed(cause.hazards, [], nextStep);
-    // Admission rejected the commit in a new namespace. Do not retry, because each retry would create and delete that
-    // namespace.
+    // The apply created a namespace, and admission then rejected the commit's objects. Cache the commit as invalid so
+    // that it is not retried, because each retry would create and delete that namespace again.
     if (cause instanceof DeployError && createsNamespace(previewResult))
       state.newestCommit = { revision, loaded: { commit, error: new SourceError("Invalid", cause.message) } };
-    // Reload the commit at the next poll, because a concurrent deploy may have stored different generated variable
-    // values.
+    // Drop the cached commit, so that the next poll loads it again. A concurrent deploy may have stored different
+    // values for the variables that Wherry generates.
     else if (cause instanceof DeployError) state.newestCommit = undefined;
     throw cause;
   });

@@ -1,8 +1,9 @@
 /**
  * Loads the newest commit of a Git source, and maintains `status.build`. Builds run in the background, so that polling
- * can still detect a newer commit or a failing workload. A build's result is published by the same poll that applies
- * the commit. Otherwise clients could see a finished build and an idle source, and wrongly conclude that the commit is
- * deployed.
+ * can still detect a newer commit or a failing workload.
+ *
+ * A finished build is not shown in the status until the poll that applies its commit. If it were shown earlier, a
+ * client would see a finished build with nothing in progress, and wrongly conclude that the commit is deployed.
  */
 import { rfc3339 } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
@@ -111,8 +112,8 @@ export class CommitLoader {
         "the build was interrupted, because the leader has restarted or changed",
         /* mayRetry */ true,
       );
-    // A sync request gives the source a new `revision` token. Copy it to the running build, so that the build also
-    // counts for that request.
+    // If a user requested a sync during the build, the source has a new `revision` token. Give the running build that
+    // token, so that the request does not need another build.
     if (running && build) state.update({ build: { ...running, revision, services: [...build.services] } });
     if (result === undefined) return;
     if ("loaded" in result) {
@@ -166,7 +167,8 @@ export class CommitLoader {
   ): Promise<void> {
     const { status, builds } = this.#state;
     if (status.build?.state !== "failed" || status.build.retryAt !== undefined) return;
-    // Skip a commit that renames the project, because it must not change another project's history without approval.
+    // If the commit renames the project, do not record the failure. It would go into another project's history,
+    // although no user has approved the rename.
     if (projectSwitchHazards(status.deployment, bundle).length > 0) return;
     await recordFailedBuild(attempt, bundle, releaseOrigin(source, commit, logPage(builds.log).text));
   }

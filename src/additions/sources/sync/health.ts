@@ -94,8 +94,9 @@ export async function checkTrial(
 }
 
 /**
- * Returns the values to mask. Generated passwords are read from their Secret, because a new leader may not have loaded
- * the applied commit.
+ * Returns the secret values that must be masked in messages and logs. They include the passwords that were generated
+ * for a Compose project. This function reads those passwords from their Secret, because they may not be in memory after
+ * a leader change.
  */
 async function readValuesToMask(state: SyncState, source: StoredSource, { api }: AttemptContext) {
   const { deployment } = state.status;
@@ -139,6 +140,7 @@ async function rollBackTrial(
   if (state.failure === undefined || state.failure === applied.error) state.failure = error;
   state.appliedCommit = undefined;
   state.update({
+    // If this commit interrupted the previous commit's trial, resume that trial.
     trial: trial.interrupted,
     rollouts: undefined,
     drift: [],
@@ -152,8 +154,8 @@ async function rollBackTrial(
 }
 
 /**
- * If `error` concerns the applied commit, adds the details of its failed trial: the container's log lines, and why it
- * was not rolled back.
+ * If `error` is about the applied commit and that commit failed its trial, adds two details to the error: the failing
+ * container's log lines, and the reason why the commit was not rolled back (`notRolledBack`).
  */
 export function withTrialFailure(state: SyncState, error: Failure): Failure {
   const { trial, applied } = state.status;
@@ -175,7 +177,8 @@ export function degradedFailure(state: SyncState, source: StoredSource): Failure
 }
 
 /**
- * Measures drift. Also prunes objects that were removed from Git but were still in use by old pods during the apply.
+ * Records how the cluster differs from the applied commit. Also finishes pruning: the apply keeps an object that was
+ * removed from Git while old pods still use it, so this function deletes the object later.
  */
 export async function measureDrift(
   state: SyncState,

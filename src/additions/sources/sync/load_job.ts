@@ -1,4 +1,7 @@
-/** Fetches one commit of a Git source, builds its missing images, and converts it. It does not change the status. */
+/**
+ * Fetches one commit of a Git source, builds the missing images, and converts the commit to Kubernetes objects. The
+ * source's status is not changed here.
+ */
 import { rfc3339 } from "../../../env/clock.ts";
 import { nameSuffix } from "../../../env/random.ts";
 import { SecretMasker } from "../../../lib/secret_masker.ts";
@@ -116,11 +119,13 @@ export class LoadJob {
       cache: state,
       mayImageBeMissing: (image) => !isApplied && mayImageBeMissing(state.status, commit.id, image),
       beforeBuild: async (service) => {
-        // Between builds, trigger a poll to store the images built so far. They then need no rebuild after a leader
-        // change.
+        // If an earlier service has just been built, trigger a poll of the source. The poll saves the list of finished
+        // images, so that a new leader does not have to rebuild them.
         if (this.build !== undefined) state.context.triggerPoll(source);
         else if (isApplied || !(await isBuildable())) throw new BuildNotAllowed();
         this.#beginBuild(unbuilt).services.push(service);
+        // Stop counting this commit against the limit on concurrent fetches, so that a long build does not block other
+        // fetches.
         openCommit.fetched.releaseSlot?.();
         this.#building.resolve();
       },

@@ -35,7 +35,7 @@ export class SyncState {
   appliedCommit: LoadedCommit | undefined;
   /** Why the newest commit is not applied, as of the last poll. */
   failure: Failure | undefined;
-  /** True once the stored list of the deployment's objects is known to exist. */
+  /** True once the source's deployment record (the stored list of the objects that it deployed) is known to exist. */
   hasRecord = false;
   /** The Compose project that an older Wherry version deployed for this source. Set when its objects are adopted. */
   legacyProject: string | undefined;
@@ -73,6 +73,7 @@ export class SyncState {
    */
   addGeneratedValues(values: DraftDefinition["variables"] = {}): void {
     for (const [name, value] of Object.entries(values))
+      // Only Coolify-style variables for passwords and user names have a generator.
       if (coolifyGeneratorOf(name)) this.#generatedSecrets[name] = value;
   }
 

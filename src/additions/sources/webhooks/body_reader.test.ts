@@ -9,7 +9,8 @@ test("stalled requests time out, and do not block others", () =>
     const reader = new BodyReader(clock);
     const stalled = Array.from({ length: 50 }, () => reader.read(post(new ReadableStream()), () => {}).catch(String));
     const chunks: Uint8Array[] = [];
-    // The stalled requests hold all buffers, so this body is streamed to the callback but not returned.
+    // The stalled requests occupy all of the reader's buffers. Without a buffer, `read` still passes this body to the
+    // callback, but returns undefined instead of the text.
     expect(await reader.read(post("push"), (chunk) => chunks.push(chunk))).toBeUndefined();
     expect(String(Buffer.concat(chunks))).toBe("push");
     for (const error of await clock.complete(Promise.all(stalled), 11_000)) expect(error).toContain("within 10 s");

@@ -152,8 +152,8 @@ export class WebhookReceiver {
   }
 
   #queueOf(name: string): WriteQueue {
-    // Clear the map to bound its size. A cluster has far fewer sources than `maxQueues`, so most entries are stale by
-    // now.
+    // Clear the map to bound its size. A cluster has far fewer sources than `maxQueues`, so if the map is full, most of
+    // its entries belong to deleted sources.
     if (this.#queues.size >= maxQueues) this.#queues.clear();
     const bucket = () => new TokenBucket(30, 1, () => this.#context.clock.monotonicMs());
     const queue = this.#queues.get(name) ?? { pushes: bucket(), ignoredEvents: bucket(), lastWrite: Promise.resolve() };

@@ -2,6 +2,7 @@ import { expect, test } from "bun:test";
 import { createVerifier } from "./signature.ts";
 import type { Provider } from "./webhook.ts";
 
+/** Returns a fingerprint that identifies the webhook delivery, or undefined if the delivery is not authentic. */
 function verify(provider: Provider, headers: Record<string, string>, secret: string, body: string) {
   const verifier = createVerifier(provider, new Headers(headers), secret);
   for (const byte of Buffer.from(body)) verifier.update(Uint8Array.of(byte));

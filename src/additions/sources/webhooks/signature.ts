@@ -4,7 +4,10 @@ import type { Provider } from "./webhook.ts";
 
 export interface Verifier {
   update(chunk: Uint8Array): void;
-  /** Returns a fingerprint that is the same for a repeated delivery, or undefined if the delivery is not authentic. */
+  /**
+   * Returns the delivery's fingerprint, or undefined if the delivery is not authentic. A repeated delivery has the same
+   * fingerprint, so the caller can detect replays.
+   */
   finish(): string | undefined;
 }
 
@@ -16,7 +19,8 @@ export const equalSecrets = (a: string, b: string): boolean => timingSafeEqual(s
 export function createVerifier(provider: Provider, headers: Headers, secret: string): Verifier {
   const header = (name: string) => headers.get(name) ?? "";
   if (provider !== "gitlab") {
-    // The delivery's ID is not signed, so it is not part of the fingerprint.
+    // The fingerprint depends only on the signed body. The delivery ID is left out because it is not signed, so an
+    // attacker could change it to make a replay look new.
     const giteaSignature = header("x-forgejo-signature") || header("x-gitea-signature");
     const signature = provider === "github" ? header("x-hub-signature-256") : `sha256=${giteaSignature}`;
     return hmacVerifier(secret, "", (digest) => equalSecrets(signature, `sha256=${digest.toString("hex")}`));

@@ -40,7 +40,10 @@ export type WebhookChange = z.infer<typeof WebhookChange>;
 export const WebhookSetup = z.object({
   /** The path of the webhook URL. It is served on the API port of every server. */
   path: z.string(),
-  /** The URL under the console's hostname. Missing if the console has no hostname with a valid certificate. */
+  /**
+   * The full webhook URL, which uses the web console's hostname. Missing unless the console has a hostname with a valid
+   * certificate.
+   */
   url: z.string().optional(),
   secret: z.string(),
 });

@@ -47,7 +47,8 @@ function spawnTar(archive: string, output: number | "pipe") {
 }
 
 /**
- * Returns the architecture of an executable, or of the executable in an archive. Returns undefined if it is unknown.
+ * Returns the architecture of the executable in the archive, or undefined if it is unknown. `archive` may also be a
+ * plain executable.
  */
 export async function architectureOfArchive(archive: string): Promise<string | undefined> {
   const fileArchitecture = await architectureOfFile(archive);
@@ -123,8 +124,8 @@ export async function linkOrCopy(from: string, to: string): Promise<void> {
 
 /**
  * Replaces `executable` atomically and durably with a copy of `source`. A hard link would not work: `source` has the
- * data directory's SELinux label, and systemd may not execute files with that label. `beforeRename` runs after the copy
- * is written.
+ * data directory's SELinux label, and systemd is not allowed to execute files with that label. `beforeRename` runs
+ * after the copy is written.
  */
 export async function replaceExecutable(
   executable: string,

@@ -154,13 +154,12 @@ export class UpgradeFiles {
   }
 
   /**
-   * Finishes an installation. The new version calls this at its first start. `isUntried` means that another node on
-   * this host installed the executable. In that case, the copy from `saveRunningExecutable` becomes the previous
-   * executable.
+   * Finishes an installation. The new version calls this at its first start. If another node on this host installed the
+   * executable, the copy from `saveRunningExecutable` becomes the previous executable.
    */
   async completeInstallation(executable: string, version: string, isUntried: boolean): Promise<void> {
-    // Older Wherry releases install the new executable as a hard link to the staged file, so it gets the data
-    // directory's SELinux label. Copy the correct attributes from the previous executable.
+    // Older Wherry releases install the new executable as a hard link to the staged file. The executable then wrongly
+    // has the data directory's SELinux label, so copy the correct attributes from the previous executable.
     if ((await isSameFile(executable, this.stagedPath)) && (await this.readStaged())?.source !== "previous")
       await copyAttributes(this.#previousPath, executable);
     const runningCopy = await readJson(`${this.#runningCopyPath}.json`, ExecutableMetadata);
@@ -184,9 +183,9 @@ export class UpgradeFiles {
   }
 
   /**
-   * Reads the previous version from the metadata file next to the previous executable. Returns undefined once that
-   * metadata has been moved into the installation record. Every release writes the metadata file, whereas older
-   * releases do not write the record.
+   * Returns the previous version if it is not in the installation record yet. Until `recordPreviousVersion` moves it
+   * there, the version is stored in a metadata file next to the previous executable. Every release writes that file,
+   * including older releases that do not write the record.
    */
   async #unrecordedPreviousVersion(): Promise<EarlierVersion | undefined> {
     const metadata = await readJson(`${this.#previousPath}.json`, ExecutableMetadata);
@@ -236,7 +235,7 @@ export class UpgradeFiles {
 
   /**
    * Deletes the staged executable, the copy of the running executable, and every archive whose checksum is not in
-   * `keep`.
+   * `checksumsToKeep`.
    */
   async discardStaged(keep: readonly string[] = []): Promise<void> {
     for (const path of [this.stagedPath, this.#runningCopyPath]) {

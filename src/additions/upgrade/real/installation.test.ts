@@ -203,7 +203,7 @@ function installManually(content: string): void {
   renameSync(`${executable}.new`, executable);
 }
 
-/** Upgrades to 0.3.0 without starting it. If the old version is started again, it runs the shell code `oldBody`. */
+/** Installs 0.3.0, but does not start it. `oldBody` is the shell code that 0.2.0 runs if it is started again. */
 async function upgrade(oldBody = "echo ready now; exec sleep 60"): Promise<void> {
   writeFileSync(executable, fakeWherryScript("0.2.0", oldBody));
   await requestTrial(confirmCommand());
@@ -219,7 +219,10 @@ describe("a version on probation", () => {
     schedule: (ms, action) =>
       ms === probationMs ? { cancel() {} } : realClock.schedule(ms < 10_000 ? 200 : ms, action),
   };
-  /** Starts the new version up to `times` times. Each run counts as a crash, unless `stop` shuts it down cleanly. */
+  /**
+   * Starts the new version `times` times, or until the node switches to another executable. Each run counts as a crash,
+   * unless `endRun` shuts it down cleanly.
+   */
   async function runNewVersion(
     times: number,
     options: Partial<InstallationOptions> = {},
@@ -363,6 +366,8 @@ test("a node on trial ignores an early confirmation from a leader that runs an o
   const clock = { ...realClock, schedule: () => ({ cancel() {} }) };
   const { node } = await startNode("0.3.0", { clock, executable: join(dataDir(), "upgrade/next/wherry") });
   await node.markReady();
+  // An older leader confirms at once. A current leader waits until the node has stayed ready for a while, and then sets
+  // `isSoaked`.
   expect((await node.handle({ type: "confirm", id: "1" })).attempt?.phase).toBe("trying");
   const backup = { node: "s1", path: "/backup", passphraseFile: "/passphrase" };
   await node.handle({ type: "confirm", id: "1", isSoaked: true, backup });

@@ -72,8 +72,8 @@ export class NodeInstallation implements NodeUpgradeHandler {
   }
 
   /**
-   * Call this before the node starts. It continues an upgrade, which may replace the process. Resolves to an exit code
-   * if the node must not start.
+   * Call this before the node starts. If an upgrade is in progress, this method performs its next step, and may replace
+   * the process with another executable. Resolves to an exit code if the node must not start.
    */
   async beforeStart(): Promise<number | undefined> {
     const { dataDir, version, executable, print } = this.#options;
@@ -183,8 +183,8 @@ export class NodeInstallation implements NodeUpgradeHandler {
   }
 
   /**
-   * Stops this process, which is a trial run, if its parent exits. Otherwise it would keep the data directory locked,
-   * and the installed executable could not start.
+   * Shuts down this trial process when its parent exits. An orphaned trial process would keep the data directory
+   * locked, so the installed version could not start.
    */
   #stopWithParent(parent: number): void {
     this.#options.clock.schedule(500, () => {

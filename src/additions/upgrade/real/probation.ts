@@ -21,8 +21,8 @@ import { runTrial } from "./trial.ts";
 export const probationMs = 600_000;
 const crashLimit = 3;
 /**
- * Before a rollback, the previous version is run on trial, to check that it does not crash too. It must stay up for as
- * long as the new version's longest run, plus this margin.
+ * Before a rollback, the previous version gets a trial run, to check that it does not crash in the same way. To pass,
+ * it must stay up this much longer than the new version ever did.
  */
 const trialMarginMs = 5000;
 const readyTimeoutMs = 180_000;
@@ -36,13 +36,13 @@ export type NextAction = "start" | "reexec" | "exit";
 const ProbationState = z.object({
   version: z.string(),
   /**
-   * The crashes so far. `afterMs` is an upper bound on how long the crashed process ran: it is measured from that
-   * process's start to the next start.
+   * The crashes so far. `afterMs` is the time from the start of the crashed process to the start of the next process,
+   * so the crashed process ran for at most that long.
    */
   crashes: z.array(z.object({ afterMs: z.number(), wasReady: z.boolean() })),
   /**
-   * True if the new version failed to start, but the previous version then started in a trial run. The new version gets
-   * one more attempt before it is rolled back.
+   * True once a trial run has shown that the previous version can start, although the new version could not. The new
+   * version then gets one last attempt before it is rolled back.
    */
   previousStarts: z.boolean().optional(),
 });
@@ -200,8 +200,8 @@ export class Probation {
     try {
       rmSync(this.#runMarkerPath, { force: true });
     } catch {
-      // The marker remains, so the next start counts this clean stop as a crash. That cannot cause a rollback, because
-      // a rollback also needs a writable disk.
+      // The marker remains, so the next start counts this clean stop as a crash. That is harmless: the disk is not
+      // writable, so a rollback would fail as well.
     }
   }
 

@@ -9,8 +9,8 @@ import { versionOf, whyNotReplaceable } from "./executable.ts";
 import { UpgradeFiles } from "./files.ts";
 
 /**
- * Stages the previous executable, which means preparing it for installation, and returns its version. `version` is the
- * current version. Throws if the previous executable is missing, or too old for the stored data.
+ * Stages the previous executable for installation, and returns its version. Throws if that executable is missing, or is
+ * too old for the stored data.
  */
 export async function stagePrevious(files: UpgradeFiles, dataDir: string, version: string): Promise<string> {
   const previous = (await files.previousVersion(version))?.version;
@@ -53,8 +53,9 @@ interface RollbackOptions {
 export async function installPrevious(files: UpgradeFiles, { dataDir, version, executable, reason }: RollbackOptions) {
   // Check again, because the server may have started to use a newer storage format since `stagePrevious` ran.
   await throwIfTooOld(files, dataDir, version);
-  // Stage the executable again, because the staged file may be gone. An automatic rollback test-runs the previous
-  // version first, and an older release deletes the file if the leader sends a "discard" request during that run.
+  // Stage the previous executable again, because the staged file may have been deleted. An automatic rollback first
+  // starts the previous version as a test. If that process is an older release and gets a "discard" request from the
+  // leader, it deletes the staged file.
   await files.stage(undefined);
   await files.install(executable, version);
   // Ignore cleanup errors, such as a full disk, because the rollback has already succeeded.

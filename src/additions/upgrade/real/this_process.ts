@@ -1,4 +1,4 @@
-/** Creates the `NodeInstallation`, which performs upgrades on this node, for the running process. */
+/** Creates this process's `NodeInstallation`, the object that upgrades Wherry on this node. */
 import { readFile } from "node:fs/promises";
 import { uptime } from "node:os";
 import { realClock } from "../../../env/real/clock.ts";
@@ -31,8 +31,8 @@ export function installationOfProcess({ whyUpgradeForbidden, ...options }: Proce
 }
 
 /**
- * Returns an ID for the current boot. It includes the start time of PID 1, because a system container shares the
- * kernel's boot ID with its host.
+ * Returns an ID that changes with every reboot. The kernel's boot ID is not enough, because a system container (such as
+ * LXC) shares it with the host and so keeps it across a restart. The ID therefore includes the start time of PID 1.
  */
 async function bootId(): Promise<string> {
   const read = (path: string) => readFile(path, "utf8").catch(() => "");

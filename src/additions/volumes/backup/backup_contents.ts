@@ -26,8 +26,9 @@ export interface BackupEntry {
 export type ItemIdResolver = (label: SnapshotLabel) => string;
 
 /**
- * Returns a function that maps a snapshot to its item's ID. Snapshots from older Wherry releases have no `item` tag, so
- * they get the ID that a later backup used for the same PersistentVolume or workload.
+ * Returns a function that maps a snapshot to its item's ID. A snapshot from an older Wherry release has no `item` tag.
+ * For such a snapshot, the function looks for a later backup of the same PersistentVolume or workload, and uses the ID
+ * from that backup.
  */
 export function createItemIdResolver(
   snapshots: readonly LabelledSnapshot[],

@@ -41,16 +41,16 @@ const DestinationRecord = z.object({
   /** The destination's path or URL. */
   to: z.string(),
   /**
-   * The name of the last scheduled archive, or null after the user has accepted its loss. Manual archives are not
-   * tracked, because users may move them.
+   * The name of the last archive that a scheduled backup wrote. It is null if that archive is missing and the user has
+   * passed --accept-missing. Archives of manual backups are not tracked, because users may move them.
    */
   archive: z.string().nullish(),
   /** The name of the restic repository. Set once the repository has been created. */
   repository: z.string().optional(),
   /**
-   * True if the user has confirmed with `backup schedule --accept-missing` that missing backups were removed on
-   * purpose. The server applies and clears this flag in `checkDestination`. The CLI cannot do that itself, because it
-   * may not have access to the destination directory.
+   * True if the user has run `backup schedule --accept-missing` to confirm that backups were removed on purpose. The
+   * CLI only sets this flag, because it may not have access to the destination. The server's next `checkDestination`
+   * call forgets the missing backups and clears the flag.
    */
   acceptsMissing: z.boolean().optional(),
   /** The retention policy of the last schedule that wrote to this destination. */
@@ -105,8 +105,9 @@ export async function updateDestinationRecord(
 }
 
 /**
- * Returns the name of the last scheduled archive at the destination `to`. Falls back to the schedule's state, because
- * older Wherry releases store the name only there, under the key `file`.
+ * Returns the name of the last scheduled archive at the destination `to`. If the destination's record has no such
+ * entry, reads the key `file` of the schedule's ConfigMap, which is the only place where older Wherry releases stored
+ * the name.
  */
 export async function lastArchive(client: Client, to: string): Promise<string | undefined> {
   const archive = (await findDestinationRecord(client, to))?.archive;
@@ -116,8 +117,9 @@ export async function lastArchive(client: Client, to: string): Promise<string | 
 }
 
 /**
- * Returns the state of the last integrity check of the destination `to`. Falls back to the destination's record, so
- * that changing the schedule does not hide detected corruption.
+ * Returns the result of the last integrity check of the destination `to`. The result is normally in the schedule's
+ * ConfigMap. Otherwise, the copy in the destination's record is used, so that detected corruption is not forgotten when
+ * the schedule changes.
  */
 export async function lastIntegrityCheck(client: Client, to: string): Promise<IntegrityCheckState> {
   const state = (await findConfigMap(client, scheduleObjectRef))?.data;
@@ -136,7 +138,7 @@ export async function addBackupToHistory(client: Client, destination: Destinatio
   const password = await findPassword(client);
   const repository = password === undefined ? undefined : repositoryName(password);
   await updateDestinationRecord(client, destination.name, {
-    // Record only scheduled archives. Their names identify the cluster and schedule that wrote them (`owner`).
+    // Record the archive only if a schedule wrote it. The name of a manual archive has no `owner` part.
     ...(parseBackupName(backup)?.owner === undefined ? {} : { archive: backup }),
     ...(repository !== undefined && (await hasRepository(destination, repository)) ? { repository } : {}),
   });
@@ -202,8 +204,8 @@ function describeLoss(to: string, inspection: Awaited<ReturnType<typeof inspectD
 }
 
 /**
- * Whether `name` is `archive`, or a later archive of the same cluster. A cluster that was restored from a backup may
- * expect an old archive that has since expired, so a later archive is accepted too.
+ * Whether `name` is `archive`, or a later archive of the same cluster. Later archives count because a restored cluster
+ * has an outdated record: the retention policy may already have deleted the archive that the record names.
  */
 function isSameOrLaterArchive(name: string, archive: string): boolean {
   const [found, expected] = [parseBackupName(name), parseBackupName(archive)];

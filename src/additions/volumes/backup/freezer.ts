@@ -9,8 +9,8 @@ export interface Freezer extends PausedContainers {
    * Runs `work` while the containers are paused, and unpauses them afterwards. The containers are also unpaused if this
    * process is killed. If this process hangs, they are unpaused a few seconds after `limitMs`.
    *
-   * Throws without running `work` if a container cannot be paused. Throws after `work` if a container was unpaused too
-   * early. Concurrent calls that share a container run one after another.
+   * Throws without running `work` if a container cannot be paused. If a container was unpaused while `work` was still
+   * running, throws once `work` has finished. Concurrent calls that share a container run one after another.
    */
   whileFrozen<T>(containerIds: readonly string[], limitMs: number, work: () => Promise<T>): Promise<T>;
   /** Unpauses the containers that a previous Wherry process left paused. */

@@ -82,6 +82,7 @@ export class GroupBackup {
   /** Backs up the group, and returns a result for every member. */
   async save(): Promise<JobResult[]> {
     const { resticSlot, supersededSnapshotIds } = this.#context;
+    // The slot is this job's permission to run restic. It limits the number of restic processes on the node.
     await resticSlot.acquire();
     for (const job of this.#group.members)
       await this.#addMember(job).catch((error: unknown) => this.#recordFailure(job, error));
@@ -95,8 +96,9 @@ export class GroupBackup {
     const unneededSnapshotIds = [...this.#createdSnapshots.keys()].filter(
       (id) => !this.#members.some(({ saved }) => saved?.snapshotId === id),
     );
-    // An unneeded snapshot may be tagged as consistent although the capture failed. Remove such snapshots now: if this
-    // backup were interrupted, a restore would trust the tag. Other unneeded snapshots are removed after the backup.
+    // A snapshot gets its consistency tag before the capture is known to have succeeded, so an unneeded snapshot may be
+    // wrongly tagged as consistent. Remove such snapshots now, because a restore would trust the tag if this backup
+    // were interrupted. The other unneeded snapshots are removed after the backup.
     const wronglyTaggedIds = unneededSnapshotIds.filter((id) => this.#createdSnapshots.get(id) !== "inconsistent");
     supersededSnapshotIds.push(...unneededSnapshotIds.filter((id) => !wronglyTaggedIds.includes(id)));
     if (wronglyTaggedIds.length > 0)
@@ -289,8 +291,8 @@ export class GroupBackup {
     const podsAwaitingPost: PodSettings[] = [];
     const runPreCommands = async () => {
       for (const pod of pods) {
-        // If the time budget is used up, the pod's pre-backup command is never started, so skip its post-backup command
-        // too.
+        // If the time budget for commands is used up, `runCommand` does not start the pre-backup command. The pod then
+        // needs no post-backup command.
         const budgetProblem = pod.commands.pre === undefined ? undefined : budget.whyExhausted();
         if (budgetProblem === undefined) podsAwaitingPost.push(pod);
         if (pod.commands.pre !== undefined) await runCommand(this.#effects, pod, "pre", budget, signal);

@@ -43,8 +43,8 @@ export async function inspectHostPath(
   const destination = destinationUrl.startsWith("/") ? await files.resolve(destinationUrl) : destinationUrl;
   if (isWithin(path, dataDir)) return { skipped: `${reasonPrefix} in Wherry's data directory` };
   if (isWithin(path, dockerRoot)) return { skipped: `${reasonPrefix} in Docker's root directory` };
-  // Skip only the destination itself and its restic repositories. Other paths below a destination such as /srv may hold
-  // workload data.
+  // Skip only the destination itself and its restic repositories, not everything below it. If the destination is /srv,
+  // for example, /srv/shop may still hold a workload's data.
   if (path === destination || path.startsWith(`${destination}/wherry-volumes-`))
     return { skipped: `${reasonPrefix} the backup's destination` };
   const kind = await files.kindOf(path);

@@ -82,8 +82,8 @@ export async function maintainDestination(
   const problems: string[] = [];
   const recordProblem = (error: unknown) => void problems.push(describeError(error));
   let check: CheckState = { ...previousCheck };
-  // `unadoptedCount` is the number of backups from earlier schedules. This schedule may delete them only after the user
-  // runs `wherry backup adopt`.
+  // `unadoptedCount` is the number of backups that earlier schedules created. The current schedule may not delete them
+  // until the user runs `wherry backup adopt`.
   let [unadoptedCount, kept] = [0, [] as KeptBackup[]];
   try {
     const password = await findPassword(cluster.client);
@@ -149,8 +149,8 @@ async function openRepository(
   for (const { name: node } of nodes.map(({ metadata }) => metadata)) {
     const timeout = abortAfter(clock, preflightTimeoutMs);
     try {
-      // Check that the node sees the latest archive. Otherwise the node may have a different directory at the
-      // destination's path, with an outdated copy of the repository.
+      // If the destination is a directory, check that the node sees the latest archive in it. A node that does not see
+      // it may have a different directory at the same path, with an outdated copy of the repository.
       const file = to.startsWith("/") ? `${to}/${latestBackup}` : undefined;
       const callOptions = { signal: AbortSignal.any([signal, timeout.signal]) };
       const { hasFile } = await nodeRpc.call(node, preflightOperation, { images: [], file }, callOptions);
@@ -221,8 +221,8 @@ interface ForgetOptions {
 }
 
 /**
- * Runs `restic forget` on the snapshots of expired backups. A snapshot is kept if it is the last copy of its data.
- * Returns the backups that such snapshots belong to.
+ * Runs `restic forget` on the snapshots of expired backups, except for a snapshot that is the last copy of its data.
+ * Returns the expired backups that still have such a snapshot.
  */
 async function forgetExpiredSnapshots(
   { nodeRpc }: VolumeCluster,

@@ -159,6 +159,10 @@ export class NodeBackup {
     ]);
   }
 
+  /**
+   * `forget` names the backups whose snapshots have expired. The last good snapshot of each item is kept, unless the
+   * user has listed its backup in `released`.
+   */
   maintain({ repository: repositoryConfig, check, forget, released, prune }: MaintenanceRequest, signal: AbortSignal) {
     return this.#withRepository(repositoryConfig, signal, async (repository) => {
       if (check !== undefined) await repository.check(check);
@@ -177,8 +181,8 @@ export class NodeBackup {
     // unmounted since the preflight check.
     if (to.startsWith("/") && !(await disk.exists(`${to}/${backup}`)))
       throw new BackupError(describeUnsharedDirectory(nodeName, to));
-    // Detect a missing repository from this command's error. A separate check would take half a second, because each
-    // restic command derives the key again.
+    // If listing the snapshots fails because there is no repository, create it. Checking for the repository first would
+    // cost another half a second, because every restic command derives the key again.
     const snapshots = await repository.snapshots([formatTag]).catch(async (error: unknown) => {
       if (!(error instanceof ResticError && error.code === "NoRepository")) throw error;
       await repository.init();
@@ -193,13 +197,12 @@ export class NodeBackup {
   /**
    * Runs the jobs of each namespace in sequence. The namespaces take turns to run restic.
    *
-   * Volume groups are saved before dumps and images, which are streamed to restic. There are two reasons:
-   * - A dump occupies restic for as long as its command runs.
-   * - A stream cannot be replayed if restic finds a stale lock, so `restic unlock` must run first. Once a group has
-   *   been saved, there is no stale lock, and that extra command is skipped.
+   * Dumps and images are streamed to restic. They wait until the volume groups are saved, for two reasons:
+   * - A dump occupies restic for as long as its command runs, which would delay the groups.
+   * - A stream cannot be retried if restic finds a stale lock, so it normally needs a `restic unlock` first. That extra
+   *   command is skipped after a group has been saved, because no stale lock can be left.
    *
-   * As an exception, if a namespace's backup commands are slow, the images and the dumps of other namespaces do not
-   * wait for its groups.
+   * The exception is a namespace with slow backup commands: only its own dumps wait for its groups.
    */
   async #saveAll(
     request: SaveRequest,
@@ -223,8 +226,8 @@ export class NodeBackup {
       const saveGroups = async () => {
         for (const group of groups.filter((job) => job.namespace === namespace))
           await runJob(async (jobContext) => {
-            // Treat the wait for the namespace's lock like a wait for a pod's command, because a concurrent backup may
-            // hold the lock while it runs a slow command.
+            // A concurrent backup may hold the namespace's lock while it runs a slow command. If the wait is long,
+            // release the restic slot so that other jobs can run.
             const unlock = await jobContext.resticSlot.waitForCommand(lock.acquire(context.signal));
             return new GroupBackup(effects, jobContext, group).save().finally(unlock);
           });

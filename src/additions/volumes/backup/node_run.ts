@@ -28,7 +28,7 @@ export interface NodeBackupContext {
 
 /** The context of one job. */
 export interface JobContext extends NodeBackupContext {
-  /** The job's permission to run restic, which limits the number of restic processes on the node. */
+  /** The job's slot in the queue that limits the number of concurrent restic processes on the node. */
   readonly resticSlot: ResticSlot;
   /** The time budget for the pods' pre-backup and dump commands. */
   readonly budget: CommandBudget;

@@ -90,8 +90,9 @@ export type Jobs = z.infer<typeof Jobs>;
 
 const SaveRequest = Jobs.extend({
   repository: Repository,
-  /** The backup's name, which is the file name of its archive of API objects. */
+  /** The backup's name. This is also the file name of the archive that holds the backup's API objects. */
   backup: z.string(),
+  // The maximum duration of a pod's backup command, such as pg_dump.
   commandLimitMs: z.int().positive().optional(),
   dumpLimitBytes: z.int().positive().optional(),
 });
@@ -159,7 +160,8 @@ export const forgetOperation: Operation<ForgetRequest, null> = {
 const MaintenanceRequest = z.object({
   repository: Repository,
   /**
-   * If set, the repository is verified first. Its data is divided into `parts` parts, and part number `part` is read.
+   * If set, the node verifies the repository first. It reads only a fraction of the data, with `restic check
+   * --read-data-subset=PART/PARTS`.
    */
   check: z.object({ part: z.int().min(1), parts: z.int().min(1).max(256) }).optional(),
   /**
@@ -167,7 +169,10 @@ const MaintenanceRequest = z.object({
    * path and dump is kept.
    */
   forget: z.array(z.string()),
-  /** The backups in `forget` that the user has released for deletion. Even their last good snapshots are removed. */
+  /**
+   * The backups in `forget` that the user has allowed to be deleted completely. Their snapshots are removed even if
+   * they are the last good copy of an item.
+   */
   released: z.array(z.string()).optional(),
   prune: z.boolean(),
 });

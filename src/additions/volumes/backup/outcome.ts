@@ -28,7 +28,8 @@ export const hasFailed = ({ gap }: ItemOutcome): boolean => gap?.cause === "fail
 export const unsavedOutcome = (item: Item, gap: UnsavedReason): ItemOutcome => ({ item, gap, excludes: item.excludes });
 
 export function outcomeOf(item: Item, { saved, problem, skipped, frozenMs, excludes = [] }: JobResult): ItemOutcome {
-  // A node skips a path only if it holds no workload data, such as a system directory. The cause is therefore "system".
+  // A node skips only paths that hold no workload data, such as system directories, so a skipped item gets the cause
+  // "system".
   if (skipped !== undefined) return unsavedOutcome(item, { cause: "system", reason: skipped });
   const isGood = saved !== undefined && saved.consistency !== "inconsistent" && problem === undefined;
   const gap = isGood ? undefined : ({ cause: "failed", reason: problem ?? "its node gave no reason" } as const);

@@ -13,8 +13,8 @@ import type { UnsavedReason } from "./outcome.ts";
 /** The administrator's options, from `backup now` or from the schedule. */
 export interface BackupSettings {
   /**
-   * Whether to back up bind mounts. A schedule from an older Wherry release lacks this field, and does not back them
-   * up.
+   * Whether to back up bind mounts. Undefined for a schedule that an older Wherry release created. Such a schedule does
+   * not back up bind mounts.
    */
   readonly bindMounts?: boolean | undefined;
   readonly commandLimitMs?: number | undefined;
@@ -79,8 +79,8 @@ function storageJob(item: Item, statuses: ItemStatuses): StorageJob {
       project: imageVolume.project,
       service: imageVolume.service,
     },
-    // If a directory that had data is now empty, its disk may not be mounted. That cannot happen to a directory that
-    // Wherry provisioned, so such a directory is allowed to be empty.
+    // Treat it as an error if a directory that had data is now empty, because its disk may not be mounted. A directory
+    // that Wherry provisioned is never such a mount point, so it is allowed to become empty.
     mustHaveFiles: hadData && metadata.annotations?.[volumeAnnotations.provisionedBy] === undefined,
   };
 }

@@ -23,7 +23,7 @@ export interface PreflightOptions extends VolumeCluster {
 /** The reason why a node cannot back up anything. */
 export interface NodeProblem {
   readonly problem: string;
-  /** True if the node lacks restic or cannot access the destination. */
+  /** True if retrying cannot help, because the node lacks restic, cannot access the destination or must be upgraded. */
   readonly needsSetup: boolean;
 }
 
@@ -45,8 +45,8 @@ export async function checkNode(options: PreflightOptions, name: string, images:
     const resultWithImages = await requestPreflight(options, name, images);
     // Return if the check succeeded, or if the node needs setup, which a retry cannot fix. Other failures are retried.
     if (resultWithImages.nodeProblem?.needsSetup !== false) return resultWithImages;
-    // Retry without images. On a node with an older Wherry release, one bad image fails the whole request, which must
-    // not prevent the volumes from being saved.
+    // Try again without asking about images. A node with an older Wherry release fails the whole request if it has a
+    // problem with one image, but it can still back up its volumes.
     const resultWithoutImages = images.length === 0 ? resultWithImages : await requestPreflight(options, name, []);
     if (resultWithoutImages.nodeProblem?.needsSetup === false && clock.monotonicMs() < deadlineMs) continue;
     // If the node responds now, the first failure may have been temporary, so request the images once more.

@@ -41,8 +41,8 @@ export function describeProgress(progress: TransferReport): string {
 }
 
 /**
- * Formats one line about an item that the backup saved or failed to save. `gap` is the reason why the item has no good
- * snapshot.
+ * Formats one line about an item that the backup saved or failed to save. `gap` is set if the item was not saved or was
+ * saved inconsistently, and gives the reason.
  */
 export function describeOutcome({ item, saved, gap, excludes, frozenMs = 0 }: ItemOutcome): string {
   if (saved === undefined) return `${item.title}: NOT SAVED: ${gap?.reason}`;

@@ -28,8 +28,8 @@ export type Repository = z.infer<typeof Repository>;
 export const defaultMemoryLimitBytes = 512 * 1024 * 1024;
 
 /**
- * Returns the repository's directory name, which is derived from the password. If a cluster loses its password and
- * generates a new password, it therefore starts a new repository.
+ * Returns the repository's directory name. The name is derived from the password, so a cluster that has to replace a
+ * lost password automatically starts a new repository.
  */
 export function repositoryName(password: string): string {
   return `wherry-volumes-${createHash("sha256").update(password).digest("hex").slice(0, 8)}`;

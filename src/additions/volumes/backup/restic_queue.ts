@@ -47,15 +47,18 @@ export class Mutex {
 }
 
 /**
- * How long a job keeps its restic lock while it waits for a pod's backup command. A pre-backup command may lock a
- * database until restic has finished, so the job should not have to queue again afterwards. Most commands finish within
- * this time.
+ * While a job waits for a backup command in a pod, it keeps its restic lock for this long. Most commands finish within
+ * this time, so the job can run restic without queueing again. That matters because a pre-backup command may leave a
+ * database locked until restic has finished.
  */
 const commandGraceMs = 15_000;
 
 export interface ResticLocks {
   readonly main: Mutex;
-  /** The lock that a slow dump takes instead of `main`, so that a pod cannot block other jobs indefinitely. */
+  /**
+   * A job with a slow database dump switches from `main` to this lock, so that the dump cannot block other jobs
+   * indefinitely.
+   */
   readonly slowDump: Mutex;
 }
 

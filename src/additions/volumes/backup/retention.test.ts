@@ -133,8 +133,8 @@ test.each(Array.from({ length: 16 }, (_, seed) => seed))(
     const outcomes: Record<string, Outcome> = {};
     const oldFormatNights = randomBelow(10);
     for (let night = 0; night < 40; night++) {
-      // An outcome persists for several nights, like an outage. A dump or an image cannot be inconsistent, so it fails
-      // instead.
+      // Each night, at most one item gets a new outcome. The other items keep theirs, so a failure can last several
+      // nights. A dump or an image cannot be inconsistent, so it fails instead.
       const item = items[randomBelow(12)];
       const choices = ["good", "good", "failed", "failed", "inconsistent", "excluded", "absent"] as const;
       const nextOutcome = choices[randomBelow(seed % 2 === 0 ? 5 : 7)] ?? "good";

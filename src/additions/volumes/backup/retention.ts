@@ -86,8 +86,8 @@ export function backupsKeptBeyondPolicy(
     retainedNames.add(backup);
     kept.set(backup, { backup, reason, namespace });
   };
-  // Without the list of snapshots, the last good backups are unknown. In that case, the `whyContentsUnknown` loop below
-  // keeps every backup that may have data.
+  // If the snapshots cannot be listed, it is unknown which backups are good, so skip the series. The
+  // `whyContentsUnknown` loop below then keeps every backup that may have data.
   const series = contents.snapshots === undefined ? [] : seriesOf(backups);
   for (const one of series)
     for (const name of one.tracksSpecificVolume ? [] : retainedGoodBackups(one, backups, policy))
@@ -102,7 +102,8 @@ export function backupsKeptBeyondPolicy(
   return backups.flatMap((backup) => {
     const found = kept.get(backup.name);
     if (found === undefined) return [];
-    // Releasing a backup deletes all of it, so the reason must name everything that would be lost.
+    // The user reads the reason before deciding to release the backup. It must therefore name every item whose last
+    // copy is in this backup, not just the first one found.
     const otherRetainedNames = new Set([...retainedNames].filter((name) => name !== backup.name));
     const seriesOnlyInBackup = withoutOverlaps(
       series.filter((one) => isLastCopy(backup, one, backups, otherRetainedNames)),
@@ -156,9 +157,9 @@ function readBackups(names: readonly string[], contents: DestinationContents): B
 }
 
 /**
- * Returns all series in the backups. The first series that needs a backup supplies the reason for keeping it, so the
- * simplest series come first. Series keyed by item ID precede those of a specific claim or volume, and single items
- * precede groups.
+ * Returns all series in the backups, simplest first. Series keyed by item ID precede those of a specific claim or
+ * volume, and single items precede groups. The order matters because the reason for keeping a backup is taken from the
+ * first series that needs it.
  */
 function seriesOf(backups: readonly Backup[]): Series[] {
   const series = new Map<string, Series>();
@@ -194,9 +195,11 @@ function stateIn({ byKey }: Backup, { keys }: Series): BackupEntry["state"] | un
 }
 
 /**
- * Applies the retention policy to the good backups of the series, and returns the retained names. For example, "keep 7"
- * keeps seven good backups, however many failed in between. Backups taken after the item was deleted also count towards
- * the seven, so that the backups of a deleted PVC expire normally.
+ * Applies the retention policy to the good backups of the series, and returns the names of those to keep. For example,
+ * "keep 7" keeps seven good backups, however many failed in between.
+ *
+ * Once the item has been deleted, each new backup takes one of the seven places although it does not contain the item.
+ * Otherwise, the backups of a deleted PVC would never expire.
  */
 function retainedGoodBackups(series: Series, backups: readonly Backup[], policy: RetentionPolicy): string[] {
   const lastAttemptIndex = backups.findIndex((backup) => stateIn(backup, series) !== undefined);
@@ -277,9 +280,9 @@ function whyContentsUnknown({ name, hasKeyFile }: Backup, { files, manifests, sn
  * Returns the IDs of the snapshots that can be deleted along with the `expired` backups. `snapshots` must be sorted
  * oldest first.
  *
- * The last good snapshot of an item is kept unless it is of an image or its backup is released.
- * `backupsKeptBeyondPolicy` normally keeps such a backup from expiring, but a user or an older Wherry release may have
- * deleted its archive anyway.
+ * An item's last good snapshot is never returned, unless the item is an image or the user has released the backup. This
+ * is a second safeguard. `backupsKeptBeyondPolicy` already keeps such a backup from expiring, but a user or an older
+ * Wherry release may have deleted its archive.
  */
 export function expiredSnapshots(
   snapshots: readonly Snapshot[],

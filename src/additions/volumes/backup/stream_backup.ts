@@ -25,8 +25,8 @@ export interface StreamEffects extends CommandEffects {
 
 const defaultDumpLimitBytes = 1024 ** 4;
 /**
- * How much of a dump to buffer before starting restic. The node limits the number of restic processes, so a dump
- * command that hangs early would otherwise block other jobs.
+ * How much of a dump is buffered before restic starts. A node runs only a limited number of restic processes. Without
+ * the buffer, a dump command that hangs at the start would occupy one of them and block other jobs.
  */
 const headBytes = 1024 * 1024;
 
@@ -64,7 +64,7 @@ export async function saveDump(effects: StreamEffects, run: JobContext, job: Dum
       throw new BackupError(
         `the dump command of pod ${pod.name} printed nothing: make it write the dump to standard output, and check every command of a pipeline`,
       );
-    // Acquire the slot again, because `waitForCommand` releases it if the command is slow. This wait does not count
+    // Acquire `resticSlot` again, because `waitForCommand` releases it if the command is slow. This wait does not count
     // against the time budget.
     await budget.waitWithoutCharging(resticSlot.acquire());
     const content = (async function* () {

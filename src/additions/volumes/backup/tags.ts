@@ -13,14 +13,14 @@ export const Consistency = z.enum(["snapshot", "frozen", "unused", "inconsistent
 export type Consistency = z.infer<typeof Consistency>;
 
 const commonFields = {
-  /** The name of the backup, which is also the file name of its archive of API objects. */
+  /** The name of the backup. The archive file that holds the backup's API objects has the same name. */
   backup: z.string(),
   node: z.string(),
   /** The stable ID of the volume, path, dump or image. Absent in snapshots from older Wherry releases. */
   item: z.string().optional(),
 };
 
-/** The decoded tags of a snapshot. */
+/** A snapshot's "label" is all of its tags, parsed into one object. It is unrelated to Kubernetes labels. */
 export const SnapshotLabel = z.discriminatedUnion("kind", [
   z.object({
     kind: z.literal("volume"),
@@ -46,7 +46,10 @@ export const SnapshotLabel = z.discriminatedUnion("kind", [
   }),
   /** The output of a pod's dump command, as one file. `pod` is "NAMESPACE/NAME". */
   z.object({ kind: z.literal("dump"), ...commonFields, pod: z.string() }),
-  /** An image, as one file in the format of `docker save`. `image` is the tag that it is loaded under. */
+  /**
+   * An image, as one file in the format of `docker save`. `image` is the name that the image gets when it is loaded
+   * into Docker.
+   */
   z.object({ kind: z.literal("image"), ...commonFields, image: z.string(), imageId: z.string() }),
 ]);
 export type SnapshotLabel = z.infer<typeof SnapshotLabel>;

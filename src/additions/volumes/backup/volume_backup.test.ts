@@ -274,7 +274,10 @@ class TestCluster {
     return (await readManifest(directoryDestination(this.disk, "/backups"), backup, password))?.items ?? failIfCalled();
   }
 
-  /** Advances the clock by one second at a time until `condition` holds. */
+  /**
+   * Polls until `condition` is true. Once the backup has logged its first step, each poll also advances the clock by
+   * one second.
+   */
   async advanceUntil(condition: () => boolean | Promise<boolean>): Promise<void> {
     for (; !(await condition()); await Bun.sleep(1)) if (this.steps.length > 0) this.clock.advance(1000);
   }

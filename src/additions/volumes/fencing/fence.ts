@@ -238,8 +238,8 @@ export class Fence {
   async #runPass(): Promise<void> {
     if (this.#isIdle()) return;
     const { pods } = this.#options;
-    // Ignore a failure, so that leases are renewed even if Docker does not respond. `#shouldArm` arms no further volume
-    // until the existing pods have been discovered.
+    // Ignore a failure, so that leases are renewed even if Docker does not respond. This is safe, because no volume is
+    // newly armed until the discovery has succeeded (see `#shouldArm`).
     await this.#withTimeout(pods.discoverExisting()).catch(() => undefined);
     const names = new Set([...this.#cachedHeldVolumeNames, ...this.#leases.keys(), ...pods.volumeNames()]);
     const heldVolumes = (await Promise.all([...names].map((name) => this.#renewLease(name)))).filter(
@@ -355,8 +355,8 @@ export class Fence {
   }
 
   /**
-   * Stops the pods whose volume has moved to another node, and then stops tracking them. The guard kills such pods too,
-   * but only if their volume is armed.
+   * Stops the pods whose volume has moved to another node, and removes them from `pods`. This cannot be left to the
+   * guard, because the guard kills only the pods of armed volumes.
    */
   #stopPodsOfMovedVolumes(): void {
     const { pods, runtime, log } = this.#options;

@@ -16,11 +16,11 @@ export interface FencedPod {
   readonly uid: string;
   readonly epochs: Epochs;
   /**
-   * The pod's running sandboxes. Empty after a restart of Wherry, if the pod was restored from the guard's state and
-   * its sandboxes have not been discovered yet.
+   * The pod's running sandboxes. The set is briefly empty after Wherry restarts, because the pod is first loaded from
+   * the guard's state, and `discoverExisting` finds its sandboxes only later.
    */
   readonly sandboxIds: Set<string>;
-  /** Whether the pod has a cgroup that the guard can freeze. Assumed to be true until `checkFreezer` has run. */
+  /** Whether the pod has a cgroup that the guard can freeze. Assumed to be true until `updateCanFreeze` has run. */
   canFreeze: boolean;
 }
 
@@ -78,7 +78,7 @@ export class FencedPods {
 
   /**
    * Adds a sandbox to the pod. If the pod is already tracked, it keeps its original epochs and `epochs` is ignored.
-   * This is because all sandboxes of a pod share one cgroup, so they can only be fenced together.
+   * Epochs are tracked per pod, because all sandboxes of a pod share one cgroup and can only be frozen together.
    */
   addSandbox(uid: string, epochs: Epochs, sandboxId: string): void {
     this.getOrAdd(uid, epochs).sandboxIds.add(sandboxId);

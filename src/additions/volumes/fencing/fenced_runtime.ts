@@ -41,8 +41,8 @@ export function fencedRuntime(runtime: ContainerRuntime, options: FencedRuntimeO
       const volumeNames = await fencedVolumesOf(config.pod).catch(() => []);
       if (volumeNames.length === 0) return runtime.createPodSandbox(config);
       await fencedPods.discoverExisting();
-      // A volume's epoch increases whenever the volume moves to another node. Storing the epochs lets the fence detect
-      // a later move.
+      // Record the volumes' epochs in a sandbox label. An epoch increases whenever its volume moves to another node, so
+      // the fence can use the label to detect a later move.
       const epochs = await fence.acquire(volumeNames);
       const labels = { ...config.labels, [epochsLabel]: formatEpochs(epochs) };
       // Always pass limits, even empty ones, so that the pod gets a parent cgroup that the guard can freeze.
@@ -70,6 +70,7 @@ export function fencedRuntime(runtime: ContainerRuntime, options: FencedRuntimeO
     async exec(id, execOptions) {
       await options.paused?.untilUnpaused(id);
       return runtime.exec(id, execOptions).catch(async (error: unknown) => {
+        // The container may have been paused since the check above. If it is paused now, wait and retry.
         const thawed = options.paused?.untilUnpaused(id);
         if (thawed === undefined) throw error;
         await thawed;

@@ -1,6 +1,7 @@
 /**
- * The interface to the fencing guard: a separate process that keeps running if Wherry exits. It freezes pods once this
- * node's lease on their replicated volume expires. An "order" gives the guard one pod's deadline. See DESIGN.md.
+ * The interface to the fencing guard, a separate process that keeps running if Wherry exits. The guard freezes a pod
+ * when this node's lease on the pod's replicated volume expires. For each such pod, Wherry sends the guard an "order",
+ * which specifies when to freeze the pod. See DESIGN.md.
  */
 
 /** If the guard stops feeding the watchdog, the watchdog resets the host after this time. */
@@ -26,7 +27,9 @@ export interface Guard {
    * host has rebooted since.
    */
   readInheritedOrders(): Promise<readonly GuardOrder[] | undefined>;
-  /** Whether the pod has a parent cgroup that the guard can freeze. Its sandbox must have started. */
+  /**
+   * Whether the pod has a parent cgroup that the guard can freeze. Call this only after the pod's sandbox has started.
+   */
   canFreeze(podUid: string): Promise<boolean>;
   /**
    * Replaces the orders, and thaws the pods that no longer have an order. Starts the guard if it is not running.

@@ -46,10 +46,11 @@ function willStandbyTakeOver(
 }
 
 /**
- * Returns the other pods that are expected to reach the node before `groupVolumes`, in order of arrival.
+ * Returns the pods whose volumes are expected to reach the node before `groupVolumes` do, in order of arrival.
  *
- * The order depends only on the replication state in the PersistentVolumes, so it is the same for every group. Each
- * group leaves room for the groups ahead of it, so concurrent moves never rely on the same free capacity.
+ * A group must leave capacity on the node for these pods, so that two concurrent moves never count on the same free
+ * capacity. This works because every group computes the same order, which depends only on the replication state in the
+ * PersistentVolumes.
  */
 export function expectedPods(
   objects: ClusterObjects,
@@ -79,7 +80,8 @@ export function expectedPods(
   });
   if (earlierVolumes.length === 0) return [];
   const claimKeys = earlierVolumes.flatMap(({ volume }) => claimKeyOf(volume) ?? []);
-  // `workloadsOf` also covers a pod that was deleted and not yet replaced, by using its controller's pod template.
+  // `workloadsOf` includes pods that were deleted and not yet replaced. It derives them from their controllers' pod
+  // templates.
   return workloadsOf(objects)
     .flatMap((workload) => {
       const indexOf = (claim: string) => claimKeys.indexOf(`${workload.namespace}/${claim}`);

@@ -99,13 +99,13 @@ export class Placement {
       arrivingNames.push(`${workload.name} in ${workload.namespace}`);
     }
     const claims = group.items.flatMap(({ claim }) => claim?.metadata.name ?? []);
-    // Wherry creates an "image volume" (a Docker volume) for each VOLUME instruction in a Compose service's image. One
-    // plugin pins the pod to the node that has these volumes. Skip that plugin, because the volumes move with the
-    // group.
+    // Wherry creates an "image volume" (a Docker volume) for each VOLUME instruction in a Compose service's image. The
+    // ComposeImageVolumes plugin pins the pod to the node that has these volumes now. Skip that plugin, because the
+    // volumes move with the group.
     const hasImageVolumes = group.items.some(({ kind }) => kind === "image-volume");
     const filterPlugins = this.#plugins.filter(({ name }) => !hasImageVolumes || name !== "ComposeImageVolumes");
-    // Retry the workloads that do not fit after placing the others, because one workload may have a pod affinity to
-    // another.
+    // Place the workloads in several rounds. A workload with a pod affinity may fit only after another workload has
+    // been placed. Give up if a round places nothing.
     for (let unplaced = withoutReplacedPods(group.workloads); unplaced.length > 0; ) {
       const failed: { readonly workload: Workload; readonly reason: string }[] = [];
       for (const workload of unplaced) {

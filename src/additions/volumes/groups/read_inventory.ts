@@ -1,5 +1,6 @@
 /**
- * Reads the API objects from which `takeInventory` lists the cluster's data (volumes, host paths and their workloads).
+ * Reads the API objects that `takeInventory` needs. The inventory lists where the cluster's data is stored (volumes and
+ * host paths), and which workloads use that data.
  */
 import type { Client } from "../../../client/client.ts";
 import { daemonSetKind } from "../../../kinds/apps/daemon_set.ts";
@@ -13,8 +14,8 @@ import { podKind } from "../../../kinds/core/pod.ts";
 import type { InventoryInput } from "../../inventory/inventory.ts";
 
 /**
- * Reads the inventory's objects from one namespace, or from all namespaces. Reading one namespace is enough to group
- * its volumes, because a pod can only use PVCs in its own namespace.
+ * Reads the inventory's objects from one namespace, or from all namespaces. A pod can only use PVCs in its own
+ * namespace, so one namespace's objects are enough to find out which of its volumes are used together.
  */
 export async function readInventoryInput(client: Pick<Client, "listAll">, namespace?: string): Promise<InventoryInput> {
   const scope = namespace === undefined ? {} : { namespace };

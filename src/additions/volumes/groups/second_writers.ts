@@ -33,8 +33,9 @@ export interface Writer {
 }
 
 /**
- * Whether the workload may write to its volumes. Idle workloads (those that normally have no pod) do not count, except
- * for CronJobs. Otherwise, if a CronJob was saved between runs, its next run would look like a new writer.
+ * Whether the workload may write to its volumes. An idle workload, such as a scaled-down Deployment, has no pod and
+ * does not count. A CronJob always counts, because a CronJob that was saved between two runs would otherwise be
+ * mistaken for a new writer when it next runs.
  */
 function mayWrite({ name, pod, isIdle }: Workload): boolean {
   return (!isIdle || name.startsWith("cronjob/")) && pod?.metadata.deletionTimestamp === undefined;

@@ -42,7 +42,10 @@ const healthOperation: Operation<object, NodeHealth> = {
 };
 
 const timeoutMs = 3000;
-/** How long a successful restic check is cached, because alerts request the report every 30 s. */
+/**
+ * How long a successful restic check is cached. Without the cache, restic would run every 30 s, when alerts request the
+ * report.
+ */
 const resticRecheckMs = 10 * 60_000;
 
 interface HealthSources {

@@ -61,9 +61,9 @@ export async function takeGroupHold(api: Api, members: readonly Omit<MemberToHol
 }
 
 /**
- * Releases the hold on every volume in the group, which lets the pods start again. Do not call this while the operation
- * has changed only some of the volumes. Releasing them one by one is safe, because a pod waits until all of its volumes
- * are released.
+ * Releases the hold on every volume in the group, which lets the pods start again. Do not call this if the operation is
+ * half done, with some volumes changed and others not. The holds can safely be released one by one, because a pod waits
+ * until all of its volumes are released.
  */
 export async function releaseGroup(api: Api, volumeNames: readonly string[], operation: string): Promise<void> {
   for (const volumeName of volumeNames) await releaseHold(api, volumeName, operation);

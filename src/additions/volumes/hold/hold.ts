@@ -1,7 +1,7 @@
 /**
- * Takes and releases a hold on a volume, and stops its pods. A hold is an annotation on the PersistentVolume that
- * prevents pods from using it during an operation such as a move or a restore. Every function is safe to repeat after a
- * crash.
+ * Takes and releases holds on volumes, and stops the pods that use a held volume. A hold is an annotation on a
+ * PersistentVolume. It prevents pods from using the volume during an operation such as a move or a restore. Every
+ * function is safe to repeat after a crash.
  */
 import type { Client } from "../../../client/client.ts";
 import { markFormatInUse } from "../../../client/stored_formats.ts";
@@ -49,8 +49,9 @@ export function holdAnnotations(request: HoldRequest, nowMs: number): Record<str
 }
 
 /**
- * Holds the volume, and then stops its pods. When this resolves, no container uses the volume until `releaseHold`. If a
- * pod must not be stopped, this throws before changing anything. After any other failure, the volume may stay held.
+ * Puts a hold on the volume, and then stops its pods. After this resolves, no container uses the volume until
+ * `releaseHold` is called. If one of the pods cannot be stopped safely, this throws before changing anything. After any
+ * other failure, the hold may remain.
  */
 export async function holdVolumeAndStopPods(
   cluster: VolumeCluster,

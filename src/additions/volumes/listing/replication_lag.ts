@@ -23,7 +23,10 @@ export interface NonHolderCopy {
   readonly ageMs?: number | undefined;
   /** The age of the node's newest snapshot of this volume alone, regardless of the other volumes in the group. */
   readonly ownAgeMs?: number | undefined;
-  /** Leftover data from when this node was the holder. Set only if the node failed to move that data aside. */
+  /**
+   * Set if the node is a former holder and failed to move its old data out of the way. Gives the location of that data
+   * and the cause of the failure.
+   */
   readonly stranded?: { readonly path: string; readonly reason: string } | undefined;
 }
 
@@ -53,8 +56,8 @@ export async function readReplicationLagMs(reader: StatusReader, volume: Volume)
     ({ ageMs }) => ageMs,
     () => {
       const recordedMs = copyAgeMs(record, reader.clock.now());
-      // The standby is unreachable, so use the volume's replica record. The holder sets the record's `copiedAt` only
-      // after replication has stalled for `stallMs`. If `copiedAt` is unset, the lag is therefore at most `stallMs`,
+      // The standby is unreachable, so estimate the lag from the volume's record. The holder sets `copiedAt` only after
+      // replication has stalled for `copyStallTimeoutMs`. Without `copiedAt`, the lag is therefore at most that time,
       // plus the time spent waiting for the standby.
       return recordedMs !== undefined && record.copiedAt === undefined ? stallMs + timeoutMs : recordedMs;
     },
@@ -62,8 +65,9 @@ export async function readReplicationLagMs(reader: StatusReader, volume: Volume)
 }
 
 /**
- * Queries the node for copies that the volumes' records may not list. This covers two kinds of volume: those whose
- * holder is not ready, and those that failed over from this node. Returns undefined if the node does not respond.
+ * Queries the node for its copy of each volume whose holder is not ready, or that has failed over from this node. The
+ * node may have such a copy even if the volume's record does not list it. Returns undefined if the node does not
+ * respond.
  */
 export async function readNonHolderCopies(
   reader: StatusReader,

@@ -115,10 +115,10 @@ async function checkGroup(cluster: VolumeCluster, volume: Volume, nodeName: stri
     const verb = canMove ? "move" : "adopt";
     const command =
       item.volume && `wherry volume ${verb} ${volumeArguments(item.volume)} ${canMove ? "--to" : "--node"} ${nodeName}`;
-    // `wherry volume move` would reject the group after the adoption, so the user must move the group first. Require
-    // this only if the move can succeed, which takes two conditions:
-    // - This volume's data is still at its old location.
-    // - The move would not write to the directory that is being adopted.
+    // The adoption would split the group across nodes, and `wherry volume move` rejects a split group. So ask the user
+    // to move the group first, but only if that move can succeed:
+    // - This volume's data must still be at its old location.
+    // - The move must not write to the directory that is being adopted.
     const shouldMoveGroupFirst =
       canMove &&
       locationOf(volume)?.nodeName === pinnedNode &&

@@ -7,7 +7,7 @@ import { labels } from "../../../node/container/names.ts";
 import { createVolume, ensureClaim } from "../../../node/image_volumes/records.ts";
 import type { ImageVolume } from "../../wherry_api/storage/image_volumes.ts";
 
-/** The label on a Docker volume that contains the owning cluster's UID. */
+/** The key of the Docker volume label whose value is the UID of the cluster that owns the volume. */
 export const clusterLabel = labels.cluster;
 
 /**

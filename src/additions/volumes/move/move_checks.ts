@@ -49,8 +49,8 @@ export async function readGroup(client: Client, volume: Volume): Promise<Pick<Gr
 }
 
 /**
- * Returns the node that has the volume or host path, and that its pods must therefore run on. Returns undefined if
- * every node can reach the storage.
+ * Returns the node on which the volume or host path is stored. Pods that use it must run on that node. Returns
+ * undefined if every node can reach the storage.
  */
 export const pinnedNodeOf = ({ volume, node }: Item): string | undefined =>
   volume === undefined ? node : nodeOfVolume(volume);

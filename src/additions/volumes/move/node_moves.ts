@@ -68,9 +68,9 @@ const abandonAfterMs = 3_600_000;
 const moveRejectedError = (message: string) => new StatusError(409, "MoveRefused", message);
 
 /**
- * Returns the staging directory, which is normally next to the volume's directory. For an "image volume" (a Docker
- * volume for an image's VOLUME instruction), it is in Docker's root directory, because only Docker may add entries to
- * its `volumes` directory.
+ * Returns the staging directory, which is normally next to the volume's directory. The exception is an "image volume":
+ * a Docker volume that was created for an image's VOLUME instruction. An image volume is staged in Docker's root
+ * directory, because only Docker may add entries to the `volumes` directory.
  */
 function stagingDirectoryOf(path: string, volume: Volume): string {
   const base = imageVolumeOf(volume) === undefined ? parentOf(path) : parentOf(parentOf(parentOf(path)));
@@ -181,8 +181,11 @@ export class NodeMoves {
   }
 
   /**
-   * Streams data to the target node. "live" is the first pass. The second pass is either "unchanged" (a file list)
-   * followed by "changes", or "all" (a new full copy).
+   * Streams one part of the copy to the target node:
+   * - "live": all files, for the first pass.
+   * - "unchanged": the list of files that have not changed since the first pass.
+   * - "changes": the files that have changed since the first pass.
+   * - "all": all files again, if the second pass cannot copy only the changes.
    */
   async *#read({ volumeName, id, part }: Attempt & { readonly part: DownloadPart }, signal: AbortSignal): ByteStream {
     const copier = await this.#options.loadCopier();
@@ -242,7 +245,7 @@ export class NodeMoves {
     const { directories } = this.#options;
     await this.#clearStaging(metadata.name, staging);
     await directories.create(staging);
-    // A volume for a container image's VOLUME path gets no size limit, because its declared capacity is a placeholder.
+    // An image volume gets no size limit, because its declared capacity is only a placeholder.
     if (imageVolumeOf({ metadata }) !== undefined) return;
     await directories.setQuota(staging, integerValue(parseQuantity(spec.capacity?.storage ?? "0")));
   }
@@ -257,7 +260,7 @@ export class NodeMoves {
     try {
       await this.#recreateStaging(volume, staging);
       await copier.extract(staging, download("live"), context.signal);
-      // Sync now, so that there is less to sync while the pods are stopped.
+      // Flush the files to disk now, so that less data must be flushed while the pods are stopped.
       await copier.sync(staging, context.signal);
     } catch (error) {
       await this.#clearStaging(volumeName, staging);
@@ -353,8 +356,9 @@ export class NodeMoves {
       );
     const group = isSource && move.id !== undefined ? `move-${move.id}` : undefined;
     const path = isSource ? move.fromPath : move.toPath;
-    // The PersistentVolume points at the other node. For a Docker volume, store a version that points at this node
-    // instead, because `wherry undelete` re-creates the volume where the trashed data is.
+    // The trash entry includes the PersistentVolume, which points at the other node. For an image volume, change the
+    // stored PersistentVolume to point at this node, because `wherry undelete` re-creates an image volume on the node
+    // that has the trashed data.
     const dockerVolumeRecord = imageVolumeOf(volume);
     await trash.put({
       path,

@@ -33,8 +33,8 @@ export function withLocation(volume: Volume, { nodeName, path }: Location) {
   const annotations = imageVolume && { [imageVolumeKey]: JSON.stringify({ ...imageVolume, node: nodeName }) };
   copy.metadata.annotations = { ...copy.metadata.annotations, ...annotations };
   const provisionedLocation = localPathLocation(volume);
-  // If the directory's name changes, turn the volume into a statically provisioned one. The provisioner could not clean
-  // it up, because the provisioner deletes a directory only if it still has its generated name.
+  // The local-path provisioner deletes only directories that still have their generated name. If the name changes, the
+  // provisioner can no longer clean up the volume, so convert it to a statically provisioned volume.
   if (provisionedLocation !== undefined && lastSegment(provisionedLocation.path) !== lastSegment(path)) {
     delete copy.metadata.annotations?.[volumeAnnotations.provisionedBy];
     copy.metadata.finalizers = copy.metadata.finalizers?.filter((each) => each !== localPathFinalizer);
@@ -44,8 +44,8 @@ export function withLocation(volume: Volume, { nodeName, path }: Location) {
 }
 
 /**
- * Updates the volume's location. It throws if `isOwnHold` returns false for the stored volume, which means that another
- * command has released or changed the hold.
+ * Updates the volume's location. Before each write, `isStillHeldByCaller` checks that no other command has released or
+ * changed the caller's hold. Throws if that check fails.
  */
 export async function relocate(
   client: Client,
@@ -63,9 +63,9 @@ export async function relocate(
       const { namespace, name } = volume.spec.claimRef ?? {};
       const locationAnnotation = copy.metadata.annotations?.[imageVolumeKey];
       if (locationAnnotation === undefined || name === undefined) return;
-      // Also update the PVC's copy of the location annotation. Only Docker volumes (created for an image's VOLUME
-      // instruction) have this annotation. The two writes need not be atomic, because the node name on the PVC is used
-      // only during a restore.
+      // A volume that was created for a Dockerfile's VOLUME path also records its node in an annotation, and its PVC
+      // has a copy of that annotation. Update the copy too. The two writes need not be atomic, because only a restore
+      // reads the node name from the PVC.
       const patch = { metadata: { annotations: { [imageVolumeKey]: locationAnnotation } } };
       await client
         .patch(persistentVolumeClaimKind, { namespace, name }, "application/merge-patch+json", patch)

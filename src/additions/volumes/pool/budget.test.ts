@@ -68,8 +68,8 @@ test("replication continues when disk space is low, but stops just before pods w
   });
 });
 
-// The columns are the case, the usage that btrfs counts, the size of the files, and the expected quota. btrfs counts
-// more than the file size after overwrites, so the quota allows for this overhead.
+// Each row is [title, usage that btrfs counts, total size of the files, expected quota]. After files have been
+// overwritten, btrfs counts more bytes than the files contain, so the quota allows for this overhead.
 test.each([
   ["it is less than half full", 40, 40, 100],
   ["its files need room for future overwrites", 64, 64, 132],

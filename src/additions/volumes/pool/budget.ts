@@ -99,13 +99,14 @@ export function planBudget(input: BudgetInput): Budget {
   const { space, volumes, disk, headroomBytes, incomingBytes = 0 } = input;
   const growable = disk === undefined ? 0 : growableBytes(disk);
   const [availableBytes, capacityBytes] = [space.freeBytes + growable, space.totalBytes + growable];
-  // Even a full volume needs space, because an overwrite after a snapshot takes new blocks.
+  // Each volume may grow to its size limit. Count at least a quarter of that limit even for a full volume, because
+  // overwriting snapshotted data allocates new blocks.
   const demandBytes = volumes.reduce(
     (sum, each) => sum + Math.max(each.sizeBytes - each.usedBytes, each.sizeBytes / 4),
     0,
   );
-  // Cap the reserve, because volume sizes are only limits and may add up to more than the disk. The reserve just has to
-  // absorb writes while copies are being deleted to free more space.
+  // Do not reserve the entire demand, because the volumes' size limits may add up to more than the disk. If space runs
+  // low, the node deletes copies, so the reserve only has to absorb writes until that is done.
   const reserveBytes = Math.min(demandBytes, Math.max(headroomBytes, capacityBytes / 20), capacityBytes / 2);
   const deficitBytes = disk === undefined ? 0 : diskDeficitBytes(disk, urgentMarginFraction);
   const unmetDeficitBytes = deficitBytes - Math.max(0, space.freeBytes - minPoolFreeBytes(input));

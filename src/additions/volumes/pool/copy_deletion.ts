@@ -55,8 +55,8 @@ export async function deleteRedundantCopy(options: CopyDeletionOptions, minBytes
     const candidate = await candidateOf(options, volume, record).catch(logFailure(volume));
     if (candidate !== undefined) candidates.push(candidate);
   }
-  // Start with the volumes that this node serves, because they lose the least: the next transfer must be a full one,
-  // but the standby still has its copy.
+  // Try the volumes that this node holds first, because deleting a holder's snapshot does the least harm. At worst the
+  // next transfer must send the full volume, and the standby keeps its copy meanwhile.
   const isHolderThisNode = ({ record }: Candidate) => record.holder === nodeName;
   candidates.sort((a, b) => Number(isHolderThisNode(b)) - Number(isHolderThisNode(a)) || b.bytes - a.bytes);
   for (const candidate of candidates) {
@@ -81,11 +81,12 @@ async function candidateOf({ pool, nodeName }: CopyDeletionOptions, volume: stri
  */
 async function deleteHolderSnapshot({ pool, clock, log }: CopyDeletionOptions, candidate: Candidate, minBytes: number) {
   const { volume, record, copies, bytes } = candidate;
-  // Keep the snapshots while replication is working. That is the case if the state is "Protected" and `copiedAt` is
-  // unset; the holder sets `copiedAt` only when replication stalls.
+  // Keep the snapshots while replication is working, which means that the state is "Protected" and has not stalled.
+  // Despite its name, `copiedAt` is set only during a stall.
   if (record.state === "Protected" && record.copiedAt === undefined) return false;
-  // Delete the newest snapshot first, because the oldest one is the base for the next incremental transfer. Also, the
-  // oldest snapshot's exclusive size can only be measured once no newer snapshot shares its blocks.
+  // Delete the newest snapshot first, because the oldest is the base for the next incremental transfer. `bytes` is the
+  // space that only the oldest snapshot uses. It is too low while newer snapshots share that snapshot's blocks, so it
+  // is compared with `minBytes` only when one snapshot is left.
   const snapshotToDelete = copies.length > 1 || bytes >= minBytes ? copies.at(-1) : undefined;
   if (snapshotToDelete === undefined || clock.now() - snapshotToDelete.takenAtMs < minAgeMs) return false;
   await pool.deleteSnapshot(volume, snapshotToDelete.name);
@@ -103,8 +104,8 @@ async function deleteStandbyCopy(
   const { client, clock, pool, log, nodeName } = options;
   const { volume, record, copies, bytes } = candidate;
   if (bytes < minBytes) return false;
-  // Delete this node's snapshots only if the holder responds and has an intact copy of the newest one. Otherwise they
-  // may contain data that exists nowhere else.
+  // Delete this node's snapshots only if the holder responds, reports no damage, and also has this node's newest
+  // snapshot. Otherwise this node's snapshots may contain data that exists nowhere else.
   const holderStatus = await readCopyStatus(options, record.holder, volume);
   const isRedundant =
     holderStatus.damage === undefined && holderStatus.copies.some(({ id }) => id === copies.at(-1)?.id);

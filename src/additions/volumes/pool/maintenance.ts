@@ -31,9 +31,9 @@ const scrubCheckMs = 60_000;
 const scrubRetryMs = 3_600_000;
 const repeatWarningMs = 600_000;
 /**
- * How often a node without a pool checks whether one has been created. The interval can be long, because the node also
- * wakes up when the cluster gets its first replicated volume. The only other way to get a pool is a restore, which is
- * rare.
+ * How often a node without a pool checks whether it has one now. The interval can be long, because the wait ends early
+ * as soon as the cluster has a replicated volume. The timer matters only in the rare case that a restore creates the
+ * pool.
  */
 const noPoolCheckMs = 600_000;
 

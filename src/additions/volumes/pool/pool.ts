@@ -95,7 +95,10 @@ export interface Pool {
    */
   unsupportedReason(): Promise<string | undefined>;
 
-  /** Sets the kubelet's eviction thresholds. The image file stops growing before the disk's free space nears them. */
+  /**
+   * Tells the pool the kubelet's eviction thresholds, so that the image file stops growing before it would trigger pod
+   * evictions.
+   */
   setEvictionLimits(limits: EvictionLimits): void;
   /**
    * Grows the image file if the pool is running out of space, and returns the resulting space. Throws "NoSpace" if the
@@ -134,8 +137,8 @@ export interface Pool {
   /** Sets the volume's size limit. Writes beyond it fail with EDQUOT. Snapshots do not count towards it. */
   setLimit(volume: string, limitBytes: number): Promise<void>;
   /**
-   * Raises the quota by the space that btrfs wastes on partly overwritten extents, so that files can use all of
-   * `sizeBytes`. Cheap if little has changed.
+   * Sets the btrfs quota so that the volume can hold `sizeBytes` of files. The quota must be higher than that, because
+   * btrfs still counts the whole of an extent that was partly overwritten. The call is cheap if little has changed.
    */
   adjustQuota(volume: string, sizeBytes: number): Promise<void>;
   /** Returns the volume's space usage, which may lag behind the latest writes by 30 s. */
@@ -195,8 +198,8 @@ export interface Pool {
   clone(volume: string, snapshot: string, options: { keepAs: string; limitBytes: number }): Promise<void>;
   /**
    * Preserves the data as the snapshot `keepAs` and then deletes the data subvolume, so that nothing is left to mount.
-   * It does nothing if there is no data. Like `clone`, it throws "Nested" if the data contains a subvolume, whose files
-   * would be lost.
+   * Does nothing if there is no data. Like `clone`, it throws "Nested" if the data contains a nested subvolume, because
+   * the snapshot would not include that subvolume's files.
    */
   convertDataToSnapshot(volume: string, keepAs: string): Promise<void>;
 

@@ -29,8 +29,8 @@ async function* streamOf(bytes: Uint8Array, failure?: Error) {
 }
 
 /**
- * Registers the tests. They share the two pools from `nodes`, which must start uninitialized, and each test uses its
- * own volume. `smallNode` must return a pool on a partition of at most 256 MiB.
+ * Registers the tests. `nodes` must return two pools that start uninitialized. All tests share these pools, and each
+ * test uses its own volume. `smallNode` must return a pool on a partition of at most 256 MiB.
  */
 export function poolContract(
   nodes: () => readonly [PoolUnderTest, PoolUnderTest],

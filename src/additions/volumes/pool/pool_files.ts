@@ -15,7 +15,8 @@ export function poolFiles({ dataDir, poolPath }: PoolLocation) {
   return {
     root: poolPath ?? `${dataDir}/pool`,
     image: `${dataDir}/${poolImageName}`,
-    // The file that stores the pool's ID outside the pool, so that a missing or swapped pool is detected.
+    // This file holds a copy of the pool's ID. It is outside the pool, so that a missing or swapped pool can be
+    // detected.
     expectedIdFile: `${dataDir}/pool-id`,
   };
 }

@@ -35,8 +35,8 @@ export function poolStoragePlugin(options: PoolStorageOptions): StoragePlugin {
   async function checkMountable(name: string): Promise<void> {
     // A read without a resourceVersion is linearizable, so it sees any move to another node that has already started.
     const volume = await client.get(persistentVolumeKind, { name });
-    // `record` is the volume's replication state. `hold` is set while an operation, such as a restore, blocks pods from
-    // using the volume. Both are stored in annotations.
+    // The replica record is the volume's replication state. A hold blocks pods from using the volume during an
+    // operation such as a restore. Both are stored in annotations.
     const [record, hold] = [replicaRecordOf(volume), holdOf(volume)];
     const problem = hold === undefined ? whyNotMountable(record, nodeName) : describeHold(hold);
     if (problem !== undefined) throw new VolumeError(name, problem);
@@ -45,7 +45,8 @@ export function poolStoragePlugin(options: PoolStorageOptions): StoragePlugin {
         name,
         `its data is missing from the pool of node ${nodeName}. Run "wherry volume promote" if a standby has a copy, or "wherry restore"`,
       );
-    // The epoch increases whenever the volume changes nodes, so a higher epoch on disk means that `record` is outdated.
+    // The epoch increases whenever the volume changes nodes, so a higher epoch on disk means that the replica record is
+    // outdated.
     const epoch = (await pool.readEpoch(name)) ?? 0;
     if (epoch > (record?.epoch ?? 0))
       throw new VolumeError(
@@ -74,8 +75,8 @@ export function poolStoragePlugin(options: PoolStorageOptions): StoragePlugin {
         throw error;
       }
       const fsGroup = fsGroupOf(pod);
-      // Default to OnRootMismatch, as local-path does. Databases refuse to start if their files become group-writable
-      // on every start.
+      // Default to OnRootMismatch, as local-path does, so that the permissions are changed only once. Some databases
+      // fail to start if their files are made group-writable again.
       const { fsGroupChangePolicy = "OnRootMismatch" } = pod.spec.securityContext ?? {};
       if (fsGroup !== undefined && !readOnly && !isAlreadyInUse)
         await files.applyFsGroup(pool.dataPath(name), fsGroup, fsGroupChangePolicy === "OnRootMismatch");

@@ -1,8 +1,10 @@
 /**
- * The provisioner for the `replicated` storage class. It creates, expands and deletes the volumes whose holder (the
- * node that serves them) is this node. The "pool" is a node's btrfs file system for replicated volumes. A "record" is a
- * volume's replication state, which is stored in an annotation of its PersistentVolume. The "epoch" is a counter that
- * increases whenever the volume changes nodes.
+ * The provisioner for the `replicated` storage class. It creates, expands and deletes the volumes that this node
+ * serves. Terms:
+ * - Holder: the node that serves a volume.
+ * - Pool: a node's btrfs file system for replicated volumes.
+ * - Record: a volume's replication state, stored in an annotation of its PersistentVolume.
+ * - Epoch: a counter that increases whenever a volume's holder changes.
  */
 
 import type { Client } from "../../../client/client.ts";
@@ -91,8 +93,8 @@ export function runProvisioner(options: ProvisionerOptions, signal: AbortSignal)
     const [claim, volume, deletedVolume] = [claims.byKey(key), volumes.byKey(key), deletedElsewhere.get(key)];
     if (claim !== undefined) await (awaitsProvisioningOnNode(claim, nodeName) ? provision : expand)(options, claim);
     else if (deletedVolume !== undefined) {
-      // Skip the move to the trash if the UID has changed. The volume has then been undeleted, so this node's snapshots
-      // are needed again.
+      // If a PersistentVolume with the same name but a new UID exists, `wherry undelete` has re-created the volume.
+      // This node's snapshots are then needed again, so do not move them to the trash.
       if (volume === undefined || volume.metadata.uid === deletedVolume.metadata.uid)
         await moveToTrash(options, deletedVolume);
       deletedElsewhere.delete(key);

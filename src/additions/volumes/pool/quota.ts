@@ -7,8 +7,8 @@
 /** The maximum overhead that is exempt from the size limit, as a multiple of the volume's size. */
 const maxOverheadFactor = 2;
 /**
- * The quota includes an allowance for future overwrites. The allowance is capped at a tenth of the volume's size, but
- * the cap is never less than this value.
+ * The quota includes an allowance for future overwrites. The allowance is capped at a tenth of the volume's size or at
+ * this value, whichever is larger.
  */
 const minAllowanceCapBytes = 32 * 2 ** 20;
 

@@ -32,8 +32,8 @@ export interface SnapshotGroup {
   /** The group's other replicated volumes on the same holder. */
   readonly otherMembers: readonly SnapshotMember[];
   /**
-   * The display names of the group's unreplicated volumes, host paths, and volumes on other nodes. A snapshot cannot
-   * include them.
+   * The display names of the group's storage that a snapshot cannot include: unreplicated volumes, host paths, and
+   * volumes on other nodes.
    */
   readonly excludedDisplayNames: readonly string[];
   /** All replicated volumes in the namespace, including those outside the group. */

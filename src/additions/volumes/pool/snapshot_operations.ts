@@ -11,7 +11,10 @@ import { type GroupSnapshotDependencies, snapshotTogether } from "../replication
 import { capacityBytesOf } from "./claim_checks.ts";
 import { PoolError, type Snapshot, snapshotPrefixes } from "./pool.ts";
 
-/** The name prefixes of snapshots that a user took, and of snapshots that preserve replaced data. */
+/**
+ * `userPrefix` marks the snapshots that a user took. `keptPrefix` marks the snapshots that Wherry takes before it
+ * overwrites a volume, for example in a rollback.
+ */
 const { user: userPrefix, kept: keptPrefix } = snapshotPrefixes;
 
 const VisibleSnapshot = z.object({
@@ -20,7 +23,10 @@ const VisibleSnapshot = z.object({
   path: z.string(),
   /** The ID of the "snapshot set": the snapshots of several volumes that were taken at the same instant. */
   set: z.string().optional(),
-  /** True if the volume was snapshotted only because its pods also use the PVC that the user specified. */
+  /**
+   * True if the user did not ask for this volume. It was added to the set because a pod mounts it together with the
+   * requested PVC.
+   */
   wasTakenAlong: z.boolean().optional(),
 });
 export type VisibleSnapshot = z.infer<typeof VisibleSnapshot>;

@@ -1,9 +1,10 @@
 /**
- * Rolls a group of volumes (all the volumes that the same pods use) back to snapshots from the same instant.
+ * Rolls a group of volumes back to snapshots from the same instant. The group's "members" are all the volumes that the
+ * same pods use, and the "holder" is the node that serves them.
  *
- * Before any data is replaced, each volume gets a "hold": an annotation that keeps pods from using it. The holds stay
- * until either all volumes are rolled back or all have their previous data again. Each hold names the snapshot that
- * preserves the volume's previous data. The "holder" is unrelated to holds: it is the node that serves the volumes.
+ * Before any data is replaced, each volume gets a "hold": an annotation that keeps pods from using it. Each hold names
+ * the snapshot that preserves the volume's previous data (`keepAs`). The holds are removed once the rollback has either
+ * completed or been undone for all volumes.
  */
 import { describeError } from "../../../env/log.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
@@ -28,8 +29,8 @@ export interface RollbackResult {
   /** The name of the snapshot that preserves the data from before the rollback. */
   readonly keptAs: string;
   /**
-   * Why the standby node does not have the rolled-back data yet. Undefined if the data has arrived there. Until then, a
-   * failover would undo the rollback.
+   * Why the rolled-back data has not reached the standby node yet, or undefined if it has. As long as the standby lacks
+   * that data, a failover would undo the rollback.
    */
   readonly replicationProblem: string | undefined;
 }

@@ -1,7 +1,7 @@
 /**
- * The replication controller, which runs on the leader. It reconciles groups: sets of replicated volumes that the same
- * pods use. It applies the decisions of `planGroup` (which node stores the standby copy, and when to fail over) and
- * `planPod` (which pods to delete).
+ * The controller for replicated volumes. It runs on the leader. It reconciles groups: sets of replicated volumes that
+ * the same pods use. It applies the decisions of `planGroup` (which node stores the standby copy, and when to fail
+ * over) and `planPod` (which pods to delete).
  *
  * A "record" is a volume's replication state, which is stored in an annotation of its PersistentVolume. Its `holder` is
  * the node that serves the volume, and its `epoch` increases whenever the holder changes.
@@ -36,8 +36,8 @@ export interface ReplicaControllerOptions extends Omit<ObserverOptions, "informe
 }
 
 /**
- * The resync interval. A resync is needed because no watch event reports a change of the Raft members, and because
- * unrelated pods can use up a standby node's capacity.
+ * The interval at which every group is reconciled again. This catches two changes that do not trigger a reconcile: a
+ * change in Raft membership, and unrelated pods using up a standby node's capacity.
  */
 const resyncMs = 30_000;
 const retryMs = 100;
@@ -97,7 +97,7 @@ export async function runReplicaController(options: ReplicaControllerOptions, si
 
   /**
    * Whether the informer cache has the latest version of every volume in the group. This check is needed because the
-   * plan depends on all of the group's replica records, but a compare-and-swap checks only the record that it writes.
+   * plan depends on all of the group's records, but a compare-and-swap checks only the record that it writes.
    */
   const isCacheCurrent = async (members: readonly GroupMember[]) => {
     const latest = await Promise.all(members.map(({ name }) => client.get(persistentVolumeKind, { name })));

@@ -18,8 +18,8 @@ export interface CopyRow {
   /** The path on the node at which the replaced data can be read. */
   readonly path?: string | undefined;
   /**
-   * Why the node cannot convert its outdated data to a snapshot. Set only on a node that used to serve the volume. Such
-   * data is called "stranded".
+   * Why the data is "stranded". After a volume moves, its previous node normally converts the outdated data to a
+   * snapshot. The data is stranded if that conversion fails.
    */
   readonly problem?: string | undefined;
 }

@@ -15,9 +15,10 @@ import { poolStorage } from "../trash/trash.ts";
 import type { NodeContext } from "./node_context.ts";
 
 /**
- * Handles a volume that is missing from the API: moves this node's copies to the trash, but only if another node has
- * the volume in its trash. A missing PersistentVolume alone does not prove a deletion, because the cluster store may
- * have been restored or re-created, and this copy may be the last one. Returns true if there is nothing left to do.
+ * Handles a volume that is missing from the API. Moves this node's standby copy to the trash, but only if another node
+ * has the volume in its trash, which proves that the volume was deleted. A missing PersistentVolume is not proof: the
+ * cluster store may have been restored or re-created, and this copy may then be the last one. Returns false if the copy
+ * stays for lack of proof, and true otherwise.
  */
 export async function trashIfDeleted(context: NodeContext, name: string): Promise<boolean> {
   const { pool, client, nodeName } = context;

@@ -16,8 +16,9 @@ export interface GroupSnapshotDependencies {
   /** The kubelet's directory of pods. */
   readonly podsDir: string;
   /**
-   * Whether the pod is fenced: frozen because the node's lease on the volume expired. The containers of a fenced pod
-   * are not paused, because Docker could not resume them on cgroups v1.
+   * Whether the pod is fenced, which means that its cgroup is frozen because the node's lease on the volume expired. If
+   * all pods are fenced, the snapshots are taken without a Docker pause, because Docker could not unpause their
+   * containers on cgroups v1.
    */
   readonly isFenced?: (podUid: string) => boolean;
 }

@@ -44,9 +44,9 @@ export interface ReplicaGroup extends Pick<Group, "items" | "workloads"> {
 }
 
 /**
- * Returns the volumes that must change nodes together with the given volume. They are found from the workloads that use
- * them, and from the `group` field of each volume's replica record (an annotation). The workloads alone are not enough,
- * because a failover deletes the pods.
+ * Returns the volumes that must change nodes together with the given volume. Two volumes belong together if a workload
+ * uses both, or if the `group` field of a replica record links them. The field is needed because a failover deletes the
+ * pods, which may be the only other link between the volumes.
  */
 export function replicaGroupOf(inventory: readonly Item[], volumeName: string): ReplicaGroup {
   const groups = groupsOf(inventory).map((group) => {
@@ -85,16 +85,19 @@ export function whyPinnedElsewhere({ items }: Pick<Group, "items">, nodeName: st
 }
 
 /**
- * Returns the volumes that are snapshotted and copied together with the given volume, sorted by name. Returns undefined
- * if any volume is not ready: its group or standby differs, or its state is Promoting or Conflict. Nothing may be
- * copied then, because copying only some volumes would overwrite the standby's last consistent set of copies.
+ * Returns the volumes that are snapshotted and copied together with `subject`, including `subject`, sorted by name.
+ *
+ * Returns undefined if any of them is in the state Promoting or Conflict, or has a different group or standby than
+ * `subject`. The caller must then copy nothing, because copying only some volumes would overwrite the standby's last
+ * consistent set of copies.
  */
 export function volumesCopiedWith(
   subject: GroupMember,
   find: (name: string) => Volume | undefined,
 ): GroupMember[] | undefined {
   const { group, holder, standby } = subject.record;
-  // An older Wherry release drops `group` from the records that it writes. Such volumes are copied alone.
+  // A volume whose record has no `group` is copied alone. This also happens after an older Wherry release has rewritten
+  // the record, because that release drops the field.
   const members = (group ?? [subject.name])
     .flatMap((name) => (name === subject.name ? subject : (toGroupMember(find(name)) ?? [])))
     .filter((member) => member === subject || (member.record.holder === holder && member.record.group !== undefined));

@@ -1,7 +1,8 @@
 /**
- * A volume's lineage records which replication snapshots ("copies") its current data descends from. A copy in the
- * lineage is just an older state of the data. Any other copy may contain writes that exist nowhere else. The lineage is
- * stored on the same file system as the data, so the two stay consistent if the disk is restored from an older image.
+ * A volume's lineage records the replication snapshots ("copies") from which its current data descends. A copy in the
+ * lineage is just an older state of the data. A copy outside the lineage may contain writes that exist nowhere else.
+ * The lineage is stored on the same file system as the data, so restoring the disk from an older image rolls both back
+ * together.
  */
 import { z } from "zod";
 import type { Pool } from "../pool/pool.ts";
@@ -9,8 +10,9 @@ import type { Copy } from "./snapshot_names.ts";
 
 export const Lineage = z.object({
   /**
-   * Each span is an unbroken series of snapshots in one epoch (the period between two changes of the volume's node).
-   * The spans are sorted oldest first, and the times are those in the snapshots' names.
+   * Each span is an unbroken series of snapshots in one epoch. A new epoch starts whenever the volume moves to another
+   * node. The spans are sorted oldest first. `fromMs` and `toMs` are the timestamps in the names of the span's first
+   * and last snapshots.
    */
   spans: z.array(z.object({ epoch: z.number(), fromMs: z.number(), toMs: z.number() })),
   /**

@@ -19,8 +19,8 @@ export interface NodeContext {
   readonly events: Pick<EventRecorder, "report">;
   snapshotTogether(specs: readonly SnapshotSpec[]): Promise<Snapshot[]>;
   /**
-   * Returns the timestamp for the next "round" (a set of replication snapshots taken at one instant). The result is the
-   * current time, increased if necessary to exceed both `afterMs` and all earlier results.
+   * Returns the timestamp for the next "round" (a set of replication snapshots taken at one instant). This is normally
+   * the current time. It is always later than `afterMs`, and later than every timestamp returned before.
    */
   nextRoundTimeMs(afterMs: number): number;
   /** Whether a container on this node uses the volume, or is about to. */

@@ -11,7 +11,9 @@ import type { Lineage } from "./lineage.ts";
 import { parseCopyName } from "./snapshot_names.ts";
 
 export interface PoolState {
-  /** The volume's epoch as this node last recorded it in the epoch marker, a file in the pool. */
+  /**
+   * The last epoch that this node recorded for the volume. It is stored in the pool, in a file called the epoch marker.
+   */
   readonly epoch?: number | undefined;
   readonly hasData: boolean;
   readonly copies: readonly unknown[];
@@ -44,9 +46,9 @@ export function describeDisagreement(record: ReplicaRecord, nodeName: string, po
 }
 
 /**
- * Returns a conflict message if another node's copy is newer than the holder's data. This happens, for example, after
- * the holder's disk was restored from an older image. An older copy is never a conflict, because any writes that only
- * that copy has are preserved in a snapshot.
+ * Returns a conflict message if another node's copy is newer than the holder's data, for example because the holder's
+ * disk was restored from an older image. An older copy is never a conflict: if it contains writes that the holder
+ * lacks, they are preserved in a snapshot.
  */
 export function describeNewerCopy(
   holder: {
@@ -79,8 +81,8 @@ export function planNode(record: ReplicaRecord, nodeName: string, pool: PoolStat
   if (pool.epoch === undefined || pool.epoch > record.epoch) return "nothing";
   const hasDataOrCopies = pool.hasData || pool.copies.length > 0;
   if (pool.epoch < record.epoch && hasDataOrCopies) return "step down";
-  // Keep a former standby's copy until the new standby is up to date, because until then there may be no other copy. Up
-  // to date means that the state is Protected and `copiedAt`, which marks stalled copying, is unset.
+  // A former standby may have the only copy, so keep that copy until the new standby is up to date. The new standby is
+  // up to date if the state is Protected and copying has not stalled (`copiedAt` is set only during a stall).
   const isReplaced = record.standby !== nodeName && record.state === "Protected" && record.copiedAt === undefined;
   return isReplaced && hasDataOrCopies ? "remove copies" : "nothing";
 }

@@ -1,10 +1,10 @@
 /**
  * The part of volume replication that runs on every node. It watches each volume's replica record (the replication
- * state in its annotation), executes what `planNode` decides, and handles replication requests from other nodes.
- *
- * A volume's "holder" is the node that serves it, and its "standby" is the node that stores its copy. The "pool" is a
- * node's btrfs file system for replicated volumes. A former holder's data is "stranded" if it contains nested btrfs
- * subvolumes, because it then cannot be preserved as a snapshot.
+ * state in its annotation), executes what `planNode` decides, and handles replication requests from other nodes. Terms:
+ * - A volume's "holder" is the node that serves it, and its "standby" is the node that stores its copy.
+ * - The "pool" is a node's btrfs file system for replicated volumes.
+ * - A node that stops being the holder preserves its data as a snapshot. That is impossible if the data contains nested
+ *   btrfs subvolumes. Such data is "stranded".
  */
 import { runController, syncedOrAborted } from "../../../client/controller.ts";
 import type { Informer } from "../../../client/informer.ts";
@@ -66,9 +66,7 @@ export class NodeReplicas {
    * transfer from or to a dead node does not delay a failover.
    */
   readonly #taskAborts = new Map<string, AbortController>();
-  /**
-   * The volumes whose old data cannot be preserved as a snapshot, and for which a DataStranded event has been reported.
-   */
+  /** The volumes for which a DataStranded event has already been reported. */
   readonly #reportedAsStranded = new Set<string>();
   /**
    * The epoch in which each volume's record was last checked against the data on the other nodes. The epoch increases
@@ -141,9 +139,9 @@ export class NodeReplicas {
   }
 
   /**
-   * Whether the node may renew its lease on this volume. Returns false if replication is overdue but the record still
-   * says that the standby is up to date. The lease then expires and the volume's pods are frozen, which limits the
-   * writes that a failover can lose.
+   * Whether this node may renew its lease on the volume. Returns false if the standby's copy is too old, but the record
+   * does not show that yet. A failover could then lose too many writes. Without renewal, the lease expires and the
+   * volume's pods are frozen, so they stop writing.
    */
   mayRenewLease(name: string): boolean {
     const volume = this.#volumes.get(undefined, name);
@@ -152,16 +150,16 @@ export class NodeReplicas {
   }
 
   /**
-   * Whether automatic failover may be enabled for the volume. True only after this process has delivered a fresh copy.
-   * An older copy may be far behind, because pods keep writing while Wherry is stopped.
+   * Whether automatic failover may be enabled for the volume. This process must first have sent a fresh copy to the
+   * standby. A copy from before Wherry's restart may be far behind, because pods keep writing while Wherry is stopped.
    */
   mayEnableFailover(name: string): boolean {
     return this.#senders.get(name)?.hasFreshCopy === true;
   }
 
   /**
-   * Throws if any node's data contradicts the record. The other nodes are queried once after each change of the holder
-   * or restart of this process.
+   * Checks that the volume is safe to mount, and throws if any node's data contradicts the record. After a successful
+   * check, the next one is needed only when the holder changes or this process restarts.
    */
   async beforeMount(volume: Volume): Promise<void> {
     const { client, nodeName, pool } = this.#context;
@@ -295,8 +293,8 @@ export class NodeReplicas {
       return existingSender.step(members, signal);
     for (const { name } of members) this.#senders.delete(name);
     for (const { name, record } of members) {
-      // Treat an unreadable pool as empty, so that the sender still runs and marks the volume as Behind (without a
-      // current copy).
+      // Treat an unreadable pool as empty, so that the sender still runs. The sender then sets the volume's state to
+      // Behind, which means that the standby has no current copy.
       const state = await this.#poolState(name).catch((): PoolState => ({ hasData: false, copies: [] }));
       if (planNode(record, context.nodeName, state) === "conflict") return this.#changeRole(name, state);
       if (state.hasData) await ensureEpochMarker(context, name, record.epoch);

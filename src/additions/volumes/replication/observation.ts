@@ -1,9 +1,9 @@
 /**
- * The input and output types of the replication planner in plan.ts. The input describes a group of replicated volumes
- * (those that the same pods use) and the cluster's nodes. The holder is the node that serves a volume, and the standby
- * stores its copy.
- *
- * A "record" is a volume's replication state, which is stored in an annotation of its PersistentVolume.
+ * The input and output types of the replication planner in plan.ts. The input describes one group and the cluster's
+ * nodes.
+ * - A "group" is a set of replicated volumes that the same pods use. Its volumes are its "members".
+ * - The "holder" is the node that serves a volume, and the "standby" is the node that stores a copy.
+ * - A "record" is a volume's replication state. It is stored in an annotation of the PersistentVolume.
  */
 import type { ReplicaRecord, ReplicationParameters } from "../../../kinds/storage/replicated.ts";
 import type { CopyStatus } from "./operations.ts";
@@ -24,8 +24,8 @@ export interface NodeState {
   /** How long the node has been cordoned or not ready. */
   readonly unavailableForMs: number;
   /**
-   * Why the group's workloads cannot run on the node, ignoring whether it is cordoned or not ready. Undefined if they
-   * can.
+   * Why the group's workloads cannot run on the node, or undefined if they can. Being cordoned or not ready does not
+   * count as a reason here.
    */
   readonly unschedulableReason: string | undefined;
   /** How long `unschedulableReason` has been set. */
@@ -45,7 +45,10 @@ export interface MemberState extends VolumeRecord {
    * the holder node.
    */
   readonly isOnHold: boolean;
-  /** The value that `record.group` should have, according to the current workloads. */
+  /**
+   * The names of the volumes that belong in this volume's group, according to the current workloads. This is the
+   * desired value of `record.group`.
+   */
   readonly wantedGroup: readonly string[] | undefined;
 }
 
@@ -63,8 +66,8 @@ export interface Observation {
    */
   readonly toleratesServerFailure: boolean;
   /**
-   * The status of each copy, by node and then by volume. A node is listed only after a "query" plan has asked for it.
-   * The value is "unreachable" if the node did not respond.
+   * The status of each copy, by node and then by volume. A node is listed only after the planner has requested its
+   * status by returning a "query" plan. The value is "unreachable" if the node did not respond.
    */
   readonly statuses: ReadonlyMap<string, ReadonlyMap<string, CopyStatus> | "unreachable">;
 }

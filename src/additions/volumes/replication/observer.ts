@@ -1,7 +1,7 @@
 /**
- * Watches the cluster for the replication controller, and builds the input of `planGroup` for each group of replicated
- * volumes (those that the same pods use). A group's holder is the node that serves it, and its standby is the node that
- * stores its copy.
+ * Watches the cluster for the replication controller, and builds the input of `planGroup` for each group. A group is a
+ * set of replicated volumes that the same pods use. The "holder" node serves the group, and the "standby" node stores a
+ * copy of it.
  */
 import type { Client } from "../../../client/client.ts";
 import type { Informer } from "../../../client/informer.ts";
@@ -56,8 +56,8 @@ interface History {
   /** Whether the holder has enabled automatic failover, which is called "arming" the volume. */
   readonly isArmed: boolean;
   /**
-   * When the holder armed the volume. Set only if this leader observed the change. The holder was still running then,
-   * so any failure happened later.
+   * When this leader saw `isArmed` change to true, or undefined if it never did. Only a running holder can arm a
+   * volume, so the holder cannot have failed before this time.
    */
   readonly armedAtMs: number | undefined;
   /** The time since which each node has been unable to run the group's workloads, by node name. */
@@ -76,10 +76,7 @@ export class Observer {
   readonly #histories = new Map<string, History>();
   readonly #readyUnknownSinceMs = new Map<string, number>();
   readonly #unavailableSinceMs = new Map<string, number>();
-  /**
-   * The monotonic time at which each deleted Node became unreachable. If the Node was still reachable, this is the time
-   * of its deletion.
-   */
+  /** For each deleted Node, the monotonic time at which it became unreachable or was deleted, whichever came first. */
   readonly #deletedNodeLostAtMs = new Map<string, number>();
 
   /** Calls `enqueue` for each volume whose plan may have changed. */
@@ -203,9 +200,9 @@ export class Observer {
 
   #memberState(member: GroupMember, { items, workloads, members }: ReplicaGroup): MemberState {
     const { name, volume, record } = member;
-    // Keep the group as it is in two cases:
-    // - No workload uses the volumes. They were written together, so they still belong together.
-    // - All pods are terminating. They stop in any order, so the last pod must not redefine the group.
+    // A group normally follows the workloads that use its volumes. It keeps its current members in two cases:
+    // - No workload uses the volumes. Their data was written together, so the volumes still belong together.
+    // - All pods are terminating. Otherwise the group would shrink to the volumes of whichever pod stops last.
     const wantedMembers = workloads.every(({ pod }) => pod?.metadata.deletionTimestamp !== undefined)
       ? members
       : (groupOfVolume(items, name)?.items ?? []).flatMap((item) => toGroupMember(item.volume) ?? []);
@@ -257,6 +254,10 @@ export class Observer {
     return Math.max(observedForMs, nowMs - (timeMs(readyConditionOf(node)?.lastTransitionTime) ?? nowMs));
   }
 
+  /**
+   * Estimates the time since the node failed, including the delay until the failure was detected. The estimate never
+   * reaches back past a volume's `armedAtMs`.
+   */
   #sinceFailureMs(nodeName: string, lostForMs: number, { members }: ReplicaGroup): number {
     const armedForMs = members.flatMap((member) => this.#elapsed(this.#historyOf(member).armedAtMs) ?? []);
     return Math.min(lostForMs + this.#options.failureDetectionMs(nodeName), ...armedForMs);

@@ -17,15 +17,15 @@ export const CopyStatus = z.object({
   hasData: z.boolean(),
   /** Whether the node's trash has the deleted volume. */
   inTrash: z.boolean(),
-  /** The replication snapshots, oldest first. Each contains every write that is older than its `ageMs`. */
+  /** The replication snapshots ("copies"), oldest first. A copy includes all writes made more than `ageMs` ago. */
   copies: z.array(z.object({ name: z.string(), id: z.string(), ageMs: z.number().optional() })),
-  /** The age of the newest copy, which contains every write older than this. Absent if there is no copy. */
+  /** The `ageMs` of the newest copy. Absent if there is no copy. */
   ageMs: z.number().optional(),
-  /** Snapshots that preserve data that a failover or a rollback replaced. */
+  /** Snapshots of the data as it was before a failover or a rollback replaced it. */
   kept: z.array(z.object({ name: z.string(), createdAtMs: z.number(), path: z.string() })),
   /**
-   * The snapshots that the node's data descends from. Absent if the node runs an older Wherry release. The holder uses
-   * this to recognize such a release, which cannot keep the copies of several volumes consistent with each other.
+   * The snapshots that the node's data descends from. Older Wherry releases omit this field. Its absence therefore
+   * tells the holder that the node is too old to keep the copies of several volumes consistent with each other.
    */
   lineage: Lineage.optional(),
   /**
@@ -65,8 +65,9 @@ const SyncRequest = z.object({
   /** The earlier snapshots that this snapshot descends from. */
   lineage: Lineage.optional(),
   /**
-   * The name of an earlier copy that the standby must keep. Volumes that the same pods use form a group, and are sent
-   * one by one. Until all have arrived, only their earlier copies are consistent with each other.
+   * The name of an earlier copy that the standby must not delete yet. Volumes that the same pods use form a group, and
+   * their snapshots are sent one at a time. Until the last snapshot has arrived, the earlier copies are the standby's
+   * only consistent set.
    */
   retain: Name.optional(),
 });

@@ -9,7 +9,7 @@
  * - Promoting: the new holder is making its copy writable.
  * - Conflict: the nodes disagree about the data, and a user must choose a copy.
  *
- * DESIGN.md lists the transitions. Those that the holder makes are in sender.ts.
+ * DESIGN.md lists the transitions. The holder makes some transitions itself; see sender.ts.
  */
 import type { ReplicaRecord } from "../../../kinds/storage/replicated.ts";
 import { whyCannotBeStandby } from "./copy_status.ts";
@@ -81,8 +81,9 @@ function planForHolder(observation: HolderObservation): Plan {
 }
 
 /**
- * Updates the `group` field in the records. Volumes are removed from the group only if `mayRemoveVolumes` is set. It
- * must not be set during a switchover or failover, because those operations delete the pods that define the group.
+ * Updates each record's `group` field, which lists the volumes in the group. The list can shrink only if
+ * `mayRemoveVolumes` is true. Pass false during a switchover or failover: groups are derived from pods, and those
+ * operations delete the pods, so the group would seem to have split.
  */
 function planGroupUpdate({ members, holderVolumes }: HolderObservation, mayRemoveVolumes: boolean): Plan | undefined {
   const allNames = groupField(members.map(({ name }) => name));
@@ -95,9 +96,9 @@ function planGroupUpdate({ members, holderVolumes }: HolderObservation, mayRemov
 }
 
 /**
- * Chooses the node on which to bring together a group that is split across nodes. Returns undefined if any volume last
- * moved by a failover or a user's promotion. That volume may have lost writes, so a user must decide whether it is
- * still consistent with the others.
+ * If a group's volumes are served by different nodes, chooses the node to move them all to. Returns undefined if the
+ * last move of any volume was a failover or a manual promotion. Such a volume may have lost writes, so a user must
+ * decide whether it is still consistent with the others.
  */
 function consolidationNodeOf(observed: Observation): string | undefined {
   const { members } = observed;
@@ -148,8 +149,8 @@ function planLiveHolder(observation: HolderObservation, holder: NodeState): Plan
     canRunWorkloads(standby) &&
     !holderVolumes.some(({ isOnHold }) => isOnHold) &&
     records.every((record) => record.standby === standbyName && withoutSwitching(record.state) === "Protected");
-  // The order of `holderVolumes` matters when a switchover starts or is cancelled. The first volume's record must be
-  // written first, because the holder commits the switchover by updating that record.
+  // When a switchover starts or is cancelled, the records must be written in the order of `holderVolumes`. The first
+  // record decides the outcome for the whole group, because the holder commits the switchover by updating that record.
   if (shouldSwitch) return planRecordUpdate(holderVolumes, () => ({ state: "Switching", requested })) ?? wait;
   if (isSwitching) return planRecordUpdate(holderVolumes, ({ state }) => ({ state: withoutSwitching(state) })) ?? wait;
 
@@ -243,8 +244,8 @@ export function planPod(record: ReplicaRecord, pod: VolumePod, isNodeLost: boole
   if (pod.nodeName === undefined) return undefined;
   const gracefulAction = pod.isTerminating ? undefined : "delete";
   if (state === "Switching" && requested !== undefined && pod.nodeName === holder) return gracefulAction;
-  // Do not delete pods that were created after the promotion. If such a pod is on the wrong node, it has bypassed the
-  // scheduler, so its controller would keep re-creating it there.
+  // The remaining cases delete pods that are left over from before a promotion. A newer pod is never deleted: it can
+  // only be on the wrong node if it bypassed the scheduler, and then its controller would re-create it on that node.
   if (promotion === undefined || state === "Conflict" || pod.createdAtMs > Date.parse(promotion.at)) return undefined;
   if (pod.nodeName !== holder) return isNodeLost ? "force" : gracefulAction;
   // Delete a pod on the holder only if its data is about to be replaced by a snapshot that the user selected (a

@@ -25,8 +25,8 @@ import { newestRound } from "./rounds.ts";
 const wait: Plan = { action: "wait" };
 
 /**
- * Returns why the group could not fail over now. It does not check the volumes' replication states, or whether they are
- * armed (have automatic failover enabled).
+ * Returns the reason why the group cannot fail over now, or undefined. The caller must separately check each volume's
+ * replication state, and that the volume is "armed" (has automatic failover enabled).
  */
 function whyCannotFailOver(observation: HolderObservation): string | undefined {
   const { members, holderVolumes, holder, toleratesServerFailure } = observation;
@@ -99,8 +99,8 @@ export function planLostHolder(observation: HolderObservation): Plan {
 }
 
 /**
- * Sets `copiedAt`, the time of the standby's copy. While replication is healthy, the holder leaves that field unset to
- * avoid writes to the cluster store. So the leader fills it in once the holder is lost.
+ * Fills in `copiedAt` (when the standby's copy was taken) after the holder is lost. The field is unset while
+ * replication is healthy, because updating it after every copy would cause constant writes to the cluster store.
  */
 function planCopyTimeUpdate(observation: HolderObservation, sinceFailureMs: number): Plan | undefined {
   const { holderVolumes, nowMs } = observation;
@@ -130,8 +130,8 @@ function planFailover(
   if (statuses === undefined) return { action: "query", node: standby };
   if (statuses === "unreachable") return { action: "wait", forMs: retryMs };
   const epochAt = (index: number) => holderVolumes[index]?.record.epoch ?? 0;
-  // The standby contradicts the record if it has writable data or a higher epoch (the counter of holder changes). Wait
-  // in that case, because the standby sets the state to Conflict itself.
+  // A standby should have neither writable data nor a higher epoch (the counter of holder changes) than the record. If
+  // it does, just wait: the standby detects this itself, and sets the state to Conflict.
   if (statuses.some(({ hasData, epoch = 0 }, index) => hasData || epoch > epochAt(index)))
     return { action: "wait", forMs: retryMs };
   const markBehind = (reason: string, copiedAt?: string) =>
@@ -157,8 +157,8 @@ function planFailover(
     return (
       planRecordUpdate(holderVolumes, () => ({ state: "Fencing", reason: `node ${holder} is unreachable` })) ?? wait
     );
-  // For a single volume, do not choose a snapshot, so that the standby uses its newest copy, even one that arrives
-  // later.
+  // A group must be promoted from the snapshots of one round. For a single volume, name no snapshot, so that the
+  // standby uses whichever copy is newest when it takes over.
   const snapshots = holderVolumes.length > 1 ? round.snapshots : [];
   return {
     action: "write",
@@ -171,8 +171,8 @@ export function planRequestedPromotion(
   request: NonNullable<ReplicaRecord["requested"]>,
 ): Plan {
   const { members, holderVolumes, nowMs } = observation;
-  // `afterEpoch` is the highest epoch that any node had at the time of the request. `allowMixed` permits data from
-  // different instants.
+  // `afterEpoch` is the highest epoch that any node had at the time of the request. `allowMixed` lets the group's
+  // volumes be promoted from snapshots that were taken at different times.
   const { node, snapshot, afterEpoch = 0, allowMixed = false } = request;
   const statuses = statusesOn(observation, node);
   if (statuses === undefined) return { action: "query", node };
@@ -192,8 +192,8 @@ export function planRequestedPromotion(
   }
 
   const armedVolumes = movingVolumes.filter(({ record }) => record.armed);
-  // Fence a group of several volumes even if it is not armed, so that no pod can start while only some of its records
-  // are updated.
+  // Armed volumes must be fenced. A group of several volumes is fenced even if none is armed, because its records are
+  // updated one by one, and no pod may start in between.
   const fencingPlan =
     (armedVolumes.length > 0 || movingVolumes.length > 1) &&
     planRecordUpdate(movingVolumes, () => ({ state: "Fencing", requested: request }));
@@ -204,7 +204,8 @@ export function planRequestedPromotion(
     snapshot === undefined &&
     movingVolumes.every(({ record }) => record.standby === node) &&
     movingVolumes.some(({ record }) => afterEpoch <= record.epoch);
-  // A "kept" source is a snapshot of replaced data that the user selected. A "copy" source is a replication snapshot.
+  // A source is the data to promote. "kept" is a user-selected snapshot, which was saved when the volume's data was
+  // replaced. "copy" is a replication snapshot.
   const snapshots = sources
     .filter((source) => source !== undefined)
     .map((source) =>
@@ -213,7 +214,7 @@ export function planRequestedPromotion(
   return {
     action: "write",
     changes: promotionRecords(movingVolumes, node, {
-      // A user requests both kinds. "manual" promotes the standby's newest copy. "chosen" means that the user selected
+      // The kind is "manual" if the user simply promotes the standby's newest copy. It is "chosen" if the user selected
       // another node or a specific snapshot, or resolved a conflict.
       kind: isPlainStandbyPromotion ? "manual" : "chosen",
       nowMs,

@@ -101,8 +101,8 @@ export async function preparePromotion(
     throw new Error(
       `cannot promote ${displayNameOf(requestedMember)}: ${mixingRisk}. A database whose files are from different instants can be corrupt. Start node ${record.holder} or restore a backup if you can. To go on anyway, add --allow-mixed`,
     );
-  // Skip the scheduling check if unreplicated data pins the workload to the lost node. The user has accepted that with
-  // `allowMixed`.
+  // Check that the workload can be scheduled on the new node. Skip the check if unreplicated data pins the workload to
+  // another node, because the user has already accepted that with `allowMixed`.
   const placementProblem =
     whyPinnedElsewhere(group, node) === undefined &&
     node !== record.holder &&
@@ -158,7 +158,7 @@ export async function promote(
   options: WaitOptions = {},
 ): Promise<void> {
   const { node, members, mixingRisk, highestEpoch: afterEpoch } = promotion;
-  // The first request promotes all volumes of the group. The other volumes get a request too, because a leader that
+  // Send a request for every volume. Normally the first request already promotes the whole group, but a leader that
   // runs an older Wherry release promotes only one volume per request.
   for (const [index, { name, source, record: preparedRecord }] of members.entries()) {
     const snapshot = source.kind === "kept" ? source.snapshot : undefined;

@@ -22,8 +22,8 @@ export interface PromotionDetails {
 }
 
 /**
- * Returns the replica records to write for a promotion, in order. Writing the first record commits the promotion,
- * because the other records can be derived from it with `remainingPromotionRecords`.
+ * Returns the replica records to write for a promotion, in order. Writing the first record commits the promotion. If
+ * the other writes are interrupted, `remainingPromotionRecords` can rebuild those records from the first.
  */
 export function promotionRecords(
   members: readonly VolumeRecord[],
@@ -81,8 +81,8 @@ export type PromotionSource =
 
 export interface PromotionSources {
   /**
-   * The data that each volume would use, in the order of the statuses. An entry is undefined if the node has no data or
-   * snapshot of that volume.
+   * The data that each volume would use, in the order of the `statuses` passed to `choosePromotionSources`. An entry is
+   * undefined if the node has no data or snapshot of that volume.
    */
   readonly sources: readonly (PromotionSource | undefined)[];
   /** Whether all sources are from the same instant, and therefore consistent with each other. */

@@ -1,9 +1,9 @@
 /**
- * Runs on a replicated volume's standby, the node that stores its copy. It receives snapshots from the holder (the node
- * that serves the volume), and tracks how old each one is.
+ * Runs on a replicated volume's standby node. It receives snapshots from the holder (the node that serves the volume),
+ * and tracks the age of each snapshot.
  *
- * A "copy" is a snapshot that was taken for replication. The "epoch" is a counter that increases whenever the volume
- * changes nodes.
+ * A "copy" is a snapshot that was taken for replication. The "epoch" is a counter that increases whenever the holder
+ * changes.
  */
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { ReplicaRecord } from "../../../kinds/storage/replicated.ts";
@@ -20,8 +20,9 @@ export function isAddressedTo(nodeName: string, request: SyncRequest, record: Re
 }
 
 /**
- * Whether the new snapshot descends from `copy`. An older Wherry release sends no lineage (list of ancestors). In that
- * case, the ancestors are the incremental stream's parent snapshot and all older copies.
+ * Whether `copy` is an ancestor of the new snapshot. The request's `lineage` normally lists the ancestors, but older
+ * Wherry releases do not send it. In that case, every copy up to and including a base snapshot counts as an ancestor.
+ * The base is the parent of the incremental stream, or the new snapshot itself if this node already had it.
  */
 function isAncestor(copy: Copy, { lineage, parent, snapshot }: SyncRequest, hadSnapshot: boolean): boolean {
   if (lineage !== undefined) return descendsFrom(lineage, copy);
@@ -43,7 +44,7 @@ export class Receiver {
 
   /**
    * Receives the requested snapshot, and deletes older copies. The caller must have checked the request with
-   * `isAddressedTo`, and must run nothing else on this volume meanwhile. During a failover (`isFencing`) no copy is
+   * `isAddressedTo`, and must run nothing else on this volume meanwhile. During a failover no copy is
    * deleted, because the leader may be choosing which copy to promote.
    */
   async sync(request: SyncRequest, isFencing: boolean, signal: AbortSignal): Promise<void> {

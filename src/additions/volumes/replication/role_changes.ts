@@ -24,20 +24,23 @@ import { pruneCopies } from "./prune.ts";
 import { copiesOf, copyName, keptName, parseCopyName } from "./snapshot_names.ts";
 
 /**
- * Returns the snapshot name for preserving the data that a promotion replaces. All volumes of a group (the volumes that
- * the same pods use) get the same name.
+ * Returns the name for the "kept-" snapshot that preserves this node's data during a promotion (a change of holder).
+ * The volumes of a group, which are used by the same pods, all get the same snapshot name.
  */
 async function keptSnapshotName({ pool, clock }: NodeContext, { name, record }: GroupMember): Promise<string> {
   const epoch = record.group === undefined ? ((await pool.readEpoch(name)) ?? 0) : record.epoch - 1;
   const sharedName = record.promotion && keptName(epoch, Date.parse(record.promotion.at));
   const isFree =
     sharedName !== undefined && !(await pool.snapshots(name)).some((snapshot) => snapshot.name === sharedName);
-  // If an interrupted attempt already used the shared name, generate one from the time. Names have a resolution of one
-  // second, so add a second to get a different name.
+  // If an interrupted attempt already used the shared name, generate a name from the current time. Add one second,
+  // because names contain only whole seconds, and the promotion may have happened within the current second.
   return isFree ? sharedName : keptName(epoch, clock.now() + 1000);
 }
 
-/** Deletes the copies that the node's own data descends from. */
+/**
+ * Deletes the copies that are earlier versions of this node's live data. Any other copies become "kept-" snapshots. The
+ * copy `nameToKeep` is left unchanged.
+ */
 async function pruneAncestorCopies(context: NodeContext, name: string, nameToKeep: string | undefined): Promise<void> {
   const { pool, clock } = context;
   const lineage = await readLineage(pool, name, await copiesOf(pool, name));
@@ -83,8 +86,8 @@ async function installData(context: NodeContext, member: GroupMember): Promise<b
   const { name, volume, record } = member;
   const { kind, snapshot } = record.promotion ?? {};
   const hasData = await pool.hasData(name);
-  // Keep existing data, unless the user selected a "kept-" snapshot to replace it (a "chosen" promotion). Existing data
-  // is already correct: either an interrupted call of this function created it, or the user chose to continue from it.
+  // If live data already exists, it is normally correct: either an interrupted call of this function created it, or the
+  // user chose to continue with it. Replace it only if the user chose to promote a "kept-" snapshot.
   if (hasData && !(kind === "chosen" && snapshot?.startsWith(snapshotPrefixes.kept))) return true;
   if (hasData && (await context.isInUse(name))) return false;
   const copies = await copiesOf(pool, name);
@@ -116,8 +119,9 @@ async function readCoPromotedMembers({ client }: NodeContext, { promotion }: Rep
 }
 
 /**
- * Cancels an interrupted rollback, because its snapshot is on the former holder. An interrupted restore is not
- * cancelled: it can continue on this node, and pods must not use the volume until it has finished.
+ * Cancels an interrupted rollback. The rollback cannot continue here, because its snapshot is on the former holder. In
+ * contrast, an interrupted restore from a backup is not cancelled. It can continue on this node, and pods must not use
+ * the volume until it has finished.
  */
 async function cancelInterruptedRollback(context: NodeContext, { name, volume, record }: GroupMember): Promise<void> {
   const { events, log, nodeName } = context;
@@ -144,8 +148,8 @@ export async function stepDown(context: NodeContext, member: GroupMember): Promi
     if (await context.isInUse(name)) return false;
     const copies = await copiesOf(pool, name);
     const source = copies.find((copy) => copy.name === snapshot);
-    // Keep a snapshot that the new holder probably has too, as the base for an incremental transfer. Prefer the second
-    // newest, because the newest may not have reached that node.
+    // Keep a snapshot that the new holder probably has too, as the base for an incremental transfer. The best choice is
+    // the promoted snapshot. Otherwise use the second newest, because the newest may not have reached the new holder.
     const commonSnapshot = (source ?? copies.at(-2) ?? copies.at(-1))?.name;
     await pruneAncestorCopies(context, name, commonSnapshot);
     if (kind === "switchover" && from === nodeName && source && !(await pool.hasChangedSince(name, source.name))) {

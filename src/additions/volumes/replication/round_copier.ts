@@ -32,7 +32,7 @@ interface VolumeState {
   localCopies: readonly Copy[];
   /** The snapshots that the volume's data descends from. */
   lineage: Lineage;
-  /** The newest copy that both nodes have. */
+  /** The newest copy that both nodes have. It is the base for the next incremental transfer. */
   parent?: Copy | undefined;
   /** The copy that the standby must keep until the next round is complete. */
   copyToRetain?: string | undefined;
@@ -76,7 +76,7 @@ export class RoundCopier {
     const wasStandbyStateKnown = this.#isStandbyStateKnown && (this.standbyKeepsRounds || states.length === 1);
     this.#isStandbyStateKnown = false;
     for (const state of states) await this.#load(state);
-    // Query the standby before taking snapshots, so that nothing is written while the standby is down.
+    // Query the standby first. If the standby is down, the query throws before any snapshot is taken.
     if (!wasStandbyStateKnown || states.some(({ localCopies, parent }) => localCopies.at(-1)?.id !== parent?.id))
       await this.#compareWithStandby();
 
@@ -182,8 +182,8 @@ export class RoundCopier {
       parent: isIncremental ? parent.name : undefined,
       ageMs: clock.monotonicMs() - atMs,
       lineage,
-      // The standby retains each volume's previous copy until the round is complete. Sending the last volume completes
-      // the round, so that volume has nothing to retain.
+      // The standby must always have one complete round, so it retains each volume's previous copy until the new round
+      // is complete. The last volume's transfer completes the new round, so its previous copy is not needed.
       retain: state === this.#volumeStates.at(-1) ? undefined : state.copyToRetain,
     };
     try {

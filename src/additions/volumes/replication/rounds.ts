@@ -7,11 +7,11 @@ import type { CopyStatus } from "./operations.ts";
 import { roundIdOf } from "./snapshot_names.ts";
 
 export interface Round {
-  /** The snapshot names, one for each volume, in the order of the statuses. */
+  /** One snapshot name per volume, in the same order as the `statuses` passed to `newestRound`. */
   readonly snapshots: readonly string[];
   /**
-   * The round's age: it contains every write that is older than this. The age is overestimated if the node has
-   * restarted.
+   * The round contains every write that was made more than `ageMs` milliseconds ago. After the node restarts, this
+   * value may be too high, because the node then knows only when the snapshots were taken.
    */
   readonly ageMs: number;
 }
@@ -25,7 +25,7 @@ export function newestRound(statuses: readonly Pick<CopyStatus, "copies" | "ageM
       const copy = copies.findLast((each) =>
         roundId === undefined ? each.name === name : roundIdOf(each.name) === roundId,
       );
-      // An older Wherry release reports only the age of its newest copy.
+      // A node on an older Wherry release reports no age per snapshot, only the age of its newest snapshot.
       const ageMs = copy?.ageMs ?? (copy === copies.at(-1) ? newestAgeMs : undefined);
       return copy === undefined || ageMs === undefined ? [] : [{ name: copy.name, ageMs }];
     });

@@ -2,9 +2,10 @@
  * Copies a group of replicated volumes from the holder (the node that serves them) to the standby node. A "round" is a
  * set of snapshots, one for each volume, that were taken at the same instant.
  *
- * The sender also maintains the state in each volume's "record" (an annotation of the PersistentVolume): Protected
- * while the last round is younger than the StorageClass's `maxLoss`, and otherwise Behind. During a switchover (a
- * planned move), it hands the group over to the standby. A sender exists until the holder or the standby changes.
+ * The sender also updates the state in each volume's "record", an annotation of the PersistentVolume. The state is
+ * Protected while the last round is younger than the StorageClass's `maxLoss`, and Behind otherwise. During a
+ * switchover (a planned move), the sender hands the group over to the standby. A sender exists until the holder or the
+ * standby changes.
  */
 import { describeError } from "../../../env/log.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
@@ -115,8 +116,8 @@ export class Sender {
   }
 
   /**
-   * Returns the time until the volumes must be marked Behind. After a restart the copy's age is unknown, so the first
-   * round must reach the standby within one copy interval.
+   * Returns the time until the volumes must be marked Behind. A new sender does not know the age of the standby's copy,
+   * so it allows only one copy interval for its first round.
    */
   #msUntilBehind(): number {
     const { confirmedRound } = this.#copier;
@@ -207,8 +208,9 @@ export class Sender {
     const nowMs = this.#context.clock.now();
     const fieldsOf = ({ group }: ReplicaRecord, { volume }: GroupMember, index: number) => {
       const copy = copies[index];
-      // `idleCopy` names a snapshot after which nothing was written, so that the leader may fail over to it despite its
-      // age. The field is needed only once the snapshot is almost `maxLoss` old.
+      // An idle volume gets no new snapshots, so its copy grows old although it has all the data. Shortly before the
+      // copy's age reaches `maxLoss`, name it in `idleCopy`. This tells the leader that a failover to the copy loses
+      // nothing.
       const isIdle = copy !== undefined && nowMs - copy.takenAtMs > this.#maxLossMs - commitMarginMs;
       return {
         copiedAt: this.#msUntilStalled() > 0 ? undefined : this.#confirmedAt(),
@@ -235,9 +237,9 @@ export class Sender {
   /** Makes the standby the holder and this node the standby, unless anything was written after the last round. */
   async #handOver({ copies }: ConfirmedRound): Promise<void> {
     const { pool, client, clock, log } = this.#context;
-    // Read the latest records (the update changes nothing). The checks below stay valid while all records are in
-    // Switching, because no pod can start in that state. The first record always leaves Switching before the others. So
-    // it is enough to verify at commit time that the first record is unchanged.
+    // This no-op update reads the latest records. The code below checks that the volumes are unused and unchanged. That
+    // stays true while the records are in Switching, because no pod can start in that state. The first record always
+    // leaves Switching before the others, so the commit only has to verify that the first record is unchanged.
     const records = await this.#updateRecords((record) => record);
     if (!records?.every(({ record }) => record.state === "Switching") || !(await this.#isUnused())) return;
     const snapshots = copies.map(({ name }) => name);
@@ -275,8 +277,8 @@ export class Sender {
     const isMarkedBehind = ({ record }: GroupMember) =>
       record.state === "Behind" && !record.requested && !isNewlyFull(record) && (record.reason === reason || isRecent);
     if (cachedMembers?.every(isMarkedBehind)) return;
-    // If the time of the standby's copy is unknown, fall back to the time of the oldest local snapshot. That is a safe
-    // estimate, because this node deletes that snapshot only after the standby has confirmed a newer one.
+    // If the time of the standby's copy is unknown, use the time of the oldest local snapshot. The standby's copy
+    // cannot be older than that, because this node keeps a snapshot until the standby has confirmed a newer one.
     const [oldest] = await copiesOf(pool, this.#members[0]?.name ?? "").catch(() => []);
     const stored = await this.#updateRecords((record) => ({
       ...record,

@@ -4,9 +4,9 @@ import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 
 /**
- * Returns a pod's PVCs as "NAMESPACE/NAME". Returns none for a finished pod, unless that pod is terminating.
- * Terminating pods matter because they get stuck if their node is lost, which prevents a StatefulSet from replacing
- * them.
+ * Returns the PVCs that a pod uses, as "NAMESPACE/NAME". A finished pod uses none, unless it is terminating. A
+ * terminating pod still counts, because it stays terminating forever if its node is lost, and a StatefulSet cannot
+ * replace the pod until it is gone.
  */
 export function claimKeysOf({ metadata, spec, status }: Observed<Pod>): string[] {
   const hasFinished = status.phase === "Succeeded" || status.phase === "Failed";
@@ -19,8 +19,8 @@ export function claimKeysOf({ metadata, spec, status }: Observed<Pod>): string[]
 }
 
 /**
- * Returns the volume's PVC as "NAMESPACE/NAME". Returns undefined for a Released volume, because a new PVC with the
- * same name would be bound to a different volume.
+ * Returns the volume's PVC as "NAMESPACE/NAME". Returns undefined for a Released or Failed volume. Its PVC has been
+ * deleted, so any PVC that now has that name is unrelated.
  */
 export function claimKeyOf({ spec: { claimRef }, status }: Observed<PersistentVolume>): string | undefined {
   if (claimRef === undefined || status.phase === "Released" || status.phase === "Failed") return undefined;

@@ -1,6 +1,6 @@
 /**
- * Waits until the standby node has a copy of everything that a group of replicated volumes contains now. The group is
- * copied in rounds: snapshots of all its volumes, taken at one instant.
+ * Waits until the current contents of a group of replicated volumes have been copied to the standby node. A group is
+ * copied in rounds. Each round consists of one snapshot per volume, all taken at the same instant.
  */
 import { sleep } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
@@ -18,8 +18,8 @@ const pollMs = 250;
  * Waits until the standby has a round that was taken after this call. Returns undefined on success or if there is no
  * standby. Otherwise returns the reason for the failure.
  *
- * A restore or rollback locks its volumes with an annotation, called a hold. The caller must release those holds first,
- * because a group is not copied while any of its volumes is locked.
+ * If the caller has locked the volumes for a restore or rollback (with the hold annotation), it must unlock them first.
+ * A group is not copied while any of its volumes is locked.
  */
 export async function waitForReplicationRound(
   cluster: Pick<VolumeCluster, "client" | "nodeRpc" | "clock">,
@@ -33,8 +33,8 @@ export async function waitForReplicationRound(
     const record = replicaRecordOf(await client.get(persistentVolumeKind, { name: volume }));
     if (record?.standby === undefined) return undefined;
     const { holder, standby, state, reason } = record;
-    // Ask the holder (the node that serves the volumes) to send a round now. A failure, for example on an older Wherry
-    // release, is harmless, because the holder also sends rounds periodically.
+    // Ask the node that serves the volumes (`holder`) to send a round now. The request can fail, for example if that
+    // node runs an older Wherry release. That is harmless, because the node also sends rounds periodically.
     if (attempt === 0) await nodeRpc.call(holder, startRoundOperation, { volume }).catch(() => undefined);
     const elapsedMs = clock.monotonicMs() - startedMs;
     let problem = reason ?? `the volume is ${state}, and the copy is still in progress`;
@@ -60,7 +60,7 @@ export interface ReplacedVolume {
  * the old data back. `operation` is the name to use in messages.
  *
  * Throws if a failover has already happened. Otherwise behaves like `waitForReplicationRound`, so the caller must
- * release its holds first.
+ * unlock the volumes first.
  */
 export async function waitForReplacedDataOnStandby(
   cluster: Pick<VolumeCluster, "client" | "nodeRpc" | "clock">,

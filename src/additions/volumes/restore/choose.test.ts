@@ -7,8 +7,8 @@ import { describeProgress } from "./progress.ts";
 const backupOnDay = (day: number, ownerSuffix = "") => `wherry-2026110${day}T030000Z${ownerSuffix}.tar.gz.age`;
 
 /**
- * Runs `chooseBackup`. The name of a manual backup does not identify its cluster, so `clusters` maps such names to
- * cluster UIDs. A manual backup that is not in the map cannot be decrypted.
+ * Runs `chooseBackup`. `clusters` stands in for decrypting a manual backup, whose file name does not identify its
+ * cluster: it maps the file name to the cluster's UID. A manual backup without an entry counts as undecryptable.
  */
 const choose = (files: string[], clusters: Record<string, string>, clusterUid?: string, at?: string) =>
   chooseBackup(

@@ -35,8 +35,8 @@ export interface BackupQuery {
 const maxArchivesToCompare = 5;
 
 /**
- * Returns the cluster's latest backup from `atMs` or earlier. If `source` has no backup of this cluster, falls back to
- * the backups of another cluster. The fallback throws if there are several other clusters.
+ * Returns this cluster's latest backup that was taken at or before `atMs`. If `source` has no backup of this cluster,
+ * uses another cluster's backups instead, but throws if there is more than one cluster to choose from.
  */
 export async function chooseBackup(query: BackupQuery, reader: ArchiveReader): Promise<BackupChoice> {
   const { source, atMs, clusterUid } = query;
@@ -85,7 +85,8 @@ export async function chooseBackup(query: BackupQuery, reader: ArchiveReader): P
     throw new BackupError(
       `${source} has backups of several clusters${clusterUid === undefined ? "" : ", and none of this cluster"}. Name the file to restore: wherry backup list ${source} shows them`,
     );
-  // The newest archive may be encrypted with another key. The caller gets that error when it reads the archive.
+  // Return the newest archive even if it cannot be decrypted. The caller then gets a decryption error when it reads the
+  // archive.
   return { name: newest.name, otherClusterArchives: [], undecryptableArchives: [] };
 }
 

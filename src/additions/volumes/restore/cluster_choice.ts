@@ -27,8 +27,8 @@ const isNodeLocalVolume = ({ volume }: Item) =>
   (isReplicated(volume) || volume.spec.local !== undefined) &&
   volume.spec.volumeMode !== "Block";
 /**
- * Whether backups are meant to include this host path. This includes the action "invalid", which marks a path that
- * should be saved but is misconfigured.
+ * Whether the item is a host path that backups are meant to save. A path with the action "invalid" counts too: it
+ * should be saved, but is misconfigured.
  */
 const isBackedUpPath = (item: Item) =>
   isHostPath(item) && (item.coverage.action === "save" || item.coverage.action === "invalid");
@@ -92,9 +92,9 @@ export function describeSourceBackups({ volumes, paths }: Pick<ClusterPlan, "vol
 }
 
 /**
- * Returns the host paths that cannot be restored because they conflict. A conflict occurs if two nodes in the backup
- * have the same path, and `successorOf` maps both to one target node. If one of the two is the target node itself, its
- * data wins. Otherwise the first entry wins.
+ * Returns the host paths that cannot be restored because they conflict. `targetNodeOf` maps each node in the backup to
+ * the node that receives its data. Two entries conflict if they have the same path and the same target node, but come
+ * from different nodes. An entry that stays on its original node wins. Otherwise the first entry wins.
  */
 export function findConflictingPaths(
   paths: readonly PendingPath[],

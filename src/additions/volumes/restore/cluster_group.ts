@@ -68,8 +68,8 @@ export interface GroupContext extends VolumeCluster {
   /** Returns `wanted`, or the node that replaces it. Throws if that node is not ready. */
   resolveReadyNode(wanted: string): Promise<string>;
   /**
-   * Records durably that the item's restore is about to be committed (its staged data moved into place) on `node`.
-   * After a crash, data found there is then known to come from the backup.
+   * Records on disk that the item is about to be committed on `node`. Committing moves the downloaded data into place.
+   * After a crash, this record shows that the data on that node came from the backup.
    */
   recordCommitStart(item: string, node: string): Promise<void>;
   /** Returns the node that `recordCommitStart` recorded for the item. */
@@ -85,7 +85,10 @@ export class NeedsDecisionError extends Error {}
 /** Thrown if the step has to wait for a node to become ready or for a pod to stop. */
 export class NotReadyError extends Error {}
 
-/** A volume or host path that the cluster restore has yet to finish, as seen on the node chosen for its group. */
+/**
+ * A volume or host path that still has to be restored. Its fields and methods refer to the node that was chosen for its
+ * group.
+ */
 interface Member {
   readonly pending: PendingVolume | PendingPath;
   /** The volume as it will be on the group's node. Absent for a path. */
@@ -99,8 +102,8 @@ interface Member {
   adopt(): Promise<void>;
   stage(source: { repository: Repository; snapshot: Snapshot }, listener: RestoreListener): Promise<StagedMember>;
   /**
-   * Handles a member that has no data. If its pods would start with an empty directory, keeps the hold and records the
-   * reason in it. Otherwise releases the hold.
+   * Handles a member for which neither the node nor the backup has data. If releasing the hold would let its pods start
+   * with an empty directory, the hold stays and gets a reason. Otherwise the hold is released.
    */
   leaveWithoutData(): Promise<void>;
   releaseHold(): Promise<void>;
@@ -148,6 +151,7 @@ export async function restorePendingGroup(context: GroupContext, group: PendingG
   const defaultNode = await context.resolveReadyNode(successor);
   if (!(await takeOverPaths(context, group, paths, { successor, nodeName: defaultNode })))
     return [...group.volumes, ...group.paths].map(titleOf);
+  // Make the node search for its trash directories, because a reinstalled node no longer knows them.
   for (const { pending } of volumes)
     await context.nodeRpc
       .call(defaultNode, locateTrash, { volume: pending.volume }, { signal: context.signal })
@@ -281,8 +285,9 @@ async function checkNewerData(context: GroupContext, members: readonly Member[],
 }
 
 /**
- * Checks whether the trash has a newer version of the member's data than the backup has. If so, logs a warning and
- * stops deleted data from expiring. The restore continues, because the user chose to delete, replace or move that data.
+ * Checks whether the trash has newer data for the member than the backup does. If so, logs a warning. If that data
+ * belongs to a deleted PVC, also prevents its trash entry from expiring. Newer data in the trash does not block the
+ * restore, because the user chose to delete, replace or move it.
  */
 async function protectTrashedData(context: GroupContext, pending: Member["pending"]): Promise<void> {
   const { nodeRpc, log, signal } = context;
@@ -312,8 +317,8 @@ const isUnsavedOnOriginalHost = (
 ) => snapshot === undefined && isSameHost && nodeName === oldNode;
 
 /**
- * Throws while a pod that was created after the backup is still running. Such a pod is not in the API, but writes to
- * its data until the kubelet has stopped it.
+ * Throws if the node still runs an orphaned pod: a pod that was created after the backup and is therefore missing from
+ * the restored API. Such a pod keeps writing to its volumes until the kubelet stops it.
  */
 async function checkNoOrphanedPods({ nodeRpc, signal }: GroupContext, nodeName: string): Promise<void> {
   // The path is arbitrary, because the RPC reports orphaned pods for any path. A node that runs an older Wherry release
@@ -328,8 +333,8 @@ async function checkNoOrphanedPods({ nodeRpc, signal }: GroupContext, nodeName: 
 }
 
 /**
- * Takes over the host paths of a deleted node by putting holds on them on this server. Returns the paths of the groups
- * that cannot move to this server.
+ * Moves the host paths of a deleted node to this server, and puts holds on them here. If a group cannot move to this
+ * server, its paths are returned.
  */
 export async function takeOverPathsOf(context: GroupContext, groups: readonly PendingGroup[], deletedNode: string) {
   const { takeover } = context;
@@ -366,8 +371,8 @@ async function pendingVolumes({ client, takeover }: GroupContext, group: Pending
     const current = await getIfExists(client, persistentVolumeKind, { name: pending.volume.metadata.name });
     if (current === undefined) continue;
     const hold = holdOf(current);
-    // A volume that has no backup may have no hold either. Include it anyway if its node was replaced, because the new
-    // node may be the same host under another name and still have the directory.
+    // A volume without a backup does not always get a hold. If its node was replaced, include the volume anyway. The
+    // replacement may be the same host under a new name, and may still have the volume's directory.
     const mayHaveMoved =
       !needsHold(pending, takeover) &&
       !isReplicated(current) &&
@@ -429,8 +434,8 @@ async function takeOverPaths(
 }
 
 /**
- * Throws if some members would keep their current data while others are restored from the backup. A member whose
- * snapshot is empty does not count as restored, because its directory may be intact and simply empty.
+ * Throws if the group would mix current data with older data from the backup. Members with an empty snapshot are
+ * ignored, because their directories may have been empty all along rather than lost.
  */
 function checkNotPartlyRestored(kept: readonly Member[], toRestore: readonly Member[], nodeName: string): void {
   const present = kept.filter(({ pending }) => pending.snapshot !== undefined);
@@ -523,7 +528,8 @@ async function volumeMember(context: GroupContext, pending: PendingVolume, curre
   const isUnsavedOriginal = isUnsavedOnOriginalHost(pending, takeover, nodeName);
   const keepsLocation = isUnsavedOriginal || (nodeName === pending.oldNode && !isDockerfileVolume);
   const volume = keepsLocation ? pending.volume : await withDirectoryOnNode(context, pending.volume, nodeName);
-  // The pool is the node's storage for replicated volumes, and the epoch counts how often a volume has changed nodes.
+  // A replicated volume's epoch counts how often the volume has changed nodes. `poolEpoch` is the epoch of the copy in
+  // this node's pool (its storage for replicated volumes).
   const { contains, epoch: poolEpoch } = await nodeRpc.call(
     nodeName,
     inspectTarget,
@@ -540,8 +546,8 @@ async function volumeMember(context: GroupContext, pending: PendingVolume, curre
   const member: Member = {
     pending,
     volume,
-    // An older Wherry release stored the node's name in `hold.data.pool` before it began to restore there. Data on that
-    // node may therefore be incomplete, and does not count.
+    // If `hold.data.pool` names this node, an older Wherry release started a restore here. The data on the node may
+    // then be incomplete, so it does not count.
     hasData: isEmptyOriginal || (contains !== "nothing" && hold?.data?.pool !== nodeName),
     async adopt() {
       const request = {
@@ -577,8 +583,11 @@ async function volumeMember(context: GroupContext, pending: PendingVolume, curre
 }
 
 /**
- * Throws if a user's command took over the hold while the data was being downloaded, which can take hours. Pods may
- * have written newer data since then. Otherwise returns false, the `takeHold` result for a hold that already existed.
+ * Implements `StagedMember.takeHold` for a member that already has the cluster restore's hold. Returns false, which
+ * means that no new hold was created.
+ *
+ * Throws if a user's command took over the hold during the download, which can take hours. Pods may have written newer
+ * data since then, and the restore must not overwrite it.
  */
 async function requireClusterRestoreHold(
   hold: Promise<VolumeHold | undefined>,

@@ -1,6 +1,6 @@
 /**
- * Checks where to put a group of volumes during a cluster restore, when no node has their data yet. A group is the
- * volumes that the same pods use. The scheduler's filters determine on which nodes those pods could run.
+ * Checks on which node a cluster restore can put a group of volumes, if no node has their data yet. A group is a set of
+ * volumes that the same pods use. The node must be able to run those pods, according to the scheduler's filters.
  */
 
 import { nodeKind, type Taint } from "../../../kinds/core/node.ts";
@@ -19,7 +19,10 @@ import { readyNodes } from "./group_node.ts";
 export interface PlacementProblem {
   /** Why the workloads cannot run on the node. */
   readonly reason: string;
-  /** A node that may be about to rejoin the cluster. Its return could change the result. */
+  /**
+   * A node that is not ready, but may be about to rejoin the cluster. The caller should wait and check again, because
+   * the workloads may fit once the node is back.
+   */
   readonly awaitedNode: string | undefined;
   /** Another ready node on which the workloads can run. */
   readonly alternativeNode: string | undefined;

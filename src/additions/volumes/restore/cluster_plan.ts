@@ -16,7 +16,8 @@ const StringMap = z.record(z.string(), z.string());
 const Manifests = z.array(z.record(z.string(), z.unknown()));
 
 /**
- * The fields shared by volumes and paths. Older Wherry releases wrote none of the optional fields except `snapshot`.
+ * The fields shared by volumes and paths. In a plan from an older Wherry release, `snapshot` is the only optional field
+ * that can be present.
  */
 const PendingItem = z.object({
   /** The node that had the item when the backup was taken. */
@@ -106,7 +107,10 @@ export const ClusterPlan = z.object({
       expected: z.record(z.string(), ExpectedNode).default({}),
       /** The workloads that select a replaced node by name, and must be updated to select its replacement. */
       repins: z.array(Repin).default([]),
-      /** The IDs of the paths that are not restored, because two old nodes with the same path map to one new node. */
+      /**
+       * The IDs of the paths that cannot be restored because of a collision: two nodes in the backup used the same
+       * path, and one node replaces both of them.
+       */
       collisions: z.array(z.string()).default([]),
       /** True once these changes have been written to the cluster. */
       isApplied: z.boolean(),

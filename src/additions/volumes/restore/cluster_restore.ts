@@ -73,8 +73,9 @@ export async function completeClusterRestore(
       const name = await resolveReadyNode(context, wanted);
       const { [wanted]: deletedNode, ...expected } = plan.takeover?.expected ?? {};
       if (name === wanted || deletedNode === undefined) return name;
-      // Block pods from the deleted node's host paths first (`takeOverPathsOf`). Otherwise its workloads could start on
-      // this node before their data is restored.
+      // The user has deleted the node `wanted`, so this server replaces it. `takeOverPathsOf` must run first, because
+      // it blocks pods from using that node's host paths here. Otherwise the node's workloads could start on this
+      // server before their data is restored.
       await replaceDeletedNode(context, takeover, wanted, await takeOverPathsOf(context, groupsIn(plan), wanted));
       plan = { ...plan, takeover: { ...takeover, ...plan.takeover, expected } };
       await save(plan);
@@ -102,7 +103,8 @@ export async function completeClusterRestore(
       } catch (error) {
         if (signal.aborted) return undefined;
         const problem = describeError(error);
-        // Treat 503 as waiting: a restored Node object looks ready before that node serves requests.
+        // Treat a 503 as a reason to wait, not as a failure. A Node object from the backup reports Ready even if the
+        // node is not serving requests yet.
         const isUnavailable = error instanceof StatusError && error.code === 503;
         if (isUnavailable && step.node !== undefined) unreadyNodes.add(step.node);
         const isWaiting = isUnavailable || error instanceof NotReadyError || error instanceof NeedsDecisionError;
@@ -176,9 +178,9 @@ function stepsOf(context: Context): Step[] {
       reportProblem: (problem) => recordProblemInHolds(context, group, problem),
     }),
   );
-  // Add a step that waits for each node that is expected to rejoin. These steps keep the plan file from being deleted
-  // too early. If the user deletes such a node, this server needs the plan to take over the node's labels and pods.
-  // `isNamed` means that a workload selects the node by name.
+  // Add a step that waits for each node that is expected to rejoin, because the plan file is deleted once all steps are
+  // done. If the user deletes such a node instead, this server needs the plan to take over the node's labels and pods.
+  // Nodes with nothing to take over get no step. `isNamed` means that a workload selects the node by name.
   const nodeSteps = Object.entries(takeover.expected)
     .filter(([, { labels, pods, isNamed }]) => isNamed || pods.length > 0 || Object.keys(labels).length > 0)
     .map(

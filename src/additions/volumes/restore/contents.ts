@@ -41,8 +41,8 @@ export interface FormerGroup {
 
 export interface MissingData {
   /**
-   * The end of the sentence "It has no data because ...". It mentions another backup that has the data, if there is
-   * one.
+   * Completes the sentence "The item has no data because ...". If another backup has the data, the text names that
+   * backup.
    */
   readonly reason: string;
   /** True if backups were not meant to contain the item. */
@@ -68,8 +68,8 @@ export interface SavedImage {
 export interface ContentsSource {
   readonly path: string;
   /**
-   * The archive. `backup.manifest` is its general metadata. In contrast, `manifests` below lists the volume data that
-   * each backup saved.
+   * The requested backup archive. `backup.manifest` is the archive's general metadata, not one of the data manifests
+   * below.
    */
   readonly backup: { readonly manifest: { readonly created: string } };
   readonly manifests?: DataManifests | undefined;
@@ -91,7 +91,10 @@ export const lostKeyFileError = (path: string): BackupError =>
     `${path} has volume data, but its key file ${keyFileName(fileNameOf(path))} is missing beside it, so nothing was restored. Put the file back, or run wherry restore with --recover-key to use the copy of the key in the archive`,
   );
 
-/** The contents of a cluster's repository, as seen from one backup. Later backups are never used. */
+/**
+ * The data in a cluster's restic repository that can be restored for one requested backup ("this backup"). The data
+ * comes from that backup or from earlier ones, never from later ones.
+ */
 export class BackupContents {
   readonly #backup: string;
   readonly #manifests: DataManifests;
@@ -139,8 +142,9 @@ export class BackupContents {
     const copies = new Map(items.map((item) => [item, this.#snapshots.filter((saved) => this.#isUsable(item, saved))]));
     const copiesInBackup = (backup: string) =>
       [...copies.values()].flatMap((all) => all.find(isFromBackup(backup)) ?? []);
-    // Prefer the backup that has the most items. If there are several items, break ties by consistency. If there is
-    // only one, the newest backup wins, because a recent inconsistent copy is more useful than an old consistent copy.
+    // Prefer the backup that has the most items. Among equals, prefer a consistent backup, and then the newest.
+    // Consistency is ignored if the backups have only one item, because a recent inconsistent copy is then more useful
+    // than an old consistent copy.
     const score = (members: readonly SavedSnapshot[]) =>
       members.length * 2 + Number(members.length > 1 && members.every(isReliable));
     const backups = [...new Set(this.#snapshots.map(({ backup }) => backup))];
@@ -223,8 +227,8 @@ export class BackupContents {
   }
 
   /**
-   * Returns the volumes and paths that a currently unused volume was last used with. Returns undefined if the volume is
-   * in use, or was last used alone.
+   * For a volume that no workload uses any more, returns the group that it belonged to when it was last used. Returns
+   * undefined if the volume is in use, or was last used alone.
    */
   formerGroupOf(item: Item): FormerGroup | undefined {
     if (item.claim === undefined || item.workloads.length > 0) return undefined;
@@ -233,16 +237,16 @@ export class BackupContents {
       const members = this.#entriesOf(backup)?.filter(({ group }) => group === entry.group) ?? [];
       if (members.length > 1) return { backup, members };
       const { consistency } = entry.snapshot ?? {};
-      // The volume had no other group members in this backup. "frozen" and "inconsistent" both mean that a pod was
-      // using it, so this was its last use, and the search can stop.
+      // The volume is alone in this backup. If a pod was using it at the time ("frozen" or "inconsistent"), it was last
+      // used alone. Otherwise it may already have been unused, so try the earlier backups.
       if (consistency === "frozen" || consistency === "inconsistent") return undefined;
     }
     return undefined;
   }
 
   /**
-   * Whether the namespace already existed at `time`. An earlier namespace of this name may have belonged to other
-   * users.
+   * Whether the namespace already existed at `time`. If not, data from that time belongs to an earlier namespace of the
+   * same name, which may have had other users.
    */
   #existedAt(name: string | undefined, time: string): boolean {
     const namespace = this.#namespaces?.find(({ metadata }) => metadata.name === name);

@@ -21,8 +21,8 @@ export interface RestoreSource {
   readonly path: string;
   readonly backup: Backup;
   /**
-   * The restic repository. Undefined if no backup up to this one has volume data, or if the user chose to skip the
-   * data.
+   * The restic repository that stores the volume data. Undefined if neither this backup nor an earlier one has volume
+   * data, or if the user chose not to restore the data.
    */
   readonly repository: Repository | undefined;
   /**

@@ -27,8 +27,8 @@ export function inNamespace({ plural, object }: RestorableObject, from: string, 
 }
 
 /**
- * The volume types that are private to a pod or its namespace. PVCs count as private, because a copied PVC never binds
- * to the original's volume. "name" is listed only to skip that field when looking for a volume's type.
+ * The keys of a pod volume that do not refer to shared storage: "name", and the volume types that are private to a pod
+ * or its namespace. PVCs count as private, because a copied PVC never binds to the original's volume.
  */
 const privateVolumeKeys = new Set([
   ...["name", "configMap", "secret", "downwardAPI", "projected", "image", "gitRepo"],

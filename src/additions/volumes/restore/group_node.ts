@@ -1,9 +1,9 @@
 /**
- * Chooses the node that a restore writes to, for a new volume or for one whose node has left the cluster. The volumes
- * and host paths that the same pods use form a group, and are called its members.
- *
- * `saved` is an item as it is in the backup, and `live` is the same item in the running cluster. A member's `data` is
- * the snapshot to restore.
+ * Chooses the node to restore a volume to, if the volume is new or its node has left the cluster. Volumes and host
+ * paths that are used by the same pods form a group. Each member of a group may have these fields:
+ * - `saved`: the volume or host path as the backup recorded it.
+ * - `live`: the same volume or host path in the running cluster.
+ * - `data`: the snapshot to restore.
  */
 
 import { nodeKind } from "../../../kinds/core/node.ts";
@@ -40,7 +40,10 @@ export async function readyNodes({ client }: Pick<VolumeCluster, "client">): Pro
 
 /** The placement decisions of one restore. */
 export class NodeChooser {
-  /** The replacement for each node that is gone or mapped. Workloads that select the old node are updated to match. */
+  /**
+   * The replacement for each node that has left the cluster or that `--map-node` maps to another node. Workloads that
+   * select the old node are updated to select its replacement.
+   */
   readonly replacementNodes: Record<string, string>;
   readonly #cluster: VolumeCluster;
   readonly #nodeMap: NodeMap;

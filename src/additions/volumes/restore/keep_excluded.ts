@@ -20,8 +20,8 @@ export interface KeepExcludedOptions {
 }
 
 /**
- * Finds the excluded files to preserve, without changing anything. Throws if the parent directory of an excluded file
- * is a regular file or a link in the backup.
+ * Finds the excluded files to preserve, without changing anything. Throws if the backup has a regular file or a link
+ * where an excluded file needs a parent directory.
  */
 export async function planExcluded(files: RestoreFiles, { liveRoot, stagedRoot, excludes, path }: KeepExcludedOptions) {
   const kept: string[] = [];

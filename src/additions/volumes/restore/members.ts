@@ -8,7 +8,8 @@ import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
 import type { Claim } from "./restored_claims.ts";
 
 /**
- * A PVC, bind mount or host path, as it is in the backup (`saved`) and in the cluster (`live`). At least one is set.
+ * One member of a group: a PVC, bind mount or host path. `saved` describes it in the backup, and `live` describes it in
+ * the cluster. At least one of the two is set.
  */
 export interface Member {
   readonly saved?: Item | undefined;
@@ -63,8 +64,9 @@ export function matchMembers(saved: readonly Item[], state: LiveState): Member[]
 }
 
 /**
- * Partitions the members into groups. Two members are in the same group if they are used together in either the backup
- * or the cluster. Live items that are used with a member are added, because their data must stay consistent too.
+ * Partitions the members into groups. Two members are in the same group if a pod uses both, in either the backup or the
+ * cluster. If a pod in the cluster also uses an item that is not among the members, that item is added to the group,
+ * because its data must stay consistent with theirs.
  */
 export function joinGroups(members: readonly Member[], state: LiveState): Member[][] {
   const matched = new Set(members.map(({ live }) => live));

@@ -30,8 +30,8 @@ type Context = VolumeCluster & { readonly signal: AbortSignal };
  * Searches the ready nodes for a newer version of this volume's data, and returns each match as "PATH on NODE". Data is
  * skipped if it belongs to an existing PersistentVolume or to one of `restoredVolumes`.
  *
- * Local directories are matched by name. For a replicated volume, all other replicated data in a node's storage pool
- * counts as a match, because nodes do not record which PVC it belonged to.
+ * Local directories are matched by name. Replicated data cannot be matched that way, because nodes do not record its
+ * PVC. For a replicated volume, any data in a node's storage pool therefore counts as a match, unless it is skipped.
  */
 export async function findNewerData(
   context: Context,
@@ -42,6 +42,7 @@ export async function findNewerData(
   const found: { readonly path: string; readonly node: string }[] = [];
   for (const { metadata } of (await client.list(nodeKind)).items.filter(isReady)) {
     const paths = await candidatesOn(context, metadata.name, volume).catch((error: unknown) => {
+      // 501 means that the node runs an older release that lacks the operation.
       if (!(error instanceof StatusError && error.code === 501)) throw error;
       return [];
     });
@@ -99,8 +100,9 @@ export async function findTrashedData(
 }
 
 /**
- * Identifies a claim across deletions. The claim for a volume that an image declares (VOLUME) gets a new name each
- * time, so it is identified by its project, service and path.
+ * Returns a key for the volume's PVC that stays the same if the PVC is deleted and re-created. The key is normally the
+ * namespace and name. A PVC for an image's VOLUME instruction gets a new name each time, so its key uses the project,
+ * service and path instead of the name.
  */
 function identityOf(volume: Volume): string {
   const { namespace, name } = volume.spec.claimRef ?? {};
@@ -146,6 +148,7 @@ export async function findMovedData(
   const wasMoved = async (pending: PendingVolume) =>
     context.takeover.isSameHost || (await findTrashedData(context, pending)).some(({ reason }) => reason === "moved");
   if (!(await Promise.all(originallyOnTarget.map(wasMoved))).includes(true)) return undefined;
+  // `resolveReadyNode` throws while the node is not ready.
   for (const node of unreadyNodes)
     if ((await statesOn(await context.resolveReadyNode(node))).includes("data")) return node;
   return undefined;

@@ -78,7 +78,8 @@ export class NamespaceVolumeRestorer {
 
   /**
    * Reserves every surviving volume before any claim is created, so that an unrelated claim cannot bind to it. The
-   * `claimRef` has a name but no UID, so an interrupted restore can be repeated.
+   * volume's `claimRef` names the claim but has no UID. It therefore still matches if an interrupted restore is run
+   * again.
    */
   async reserve(storage: BackedUpStorage, allowEmpty: boolean): Promise<void> {
     const { claims } = storage;
@@ -151,12 +152,13 @@ export class NamespaceVolumeRestorer {
     const metadata = isRecord(restorable.metadata) ? restorable.metadata : {};
     const annotations = {
       ...(isRecord(metadata.annotations) ? metadata.annotations : {}),
-      // Preserve the annotation that says that the controller chose the volume. A later restore needs it, because a
-      // restore never provisions a replacement for a volume that the user chose.
+      // Keep the annotation that records that the PV controller, not the user, chose the volume. Without it, a later
+      // restore would treat the volume as the user's choice, and would not provision a replacement.
       ...(volumeName && (!original.spec.volumeName || original.metadata.annotations?.[boundByController])
         ? { [boundByController]: "yes" }
         : {}),
-      // Mark the claim as bound without a volume, so that it becomes Lost and waits until its volumeName is set.
+      // The claim must not get a new, empty volume. With `bindCompleted` but no volumeName, it enters the Lost phase
+      // and waits until the user sets a volumeName.
       ...(plan.action === "leaveUnbound" && volumeName === undefined ? { [bindCompleted]: "yes" } : {}),
     };
     const spec = { ...(isRecord(restorable.spec) ? restorable.spec : {}), volumeName };

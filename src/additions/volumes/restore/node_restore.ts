@@ -1,7 +1,7 @@
 /**
  * Restores a volume's data on a node, in two steps. "Stage" writes a restic snapshot to a temporary directory next to
  * the volume. "Commit" renames that directory into place, and preserves the data that it replaces. Replicated volumes
- * are staged in the node's pool, its btrfs file system.
+ * are staged in the pool, the btrfs file system in which the node stores them.
  */
 
 import type { Clock } from "../../../env/clock.ts";
@@ -48,6 +48,7 @@ interface Stage {
   readonly directory: string;
   /** The restored root directory of the volume. */
   readonly root: string;
+  /** The patterns of the files that backups exclude. The commit carries these files over from the live volume. */
   readonly excludes: readonly string[];
 }
 
@@ -105,8 +106,8 @@ export class NodeRestore {
           throw restoreError(`snapshot ${snapshot.id} is not a directory`);
         if (path !== undefined && (await longestExistingPrefix(files, root, path)) !== path)
           throw restoreError(`the backup does not contain ${path}`);
-        // Check the excluded files now, so that a conflict is found before any volume of the same workload is
-        // committed.
+        // Check now that the excluded files can be carried over. A workload's volumes are all staged before any is
+        // committed, so a failure here leaves all of them unchanged.
         if (excludes.length > 0)
           await planExcluded(files, { liveRoot: this.#dataPathOf(target), stagedRoot: root, excludes, path });
         await files.sync(directory);
@@ -184,9 +185,9 @@ export class NodeRestore {
       // Overwrite an empty directory instead of trashing it. Otherwise `wherry undelete` could bring back the empty
       // directory instead of the real data.
       const isEmpty = (await files.list(directory)).length === 0;
-      // If there are exclude patterns, first move the staged data out of the staging directory, which is deleted after
-      // a crash. The staged data now contains the volume's excluded files. They are in no backup, so they must survive
-      // a crash between trashing the old directory and renaming the new directory.
+      // With exclude patterns, the staged data now also contains the volume's excluded files, which are in no backup.
+      // They must survive a crash between trashing the old directory and renaming the new one. The staging directory is
+      // deleted after a crash, so first move the data out of it.
       const source = stage.excludes.length === 0 ? stage.root : incomingDirectory(stage.target.volume, directory);
       if (source !== stage.root) await files.rename(stage.root, source);
       // If an earlier commit was interrupted, the workload's original data is already in the trash, and this directory
@@ -306,8 +307,8 @@ const incomingDirectory = (volume: string, directory: string) => `${parentOf(dir
 const stageDirectory = (volume: string, directory: string) => `${parentOf(directory)}/.restore-${volume}`;
 
 /**
- * The maximum number of directories to list when sizing a path. Beyond it, the snapshot's size is used as an upper
- * bound.
+ * The maximum number of directories to list when computing the size of a path. If the path has more, the size of the
+ * entire snapshot is used as an upper bound.
  */
 const maxListedDirectories = 20;
 

@@ -2,7 +2,8 @@
  * Finds the node that has a volume's data, and builds the PersistentVolume for data that is restored on another node or
  * under another name. These functions do no I/O.
  *
- * An "image volume" is the Docker volume behind a VOLUME path of a Compose service's image.
+ * If a Compose service runs an image that declares a VOLUME path, the data at that path is stored in a Docker volume.
+ * This file calls it an "image volume".
  */
 import { type PersistentVolume, persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { mutableCopy, type Observed } from "../../../kinds/kind.ts";
@@ -70,14 +71,15 @@ export interface NewIdentity {
   readonly claimName: string;
   readonly claimUid: string | undefined;
   /**
-   * Whether to turn an image volume into an ordinary volume that its service does not mount. Ignored for other volumes.
+   * If true, an image volume becomes an ordinary volume, which the Compose service no longer mounts. Has no effect on
+   * other kinds of volume.
    */
   readonly isDetached: boolean;
   /** The ID of the service replica that an image volume belongs to (default: unchanged). */
   readonly slot?: string | undefined;
 }
 
-/** Returns a new volume with the settings of a volume from a backup. The caller must still place it on a node. */
+/** Returns a copy of a backed-up volume with a new name and claim. The caller must still assign the copy to a node. */
 export function withIdentity(old: Volume, identity: NewIdentity): Volume {
   const { volumeName, namespace, claimName, claimUid, isDetached, slot } = identity;
   const imageVolume = imageVolumeOf(old);

@@ -11,11 +11,11 @@ import { type Member, memberDisplayName } from "./members.ts";
 export interface DataOptions {
   /** Replace data that exists. */
   readonly inPlace?: boolean | undefined;
-  /** Restore members of a group even if others keep newer data. */
+  /** Restore some members of a group even if the other members keep their current, newer data. */
   readonly allowMixed?: boolean | undefined;
   /** Re-create a workload even if another workload now writes to its data. */
   readonly allowSecondWriter?: boolean | undefined;
-  /** Restore into a namespace even if it was deleted and re-created for different users. */
+  /** Restore into a namespace even if it was deleted and re-created, and other users now have access to it. */
   readonly allowNewUsers?: boolean | undefined;
   /** Start a workload even if its data is neither in the cluster nor in the backup. */
   readonly allowEmpty?: boolean | undefined;
@@ -69,7 +69,8 @@ export function planGroup<T extends ChosenMember & { readonly presence: Presence
   otherClusterUid: string | undefined,
 ): (T & PlannedMember)[] {
   const { inPlace = false, allowMixed = false, fromOtherCluster = false, path } = options;
-  // Only host paths have no `claimName`. Treat an empty host path as intact if it was also empty in the backup.
+  // A member is intact if it needs no restore. That includes an empty host path (a member without `claimName`) that was
+  // also empty in the backup.
   const isIntact = ({ claimName, data, presence }: T) =>
     data === undefined || presence === "present" || (presence === "absent" && claimName === undefined && data.isEmpty);
   const isInUse = members.some(({ data, presence, live }) => data && (presence === "present" || live !== undefined));
@@ -81,8 +82,8 @@ export function planGroup<T extends ChosenMember & { readonly presence: Presence
   };
   const planned = members.map((member) => ({ ...member, action: actionOf(member), warnings: [] as string[] }));
   const membersToWrite = planned.filter(willBeWritten);
-  // Reject the restore if a host path has no data, because its pod would start on an empty directory. A PVC without
-  // data is safe, because its pod waits.
+  // Reject the restore if a host path has no data in either the cluster or the backup, because its pod would start on
+  // an empty directory. A PVC needs no such check, because a pod waits for a PVC that has no data.
   const pathWithoutData = planned.find(
     ({ claimName, missing, presence, live }) =>
       claimName === undefined &&

@@ -1,10 +1,14 @@
 /**
- * Plans the restore of volumes and host paths into a running cluster. It reads the cluster but changes nothing. Data
- * that the same pods use forms a group, whose members are restored together.
+ * Plans the restore of volumes and host paths into a running cluster. Planning reads the cluster but changes nothing.
  *
- * `saved` is an item as it is in the backup, and `live` is the same item in the running cluster. A member's `data` is
- * its chosen snapshot, and a member without a `claimName` is a host path. A "hold" is a stored marker that keeps pods
- * from using data during an operation such as a restore.
+ * Volumes and host paths that are used by the same pods form a group, and are restored together. Each of them is a
+ * "member" of the group, and has these fields:
+ * - `saved`: the volume or path as the backup recorded it
+ * - `live`: the same volume or path in the running cluster
+ * - `data`: the snapshot to restore
+ * - `claimName`: the name of the PVC, or undefined for a host path
+ *
+ * A "hold" is a stored marker that keeps pods from using a volume or path during an operation such as a restore.
  */
 
 import { namespaceKind } from "../../../kinds/core/namespace.ts";
@@ -57,7 +61,8 @@ export interface DataRequest extends DataOptions {
   readonly namespace: string;
   readonly revision?: number | undefined;
   /**
-   * Restore only this PVC and the other members of its group. It may also be a PersistentVolume's name or a host path.
+   * If set, only this member and the rest of its group are restored. The value is a PVC name, a PersistentVolume name
+   * or a host path.
    */
   readonly claim?: string | undefined;
   /** The name to restore under. It renames the PVC if `claim` is set, and otherwise the namespace. */
@@ -86,10 +91,12 @@ export interface DataPlan {
   readonly nodeChooser: NodeChooser;
 }
 
-/** The state of the backup's claims during a namespace restore, by name. */
+/** The names of the backup's PVCs, classified by what a namespace restore can do with them. */
 export interface SavedClaims {
   readonly restorable: ReadonlySet<string>;
-  /** The missing PVCs that will be bound to a volume that still has their data. */
+  /**
+   * The PVCs that no longer exist, but whose volume still has their data. The restore binds them to that volume again.
+   */
   readonly surviving: ReadonlySet<string>;
 }
 
@@ -150,8 +157,8 @@ export async function planData(
 }
 
 /**
- * Chooses the snapshots for the requested PVC and the other members of its group. A member without a snapshot is
- * included only for the consistency checks.
+ * Returns the requested PVC and the other members of its group, each with the snapshot to restore. Members that get no
+ * snapshot are not restored, but are still returned, so that the group can be checked for consistency.
  */
 async function chooseForClaim(
   { client }: RestoreContext,
@@ -254,16 +261,17 @@ async function prepareGroup(
     readyMembers.push({ ...member, write, warnings: placementWarning ? [...warnings, placementWarning] : warnings });
     placementWarning = undefined;
   }
-  // Move a nested path's restored data into place before its parent's data, because replacing the parent would remove
-  // the nested path's staged data.
+  // Sort the longest paths first, so that /data/cache is restored before /data. Otherwise, replacing /data would delete
+  // the data that has been downloaded for /data/cache.
   const pathLengthOf = ({ claimName, saved }: ReadyMember) =>
     claimName === undefined ? (saved?.path?.length ?? 0) : 0;
   return readyMembers.sort((a, b) => pathLengthOf(b) - pathLengthOf(a));
 }
 
 /**
- * Returns the member with a verified `isEmpty` flag on its snapshot. The initial flag is based only on size, but a host
- * path's snapshot of zero bytes may still contain directories, symbolic links and empty files.
+ * Corrects the `isEmpty` flag of a host path's snapshot by listing its files, and returns the updated member. Until
+ * then, the flag only means that the size is zero, but such a snapshot can still contain directories, symbolic links
+ * and empty files.
  */
 async function withEmptinessChecked(
   planning: PlanningContext,
@@ -283,8 +291,9 @@ async function withEmptinessChecked(
 }
 
 /**
- * Returns a warning if the workload no longer mounts the member. For an in-place restore of a namespace, it is an error
- * if the workload mounts other storage instead, because the workload would not get the restored data.
+ * Returns a warning if the workload that used the member no longer mounts it. If the workload now mounts other storage
+ * in its place, an in-place restore of a namespace throws instead, because the workload would never see the restored
+ * data.
  */
 function checkStillMounted({ request, live }: PlanningContext, member: PlannedMember): string[] {
   const usedBy = formerConsumerOf(member, workloadsOf(live.input));
@@ -298,8 +307,8 @@ function checkStillMounted({ request, live }: PlanningContext, member: PlannedMe
 }
 
 /**
- * Warns or throws if the volume was last used with bind mounts that this backup lacks. That happens if its Compose
- * project was down during the backup.
+ * Returns a warning or throws if this backup lacks the bind mounts that were last used together with the volume. A
+ * backup lacks them if their Compose project was down when the backup was taken.
  */
 function checkFormerPaths({ request, saved, live }: PlanningContext, member: PlannedMember): string[] {
   const isCopy = live.namespace !== request.namespace || member.claimName === request.newName;
@@ -340,8 +349,8 @@ async function presenceOf(
       return data?.isEmpty && (await pathHoldOf(context.client, target)) ? "unfinished" : "absent";
     const hold = request.inPlace ? undefined : await pathHoldOf(context.client, target);
     if (hold === undefined) return "present";
-    // The path has a hold from an interrupted restore. Unless that restore created the path, it may still contain the
-    // workload's own data, which only --in-place may replace.
+    // An interrupted restore has left a hold on the path. If that restore created the path (`isNew`), it is safe to
+    // continue. Otherwise the path may still contain the workload's data, and replacing that requires --in-place.
     if (hold.data?.isNew === undefined) throw new BackupError(describePathHold(hold));
     return "unfinished";
   }

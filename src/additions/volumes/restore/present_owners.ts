@@ -22,8 +22,8 @@ import { metadataOf } from "../trash/undeleted_objects.ts";
 type Listing<T> = Promise<{ readonly items: readonly T[] }>;
 
 /**
- * Returns the listed items, or undefined on 403. A namespace's users may be allowed to restore its objects without
- * being allowed to list these kinds.
+ * Returns the listed items, or undefined on 403. A 403 is expected, because a user may be allowed to restore a
+ * namespace without being allowed to list every kind that this file checks.
  */
 async function itemsUnlessForbidden<T>(listing: Listing<T>): Promise<readonly T[] | undefined> {
   try {
@@ -126,9 +126,9 @@ async function describeHostConflicts(client: Client, namespace: string): Promise
     });
   return namespaceIngresses.flatMap(({ metadata, spec }) =>
     [...new Set(spec.rules?.flatMap(({ host }) => host ?? []))].flatMap((host) => {
-      // Each Namespace records the hosts that it may use, with a role such as "owner" or "guest". There is no conflict
-      // if this namespace has such a role. The role "fallback" is not enough, because it allows only wildcard rules and
-      // default backends.
+      // Each Namespace records its role for every host that it may use. With a role such as "owner" or "guest", there
+      // is no conflict. The role "fallback" is treated like no role, because it does not allow rules that name the
+      // host.
       if ((hostRolesByNamespace.get(namespace)?.get(host) ?? "fallback") !== "fallback") return [];
       const owner = [...hostRolesByNamespace].find(([, roles]) => roles?.get(host) === "owner")?.[0];
       if (owner === undefined || isShared(host, owner)) return [];

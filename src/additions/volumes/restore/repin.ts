@@ -1,6 +1,6 @@
 /**
  * Updates workloads that are pinned to a node by name when a restore replaces that node with another one. Compose
- * services with bind mounts are pinned in this way.
+ * services with bind mounts are pinned in this way. The "node map" gives the replacement for each old node name.
  */
 import { z } from "zod";
 import type { Client, ObjectName } from "../../../client/client.ts";
@@ -43,8 +43,9 @@ export function repinnedFields({ nodeName, nodeSelector, affinity }: Spec, map: 
 }
 
 /**
- * A change that pins one workload to a different node. It is computed once and stored, because applying the node map
- * twice is not safe. If a maps to b and b maps to c, a retry would move a workload from a all the way to c.
+ * A change that pins one workload to a different node. It is computed once and stored, so that a retry does not apply
+ * the node map a second time. For example, if the map replaces node A with B and node B with C, applying it twice would
+ * move a workload from A to C.
  */
 export const Repin = z.object({
   resource: z.enum(["deployments", "statefulSets", "daemonSets", "cronJobs"]),

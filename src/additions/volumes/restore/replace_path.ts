@@ -37,7 +37,10 @@ export interface PathReplacement {
   /** The root directory of the volume. */
   readonly to: string;
   readonly path: string;
-  /** A new directory to which the old entry is moved, keeping its relative path. If unset, the old entry is deleted. */
+  /**
+   * A new directory in which to keep the file or directory that is replaced, under the same relative path. If unset,
+   * the replaced data is deleted.
+   */
   readonly replacedDirectory?: string;
 }
 

@@ -42,8 +42,8 @@ export interface ClaimRestoreRequest {
   readonly nodeName: string;
   readonly path?: string | undefined;
   /**
-   * Applies only to a volume that was created for a Dockerfile VOLUME path of a Compose service. If true, it is
-   * restored as an ordinary volume that the service does not mount.
+   * If true, the data is restored as an ordinary volume, which the Compose service does not mount. This option applies
+   * only if the volume was created for a VOLUME instruction in the service's image.
    */
   readonly isDetached: boolean;
   /**
@@ -109,9 +109,9 @@ export async function prepareClaim(cluster: VolumeCluster, request: ClaimRestore
 }
 
 /**
- * Finds the volume that an interrupted restore created for the claim. Such a volume still has the restore's hold (a
- * lock annotation) with `isNew` set. A volume that an administrator reserved for the claim is ignored, because it
- * contains other data.
+ * Finds the volume that an interrupted restore created for the claim. Such a volume is reserved for the claim, and
+ * still has the restore's hold (a lock annotation) with `isNew` set. Checking the reservation alone is not enough,
+ * because an administrator may have reserved a volume that contains other data.
  */
 async function findLeftoverVolume(
   client: Client,
@@ -168,8 +168,8 @@ function newVolumePlacement(request: ClaimRestoreRequest, claim: Claim | undefin
 }
 
 /**
- * Returns a name that no volume in the cluster or the trash has. The name is deterministic, so that a repeated restore
- * finds and removes the temporary files of an interrupted one.
+ * Returns a volume name that is not in use in the cluster or in the trash. The name is deterministic, so that a retry
+ * can find and remove the temporary files that an interrupted restore left behind.
  */
 async function generateVolumeName(
   cluster: VolumeCluster,

@@ -35,8 +35,8 @@ export class BackupDataReader {
   readonly nodeMap: NodeMap;
   /**
    * The backup's contents, for looking up images and database dumps. For volumes, use `readNamespace(...).contents`
-   * instead. That instance knows when the namespace was created, so it can tell which earlier backups belong to the
-   * namespace.
+   * instead, which also knows the namespace's creation time. That time is needed to skip data from an earlier namespace
+   * of the same name.
    */
   readonly contents: BackupContents;
   readonly #context: RestoreContext;
@@ -151,8 +151,9 @@ export class BackupDataReader {
 }
 
 /**
- * Chooses the snapshot for restoring a single item under a new name. Prefers the best backup for the item's whole group
- * (all data that the same pods use). Items of one group then match even if they are restored one at a time.
+ * Chooses the snapshot for restoring a single item under a new name. Prefers the backup that would be chosen for the
+ * item's whole group (all data that the same pods use), so that items restored one at a time still come from the same
+ * backup.
  */
 export function chooseSnapshotFor({ items, contents }: SavedNamespace, item: Item): ChosenSnapshot | undefined {
   const group = items.filter((each) => each.group === item.group && isRestorableItem(each));

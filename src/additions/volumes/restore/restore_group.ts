@@ -28,9 +28,9 @@ export interface RestoredMember extends CommitResult {
 }
 
 /**
- * Restores the members, each of which is staged by one of `stageFunctions`. On a failure before the first commit, no
- * data is changed and the new holds are released. On a later failure, `onLeftOnHold` is called, and all members stay
- * held until another restore completes them.
+ * Restores the group. Each of `stageFunctions` stages one member. If a step fails before the first commit, no data has
+ * changed, so the new holds are released. If a step fails later, the group may be partly restored. In that case,
+ * `onLeftOnHold` is called, and the holds stay in place until another restore succeeds.
  */
 export async function restoreGroup(
   stageFunctions: readonly (() => Promise<StagedMember>)[],
@@ -47,8 +47,8 @@ export async function restoreGroup(
     for (const member of staged) restored.push({ ...(await member.commit()), bytes: member.bytes });
   } catch (error) {
     for (const member of staged.slice(restored.length)) await member.discard().catch(() => undefined);
-    // If the first commit fails with `unsafePathReason`, the holds can still be released. A node reports that reason
-    // (for example, for a symbolic link) only before it has changed any data.
+    // A node reports `unsafePathReason` (for example, for a symbolic link) before it changes any data. If the first
+    // commit fails with that reason, the group is untouched, so it is safe to release the holds.
     const wasRejectedWithoutChanges =
       restored.length === 0 && error instanceof StatusError && error.reason === unsafePathReason;
     if (isCommitting && !wasRejectedWithoutChanges) await onLeftOnHold?.();

@@ -84,8 +84,9 @@ export async function planNamespaceRestore(
       restorable: claimNames,
       surviving: isCopy ? new Set() : await survivingClaims(client, namespace, storage),
     }));
-  // The PVC for a Dockerfile VOLUME path gets a new name whenever its Compose service is reinstalled. If the data is
-  // restored into such a newer PVC, do not re-create the PVC from the backup.
+  // A Compose service gets a PVC for each VOLUME in its image, and that PVC gets a new name whenever the service is
+  // reinstalled. The plan may therefore restore data into a PVC whose name differs from the name in the backup. In that
+  // case, the old PVC is not re-created.
   const supersededClaimNames = (dataPlan?.groups.flat() ?? []).flatMap(({ saved, claimName }) =>
     saved?.claim === undefined || saved.claim.metadata.name === claimName ? [] : [saved.claim.metadata.name],
   );
@@ -112,7 +113,10 @@ export async function planNamespaceRestore(
   };
 }
 
-/** Throws if a restored workload would write to data that another workload has started to write to since the backup. */
+/**
+ * Throws if the restore would leave two workloads writing to the same data. That happens if another workload started
+ * writing to a restored workload's data after the backup was taken.
+ */
 async function checkNoSecondWriter(
   { client, random }: RestoreContext,
   backup: Backup,

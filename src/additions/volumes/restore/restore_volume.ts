@@ -1,7 +1,9 @@
 /**
- * Restores one PersistentVolume. It stages the data next to the volume, puts a hold on the volume (an annotation that
- * keeps pods from using it), moves the data into place ("commit"), points the object at the data, and releases the
- * hold. See DESIGN.md.
+ * Restores one PersistentVolume in these steps (see DESIGN.md):
+ * 1. Stage: write the data next to the volume.
+ * 2. Put a hold on the volume. A hold is an annotation that keeps pods from using it.
+ * 3. Commit: move the data into place, and point the PersistentVolume at it.
+ * 4. Release the hold.
  */
 import type { Client, ObjectName } from "../../../client/client.ts";
 import { rfc3339 } from "../../../env/clock.ts";
@@ -280,8 +282,8 @@ export async function createOrUpdateVolume(
     await client.create(persistentVolumeKind, { ...manifest, metadata: { ...manifest.metadata, annotations } });
   } else if (record !== undefined)
     await changeVolume(client, name, (latest) => {
-      // The promotion kind "chosen" tells the other nodes that a user selected this data. Their replicas may be newer,
-      // so each node keeps its replica as a snapshot.
+      // `promotion` records how the volume came to this node. The kind "chosen" means that a user selected this data.
+      // The other nodes then keep their replicas as snapshots, because those may be newer.
       const promotion = { from: nodeOfVolume(latest) ?? record.holder, at: record.since, kind: "chosen" } as const;
       return replicaRecordPatch(latest, { ...record, promotion }, clock.now());
     });

@@ -1,6 +1,6 @@
 /**
- * After a cluster restore, records the restored backup as the last successful one. The restored cluster store lacks
- * that result, because the store was saved before the backup finished.
+ * After a cluster is restored from a backup, records that backup as the cluster's last successful one. A backup cannot
+ * contain its own result, because it saves the cluster's state before it finishes.
  */
 
 import type { Client } from "../../../client/client.ts";
@@ -44,11 +44,11 @@ export async function recordRestoredBackup(client: Client, plan: ClusterPlan): P
 
 /**
  * Returns a status that records the restored backup as the last good backup of a volume or host path. Returns undefined
- * if the status must stay unchanged.
+ * to keep the current status.
  *
- * The status stays unchanged if there are `warnings`, which have two causes:
- * - The snapshot is inconsistent, so it is not a good backup.
- * - The snapshot comes from an older backup, which the current status already records.
+ * The current status is always kept if the restore has `warnings`, because a warning means one of two things:
+ * - The restored data is inconsistent, so it is not a good backup.
+ * - The restored data comes from an older backup, which the current status already records.
  */
 function updatedBackupStatus(
   { repository }: ClusterPlan,

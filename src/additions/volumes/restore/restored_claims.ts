@@ -59,7 +59,8 @@ export function planRestoredClaim(claim: Claim, state: ClaimPlanInput): ClaimPla
   const wasBound = hasAnnotation(claim, volumeAnnotations.bindCompleted) || laterBoundVolume !== undefined;
   const backedUpVolume = backedUpVolumes.find(({ metadata }) => metadata.name === volumeName);
   const volume = existingVolumes.find(({ metadata }) => metadata.name === volumeName);
-  // Trust only the volume's claimRef, because any user can write a claim's volumeName and annotations.
+  // Decide by the volume's claimRef whether the volume belonged to this claim. The claim's volumeName and annotations
+  // prove nothing, because the user who creates a claim can set them to any value.
   const belongedToOtherClaim =
     backedUpVolume?.spec.claimRef !== undefined &&
     !isBoundTo(claim, backedUpVolume) &&
@@ -127,7 +128,8 @@ function planNewVolume(
   why: string,
   existingVolumes: readonly Volume[],
 ): ClaimPlan | undefined {
-  // Wherry always provisions the volume behind a Dockerfile's VOLUME path (an "image volume").
+  // An "image volume" backs a Dockerfile's VOLUME path. Such volumes are always dynamically provisioned, so the checks
+  // below are not needed.
   if (imageVolumeOf(claim) !== undefined) return { action: "provision", why };
   if (
     !hasAnnotation(oldVolume, volumeAnnotations.provisionedBy) ||

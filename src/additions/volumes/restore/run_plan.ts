@@ -34,7 +34,7 @@ export function readClusterUid(client: Client): Promise<string | undefined> {
 }
 
 export interface BackupOrigin {
-  /** The UID of the backup's cluster. Undefined if the backup is known to be from the running cluster. */
+  /** The UID of the cluster that the backup was taken from. Undefined if that is known to be the running cluster. */
   readonly otherCluster: string | undefined;
   readonly text: string;
 }
@@ -67,7 +67,7 @@ export function describePlan(plan: DataPlan): string[] {
     const label = memberDisplayName(member);
     if (action === "keep") return [`${label} keeps the data that it has. To replace it, add --in-place`];
     if (data === undefined) {
-      // The outcome for a claim without data is reported when the claim is bound.
+      // Do not warn here about a PVC that has no data in the backup. That is reported later, when the PVC is bound.
       if (!request.inPlace && claimName !== undefined && !missing?.isInOtherBackup) return [];
       return [`WARNING: the backup has NO DATA for ${label}, because ${missing?.reason}`];
     }
@@ -88,8 +88,8 @@ export function describePlan(plan: DataPlan): string[] {
 const shellQuote = (text: string) => (/^[\w./:=@-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`);
 
 /**
- * Returns the command that resumes an interrupted restore at the group of `restoredMembers`. If possible, the command
- * names one volume of that group, so that finished groups are not restored again.
+ * Returns the command that resumes the restore if it is interrupted while restoring `groupMembers`. If possible, the
+ * command names one volume of this group, so that finished groups are not restored again.
  */
 function finishCommandOf(
   { source, nodeMap }: BackupDataReader,
@@ -235,8 +235,9 @@ export async function runPlan(context: RestoreContext, data: BackupDataReader, p
 }
 
 /**
- * Whether a single command can undo the group's restore. `wherry undelete` restores only trash entries, and `wherry
- * volume rollback` only snapshots, so all replaced data must be of one kind. True if nothing was replaced.
+ * Whether a single command can undo the group's restore. `wherry undelete` brings back only trash entries, and `wherry
+ * volume rollback` brings back only snapshots. So the replaced data must be either all in the trash or all in
+ * snapshots. Also true if nothing was replaced.
  */
 function canUndoWithOneCommand(group: readonly ReadyMember[], restored: readonly RestoredMember[]): boolean {
   const trashEntryCount = restored.filter(({ trashPath }) => trashPath !== undefined).length;

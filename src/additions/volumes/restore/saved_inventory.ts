@@ -32,7 +32,7 @@ export function savedInventoryInput(
   random: Random,
 ): InventoryInput {
   const contentsPerNamespace = namespaces.map((namespace) => objectsOf(backup, namespace, revision, random));
-  // Every result has the same list of PersistentVolumes, so take that list from the first.
+  // PersistentVolumes are cluster-scoped, so `objectsOf` returns all of them for each namespace. Take them only once.
   return inventoryInputOf([
     ...(contentsPerNamespace[0]?.volumes ?? []),
     ...contentsPerNamespace.flatMap(({ objects }) => objects),

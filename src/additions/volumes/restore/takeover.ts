@@ -72,7 +72,8 @@ export function planTakeover(
   const conflictingPaths = findConflictingPaths(paths, (node) => successorOf({ nodeName, nodeMap }, node));
   const nodeMapFor = nodeMapExceptPaths(nodeMap, conflictingPaths);
   const labels: Takeover["labels"] = {};
-  // For each node that is expected to rejoin, what this server inherits if the user deletes that node instead.
+  // Holds an entry for each node that is expected to rejoin. If the user deletes that node instead, this server
+  // inherits the labels and pods in its entry.
   const expected: Takeover["expected"] = {};
   const pods: Takeover["pods"] = [];
   for (const { metadata } of nodes.filter((node) => node.metadata.name !== nodeName)) {
@@ -99,8 +100,9 @@ type NodeMapLookup = (spec: DeepReadonly<PodSpec>) => NodeMap;
 type Manifest = Takeover["pods"][number];
 
 /**
- * Returns a function that chooses the node map (old name to new name) for a pod spec. A spec that mounts one of
- * `conflictingPaths` gets an empty map, because on the new node that path contains another workload's data.
+ * Returns a function that gives the node map (old node name to new name) to apply to a pod spec. A spec that mounts one
+ * of `conflictingPaths` gets an empty map, so its pod is not moved. On the new node, that path contains another
+ * workload's data.
  */
 const nodeMapExceptPaths =
   (nodeMap: NodeMap, conflictingPaths: readonly PendingPath[]): NodeMapLookup =>
@@ -144,22 +146,26 @@ export const clusterHoldData = { scope: "cluster" };
 /**
  * Whether the volume needs a hold until it is restored or checked. It does in each of these cases:
  * - The backup has data for the volume.
- * - This is the original host. Since the backup, the volume may have moved, or a new pod may have started using it.
+ * - This is the original host, where the volume may have been moved or used by a new pod after the backup was taken.
  * - This host has the same name as the volume's node, so it may be the original host with Wherry reinstalled.
  * - The volume stores an image's VOLUME path. Without a hold, Docker would create the volume empty.
- *
- * Any other local volume needs no hold, because its missing directory keeps its pod from starting.
+ * Any other local volume needs no hold. Its directory does not exist on this host, which already keeps its pod from
+ * starting.
  */
 export const needsHold = ({ snapshot, volume, oldNode }: PendingVolume, { isSameHost, nodeName }: Takeover): boolean =>
   snapshot !== undefined || isSameHost || oldNode === nodeName || imageVolumeOf(volume) !== undefined;
 
 /**
- * Returns the command that restores the host path in a running cluster, along with the other data that its pods use.
+ * Returns the command that restores the host path in a running cluster. The command also restores the other volumes and
+ * paths of the pods that use this path.
  */
 export const restorePathCommand = (source: string, { namespace, path }: PendingPath): string =>
   `wherry restore ${source} --namespace ${namespace} --volume ${path} --in-place`;
 
-/** Returns the command that restores the volume in a running cluster, along with the other data that its pods use. */
+/**
+ * Returns the command that restores the volume in a running cluster. The command also restores the other volumes and
+ * paths of the pods that use this volume.
+ */
 export function restoreVolumeCommand(source: string, volume: PendingVolume["volume"] | undefined): string {
   const { namespace, name: claim } = volume?.spec.claimRef ?? {};
   return claim ? `wherry restore ${source} --namespace ${namespace} --volume ${claim} --in-place` : "wherry up";
@@ -262,7 +268,8 @@ export async function addLabels(
 async function applyRepins({ client, log }: Pick<TakeoverOptions, "client" | "log">, repins: readonly Repin[]) {
   for (const repin of repins) {
     const workload = `${repin.namespace}/${repin.name}`;
-    // Only log a failure, because an admission webhook that is not running yet must not stop the restore.
+    // Log a failure instead of throwing. The update may fail just because an admission webhook is not running yet, and
+    // that must not stop the restore.
     await applyRepin(client, repin).then(
       () => log.info("tied a workload to the node that replaces its node", { workload }),
       (error: unknown) =>

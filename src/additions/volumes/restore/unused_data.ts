@@ -1,12 +1,12 @@
 /**
- * Detects when a workload no longer mounts the data that is being restored for it. This can happen because a restore
- * does not change existing workloads. These functions do no I/O.
+ * Detects restored data that its workload would not use. A restore leaves existing workloads unchanged, so a workload
+ * that was edited after the backup may no longer mount that data. These functions do no I/O.
  */
 import { writableMounts } from "../../inventory/host_path_items.ts";
 import type { Workload } from "../../inventory/workloads.ts";
 import type { Member } from "./members.ts";
 
-/** A workload that mounted the data in the backup, but no longer does. */
+/** A workload that mounted the data when the backup was taken, but no longer does. */
 export interface FormerConsumer {
   /** The workload's name. */
   readonly name: string;
@@ -32,7 +32,7 @@ export function formerConsumerOf(
   for (const savedWorkload of saved.workloads) {
     const current = liveWorkloads.filter(({ name }) => name === savedWorkload.name);
     if (current.length === 0 || current.some(usesData)) continue;
-    // A mount's `names` include its mount paths in the containers.
+    // `names` holds the volume's name, its host path and its mount paths. Only the mount paths matter here.
     const formerMountNames = mountsOf(savedWorkload).flatMap(({ names }) => names);
     const mounts = current.flatMap(({ spec }) => spec.containers.flatMap(({ volumeMounts = [] }) => volumeMounts));
     return {

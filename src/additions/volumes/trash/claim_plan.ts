@@ -118,15 +118,19 @@ export function originFor({ key, oldVolume, deletion }: DeletedClaim): Origin {
   return { keys, createdAtMs: createdAtMsOf(oldVolume), deletedAtMs: deletion.deletedAtMs };
 }
 
-/** Whether the volume has the deleted claim's data. A matching name is not enough, because a restore may reuse it. */
+/**
+ * Whether the volume contains the deleted claim's data. Comparing volume names is not enough, because a restore may
+ * create a volume with the same name but different data.
+ */
 export function hasDataOf(volume: Volume, { key, claim, oldVolume }: DeletedClaim): boolean {
   if (originOf(volume)?.keys[0] === key) return true;
   const hold = holdOf(volume);
   if (hold?.operation === undeleteOperation && hold.data?.key === key) return true;
   if (key === claim.metadata.uid && volume.metadata.uid === oldVolume?.metadata.uid) return true;
   if (volume.metadata.name !== claim.spec.volumeName || originOf(volume) !== undefined) return false;
-  // The name matches, but the annotation that identifies the data is missing. Accept the volume in two cases: an
-  // administrator re-created the PersistentVolume of retained data, or an older Wherry release began this undelete.
+  // The name matches, but the volume has no origin annotation to identify its data. Accept the volume in two cases:
+  // - The data was retained, and an administrator re-created its PersistentVolume.
+  // - An older Wherry release began this undelete.
   const wasRetained = key === claim.metadata.uid && oldVolume?.spec.persistentVolumeReclaimPolicy === "Retain";
   return (wasRetained && !volume.spec.claimRef?.uid) || recoveryOf(volume) !== undefined;
 }
@@ -155,8 +159,8 @@ export function planData(state: ClaimState, context: PlanContext): ClaimDataPlan
 }
 
 /**
- * Whether a replicated volume is stuck in deletion because its holder does not respond. `retentionMsByNode` has only
- * the nodes that responded. The PersistentVolume remains until the holder returns.
+ * Whether a replicated volume is stuck in deletion because its holder does not respond. The PersistentVolume then
+ * remains until the holder returns. A node that did not respond has no entry in `retentionMsByNode`.
  */
 const isDeletionStuck = (volume: Volume, { retentionMsByNode }: TrashContents) =>
   volume.metadata.deletionTimestamp !== undefined &&
@@ -195,9 +199,9 @@ function planForExistingVolume(
   )
     return missingBecause(`its volume ${name} now belongs to ${claimRef.namespace}/${claimRef.name}`);
   const isReleased = claimRef?.uid !== undefined && claimRef.uid !== "" && claimRef.uid !== currentClaim?.metadata.uid;
-  // Only the holder deletes a volume's data. If the holder is lost, do not wait for that: rebind the volume, so that
-  // the user can promote its standby. This is safe, because a holder that returns reads the volume again before it
-  // deletes anything.
+  // Normally, the plan waits for the holder to move a released volume's data to the trash. A lost holder cannot do
+  // that, so rebind the volume instead, which lets the user promote the standby. This is safe even if the holder
+  // returns, because the holder reads the PersistentVolume again before it deletes anything.
   const hasLostHolder = replicaRecordOf(existingVolume) !== undefined && !trash.retentionMsByNode.has(nodeName);
   const isBeingReclaimed =
     isReleased && policy === "Delete" && existingVolume.status.phase !== "Failed" && !hasLostHolder;
@@ -207,9 +211,9 @@ function planForExistingVolume(
     return { action: "wait", why: `its volume ${name} is still being deleted` };
   if (currentClaim?.spec.volumeName === name && currentClaim.metadata.deletionTimestamp !== undefined)
     return { action: "wait", why: "it is still being deleted, which finishes when no pod uses it" };
-  // Detect a claim that a cluster restore has re-created with other data. Only a cluster restore reuses the claim's old
-  // UID. The deleted data may still be in the trash under that UID, because the restore does not update every trash
-  // entry (for example, those on other nodes).
+  // If the current claim has the deleted claim's UID, a cluster restore has re-created it, because nothing else reuses
+  // a UID. The restored volume then only appears to have the deleted data. The real data may still be in the trash
+  // under that UID, because a restore does not update every trash entry (for example, entries on other nodes).
   const isFromClusterRestore = currentClaim?.metadata.uid === state.key;
   const leftoverEntry = entry ?? deletion.entries.find((each) => isFromClusterRestore && dataKeyOf(each) === state.key);
   if (leftoverEntry !== undefined && leftoverEntry.id !== recovery?.id)
@@ -437,8 +441,8 @@ export function claimFor({ volume }: NodeTrashEntry): Claim {
 }
 
 /**
- * Whether the volume satisfies the size and modes that `currentClaim` requests. This matters because a StatefulSet may
- * re-create the claim with the same spec.
+ * Whether the volume satisfies the size and modes that `currentClaim` requests. Replacing an incompatible claim would
+ * not be enough, because a StatefulSet may re-create it with the same spec.
  */
 export function wouldBind(currentClaim: Claim, { spec }: PersistentVolume | Volume): boolean {
   const requestedSize = parseQuantity(currentClaim.spec.resources?.requests?.storage ?? "0");

@@ -41,7 +41,7 @@ const maxDeletionBytes = 8 * 2 ** 20;
 /** The maximum compressed size of all saved deletions. It is limited because the store keeps them in memory. */
 const maxTotalBytes = 24 * 2 ** 20;
 const maxDeletions = 200;
-/** If saving the objects keeps failing for this long, the deletion proceeds without them. */
+/** If saving the objects keeps failing for this long, they are deleted without being saved. */
 const retryForMs = 30_000;
 const expireEveryMs = 3_600_000;
 const skippedResources = new Set([
@@ -146,7 +146,8 @@ export class DeletionRecorder {
         const summary = { id, ...subject, deletedAtMs, retentionMs, objectCount: objects.length, claims };
         await this.#mutex.run("save", async () => {
           const { summaries } = await listDeletionRecords(client);
-          // If a previous leader already saved this record, do not overwrite it. That leader still saw all the objects.
+          // If a previous leader already saved this record, keep it. Some of the objects may have been deleted since
+          // then, so a new record could be less complete.
           if (summaries.some((each) => each.id === id)) return;
           for (const dropped of recordsToDrop(summaries, packed.length)) {
             log.warn("dropping deleted objects early because too many are kept", { namespace: dropped.namespace });

@@ -1,7 +1,8 @@
 /**
  * Stores the API objects of a deleted namespace or claim for `wherry undelete`. Each deletion has one record, which is
- * compressed into Secrets in kube-system. It is therefore replicated and encrypted like any other Secret, and covered
- * by key rotation.
+ * compressed into Secrets in kube-system. The record is therefore replicated and encrypted like any other Secret, and
+ * covered by key rotation. `wherry undelete` also saves a "resume record" before it takes data out of a node's trash,
+ * so that it can continue after an interruption.
  */
 import { gunzipSync, gzipSync } from "node:zlib";
 import { z } from "zod";
@@ -30,9 +31,8 @@ const Summary = z.object({
   /** The objects that could not be saved, and why. */
   omitted: z.array(z.string()),
   /**
-   * An ID that links the volumes and paths replaced by one operation, such as a restore. Set only in a resume record.
-   * `wherry undelete` saves such a record before it takes data out of a node's trash, so that it can resume if it is
-   * interrupted.
+   * An ID that is shared by all volumes and paths that one operation, such as a restore, replaced. Set only in a resume
+   * record.
    */
   group: z.string().optional(),
   /** The node whose trash had the data. Set only in a resume record. */

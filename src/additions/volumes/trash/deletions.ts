@@ -17,8 +17,9 @@ import { separateDeletions } from "./repeated_deletions.ts";
 export type NodeTrashEntry = TrashListing["entries"][number] & {
   readonly nodeName: string;
   /**
-   * Replaces the claim's UID as the key that groups this entry with the others of its deletion. A cluster restore can
-   * bring a claim back, so the same UID can be deleted twice. The entries of the earlier deletion then get this key.
+   * Set if the entry's claim was deleted again later, which is possible because a cluster restore brings a claim back
+   * with its old UID. Entries are normally grouped by claim UID. The entries of the earlier deletion are grouped by
+   * this key instead, so that the two deletions stay separate.
    */
   readonly ownKey?: string;
   /** Why the entry is exempt from expiry and from purging under disk pressure. Absent if it is not exempt. */
@@ -138,9 +139,10 @@ export async function listDeletions(
 }
 
 /**
- * Clears a deletion's `group` if an older deletion has the same name and group. This happens if an operation was
- * interrupted and repeated. Only the older deletion has the workload's data; the newer deletion has the data that the
- * interrupted attempt wrote. `all` must be sorted newest first.
+ * Clears a deletion's `group` if an older deletion has the same name and group. This happens if an operation such as a
+ * restore was interrupted and then repeated. The first attempt moved the workload's data to the trash. The second
+ * attempt trashed only what the first had written, so its deletion does not belong in the group. `all` must be sorted
+ * newest first.
  */
 function ungroupIfRepeated(deletion: Deletion, index: number, all: readonly Deletion[]): Deletion {
   const { group, namespace, name } = deletion;
@@ -156,7 +158,7 @@ function subjectOf({ volume, hostPath, originalPath }: NodeTrashEntry): Pick<Del
   return { kind: "pvc", namespace, name };
 }
 
-/** Returns one trash entry for each volume. For a replicated volume, it prefers the node that served the volume. */
+/** Returns one trash entry for each volume. For a replicated volume, it prefers the entry on the primary node. */
 export function oneEntryPerVolume({ entries }: Pick<Deletion, "entries">): NodeTrashEntry[] {
   return [...Map.groupBy(entries, dataKeyOf).values()].flatMap((ownEntries) => ownEntries.slice(0, 1));
 }
@@ -169,7 +171,10 @@ export const lacksData = ({ recordSummary, entries }: Deletion): boolean =>
 export const undeleteCommand = ({ kind, namespace, name, id }: Deletion): string =>
   `wherry undelete ${kind} ${name}${kind === "namespace" ? "" : ` -n ${namespace}`} --id ${id}`;
 
-/** Permanently removes a deletion's data, and then its objects, so that an interrupted purge can be repeated. */
+/**
+ * Permanently removes a deletion's data and its saved API objects. The objects are removed last, so that an interrupted
+ * purge can be repeated.
+ */
 export async function purgeDeletion(
   { client, nodeRpc }: VolumeCluster,
   { entries, recordSummary }: Deletion,

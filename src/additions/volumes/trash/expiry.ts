@@ -3,7 +3,8 @@ import type { Clock } from "../../../env/clock.ts";
 
 /**
  * The minimum time to keep an item after this process first sees it, unless the retention period is shorter. If the
- * wall clock is wrong at startup, this leaves time to correct it before items expire early.
+ * wall clock is ahead at startup, items look older than they are. This delay leaves time to correct the clock before
+ * they are deleted.
  */
 const graceMs = 12 * 3_600_000;
 

@@ -30,10 +30,12 @@ export const namespaceStateOf = (input: InventoryInput): NamespaceState => ({
 const sameDeletionWindowMs = 60_000;
 
 /**
- * Returns an image volume's Compose service, mount path and `slot` (the ID of the service's replica). An "image volume"
- * is the anonymous volume behind a Dockerfile's VOLUME path, not Kubernetes' `image` volume source.
+ * Returns the Compose service, mount path and replica ID (`slot`) that an image volume belongs to. Here, an "image
+ * volume" is the anonymous volume for a VOLUME path in a Dockerfile. It is unrelated to Kubernetes' `image` volume
+ * source.
  *
- * This reads the PersistentVolume's annotation, because any user can write the claim's annotation.
+ * The values come from the PersistentVolume's annotation. The claim's annotation is not trusted, because ordinary users
+ * can edit it.
  */
 const imageVolumeInfoOf = (volume: Volume | undefined) => volume && imageVolumeOf(volume);
 const isSamePath = (a: ImageVolume | undefined, b: ImageVolume) => isSameService(a, b) && a?.path === b.path;
@@ -95,8 +97,8 @@ function successorsOf({ oldVolume, deletion }: DeletedClaim, { items, workloads 
     (originOf(volume)?.deletedAtMs ?? Number.POSITIVE_INFINITY) > createdAtMsOf(oldVolume);
   const rank = (item: Item) =>
     imageVolumeInfoOf(item.volume)?.slot === image.slot ? 0 : isOfConcurrentReplica(item) ? 2 : 1;
-  // Another replica's volume is a candidate only if every pod already has a volume. In that case, one of those volumes
-  // must be replaced, or no pod would mount the undeleted data until a restart.
+  // Normally, a volume that belongs to another replica must not be replaced. The exception is when every pod already
+  // has a volume: unless one of those volumes is replaced, no pod would mount the undeleted data until a restart.
   return samePathVolumes
     .filter((item) => (podCount > 0 && samePathVolumes.length >= podCount) || !isOfConcurrentReplica(item))
     .sort((a, b) => rank(a) - rank(b));
@@ -115,7 +117,10 @@ export interface GroupPlan {
   readonly awaitedClaims: readonly RelatedClaim[];
   /** Existing volumes and paths that the same pods use. Their data is from a different time than the requested data. */
   readonly mismatchedItems: readonly Item[];
-  /** Other claims that a deleted workload also used. The trash has no data for them from the same point in time. */
+  /**
+   * Other claims that were used with the requested data, but cannot be restored with it, because the trash has no data
+   * for them from the same point in time.
+   */
   readonly lostClaimNames: readonly string[];
   /** Other claims that were deleted at the same time. It is unknown whether the same pods used them. */
   readonly possiblyRelatedNames: readonly string[];
@@ -125,7 +130,7 @@ interface TrashedVolume extends RelatedClaim {
   readonly volume: Volume;
 }
 
-/** Finds the data that belongs together with the claims (`states`) and host paths that are being restored. */
+/** Finds the other data that belongs together with the claims and host paths that are being restored. */
 export function planGroup(
   states: readonly Omit<ClaimState, "poolCopies">[],
   paths: readonly string[],
@@ -178,8 +183,9 @@ export function planGroup(
         (a, b) => a - b,
       ) as [number, number];
       const successorOfFirstDeleted = deletion.deletedAtMs === firstDeletionMs ? successor : otherSuccessor;
-      // Volumes that were deleted at different times still have matching data if no pod wrote in between. That holds if
-      // both existed at the first deletion, and the first volume was not re-created before the second deletion.
+      // The volumes were deleted at different times. Their data still matches if no pod could run between the two
+      // deletions. That is the case if both volumes existed at the first deletion, and the volume that was deleted
+      // first stayed missing until the second deletion.
       const didCoexist = Math.max(createdAtMsOf(oldVolume), createdAtMsOf(other.volume)) <= firstDeletionMs;
       return (
         didCoexist &&

@@ -1,6 +1,7 @@
 /**
- * Connects the trash to the Docker volumes that store the VOLUME paths of Compose services' images. The code calls
- * these "image volumes" (see node/image_volumes). They are unrelated to Kubernetes' `image` volume source.
+ * Lets the trash store "image volumes" (see node/image_volumes). If a Compose service's image declares a VOLUME path,
+ * that path is stored in a Docker volume, which is called an image volume. The term is unrelated to Kubernetes' `image`
+ * volume source.
  */
 
 import type { Disk } from "../../../env/disk.ts";

@@ -26,9 +26,10 @@ export const isSecondaryCopy = ({ reason, storage }: TrashEntry): boolean =>
   reason === "replaced" && storage === poolStorage;
 
 /**
- * Returns the key that groups the trash entries of one deleted volume. The key is normally the deleted claim's UID, and
- * falls back to the entry's ID. If the same claim was deleted twice, the earlier deletion's entries use `ownKey`
- * instead.
+ * Returns a key that all trash entries from one deletion of a volume share. The key is the first of these that applies:
+ * 1. `ownKey`, which repeated_deletions.ts sets to tell two deletions of the same claim apart.
+ * 2. The UID of the deleted claim.
+ * 3. The entry's own ID.
  */
 export const dataKeyOf = (entry: TrashEntry & { readonly ownKey?: string }): string =>
   entry.ownKey ??
@@ -61,9 +62,10 @@ export function holderStateOf(secondaryCopy: TrashEntry, holderTrash: readonly T
 }
 
 /**
- * Returns a description of the data that replaced this entry (`replacement`), and the ID of the replacing operation
- * (`group`). These are normally fields of the entry. But an undelete replaces a volume by deleting its claim, which
- * produces an ordinary "deleted" entry, so it stores the two fields in an annotation on the volume.
+ * Returns the data that replaced this entry (`replacement`), and the ID of the operation that replaced it (`group`).
+ *
+ * Most operations store these fields in the trash entry. `wherry undelete` stores them in an annotation on the volume
+ * instead, because it does not create the entry itself: it only deletes the claim.
  */
 export function replacementInfoOf(entry: TrashEntry): Pick<TrashEntry, "replacement" | "group"> {
   return (
@@ -72,12 +74,12 @@ export function replacementInfoOf(entry: TrashEntry): Pick<TrashEntry, "replacem
 }
 
 /**
- * Builds the input for `whyKeep`, which decides whether the entry (the `target`) may be purged. `isDeletionRequested`
- * is unrelated to the PV phase: it means that the user chose to delete the data, so even its last copy may be purged.
+ * Describes the purge of an entry, so that `whyKeep` can decide whether it is safe. `target` stands for the entry.
+ * `isDeletionRequested` means that the user chose to delete the data, so even its last copy may be purged.
  */
 function plannedDeletionOf(entry: TrashEntry, { isEmpty, holder }: EntryState): PlannedDeletion {
   const target = { timeMs: entry.trashedAtMs, isGood: true };
-  // `isDerivedFromTarget`, the second argument, is true if the new data includes everything that the entry has.
+  // `isDerivedFromTarget` is true if the new data includes everything that the entry contains.
   const replacedBy = (timeMs: number, isDerivedFromTarget: boolean) => ({
     target,
     remainingCopies: [],

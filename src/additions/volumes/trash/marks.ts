@@ -7,7 +7,10 @@ interface Annotated {
   readonly metadata: { readonly annotations?: Readonly<Record<string, string>> | undefined };
 }
 
-/** An undelete blocks pods from a volume with a "hold" annotation. This is the operation's name in that annotation. */
+/**
+ * While an undelete runs, it keeps pods from using the volume by setting a "hold" annotation. This is the value of that
+ * annotation's `operation` field.
+ */
 export const undeleteOperation = "undelete";
 
 /** Set on a re-created volume until its data is back, so that an interrupted undelete can be finished. */
@@ -21,15 +24,16 @@ export const originAnnotation = "wherry.io/undeleted";
 const Origin = z.object({
   /**
    * The keys that have identified this data in the trash (see `dataKeyOf`), newest first. Data that was deleted and
-   * undeleted repeatedly has several. The older keys are kept because a node that was down at the time still uses them.
+   * undeleted repeatedly has several keys. The older keys are kept because a node that was down during an undelete
+   * still has its copy in the trash under an older key.
    */
   keys: z.array(z.string()),
   /** The period during which the data was in use. */
   createdAtMs: z.number(),
   deletedAtMs: z.number(),
   /**
-   * Set only if this volume was undeleted along with another claim. `name` is that other claim, and `id` is the ID of
-   * this volume's own deletion.
+   * Set only if the user asked to undelete a different claim, and this volume was undeleted along with it. `name` is
+   * the claim that the user asked for. `id` identifies the deletion of this volume, not of that claim.
    */
   along: z.object({ name: z.string(), id: z.string() }).optional(),
 });

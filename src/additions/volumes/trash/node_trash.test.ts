@@ -23,7 +23,8 @@ async function setUp({ clock, random, log, signal }: Simulation, retentionMs = 7
   const paths = { dataDir: "/data", baseDirectory: "/data/storage" };
   let stop = new AbortController();
   signal.addEventListener("abort", () => stop.abort());
-  // Starts a NodeTrash. A second call stops the previous instance, which simulates a restart.
+  // Starts a NodeTrash. A second call stops the previous instance, which simulates a restart. `isClaimRestored` reports
+  // whether a cluster restore has brought back the PVC of a trash entry.
   const start = (isClaimRestored?: () => Promise<boolean>) => {
     stop.abort();
     stop = new AbortController();
@@ -182,14 +183,15 @@ test("under disk pressure, purges redundant data first and never purges replaced
       const volume = { metadata: { name }, spec: {} } as TrashItem["volume"];
       await complete(trash.put({ path: `${base}/${name}`, volume, ...item }));
     };
-    // "restored" is data that a restore replaced. "moved" is redundant, because the data now exists elsewhere.
+    // The reason "restored" marks old data that a restore replaced. The reason "moved" marks redundant data, which now
+    // also exists elsewhere.
     await put("restored", { reason: "restored", replacement: { timeMs: 0 } });
     await put("legacy", { reason: "restored" });
     await put("deleted", { reason: "deleted" });
     await put("moved", { reason: "moved" });
     await complete(trash.purgeLeastValuable(base));
     expect(await names(trash)).toEqual(["restored", "legacy", "deleted"]);
-    // An empty directory (the last argument) expires even though it was replaced.
+    // Replaced data does not normally expire, but this entry does because it is empty.
     await put("empty", { reason: "replaced", replacement: { timeMs: 0 } }, true);
     await clock.advance(2 * hourMs);
     diskStats.stats = { ...diskStats.stats, availableBytes: 0 };

@@ -75,7 +75,10 @@ const purgingPathOf = ({ path }: TrashEntry) => `${path}.purging`;
 const codeOf = (error: unknown) => (isRecord(error) ? error.code : undefined);
 const encode = (value: unknown) => new TextEncoder().encode(`${JSON.stringify(value)}\n`);
 
-/** Returns a stand-in PersistentVolume for a host path's entry. Safe cast: only its name is ever read. */
+/**
+ * Every trash entry needs a PersistentVolume, but a host path has none, so this function creates a placeholder. The
+ * cast is safe because only the placeholder's name is ever read.
+ */
 const placeholderFor = (path: string) =>
   ({ metadata: { name: nameOf(path) }, spec: {}, status: {} }) as TrashEntry["volume"];
 
@@ -112,9 +115,10 @@ export class NodeTrash implements Trash {
     const dockerVolume = volume && imageVolumeOf(volume)?.dockerVolume;
     if (baseDirectory !== undefined || dockerVolume !== nameOf(directory))
       return this.#put(item, baseDirectory ?? directory);
-    // This is a Docker volume, at DOCKER-ROOT/volumes/NAME/_data. Put its trash in DOCKER-ROOT, because the two
-    // directories below are unsuitable: Docker deletes NAME with the volume, and treats every directory in `volumes` as
-    // a volume. Fall back to `volumes` only if it is a separate mount, which makes the move fail with EXDEV.
+    // This is a Docker volume, at DOCKER-ROOT/volumes/NAME/_data. Its trash directory goes in DOCKER-ROOT.
+    // - It cannot go in NAME, because Docker deletes that directory with the volume.
+    // - It should not go in `volumes`, because Docker treats every directory there as a volume.
+    // If `volumes` is a separate mount, the move to DOCKER-ROOT fails with EXDEV, and `volumes` is used after all.
     const volumesDirectory = parentOf(directory);
     const dockerItem = nameOf(path) === "_data" ? { ...item, storage: dockerStorage } : item;
     return this.#put(dockerItem, parentOf(volumesDirectory)).catch((error: unknown) => {
@@ -261,8 +265,8 @@ export class NodeTrash implements Trash {
   }
 
   /**
-   * Marks the entry as restored if a cluster restore has brought back its claim, because a restore cannot mark the
-   * entries of a node that is down. Returns "unknown" if the API is unavailable.
+   * Marks the entry as restored if a cluster restore has re-created its PVC. The restore normally marks such entries
+   * itself, but it cannot do so on a node that is down. Returns "unknown" if the API is unavailable.
    */
   async #markIfRestored(entry: TrashEntry): Promise<"restored" | "unchanged" | "unknown"> {
     const { clock, log, isClaimRestored } = this.#options;
@@ -311,10 +315,12 @@ export class NodeTrash implements Trash {
   /** The entries that may be purged early, in the order in which to purge them. */
   async #purgeCandidates(entries: readonly TrashEntry[]) {
     const ranked = entries.map(async (entry) => {
-      // Purge even if the API is unavailable, because the full disk may be the cause.
+      // An "unknown" result (the API is unavailable) does not protect the entry, because the full disk may be what made
+      // the API unavailable.
       if ((await this.#markIfRestored(entry)) === "restored") return [];
       const rank = purgeRank(entry, await this.#stateOf(entry));
       const purge = async () => {
+        // Rank 0 means that another good copy of the data exists.
         if (await this.#purge(entry, "disk pressure")) this.#options.onPurgedEarly?.(entry, rank === 0);
       };
       return rank === undefined ? [] : [{ entry, rank, purge }];
@@ -382,8 +388,8 @@ export class NodeTrash implements Trash {
       const hasData = await this.#exists(entry.path);
       if (hasData) {
         if (cause === "leftover") return true;
-        // Rename the data first, so that half-deleted data is never undeleted. If a full disk rejects the rename,
-        // remove the record first instead.
+        // Rename the data before deleting it, so that `wherry undelete` can never restore half-deleted data. If the
+        // disk is too full for the rename, remove the record before the data, which gives the same guarantee.
         await directories.move(entry.path, purgingPathOf(entry)).catch(async (error: unknown) => {
           if (codeOf(error) !== "ENOSPC") throw error;
           await disk.remove(recordPathOf(entry));
@@ -403,7 +409,7 @@ export class NodeTrash implements Trash {
     if (stats === undefined) return false;
     const bytes = { available: stats.availableBytes, capacity: stats.sizeBytes };
     const inodes = { available: stats.freeInodes, capacity: stats.inodes };
-    // Passing `true` adds the threshold's minimum reclaim to the free space that is required.
+    // With the argument `true`, space counts as low until it reaches the threshold plus its `minimumReclaim`.
     return thresholds.some((threshold) =>
       threshold.signal.endsWith(".inodesFree")
         ? stats.inodes > 0 && isMet(threshold, inodes, true)
@@ -431,7 +437,8 @@ export class NodeTrash implements Trash {
       for (const name of (await disk.list(root)).filter((each) => each.endsWith(".json")))
         try {
           const entry = TrashEntry.parse(JSON.parse(new TextDecoder().decode(await disk.readFile(`${root}/${name}`))));
-          // The path comes from the record's location, so a record cannot make the trash delete anything outside it.
+          // Derive the data's path from the record's file name, and ignore the path stored in the record. A damaged or
+          // forged record then cannot cause a deletion outside the trash directory.
           if (name.startsWith(`${entry.id}_`)) entries.push({ ...entry, path: `${root}/${name.slice(0, -5)}` });
         } catch (error) {
           log.debug("skipping an unreadable record in the trash", { root, name, error: describeError(error) });

@@ -16,8 +16,8 @@ import { Replacement, TrashEntry } from "./trash.ts";
 const TrashListing = z.object({
   retentionMs: z.number(),
   /**
-   * True if data that a restore or an undelete replaced never expires from this node's trash. Nodes on older Wherry
-   * releases omit this field, and do not support `swapWithTrash` either.
+   * True if this node's trash keeps replaced data indefinitely. Replaced data is what a volume held before a restore or
+   * an undelete overwrote it. Nodes on older Wherry releases omit this field, and they also lack `swapWithTrash`.
    */
   keepsData: z.boolean().optional(),
   entries: z.array(
@@ -52,8 +52,8 @@ export const purgeFromTrash: Operation<{ readonly id: string }, object> = {
 };
 
 /**
- * Makes the node look for a trash directory beside this volume's directory, and include it in later listings. A
- * reinstalled node does not know its old trash directories.
+ * Makes the node look for a trash directory next to this volume's directory. Later listings include that trash
+ * directory. This is needed after a reinstall, because the node then no longer knows where its trash directories are.
  */
 export const locateTrash: Operation<Pick<TrashEntry, "volume">, object> = {
   name: "trash-locate",
@@ -62,7 +62,10 @@ export const locateTrash: Operation<Pick<TrashEntry, "volume">, object> = {
   result: z.object({}),
 };
 
-/** Marks a deleted claim's trash entries as superseded by a restore. Such entries do not expire. */
+/**
+ * Records on a deleted claim's trash entries that the claim has been restored from a backup. Entries with this mark do
+ * not expire.
+ */
 export const markRestoredInTrash: Operation<{ readonly claimUid: string }, object> = {
   name: "trash-mark-restored",
   allowed: "admins",

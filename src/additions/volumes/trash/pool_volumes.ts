@@ -12,7 +12,6 @@ export async function trashPoolVolume(
   volume: Observed<PersistentVolume>,
 ): Promise<void> {
   const { name } = volume.metadata;
-  // The name prefixes of snapshots that a user took, and of snapshots that preserve replaced data.
   const { user, kept } = snapshotPrefixes;
   // Check the pool before calling `trash.put`. If the pool itself is missing, `pool.volumes` throws, whereas
   // `trash.put` would wrongly conclude that the volume is already gone.
@@ -22,7 +21,8 @@ export async function trashPoolVolume(
   const newest = snapshots.findLast((each) => each.name.startsWith(user) || each.name.startsWith(kept));
   await trash.put({
     path: pool.directoryOf(name),
-    // Only the main copy of a volume gets the reason "deleted". Replicas on other nodes are stored as "replaced".
+    // The primary node's data goes to the trash with the reason "deleted". Replicas on other nodes get the reason
+    // "replaced".
     reason: isPrimaryNode ? "deleted" : "replaced",
     volume,
     storage: poolStorage,
@@ -30,8 +30,9 @@ export async function trashPoolVolume(
     pool: {
       copies: (await copiesOf(pool, name)).filter(({ isDamaged }) => !isDamaged).map((copy) => copy.name),
       snapshot: newest && { name: newest.name, createdAtMs: newest.createdAtMs },
-      // `hasKeptData` stops the entry from expiring. Set it if this node may have writes that no other node has. Such
-      // writes are either in a "kept-" snapshot, or in the data left over from when this node was the primary.
+      // A trash entry with `hasKeptData` never expires. Set the flag if this node may have writes that no other node
+      // has. There are two such cases: a snapshot preserves data that was replaced (for example by a failover), or this
+      // node is a former primary and still has its old data.
       hasKeptData:
         snapshots.some((each) => each.name.startsWith(kept)) || (!isPrimaryNode && (await pool.hasData(name))),
     },

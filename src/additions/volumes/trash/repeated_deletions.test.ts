@@ -27,8 +27,8 @@ const deletionSummary = (deletedMinute: number): DeletionSummary => ({
   claims: [{ name: "data", uid: "uid", volumeName: "v" }],
 });
 
-// The last column has each entry's expected key. The latest deletion is keyed by the claim's UID, and an earlier
-// deletion by the ID of one of its entries.
+// The last column lists the expected group key of each entry. Entries from the latest deletion get the claim's UID.
+// Entries from an earlier deletion all get the ID of one of those entries.
 test.each([
   [
     "one deletion, with wrong node clocks",

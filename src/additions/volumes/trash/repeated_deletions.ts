@@ -1,9 +1,10 @@
 /**
- * A cluster restore can bring back a deleted claim with its old UID, so one UID can be deleted several times. These
- * pure functions tell such deletions apart.
+ * A cluster restore can bring back a deleted PVC with its old UID, so the same UID can be deleted several times. The
+ * pure functions in this file tell those deletions apart.
  *
- * A deletion leaves a summary of its API objects, and trash entries on the nodes: one primary copy of the data and, for
- * a replicated volume, secondary copies.
+ * Each deletion leaves two things behind:
+ * - A summary, which lists the deleted API objects.
+ * - Trash entries on the nodes: one primary copy of the data, plus secondary copies if the volume was replicated.
  */
 
 import type { DeletionSummary } from "./deletion_records.ts";
@@ -13,8 +14,9 @@ import type { TrashEntry } from "./trash.ts";
 const timeOf = (entry: TrashEntry) => releasedAtMsOf(entry) ?? entry.trashedAtMs;
 
 /**
- * Gives each deletion of a claim a separate key. The latest deletion keeps the claim's UID as its key. An earlier
- * deletion is keyed by an entry ID, normally that of its primary copy. That key is set as `ownKey` on its entries.
+ * Trash entries are normally grouped by their PVC's UID, which would merge repeated deletions. This function sets
+ * `ownKey` on the entries of every deletion except the latest, so that they are grouped by that key instead. The key is
+ * the ID of the deletion's primary copy, or the entry's own ID if no primary copy is found.
  */
 export function separateDeletions<Entry extends TrashEntry>(
   entries: readonly Entry[],

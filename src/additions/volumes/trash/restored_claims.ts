@@ -8,8 +8,9 @@ import { isNotFound } from "../../../kinds/meta/status_error.ts";
 import type { TrashEntry } from "./trash.ts";
 
 /**
- * Whether the trashed volume's PVC exists again, either with the same UID or as an older PVC of the same name. Both
- * cases imply a cluster restore, because a PVC that is re-created normally has a new UID and a later creation time.
+ * Whether a cluster restore has brought back the trashed volume's PVC. That is the case if a PVC with the same name
+ * exists, and either has the original UID or is older than the volume. A PVC that a user re-created would have a new
+ * UID and be newer than the volume.
  */
 export async function isClaimRestored(client: Client, { volume }: TrashEntry): Promise<boolean> {
   const { namespace, name, uid } = volume.spec.claimRef ?? {};

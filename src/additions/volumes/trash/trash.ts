@@ -24,7 +24,9 @@ export const dockerStorage = "docker-volume";
 export const Replacement = z.object({
   /** The point in time that the new data is from, such as when its backup was taken. */
   timeMs: z.number(),
-  /** The name of the PVC that the user asked to undelete. Set only if other PVCs were undeleted along with it. */
+  /**
+   * If the data was replaced because several PVCs were undeleted together, the name of the PVC that the user asked for.
+   */
   along: z.string().optional(),
 });
 export type Replacement = z.infer<typeof Replacement>;
@@ -47,9 +49,9 @@ const HostPath = z.object({
 const PoolContents = z.object({
   /** The names of the intact standby copies, oldest first. */
   copies: z.array(z.string()),
-  /** The newest snapshot. Only users' snapshots and snapshots of replaced data count. */
+  /** The newest snapshot that either was taken by a user or preserves replaced data. */
   snapshot: z.object({ name: z.string(), createdAtMs: z.number() }).optional(),
-  /** Whether the directory has data that a failover, a rollback or a restore replaced. */
+  /** Whether the directory still contains old data that was replaced by a failover, a rollback or a restore. */
   hasKeptData: z.boolean(),
 });
 
@@ -120,8 +122,8 @@ export interface Trash {
   /**
    * Durably renames the data into the trash, and returns its entry. Returns undefined in two cases:
    * - `path` does not exist. This makes it safe to repeat an interrupted call.
-   * - The data was deleted instead, because the trash is turned off or the disk is full. Data that is exempt from
-   *   expiry is never deleted this way.
+   * - The data was deleted immediately, because the trash is turned off or the disk is full. This never happens to data
+   *   that would be exempt from expiry in the trash.
    *
    * Throws without moving the data if something is mounted at or below `path`.
    */

@@ -50,8 +50,8 @@ import { markUndeletedTogether, reportIfUndeletedTogether } from "./undeleted_to
 export type { UndeleteRequest };
 
 /**
- * Runs the undelete, and returns whether everything was restored. If not, the deletion stays listed, so the command can
- * be repeated.
+ * Runs the undelete, and returns whether everything was restored. If not, the deletion stays in `wherry undelete
+ * --list`, so that the user can run the command again.
  */
 export async function undelete(context: UndeleteContext, request: UndeleteRequest): Promise<boolean> {
   const { client } = context;
@@ -105,8 +105,8 @@ export async function undelete(context: UndeleteContext, request: UndeleteReques
 }
 
 /**
- * Whether any claim is Pending because its data was not recovered. Not every such claim is Pending: it may be bound to
- * other data, or may not exist.
+ * Whether any claim whose data was not recovered is now Pending. This needs a lookup, because such a claim may instead
+ * be bound to other data, or may not exist.
  */
 async function hasPendingClaim({ client }: UndeleteContext, claims: readonly PlannedClaim[]): Promise<boolean> {
   for (const { claim, plan } of claims) {
@@ -123,8 +123,8 @@ async function checkNoSecondWriter({ client }: UndeleteContext, { deletion, obje
   const problem = await secondWriterProblem(client, {
     namespace: deletion.namespace,
     savedObjects: inventoryInputOf(objects),
-    // Whether the other workload already shared the data before the deletion. The trash has no record of other
-    // namespaces, so assume that it did if it was created before the deletion.
+    // Whether the other workload already shared the data before the deletion. The trash does not record what other
+    // namespaces mounted, so any workload that is older than the deletion is assumed to have shared the data.
     wasSharing({ workload: { namespace, name, pod } }, live) {
       const { deployments = [], statefulSets = [], daemonSets = [], cronJobs = [] } = live;
       const owners = [...deployments, ...statefulSets, ...daemonSets, ...cronJobs].filter(
@@ -280,8 +280,8 @@ async function waitForPendingDeletion(
 }
 
 /**
- * Saves a record that keeps the deletion listed until the undelete has finished, even after its data has left the
- * trash.
+ * Saves a record of the deletion, so that an interrupted undelete can be resumed. Without the record, the deletion
+ * would no longer be listed once its data has left the trash.
  */
 function saveResumeRecord(
   { client }: UndeleteContext,
@@ -313,8 +313,8 @@ function prepareObjects(objects: readonly RestorableObject[], claims: readonly P
 }
 
 /**
- * Sets the claim's volumeName. If that volume is missing, the claim then stays Pending instead of getting a new, empty
- * volume.
+ * Sets the claim's volumeName, so that the claim stays Pending if its volume is missing. Otherwise the claim would get
+ * a new, empty volume.
  */
 function withVolume({ plural, object }: RestorableObject, plannedClaim: PlannedClaim): RestorableObject {
   const { boundByController } = volumeAnnotations;

@@ -37,8 +37,8 @@ export const undefinedIfNotFound = <T>(work: Promise<T>) =>
   });
 
 /**
- * Polls `check` while it returns a reason to wait. Resolves to undefined once there is no reason left, or to the last
- * reason on a timeout.
+ * Calls `check` repeatedly. `check` returns a reason to keep waiting, or undefined when the wait is over. Resolves to
+ * undefined on success, or to the last reason if the wait times out.
  */
 export async function waitWhile(context: UndeleteContext, check: () => Promise<string | undefined>) {
   const { clock } = context;

@@ -36,7 +36,10 @@ import { claimsIn, isClaim, metadataOf } from "./undeleted_objects.ts";
 
 export type PlannedClaim = ClaimState & { readonly plan: ClaimDataPlan };
 
-/** One thing to restore from the trash: an entire deletion, or one claim of a deleted namespace. */
+/**
+ * One thing to restore from the trash: an entire deletion (a trashed namespace, claim or path), or one claim of a
+ * deleted namespace.
+ */
 export interface UndeleteSource {
   readonly deletion: Deletion;
   readonly isEntireDeletion: boolean;
@@ -67,8 +70,8 @@ export async function planUndelete(context: UndeleteContext, request: UndeleteRe
   ];
   for (const other of replacedTogetherWith(deletion, deletions))
     sources.push(await readSource(context, other, undefined));
-  // An interrupted undelete may already have moved some claims' data out of the trash. Find those claims through the
-  // holds that it left. A hold is an annotation that keeps pods off a volume.
+  // An interrupted undelete may already have moved the data of some claims out of the trash. It has then left a hold
+  // (an annotation that keeps pods off a volume) for each of these claims. Add the claims that the holds name.
   for (const { deletion: id, claim } of undeleteHoldsOf(deletion, initialState.volumes)) {
     const other = deletions.find((each) => each.id === id);
     const isKnown = sources.some(({ deletedClaims }) =>
@@ -132,7 +135,10 @@ async function readState(context: UndeleteContext, namespace: string) {
   return { namespaceState, volumes, trash: await listDeletions(context) };
 }
 
-/** Finds the holds left by an interrupted undelete of this deletion, and returns each hold's `data` field. */
+/**
+ * Finds the holds left by an interrupted undelete of this deletion. Returns the `data` field of each hold, which names
+ * a claim and the deletion that the claim was being restored from.
+ */
 const undeleteHoldsOf = ({ id }: Deletion, volumes: readonly Volume[]) =>
   volumes
     .map(holdOf)
@@ -173,8 +179,8 @@ function chooseDeletion(
     );
     throw new Error(`${subject} is in the trash ${matches.length} times. Choose one:\n  ${lines.join("\n  ")}`);
   }
-  // Reject the request if this claim was already undeleted along with another one, which `along` names. The trash now
-  // has only the data that was replaced then, so a second undelete would undo the first.
+  // Reject the request if this claim was already restored when the user undeleted another claim (named by `along`). The
+  // trash entry then contains the data that the earlier undelete replaced, so restoring it would undo that undelete.
   const undeletedWith = first.entries.map((entry) => replacementInfoOf(entry).replacement?.along).find(Boolean);
   if (id === undefined && undeletedWith !== undefined && undeletedWith !== name && first.kind === kind)
     throw new NotInTrashError(
@@ -183,7 +189,10 @@ function chooseDeletion(
   return first;
 }
 
-/** Returns the other volumes and paths that the same operation (such as a restore) replaced. */
+/**
+ * If `deletion` is data that an operation such as a restore replaced, returns the other volumes and paths that the
+ * operation replaced.
+ */
 function replacedTogetherWith(deletion: Deletion, deletions: readonly Deletion[]): Deletion[] {
   return deletions
     .filter(({ group, kind }) => group !== undefined && group === deletion.group && kind !== "namespace")
@@ -225,8 +234,8 @@ async function readSource(
   const deletedClaims = claimsIn(objects)
     .filter(({ spec }) => spec.volumeName)
     .map((claim) => {
-      // If an older Wherry release began this undelete, it saved the deletion under the ID of its trash entry. Take the
-      // data's key from that entry.
+      // A claim's data is normally identified by the claim's recorded UID. The exception is an undelete that an older
+      // Wherry release began: the deletion then has the same ID as a trash entry, and that entry provides the key.
       const entry = kind === "pvc" ? deletion.entries.find(({ id }) => id === deletion.id) : undefined;
       const recordedUid =
         recordSummary.claims.find(({ name }) => name === claim.metadata.name)?.uid ?? claim.metadata.uid;

@@ -18,7 +18,10 @@ const mergePatch = "application/merge-patch+json";
 export const annotateVolume = ({ client }: UndeleteContext, name: string, annotations: Record<string, string | null>) =>
   client.patch(persistentVolumeKind, { name }, mergePatch, { metadata: { annotations } });
 
-/** Returns the name of the volume to bind the claim to. If the claim's data is missing, that volume does not exist. */
+/**
+ * Returns the name of the volume to bind the claim to. If no data was found for the claim, returns the name from the
+ * claim's spec, although no volume with that name exists.
+ */
 export const volumeNameOf = ({ claim, plan }: PlannedClaim): string =>
   "volume" in plan ? plan.volume.metadata.name : (claim.spec.volumeName ?? "");
 
@@ -44,12 +47,13 @@ export async function restoreVolume(context: UndeleteContext, planned: PlannedCl
       ...(plan.recovery && { [recoveryAnnotation]: JSON.stringify(plan.recovery) }),
       ...(hold && holdAnnotations(hold, clock.now())),
     };
-    // Create the volume before moving its data, so that data outside the trash always has a PersistentVolume. No pod
-    // can start while the directory is missing.
+    // Create the PersistentVolume first, and move the data out of the trash afterwards, so that the data is never left
+    // without a PersistentVolume. No pod can start in between, because the volume's directory does not exist yet.
     const volume = { ...plan.volume, metadata: { ...plan.volume.metadata, annotations } };
     await client.create(persistentVolumeKind, volume).catch(async (error: unknown) => {
-      // Accept an existing volume that has the same data. An earlier undelete may have been killed with its create
-      // request in flight, and that request may have completed after this undelete listed the volumes.
+      // Ignore AlreadyExists if the existing volume was created for the same data. This happens if an earlier undelete
+      // was killed while its create request was in flight, and the request completed after this undelete listed the
+      // volumes.
       const existingVolume = isAlreadyExists(error) ? await client.get(persistentVolumeKind, { name }) : undefined;
       if (existingVolume === undefined || originOf(existingVolume)?.keys[0] !== planned.key) throw error;
     });
@@ -110,6 +114,7 @@ export async function removeCurrentClaims(
   // First wait until the PV controller has seen each restored volume. If a StatefulSet then re-creates a claim, the
   // controller binds the claim to that volume.
   for (const conflict of conflicts)
+    // The callback returns the reason to keep waiting, or undefined when the wait is over.
     await waitOrThrow(context, async () => {
       const { metadata, status } = await client.get(persistentVolumeKind, { name: volumeNameOf(conflict) });
       return status.phase === "Available" || status.phase === "Bound" ? undefined : `${metadata.name} is not available`;

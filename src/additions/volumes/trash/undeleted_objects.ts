@@ -30,9 +30,9 @@ function withoutMetadataFields({ plural, object }: RestorableObject, ...fields: 
 }
 
 /**
- * Returns the objects to create, in order. Unlike a restore from a backup, this includes Secrets with ownerReferences,
- * because their controller would otherwise generate new passwords and certificates. It also includes claims that were
- * terminating, because their StatefulSet would otherwise create empty ones.
+ * Returns the objects to create, in order. This includes two kinds of objects that a restore from a backup skips:
+ * - Secrets with ownerReferences. Otherwise their controller would generate new passwords and certificates.
+ * - Claims that were terminating. Otherwise their StatefulSet would create empty claims.
  */
 export function objectsToCreate(objects: readonly RestorableObject[]): RestorableObject[] {
   const isEphemeral = ({ object }: RestorableObject) =>

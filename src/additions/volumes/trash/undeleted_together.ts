@@ -1,6 +1,6 @@
 /**
- * Supports scripts that undelete a workload's PVCs one by one. The first `wherry undelete` restores all PVCs that the
- * same pods use, so the later commands must succeed without changing anything.
+ * `wherry undelete` restores not only the requested PVC, but also the other PVCs of the same pods. A script may still
+ * undelete those PVCs one by one. This file lets such later commands succeed without changing anything.
  */
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
@@ -20,7 +20,8 @@ export async function markUndeletedTogether(
   for (const each of claims.filter(({ claim }) => claim.metadata.name !== name)) {
     const origin = originOf(await context.client.get(persistentVolumeKind, { name: volumeNameOf(each) }));
     if (origin === undefined) continue;
-    // `along` means "undeleted along with". It has the name of the requested PVC, and the ID of this volume's deletion.
+    // The stored key `along` means "undeleted along with". `name` is the PVC that the user requested, and `id`
+    // identifies the deletion from which this volume was restored.
     const markedOrigin = { ...origin, along: { name, id: each.deletion.id } };
     await annotateVolume(context, volumeNameOf(each), { [originAnnotation]: JSON.stringify(markedOrigin) });
   }

@@ -16,9 +16,8 @@ const joinUsage = "usage-bootstrap-wherry-join";
 export const joinRoles = ["server", "witness", "agent"] as const;
 export type JoinRole = (typeof joinRoles)[number];
 /**
- * Returns the Secret data key that lets a token be used to join in `role`. A token that is limited to one role has this
- * key instead of `joinUsage`. An older server does not know about roles, so it rejects such a token rather than accept
- * it for every role.
+ * Returns the Secret data key that allows a token to join in `role`. A token that is limited to one role must not also
+ * have the key `anyRoleUsageKey`, because older servers do not know about roles and would accept it for every role.
  */
 const usageOf = (role: JoinRole | undefined) => (role === undefined ? joinUsage : `${joinUsage}-${role}`);
 /** The format is w1.CA_HASH.ID.SECRET. */
@@ -118,7 +117,7 @@ export function joinTokenProblem(
 }
 
 /**
- * The file in which a node records why it ignored `--token` at its last start. The file is absent if the node did not
- * ignore the flag. The path is relative to the data directory.
+ * If a node ignored `--token` at its last start, it records the reason in this file. Otherwise the file is absent. The
+ * path is relative to the data directory.
  */
 export const tokenWarningFile = "pki/token-warning";

@@ -1,6 +1,6 @@
 /**
- * The endpoint for the event history, which retains Events for several days after they expire. It returns a list of
- * Events, including synthetic Events for terminated containers.
+ * The endpoint for the event history, which keeps copies of Events for several days after the API has deleted them. The
+ * endpoint returns a list of Events, including synthetic Events for terminated containers.
  */
 
 /** Accepts GET with the parameters `namespace` (default: all) and `since` (RFC 3339). */

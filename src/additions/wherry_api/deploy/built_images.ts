@@ -17,11 +17,9 @@ interface Container {
 
 /**
  * Whether a Compose service is a long-running server, for which even exit code 0 is a failure. A service counts as a
- * server if the cluster built its image and it has a port.
- *
- * A port that is exposed but not published is missing from the container's `ports`. A probe together with
- * `minReadySeconds` therefore also counts as a port. A service with an exposed port has both if its updates start the
- * new pod before they stop the old pod.
+ * server if the cluster built its image and the service has a port. The container's `ports` lists only published ports,
+ * so a port that is merely exposed has to be inferred. A service with an exposed port gets a probe and
+ * `minReadySeconds` if it uses rolling updates. That combination is therefore taken as evidence of a port.
  */
 export const mustKeepRunning = (minReadySeconds: unknown, containers: readonly Container[]): boolean =>
   containers.some(

@@ -5,8 +5,10 @@
 
 export const composeProjectLabel = "compose.wherry.io/project";
 /**
- * Marks the PVs and PVCs that Wherry creates for an image's VOLUME instructions. The same string is their label key,
- * the key of their `ImageVolume` annotation, and the provisioner name.
+ * Marks the PVs and PVCs that Wherry creates for an image's VOLUME instructions. This string is used as:
+ * - the key of a label;
+ * - the key of the annotation that describes the volume;
+ * - the name of the provisioner.
  */
 export const imageVolumeKey = "compose.wherry.io/image-volume";
 /**
@@ -31,7 +33,7 @@ export const imagePulledReason = "ImagePulled";
  * gets no traffic.
  */
 export const oneOffLabel = "compose.wherry.io/one-off";
-/** Labels a `compose run` pod with its own name, so that its NetworkPolicy can select it. */
+/** Labels a `compose run` pod with the pod's name, so that a NetworkPolicy can select just that pod. */
 export const runLabel = "compose.wherry.io/run";
 
 type Labels = Readonly<Record<string, string>> | null | undefined;
@@ -42,8 +44,8 @@ interface Labelled {
 }
 
 /**
- * Whether the PVC was created for a VOLUME instruction of the workload's image. Such a PVC does not appear in the pod
- * spec.
+ * Whether the PVC was created for a VOLUME instruction in the image of the workload (the second argument). The
+ * workload's pod spec does not list such a PVC.
  */
 export function isImageVolumeOf(claim: Labelled, { name, labels }: Labelled): boolean {
   const isOfProject = claim.labels?.[composeProjectLabel] === labels?.[composeProjectLabel];

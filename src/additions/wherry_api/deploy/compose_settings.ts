@@ -44,7 +44,10 @@ const ContainerSettings = z.object({
   groups: z.array(z.string()).optional(),
   /** If set, the image's HEALTHCHECK is used, with these overrides. */
   imageHealthCheck: HealthTiming.optional(),
-  /** When an exited container is not restarted: after exit code 0 ("on-success"), or after any exit ("always"). */
+  /**
+   * Prevents restarts. With "on-success", the container is not restarted after exit code 0. With "always", it is not
+   * restarted after any exit.
+   */
   staysExited: z.enum(["on-success", "always"]).optional(),
   /**
    * The mount paths of the volumes to pre-populate. If such a volume is empty, the image's files are copied into it.
@@ -63,7 +66,10 @@ const ContainerSettings = z.object({
   noEntrypoint: z.boolean().optional(),
   /** The container has only a loopback interface, instead of the pod's network. */
   noNetwork: z.boolean().optional(),
-  /** Sets no-new-privileges on a privileged container, whose spec cannot have allowPrivilegeEscalation: false. */
+  /**
+   * Sets no-new-privileges on a privileged container. The pod spec cannot express this, because Kubernetes rejects
+   * allowPrivilegeEscalation: false together with privileged: true.
+   */
   noNewPrivileges: z.boolean().optional(),
   ulimits: z.array(Ulimit).optional(),
   deviceRequests: z.array(DeviceRequest).optional(),
@@ -85,8 +91,8 @@ const defaultUlimits: Readonly<Record<string, number>> = {
 
 /**
  * Whether the settings grant something that would otherwise require a capability or a device. The node applies such
- * settings only to a pod with a hostPath volume. Pod Security's baseline level forbids hostPath volumes, so the
- * settings cannot be used to bypass that level.
+ * settings only if the pod has a hostPath volume. That volume proves that the pod may access the host: the baseline Pod
+ * Security level would have rejected it. The settings therefore cannot be used to bypass Pod Security.
  */
 export function needsHostAccess({ ulimits = [], deviceRequests = [], deviceCgroupRules = [] }: ContainerSettings) {
   const isRaised = ({ name, hard }: Ulimit) => (hard < 0 ? Infinity : hard) > (defaultUlimits[name] ?? Infinity);
@@ -104,7 +110,7 @@ const ComposeSettings = z.object({
   ownHosts: z.array(hostName).optional(),
   /** Additional /etc/hosts entries whose names are not valid in `hostAliases`. */
   otherHosts: z.record(hostName, z.string().regex(/^[\da-f.:]+$/i)).optional(),
-  /** Services that /etc/hosts lists, for a pod that does not use the cluster's DNS server. */
+  /** The Services to list in /etc/hosts, so that a pod that does not use the cluster's DNS server can resolve them. */
   serviceHosts: z.array(z.string()).optional(),
 });
 export type ComposeSettings = z.infer<typeof ComposeSettings>;

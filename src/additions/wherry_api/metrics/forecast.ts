@@ -43,8 +43,8 @@ export interface Forecast {
   readonly nodes: readonly (NodeForecast & {
     readonly name: string;
     /**
-     * The clock skew: the node's clock is at least this far ahead of the API server's clock. Negative if the node's
-     * clock is behind.
+     * The clock skew: positive if the node's clock is ahead of the API server's clock, and negative if it is behind.
+     * The real skew may be larger, because any difference that request latency could explain is left out.
      */
     readonly clockAheadMs: number;
   })[];

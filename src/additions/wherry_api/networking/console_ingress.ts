@@ -5,8 +5,9 @@ import type { Ingress } from "../../../kinds/networking/ingress.ts";
 export const consoleIngress = { namespace: "kube-system", name: "wherry-console" } as const;
 
 /**
- * The Ingress's backend. It is a resource backend, which a node on an older release answers with 503. With a Service
- * backend, such a node would expose the whole Kubernetes API.
+ * The Ingress's backend. It is a resource backend rather than a Service, because of nodes whose release predates this
+ * feature. Such a node responds with 503 for a resource backend. With a Service backend, it would forward every
+ * request, and so expose the whole Kubernetes API.
  */
 export const consoleBackend = { apiGroup: "wherry.io", kind: "Console", name: "console" } as const;
 

@@ -27,8 +27,8 @@ export function exposedService({ name, labels, selector, ports, targetPort }: Ex
 }
 
 /**
- * Adds a TCP port to a Service's ports, so that an Ingress can route to it. An Ingress can use only listed ports, even
- * though the Services of a Docker Compose project accept traffic on every port.
+ * Adds a TCP port to a Service's ports. The Services of a Docker Compose project accept traffic on every port, but an
+ * Ingress can route only to a port that the Service lists.
  */
 export const withTcpPort = (existingPorts: readonly NamedPort[], port: number) => [
   ...existingPorts,

@@ -64,9 +64,8 @@ export const formatHeldPorts = (held: Iterable<string>): string => [...held].sor
 
 /**
  * Formats an entry for the `kubernetes` Service's record:
- * - "http:80/TCP" means that Ingresses or Gateways hold the port.
- * - "http:80/TCP@shop" is an exception for the namespace shop. That namespace was already using the port as a node port
- *   or a host port, and may continue to.
+ * - "http:80/TCP" means that Ingresses or Gateways hold the port, so it cannot be used as a node port or a host port.
+ * - "http:80/TCP@shop" exempts the namespace "shop" from that rule, because it was already using the port.
  */
 export const httpPortEntry = (port: string, namespace?: string): string =>
   namespace === undefined ? `http:${port}` : `http:${port}@${namespace}`;

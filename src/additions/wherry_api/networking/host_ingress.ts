@@ -40,8 +40,8 @@ export const tcpPortsOf = <T extends NamedPort>(ports: readonly T[]): T[] =>
   ports.filter(({ protocol = "TCP" }) => protocol === "TCP");
 
 /**
- * Picks the HTTP port: the only TCP port, or else the port named "http", or else port 80. Returns undefined otherwise,
- * so that the user must choose, because a guess could publish a database or metrics port.
+ * Picks the HTTP port: the only TCP port, or else the port named "http", or else port 80. If none of these exists,
+ * returns undefined, and the user must choose. Guessing could publish a database or metrics port.
  */
 export function defaultHttpPort<T extends NamedPort>(ports: readonly T[]): T | undefined {
   const tcp = tcpPortsOf(ports);

@@ -30,12 +30,12 @@ export function isSystemTaint(keyOrText: string): boolean {
 }
 
 /**
- * Returns the taints that stay in the declared-taints annotation after a write to the Node. A taint that was removed
- * from the spec is dropped from the annotation too. Otherwise, if an administrator added the same taint later, the node
- * would be allowed to remove it.
+ * Returns the entries that stay in the declared-taints annotation after a write to the Node. An entry is dropped if its
+ * taint is no longer in the spec. Such a stale entry would let the node remove the same taint if an administrator added
+ * it later.
  *
- * Older Wherry releases did not drop such entries, so this also drops entries that had no matching taint in `before`,
- * the Node before the write. If the node itself is the writer, pass undefined for `before` to skip that step.
+ * Older Wherry releases left stale entries behind. So an entry is also dropped if it was already stale in `before`, the
+ * Node before the write. If the node itself is the writer, pass undefined for `before` to skip that check.
  */
 export function remainingDeclarations(updated: DeepReadonly<Node>, before: DeepReadonly<Node> | undefined): string[] {
   const hasTaint = ({ spec }: DeepReadonly<Node>, text: string) =>

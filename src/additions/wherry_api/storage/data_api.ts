@@ -74,7 +74,10 @@ export interface DataList<Item> {
   readonly isFiltered: boolean;
 }
 
-/** How many backups to keep: the `last` most recent ones, plus this many daily, weekly and monthly ones. */
+/**
+ * How many backups to keep. `last` is the number of most recent backups. The other fields are the numbers of daily,
+ * weekly and monthly backups to keep as well.
+ */
 export interface Retention {
   readonly last: number;
   readonly daily: number;
@@ -152,7 +155,10 @@ export interface RestorePreview {
   readonly unchanged: readonly string[];
   readonly claims: readonly {
     readonly name: string;
-    /** "keep" means that the cluster still has the claim's data, and "none" that the backup has no data for it. */
+    /**
+     * What the restore would do with the claim's data. "keep" means that the cluster still has the data. "none" means
+     * that the backup has no data for the claim.
+     */
     readonly action: "create" | "replace" | "keep" | "none";
     /** True for a bind mount or host path. `name` then describes the path. */
     readonly isPath?: boolean | undefined;

@@ -68,8 +68,9 @@ export function isClaimed({ metadata, spec, status }: Observed<PersistentVolume>
 }
 
 /**
- * Whether a never-bound volume is left over from an earlier namespace with the same name. The current namespace must
- * not get that volume's data. A volume that was bound needs no such check, because it refers to its claim by UID.
+ * Whether the volume is left over from a deleted namespace with the same name as `namespace`, which must not get that
+ * data. This can be true only for a volume that was never bound, because such a volume refers to its claim by name
+ * alone. Once bound, a volume refers to its claim by UID, which no new claim can match.
  */
 export function isFromDeletedNamespace(
   { metadata, spec }: Observed<PersistentVolume>,

@@ -6,7 +6,7 @@ import * as restricted from "./restricted_checks.ts";
 export const levels = ["privileged", "baseline", "restricted"] as const;
 export type Level = (typeof levels)[number];
 
-/** A Pod Security level, pinned to its definition in Kubernetes v1.<minor> or in the latest version. */
+/** A Pod Security level, and the Kubernetes minor version whose definition of that level applies. */
 export interface Standard {
   readonly level: Level;
   readonly minor: number | "latest";

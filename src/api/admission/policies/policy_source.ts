@@ -27,7 +27,10 @@ export class PolicySource<Policy extends PolicySpec, Binding extends BindingSpec
   readonly #policies: SpecCache<Policy>;
   readonly #bindings: SpecCache<Binding>;
   #boundPolicies: readonly BoundPolicy<Policy, Binding>[] = [];
-  /** The change counters of both watches when `#boundPolicies` was built, or "" before it is first built. */
+  /**
+   * The combined versions of the policy watch and the binding watch from which `#boundPolicies` was built. Initially
+   * "".
+   */
   #cachedVersion = "";
 
   constructor(

@@ -97,8 +97,8 @@ export function typeWarnings(
   for (const matchedKind of matchedKinds(spec.matchConstraints?.resourceRules ?? [], kinds)) {
     const compiled = compileValidatingPolicy(spec, { object: messageType(matchedKind.schema), params });
     for (const [path, expression] of validationsWithPaths(compiled)) {
-      // Report only compiler errors. A wrong result type needs no warning, because `validatingPolicyProblems` rejects
-      // it.
+      // Report only "compilation failed" errors. `compileError` can also describe a wrong result type, but
+      // `validatingPolicyProblems` already rejects such a policy.
       const errors = /^compilation failed: ([\s\S]*)$/.exec(expression?.compileError ?? "")?.[1];
       if (errors !== undefined)
         warningsByPath.set(path, [...(warningsByPath.get(path) ?? []), `${formatKind(matchedKind)}: ${errors}\n`]);

@@ -55,10 +55,7 @@ class BlockReader {
   readonly #resolve: ScalarResolver;
   readonly #limits: ParserLimits;
   readonly duplicates: { key: string; offset: number }[] = [];
-  /**
-   * The offset of the next character. After `#skipToNextToken`, that character is never a space, a comment or a line
-   * break.
-   */
+  /** The offset of the next character to read. `#skipToNextToken` moves it past spaces, comments and line breaks. */
   #offset = 0;
   /** The column of `#offset`, or -1 at the end of the text. */
   #column = 0;
@@ -196,8 +193,8 @@ class BlockReader {
   }
 
   /**
-   * Parses the node at `#offset`. `parentColumn` is the parent node's column. The node must be indented further, unless
-   * it is a list.
+   * Parses the node at `#offset`. The node must be indented more than `parentColumn`, except that a list may start in
+   * the same column as its parent key.
    */
   #parseNode(parentColumn: number, depth: number): unknown {
     if (this.#isAtListItem()) return this.#parseList(this.#column, depth + 1);
@@ -312,7 +309,7 @@ class BlockReader {
     if (this.#text[start] === "'") return joined.replaceAll("''", "'");
     if (!joined.includes("\\")) return joined;
     // Decode the escapes with JSON.parse. An escaped space is not valid JSON but is common in folded lines, so convert
-    // it first. Any other YAML-only escape makes JSON.parse throw, which selects the full parser.
+    // it first. Any other YAML-only escape makes JSON.parse throw, and the text is then left to the full parser.
     const json = joined.replace(/\\.|\t/gs, (mark) => (mark === "\\ " ? " " : mark === "\t" ? "\\t" : mark));
     try {
       return String(JSON.parse(`"${json}"`));

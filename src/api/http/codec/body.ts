@@ -56,8 +56,8 @@ export async function readBody(request: Request, maxBytes = maxBodyBytes): Promi
       body.set(value, previousSize);
     }
   }
-  // Check the size against Content-Length, because nothing else may reveal a truncated body: an aborted HTTP/2 stream
-  // can look complete, and truncated YAML is often still valid.
+  // Check the size against Content-Length, because this may be the only sign of a truncated body. An aborted HTTP/2
+  // stream can look complete, and truncated YAML is often still valid.
   const contentLength = request.headers.get("content-length");
   if (contentLength !== null && Number(contentLength) !== size)
     throw badRequest(

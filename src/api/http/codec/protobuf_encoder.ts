@@ -45,8 +45,9 @@ export function encodeMessage(schema: Message, value: unknown): Uint8Array {
     const descriptor = Object.hasOwn(fields, name) ? fields[name] : undefined;
     const number = descriptor?.number.at(-1);
     if (descriptor === undefined || number === undefined || fieldValue === undefined || fieldValue === null) continue;
-    // If Go inlines a struct in JSON, protobuf still nests it as a message. Wrap this field in its own copy of each
-    // enclosing message. That is valid, because a decoder merges all occurrences of the same message field.
+    // Some Go structs are inlined in JSON but are nested messages in protobuf. For a field of such a struct,
+    // `descriptor.number` is a path of field numbers, outermost first. Each field is wrapped separately, so the
+    // enclosing message may appear several times. That is valid, because a decoder merges the occurrences.
     const enclosingNumbers = descriptor.number.slice(0, -1);
     const encoded = encodeField(number, fieldType(descriptor), fieldValue);
     parts.push(enclosingNumbers.reduceRight((inner, outer) => field(outer, inner), encoded));

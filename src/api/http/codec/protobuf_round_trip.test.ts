@@ -82,8 +82,9 @@ function encodeMessage(message: Message, value: unknown): Uint8Array {
     const [first, ...inner] = descriptor?.number ?? [];
     if (descriptor === undefined || first === undefined) return [];
     const last = inner.pop();
-    // If Go inlines a struct in JSON, protobuf still nests it as a message. Wrap this field in its own copy of each
-    // enclosing message. That is valid, because a decoder merges all occurrences of the same message field.
+    // A field of an embedded Go struct is inlined in JSON, but nested in protobuf. So wrap the field in its enclosing
+    // messages. Each sibling field gets separate wrappers, which is valid because a decoder merges repeated occurrences
+    // of a message.
     const bytes = encodeField(last ?? first, fieldType(descriptor), member);
     return [[...(last === undefined ? [] : [first, ...inner])].reduceRight((body, at) => field(at, body), bytes)];
   });

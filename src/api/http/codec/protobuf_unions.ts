@@ -46,5 +46,6 @@ export function unwrapUnion(type: Message, decoded: Record<string, unknown>): un
 export function wrapUnion(type: Message, value: unknown): Record<string, unknown> {
   if (!unionMessages.includes(type)) return isRecord(value) ? value : {};
   if (!isRecord(value)) return { other: value };
+  // For JSONSchemaPropsOrBool, Kubernetes sets the boolean ("allows") to true whenever there is a schema.
   return type === schemaOrBoolean ? { other: true, schema: value } : { schema: value };
 }

@@ -50,7 +50,9 @@ export function parseYaml(text: string): ParsedYaml {
   return readYaml(withLineFeeds(text), text.length > fastParserThreshold);
 }
 
-/** If `isLong`, tries the fast block parser before the full parser. */
+/**
+ * Parses the text with the first parser that can handle it: JSON, the fast block parser if enabled, or the full parser.
+ */
 export function readYaml(text: string, isLong: boolean): ParsedYaml {
   try {
     return tryParseJson(text) ?? (isLong ? tryFastParser(text) : undefined) ?? parseWithFullParser(text);
@@ -87,8 +89,8 @@ function scalarResolver(): (scalar: string) => unknown {
   const { schema, options: resolvedOptions } = new Document(null, options);
   const tags = schema.tags.flatMap((tag) => (tag.collection || tag.default !== true || !tag.test ? [] : [tag]));
   return (scalar) => {
-    // Fast path: a scalar that starts with a letter or "/" is a string, unless it is a boolean or null. Those have at
-    // most five characters.
+    // Fast path. A scalar that starts with a letter or "/" is a string, a boolean or null. Booleans and null have at
+    // most five characters, so a longer scalar is a string.
     if (scalar.length > 5 && /^[A-Za-z/]/.test(scalar)) return scalar;
     const tag = tags.find(({ test }) => test?.test(scalar));
     if (!tag) return scalar;
@@ -221,8 +223,8 @@ class DocumentChecker {
   }
 
   /**
-   * Returns the value of a map key. Throws if the key is a list or a map. Deeply nested keys of that kind are very slow
-   * to convert, because each level is serialized to a string again.
+   * Returns the value of a map key. Throws if the key is a list or a map. Converting such a key is very slow if it is
+   * deeply nested, because the library serializes it to a string again at each level.
    */
   #keyOf(key: unknown): unknown {
     this.#recordAnchor(key);

@@ -28,8 +28,8 @@ interface GroupVersion {
 }
 
 /**
- * Serves /openapi/v2, /openapi/v3 and the v3 documents. The server generates each v3 document on demand instead of
- * caching it. A document is several hundred kilobytes, and clients already cache it by hash.
+ * Serves /openapi/v2, /openapi/v3 and the v3 documents. The v3 documents are generated on demand. The server does not
+ * cache them, because each is several hundred kilobytes, and clients already cache them by hash.
  */
 export class OpenApiRoutes {
   readonly #kinds: KindRegistry;
@@ -110,8 +110,9 @@ export class OpenApiRoutes {
   }
 
   /**
-   * Hashes a document without its descriptions, and caches the hash. The index needs the hashes of all documents at
-   * once, so this must be cheap. Omitting the descriptions is safe because they change only between releases.
+   * Hashes a document, and caches the hash. The descriptions are left out to make this cheap, because the index needs
+   * the hashes of all documents at once. Leaving them out is safe: they change only with a new release, whose version
+   * changes the hash anyway.
    */
   #computeHash({ group, version, kinds, path }: GroupVersion) {
     const document = openApiDocument(this.#kinds, group, version, kinds, this.#productVersion);

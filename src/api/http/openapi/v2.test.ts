@@ -62,7 +62,8 @@ test("the protobuf document matches the JSON document for every kind and list", 
   const { definitions, ...rest } = decodeMessage(Document, new Uint8Array(await response.arrayBuffer()));
   expect(rest).toEqual({ swagger: "2.0", info: asJson.info });
   const decoded = toJsonSchemas(definitions);
-  // The protobuf document omits an empty `properties`, because clients would read it as allowing no fields.
+  // The protobuf document omits `properties` if it is empty, because clients would take that to mean that no fields are
+  // allowed. Remove it from the JSON document too before comparing.
   for (const schema of Object.values<Record<string, unknown>>(asJson.definitions))
     if (isRecord(schema.properties) && Object.keys(schema.properties).length === 0) delete schema.properties;
   expect(decoded).toEqual(asJson.definitions);

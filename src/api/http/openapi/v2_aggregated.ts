@@ -67,7 +67,10 @@ export function mergeWithUniqueNames(
   return merged;
 }
 
-/** Rewrites a schema's references to the new names, and drops keywords that cannot be encoded. */
+/**
+ * Rewrites a schema's references to the new names. Keeps only the keywords that both encodings of the OpenAPI document
+ * (JSON and protobuf) support.
+ */
 function withRenamedReferences(schema: unknown, names: ReadonlyMap<string, string>, depth = 0): JsonSchema {
   if (!isRecord(schema) || depth > maxDepth) return {};
   const renameChild = (value: unknown) => withRenamedReferences(value, names, depth + 1);

@@ -169,8 +169,8 @@ export function openApiDocument(
         paths[`${path}/{path}`] = { ...operations, parameters: [...objectParameters, pathParameter("path")] };
     }
   }
-  // A schema in this document may embed a kind from another group, as StatefulSet embeds PersistentVolumeClaim. Add the
-  // x-kubernetes-group-version-kind of those kinds too.
+  // A schema may embed a kind from another group. For example, StatefulSet embeds PersistentVolumeClaim. `addKind`
+  // marks the schemas of such embedded kinds with x-kubernetes-group-version-kind.
   for (const kind of allKinds) if (schemas.has(kind.schema)) schemas.addKind(kind);
   return {
     openapi: "3.0.0",

@@ -30,8 +30,8 @@ export async function reverseProxy(
   upstream: UpstreamRequest,
 ): Promise<Response | ProtocolSwitch> {
   const isGetOrHead = request.method === "GET" || request.method === "HEAD";
-  // Reject a GET or HEAD that has a body. The Fetch API's Request hides that body, so the upstream would wait for it
-  // forever.
+  // Reject a GET or HEAD that has a body. The Fetch API gives no access to that body, so it cannot be forwarded. The
+  // upstream would see the headers that announce a body, and wait for it forever.
   if (
     isGetOrHead &&
     (Number(request.headers.get("content-length") ?? 0) > 0 || request.headers.has("transfer-encoding"))

@@ -62,8 +62,8 @@ function podOrigin(pod: unknown, { scheme, port }: ProxyName): ProxyTarget {
 }
 
 /**
- * Picks one of the Service's ready pods. As in Kubernetes, endpoints that do not belong to a pod are skipped.
- * Otherwise, a user who can write endpoints could reach any address that this server can reach.
+ * Picks one of the Service's ready pods. As in Kubernetes, endpoints that do not belong to a pod are skipped. Without
+ * this rule, a user who can write endpoints could reach any address that this server can reach.
  */
 async function serviceOrigin(
   reader: ObjectReader,

@@ -22,8 +22,8 @@ import { acceptChannels, logProtocols, streamBodyOverWebSocket, withBase64Varian
 /**
  * Upgrades an exec, attach, port-forward or log request to WebSocket or SPDY.
  *
- * The request is validated before the subprotocol is negotiated, so that a subprotocol error cannot hide the real
- * problem. kubectl retries a rejected WebSocket handshake over SPDY, and prints only the second error.
+ * If a WebSocket handshake is rejected, kubectl retries over SPDY and prints only the second error. That error should
+ * show the real problem, so the request is validated before the subprotocol is negotiated.
  */
 export async function upgradePodStream(
   options: HttpOptions,

@@ -36,8 +36,10 @@ export async function serveTokens(options: HttpOptions, identity: Identity, requ
 }
 
 /**
- * Manages the keys for encryption at rest. For administrators. POST rotates the key. PUT installs the given keys: a
- * server on an older release sends a PUT to distribute the keys after a rotation.
+ * Manages the keys for encryption at rest. For administrators.
+ * - POST rotates the key.
+ * - PUT installs the keys in the request body. Servers that run an older release use it to send the keys to the other
+ *   servers after a rotation.
  */
 export async function serveEncryptionKeys(
   options: HttpOptions,

@@ -23,8 +23,8 @@ export async function serveImage(options: HttpOptions, identity: Identity, reque
       {},
     );
   const images = options.images?.();
-  // Without an `id`, return the image's metadata, so that the client can decide whether to download it. `content` is
-  // the content digest.
+  // A request without an `id` gets the image's metadata, so that the client can decide whether to download the image.
+  // `content` is a digest of the layers and config, and `digest` is the registry reference (REPOSITORY@DIGEST).
   if (id === null) {
     const imageMetadata = await images?.offer(name);
     if (imageMetadata === undefined) return pathNotFound();

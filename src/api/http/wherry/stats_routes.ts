@@ -19,8 +19,8 @@ export async function serveForecast({ stats, authorizer }: HttpOptions, identity
 }
 
 /**
- * Lists the "closed routes": Ingresses that respond with 503 because their access control cannot be enforced. The user
- * needs read permission for every object that is used to compute the list. `wherry doctor` needs the same permissions.
+ * Lists the "closed routes": Ingresses that respond with 503 because their access control cannot be enforced. As with
+ * `wherry doctor`, the user must be allowed to read every object from which the list is computed.
  */
 export async function serveClosedRoutes({ stats, authorizer }: HttpOptions, identity: Identity): Promise<Response> {
   if (stats === undefined) return pathNotFound();

@@ -25,8 +25,8 @@ export async function serveVolumeOperation(
   const isServer = identity.groups.includes("system:wherry:servers");
   if (!isServer)
     authorize(authorizer, { identity, verb: "create", group: "wherry", resource: "volumeoperations", name: operation });
-  // The access level is "servers" or the less privileged "admins". A server that forwards a request sends the original
-  // client's level in a header, which can only lower the level.
+  // The access level is "servers" or the less privileged "admins". When a server forwards a request, it sends the
+  // original client's level in a header. That header can lower the level of the request, but never raise it.
   const forwardedAccess = request.headers.get(forwardedAccessHeader);
   const access = isServer && (forwardedAccess === null || forwardedAccess === "servers") ? "servers" : "admins";
   const body = parseOperationBody(await readBody(request, maxBodyBytes));

@@ -11,8 +11,8 @@ import type { Fields } from "../object.ts";
 
 const timeoutSeconds = 30;
 /**
- * The maximum number of JSON characters per request. Converted objects may be larger than the originals, so this limit
- * leaves a wide margin below the response size limit.
+ * The maximum size of the objects in one request, in JSON characters. It is far below the size limit for webhook
+ * responses, because conversion may make the objects larger.
  */
 const maxBatchCharacters = 1 << 20;
 

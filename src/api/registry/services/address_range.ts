@@ -21,9 +21,9 @@ export function serviceAddresses(cidr: string): NumberRange {
 }
 
 /**
- * Returns the upper part of a range, from which values are allocated automatically. The lower part is left for values
- * that users choose, unless the upper part is full. The lower part's size is the range's size divided by `divisor`, but
- * at least 16 and at most `maxLowerSize`.
+ * Returns the upper part of a range, from which values are allocated automatically. The lower part is reserved for
+ * values that users choose, and automatic allocation uses it only if the upper part is full. The lower part's size is
+ * the range's size divided by `divisor`, but at least 16 and at most `maxLowerSize`.
  */
 export function dynamicBand(range: NumberRange, divisor: number, maxLowerSize: number): NumberRange {
   const size = range.last - range.first + 1;

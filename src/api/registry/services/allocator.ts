@@ -26,8 +26,8 @@ import { dynamicBand, type NumberRange, serviceAddresses } from "./address_range
 const addressPrefix = collectionPrefix({ group: ipAddressKind.group, plural: ipAddressKind.plural });
 const portPrefix = "/claims/nodeports/";
 /**
- * The format version, which is the first byte of the value stored under a node port claim. The rest of the value is the
- * Service's namespace and name, for debugging.
+ * A node port claim's value starts with this format version byte. The Service's namespace and name follow, for
+ * debugging.
  */
 const claimVersion = 1;
 const randomAttempts = 16;
@@ -44,8 +44,8 @@ export function ipAddressFieldsOf(service: { readonly namespace: string; readonl
 type Spec = DeepReadonly<ServiceSpec>;
 
 /**
- * Returns errors for IP families other than IPv4, which is the only family of the Service network. Values that are
- * already stored are accepted, as are headless Services without a selector.
+ * Rejects IP families other than IPv4, because the Service network is IPv4 only. There are two exceptions: values that
+ * the stored Service already has, and headless Services without a selector.
  */
 function unsupportedFamilyErrors(spec: Spec, old: Spec | undefined): FieldError[] {
   const { type, clusterIP, clusterIPs = [], ipFamilies = [], ipFamilyPolicy, selector = {} } = spec;
@@ -271,7 +271,7 @@ function rangeFullError(valueDescription: string): StatusError {
 
 /** Returns a mutable copy of the spec. */
 function specOf(object: { readonly [field: string]: unknown }): ServiceSpec {
-  // The request was already checked. This call only restores the static type.
+  // The request was already validated. `checkMessage` is called only to get a typed result.
   return structuredClone(checkMessage(Service, { spec: object.spec }).object.spec ?? {});
 }
 

@@ -16,8 +16,8 @@ export function keyText(key: Uint8Array): string {
 }
 
 /**
- * Converts a key to its "store name", the binary string that the store uses internally. A store name has one character
- * for each UTF-8 byte of the key, so an ASCII key is unchanged.
+ * Converts a key to the form that the store uses internally, which the store calls a "name". That form has one
+ * character for each UTF-8 byte of the key, so an ASCII key is unchanged.
  */
 export function storeName(key: string): string {
   return isAscii(key) ? key : nameText(keyBytes(key));

@@ -1,6 +1,6 @@
 /**
  * Handles the default values of fields that older Wherry releases do not know. These defaults are removed when an
- * object is stored, and added back when it is read, even if an older release wrote the object.
+ * object is stored, and added whenever it is read. Objects that an older release wrote therefore get them too.
  *
  * Storing the defaults would break rolling upgrades and rollbacks: an older server would see an unknown field, and
  * reject `kubectl apply` of the object.

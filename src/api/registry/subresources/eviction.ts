@@ -31,7 +31,8 @@ const maxDisruptedPods = 2000;
 /**
  * Handles POST pods/NAME/eviction, which deletes the pod if its PodDisruptionBudget allows it. Guarantees:
  * - The budget's disruptionsAllowed is decremented with a compare-and-swap before the pod is deleted, so concurrent
- * evictions cannot exceed the budget. After a crash between the two steps, the budget recovers within two minutes.
+ * evictions cannot exceed the budget. If the server crashes before the deletion, the disruption controller undoes the
+ * decrement within two minutes.
  * - The pod gets the DisruptionTarget condition before it is deleted.
  *
  * Throws 429 TooManyRequests if the client should retry later.
@@ -58,8 +59,9 @@ export async function evictPod(registry: Registry, scope: RequestScope, request:
     const pod = await getObject(registry, scope, name, {});
     const isBudgetDecremented =
       !isExemptFromBudgets(pod) && (await decrementBudget(registry, scope, pod, deleteRequest));
-    // If the budget was not decremented, delete the pod only if it is unchanged. This prevents a pod that has just
-    // become ready from being evicted without counting against the budget.
+    // If the budget was not decremented (for example, because the pod is not ready), delete the pod only if it has not
+    // changed since it was read. Otherwise, a pod that became ready in the meantime would be evicted without counting
+    // against the budget.
     const { resourceVersion = isBudgetDecremented ? undefined : pod.metadata.resourceVersion } = deleteRequest;
     try {
       await markAndDelete(registry, scope, name, { ...deleteRequest, resourceVersion });
@@ -71,8 +73,8 @@ export async function evictPod(registry: Registry, scope: RequestScope, request:
         deleteRequest.resourceVersion === undefined &&
         attempt < maxAttempts;
       if (!shouldRetry) throw error;
-      // Recheck the client's preconditions before retrying. A UID precondition throws here if another pod with the same
-      // name has replaced the original.
+      // Before retrying, check the client's preconditions again. For example, a UID precondition fails here if the pod
+      // was replaced by another pod with the same name.
       checkPreconditions(await getObject(registry, scope, name, {}), deleteRequest);
     }
   }

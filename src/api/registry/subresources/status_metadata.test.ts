@@ -64,6 +64,7 @@ const cases: readonly (readonly [plural: string, stored: string, owned: string, 
     "v1.example.org",
   ],
   ["customresourcedefinitions", "lafo", "", definition("oars", "Oar"), "oars.example.com"],
+  // A custom resource, defined by `createBoatCrd`.
   ["boats", "", "lafo", {}],
 ];
 

@@ -125,8 +125,8 @@ export async function applyConfiguration(
 
 /**
  * Computes the managedFields for an apply to a subresource. `applied` is the object with all requested changes, and
- * `desired` has only the changes that the subresource allows. The applier does not own the fields in which the two
- * differ.
+ * `desired` has only the changes that the subresource allows. If the change to a field was discarded, the applier does
+ * not own that field.
  */
 function managedFieldsWithoutDiscarded(kind: AnyKind, applier: Manager, applied: ApiObject, desired: ApiObject) {
   const { changed, removed } = changesOf(kind.schema, applied, desired);
@@ -232,7 +232,8 @@ async function applyToStored(kind: AnyKind, applyRequest: ObjectApplyRequest, ol
     result = await apply(kind, applyRequest, live, managerEntries);
   } catch (error) {
     if (!(error instanceof ApplyConflict)) throw error;
-    // If the applier is kubectl, ignore conflicts on fields that an earlier client-side `kubectl apply` set.
+    // If the applier is kubectl, take over the fields that were set by an earlier client-side `kubectl apply`, instead
+    // of reporting them as conflicts.
     const conflicts =
       applier.manager === "kubectl" ? conflictsNotInLastApplied(kind, live, error.conflicts) : error.conflicts;
     if (conflicts.length > 0) throw applyConflictError(conflicts);

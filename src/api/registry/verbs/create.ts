@@ -16,8 +16,8 @@ import { admissionOptions, type WriteOptions } from "./query.ts";
 const generatedNameLength = 63;
 const maxAttempts = 20;
 /**
- * The resources that keep the client's status on creation, because a kubelet registers its Node with a status. For all
- * other resources, the status is cleared.
+ * The status of a new object is cleared, except for these resources. A Node keeps its status, because the kubelet sends
+ * the status when it registers the Node.
  */
 const resourcesKeepingStatus: readonly string[] = ["nodes"];
 

@@ -181,7 +181,7 @@ describe("a warning about a pod spec", () => {
     replicationcontrollers: (image) => ({ spec: { template: template(image) } }),
     podtemplates: (image) => ({ template: template(image) }),
     cronjobs: (image) => ({ spec: { schedule: "@daily", jobTemplate: job(image) } }),
-    // A Job's template is immutable, so the second image changes `suspend` instead.
+    // A Job's template is immutable, so its image stays "a". Passing "b" changes the spec by setting `suspend` instead.
     jobs: (image) => ({ spec: { ...job("a").spec, suspend: image === "b" } }),
     pods: (image) => ({ spec: podSpec(image) }),
   };

@@ -32,7 +32,7 @@ import { copyPreconditions, type UpdateRequest, updateObject } from "./update.ts
 export function dispatch(registry: Registry, scope: RequestScope, request: CoreRequest): Promise<CoreResponse> {
   const { kind } = scope;
   if (request.verb === "create") {
-    // A procedure handles a create request that stores nothing, such as a TokenReview.
+    // Some create requests store nothing, such as a TokenReview. Their handlers are called procedures.
     const procedureKey = `${kind.plural}.${kind.group}${request.subresource === undefined ? "" : `/${request.subresource}`}`;
     const procedure = registry.procedures.get(procedureKey);
     if (procedure) return procedureResponse(procedure(registry, scope, request));
@@ -132,8 +132,10 @@ function handleSubresource(call: CallContext, subresource: string): Promise<Core
 }
 
 /**
- * Handles a subresource that returns the full object but can change only a part of it. `part` is "status", "main"
- * (everything except the status) or "verbatim" (the result of `discardDisallowedChanges`, stored without validation).
+ * Handles a subresource that returns the full object but can change only a part of it. `part` selects what can change:
+ * - "status": the status.
+ * - "main": everything except the status.
+ * - "verbatim": whatever `discardDisallowedChanges` lets through. The result is stored without validation.
  */
 async function handlePartialUpdate(
   call: CallContext,

@@ -45,8 +45,8 @@ export function ensureSpecAndStatus(kind: AnyKind, object: ApiObject): void {
 }
 
 /**
- * Sets the object's namespace from the URL, and rejects a body with a different namespace. For a cluster-scoped object,
- * the namespace is dropped instead, because Helm charts often set one.
+ * Sets the object's namespace from the URL, and rejects a body with a different namespace. A namespace on a
+ * cluster-scoped object is dropped rather than rejected, because Helm charts often set one.
  */
 export function resolveNamespace(kind: AnyKind, object: ApiObject, namespace: string | undefined): void {
   const { metadata } = object;

@@ -8,14 +8,18 @@ import type { ManagerEntry } from "../../fields/managers.ts";
 import { type ApiObject, copyJson, type Fields } from "../object.ts";
 
 /**
- * The annotation in which client-side `kubectl apply` records its configuration. When a user switches to `kubectl apply
- * --server-side`, a field that still has the recorded value causes no conflict, even if another manager owns the field.
+ * The annotation in which client-side `kubectl apply` records its configuration. Server-side apply reads it so that
+ * users can switch to `kubectl apply --server-side`. If a field still has the recorded value, kubectl can take it over
+ * from another manager without a conflict.
  */
 export const lastAppliedAnnotation = "kubectl.kubernetes.io/last-applied-configuration";
 /** The maximum total size of an object's annotations, in bytes. */
 const annotationsLimit = 256 * 1024;
 
-/** Returns the conflicts that remain after excluding the fields that match the annotation. */
+/**
+ * Removes from `conflicts` the fields whose live value equals the value in the last-applied annotation, and returns the
+ * rest.
+ */
 export function conflictsNotInLastApplied(
   kind: AnyKind,
   live: Readonly<Fields>,

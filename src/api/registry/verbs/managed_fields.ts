@@ -29,7 +29,7 @@ type ManagedFields = ApiObject["metadata"]["managedFields"];
 
 export const statusField: FieldSet = setOf("f:status");
 
-/** Returns access to the schemas and conversions of all API versions of the kind. */
+/** Returns functions that look up the kind's schema for any API version, and convert an object to that version. */
 export function versionsOf({ kinds }: Pick<Registry, "kinds">, kind: AnyKind): Versions {
   return {
     schema: (apiVersion) => (apiVersion === kind.apiVersion ? kind : kinds.byKind(apiVersion, kind.kind))?.schema,
@@ -94,8 +94,8 @@ export async function managedFieldsAfterUpdate(
   if (entries.length === 0) return undefined;
 
   const manager = updaterOf(kind, writer);
-  // For a status update, compare only status and metadata, because nothing else can change. This saves time, because
-  // most updates are status updates.
+  // For a status update, compare only status and metadata, because nothing else can change. This shortcut matters,
+  // because most updates are status updates.
   const isStatus = writer.subresource === "status";
   const unownedFields = Object.fromEntries(statusMetadataRule(kind).unownedFields.map((field) => [field, undefined]));
   const comparedPart = (object: ApiObject | StoredObject): Readonly<Fields> =>

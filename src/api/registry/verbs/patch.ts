@@ -15,6 +15,7 @@ export interface Patch {
   readonly type: string | undefined;
   readonly body: unknown;
   readonly fieldValidation: WriteOptions["fieldValidation"];
+  /** The problems that were found while decoding the request body, such as duplicate keys. */
   readonly decodeProblems: readonly string[];
 }
 
@@ -37,9 +38,9 @@ export function patchedObject(kind: AnyKind, old: StoredObject, patch: Patch, wa
     if (stored?.problems.length) return patchedObject(kind, stored.object as StoredObject, patch, warnings);
     throw invalid(kind, old.metadata.name, [invalidValue("patch", patch.body, error.message)]);
   }
-  // Remove the resourceVersion if it equals the stored value, so that a concurrent write leads to a retry instead of a
-  // conflict. A resourceVersion in the patch itself still works as a precondition. The retry applies the patch to the
-  // newer object, so the patch's resourceVersion no longer matches and causes a conflict.
+  // Remove a resourceVersion that equals the stored one, so that a concurrent write causes a retry instead of a
+  // conflict. This is also safe if the patch itself sets the resourceVersion as a precondition. The retry applies the
+  // patch to the newer object, whose resourceVersion differs. The patch's value is then kept, and causes a conflict.
   if (object.metadata.resourceVersion === old.metadata.resourceVersion) delete object.metadata.resourceVersion;
   return object;
 }

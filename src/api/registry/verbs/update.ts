@@ -20,7 +20,10 @@ import { ensureSpecAndStatus, resolveNamespace } from "./incoming.ts";
 import { type FieldManager, isUnchanged, managedFieldsAfterUpdate, managedFieldsOf } from "./managed_fields.ts";
 import { admissionOptions, type WriteOptions } from "./query.ts";
 
-/** The maximum number of attempts for an update without a resourceVersion, which is retried after concurrent writes. */
+/**
+ * If an update has no resourceVersion, it is retried when it conflicts with a concurrent write. This limits the
+ * attempts.
+ */
 const maxAttempts = 50;
 export const objectModifiedMessage =
   "the object has been modified; please apply your changes to the latest version and try again";
@@ -32,8 +35,9 @@ export interface UpdateRequest {
   /** The request's options, which are passed to admission. */
   readonly options?: WriteOptions;
   /**
-   * Returns the desired object. Called again with the newest object after a conflict, unless the desired object
-   * specifies a resourceVersion. Fields that the request cannot change are restored afterwards.
+   * Builds the desired object from the stored one. If the write conflicts and the desired object has no
+   * resourceVersion, this function is called again with the latest stored object. The function may change any field,
+   * but fields that the request is not allowed to change are then reset to their stored values.
    */
   desiredFrom(old: StoredObject): ApiObject | Promise<ApiObject>;
   /**
@@ -55,7 +59,10 @@ export interface UpdateRequest {
   readonly warnings: string[];
 }
 
-/** The object that admission sees if the subresource has a separate kind, such as Scale. */
+/**
+ * Converts between the stored object and the object that admission sees (the "view"). The two differ for a subresource
+ * that has a separate kind, such as Scale.
+ */
 export interface AdmissionView {
   readonly kind: GroupVersionKind;
   /** Builds the view, such as a Scale, from the real object. */
@@ -237,7 +244,7 @@ async function admitAndValidate(
     const warnings = metadataWarnings(desired.metadata);
     // Do not repeat the warnings for a no-op update.
     if (warnings.length > 0 && !isUnchanged(desired, old)) request.warnings.push(...warnings);
-    // Some kinds return their warnings only if the spec has changed, which a new generation indicates.
+    // Some kinds return their warnings only if the generation has changed, which means that the spec has changed.
     if (!kind.warnsOnlyOnGenerationChange || desired.metadata.generation !== old.metadata.generation)
       request.warnings.push(...(kind.warnings?.(desired, old) ?? []));
   }

@@ -74,9 +74,9 @@ export class ChangeFeed implements PacedListener {
 
   #onConverted(event: HubEvent): void {
     this.#enqueue(event);
-    // Resume the subscription after the last pending conversion (`queuedCount` still includes this event). Normally,
-    // the client triggers the resume by reading its last queued event. That never happens if all converted events were
-    // filtered out.
+    // The subscription pauses while this feed is full, and normally resumes when the client empties its queue. If the
+    // filter drops every converted event, the client has nothing to read and so never triggers that. Therefore also
+    // resume after the last pending conversion. `queuedCount` is 1 then, because it still includes this event.
     if (this.#converter?.queuedCount === 1) this.resume();
   }
 

@@ -165,8 +165,9 @@ export class WatchHub {
     for (const storeEvent of events) {
       const feed = this.#feeds.get(resourcePrefixOf(storeNameOf(storeEvent.kv)));
       if (feed === undefined) {
-        // Evict a deleted object from the cache of decoded objects, even though its resource is not watched. Otherwise,
-        // expired Kubernetes Events would stay cached, because the store deletes them without an API request.
+        // No client watches this resource, but a deleted object must still be evicted from the cache of decoded
+        // objects. For example, the store deletes expired Kubernetes Events without an API request, so they would
+        // otherwise stay cached.
         if (storeEvent.type === "delete") this.#storage.evictFromCache(storeEvent.kv);
         continue;
       }

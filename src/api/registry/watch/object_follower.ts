@@ -26,10 +26,11 @@ export interface FollowOptions {
 }
 
 /**
- * Keeps an `ObjectView` in sync with some resources in this server's store, like an informer. Authorization uses such
- * views, because it cannot wait for a store read. The store notifies watchers before it acknowledges a write, so a
- * permission change takes effect on this server immediately. If this server lags behind the Raft leader, the view lags
- * too.
+ * Keeps an `ObjectView` in sync with the given resources in this server's store, like an informer. Authorization uses
+ * such views, because it cannot wait for a store read.
+ *
+ * A permission change made through this server takes effect here immediately, because the store notifies watchers
+ * before it acknowledges a write. Other changes take effect when this server receives them from the Raft leader.
  */
 export class ObjectFollower {
   /** Resolves when the initial list is complete. */

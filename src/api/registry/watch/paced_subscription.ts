@@ -65,8 +65,8 @@ export class PacedSubscription implements Subscription {
         if (generation === this.#generation) this.#listener.ended(reason);
       },
     });
-    // Cancel the new subscription if it has already been abandoned. That can happen because `subscribe` delivers
-    // retained events synchronously, and they may fill the listener and pause delivery.
+    // `subscribe` delivers retained events before it returns. They may fill the listener and pause delivery, which
+    // changes the generation. In that case the new subscription is already obsolete, so cancel it.
     if (generation === this.#generation) this.#subscription = subscription;
     else subscription.cancel();
   }

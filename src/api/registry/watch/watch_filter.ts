@@ -45,8 +45,8 @@ export class WatchFilter {
  */
 export class WatchFilters {
   /**
-   * The filters and their reference counts. The key is the kind object rather than its name, so that a changed CRD gets
-   * new filters. The change may have altered the CRD's selectable fields.
+   * The filters and their reference counts. The key is the kind object rather than its name. A CRD update creates a new
+   * kind object and so gets new filters, which it needs because its selectable fields may have changed.
    */
   readonly #byKind = new WeakMap<AnyKind, Map<string, { readonly filter: WatchFilter; referenceCount: number }>>();
 

@@ -6,7 +6,8 @@ import { parseDurationMs } from "../../flags.ts";
 import { publishConsole, unpublishConsole } from "../../objects/console_host.ts";
 
 /**
- * The server's response with a one-time sign-in code. `link` is the sign-in URL if the console has its own hostname.
+ * The server's response to a request for a one-time sign-in code. `link` is the complete sign-in URL, and is set only
+ * if the console has its own hostname.
  */
 const SignInCode = z.object({ code: z.string(), address: z.string(), link: z.string().optional() });
 

@@ -20,8 +20,8 @@ export function define(cli: Cli) {
     .addHelpText("after", "\nExample:\n  wherry member remove node3")
     .action(async (member) => {
       const { api } = await cli.session();
-      // The member list is only used for the advice printed below. Ignore errors here, because the DELETE request
-      // reports them too.
+      // The member list is only needed for the advice printed below. Ignore errors here: if the API is unavailable, the
+      // DELETE request fails and reports that.
       const membership = await readMembers(api).catch(() => undefined);
       const target =
         (membership?.hasQuorum === false ? [] : await readAgents(api))
@@ -52,8 +52,9 @@ async function volumeWarning(cli: Cli, node: string): Promise<string | undefined
     const volumesOnNode = (input.volumes ?? []).filter((volume) => replicaRecordOf(volume)?.holder === node);
     const nodes = volumesOnNode.length === 0 ? [] : (await cluster.client.list(nodeKind)).items;
     const otherNodes = nodes.map(({ metadata }) => metadata.name).filter((name) => name !== node);
-    // Lists the replicas on another node. `ownAgeMs` is the age of one volume's replica. `ageMs` is set only if the
-    // node has all of the workload's volumes from the same instant; otherwise the replicas are "mixed".
+    // Lists the replicas on another node. A replica is "mixed" if the node has no snapshots of all the workload's
+    // volumes from one instant. The node then reports no `ageMs` for the set, so use `ownAgeMs`, the age of this
+    // volume's newest snapshot.
     const copiesOn = async (other: string) =>
       ((await readNonHolderCopies(cluster, other, otherNodes, volumesOnNode)) ?? []).flatMap(
         ({ volume, ageMs, ownAgeMs }) =>

@@ -197,6 +197,7 @@ function statusCommand(cli: Cli, probeCache: ProbeCache) {
         `Workloads:\t${pluralize(deployments.length, "deployment")}, ${pluralize(services.length, "service")}`,
       );
       const [apps, diskFindings, sources] = await Promise.all([
+        // "Closed routes" are the routes that the ingress proxy refuses to serve.
         readClosedRoutes(cli).then((closedRoutes) => readApps(cli, { pods, services, closedRoutes }, probeCache)),
         readDiskFindings(cli),
         visibleSources(cli),

@@ -27,13 +27,13 @@ export function define(cli: Cli) {
     .addHelpText("after", "\nExample:\n  wherry uninstall --yes")
     .action(async ({ dataDir, dockerHost, yes, keepProgram }) => {
       const { uninstall, environment, terminal, workingDirectory, disk } = cli.env;
-      // Reject an empty WHERRY_DATA_DIR, although other commands ignore it. The user probably meant a specific node,
-      // and falling back to the default would remove the installed node and the binary instead.
+      // Other commands treat an empty WHERRY_DATA_DIR as unset, but here that would be dangerous. The user probably
+      // meant to name one node, and the default would remove the installed node and the binary instead.
       if (dataDir === undefined && environment.WHERRY_DATA_DIR === "")
         throw new UsageError("WHERRY_DATA_DIR is empty: specify the node's data directory, or unset the variable");
       const requestedDataDir = dataDir ?? environment.WHERRY_DATA_DIR;
-      // Pass only `disk` and `environment`, so that `findLocalNode` cannot pick a node that is running in the
-      // foreground. Such a node may differ from the installed node.
+      // Pass only `disk` and `environment`. With the full `cli.env`, `findLocalNode` would prefer a running `wherry up`
+      // process, which may use a different data directory than the installed service.
       const localNode = await findLocalNode(
         { disk, environment },
         { dataDir: requestedDataDir && absolutePath(workingDirectory, requestedDataDir), dockerHost },

@@ -91,8 +91,8 @@ async function verifiedArchives(cli: Cli, archivePaths: readonly string[], sha25
     throw new UsageError("--sha256 applies to one archive: list several in a SHA256SUMS file beside them");
   const archives: LocalArchive[] = [];
   for (const file of files) archives.push(await verifyArchive(cli, file, sha256));
-  // Upload the amd64 archive last, for servers that run an older Wherry release. Those releases exist only for amd64,
-  // and keep only the most recent upload.
+  // Sort the amd64 archive last, so that it is uploaded last. A server that runs an older Wherry release keeps only the
+  // most recent upload, and it needs the amd64 archive, because those releases exist only for amd64.
   const isAmd64 = ({ path }: LocalArchive) => Number(/amd64[^/]*$/.test(path));
   return archives.sort((a, b) => isAmd64(a) - isAmd64(b));
 }

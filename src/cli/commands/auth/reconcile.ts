@@ -90,8 +90,8 @@ async function write(
   if (operation === "recreate") await api.json({ method: "DELETE", path });
   else if (namespace !== undefined) {
     const body = { apiVersion: "v1", kind: "Namespace", metadata: { name: namespace } };
-    // Ignore Forbidden, because the namespace may already exist. The user can have permission to create objects in a
-    // namespace without having permission to create the namespace.
+    // Try to create the namespace, and ignore Forbidden. A user who may not create namespaces gets that error even if
+    // the namespace exists, and may still be allowed to create objects in it.
     await api.json({ method: "POST", path: resourcePath(namespaceKind, undefined), body }).catch((error: unknown) => {
       if (!isAlreadyExists(error) && !isForbidden(error)) throw error;
     });

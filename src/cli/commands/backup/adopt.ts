@@ -8,8 +8,9 @@ import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 
 /**
- * The part of the members response that has the cluster ID. The ID is saved with the adopted backups. A restore
- * generates a new ID, so a restored cluster does not inherit the permission to prune those backups.
+ * The part of the /wherry/v1/members response that has the cluster ID. This command saves the ID with the adoption, and
+ * the adoption is valid only while the ID matches. A restored cluster has a new ID, so it may not prune the adopted
+ * backups.
  */
 const ClusterIdResponse = z.object({ clusterId: z.string() });
 

@@ -194,8 +194,8 @@ async function readNewEncryptionKey(
 }
 
 /**
- * Validates an argument of --release, and returns the backup's name. The backup must have outlived the retention
- * policy, for example because it has the last copy of a volume.
+ * Validates an argument of --release, and returns the backup's name. --release applies only to a backup that is being
+ * kept for longer than the retention policy requires, for example because it has the last copy of a volume.
  */
 function keptBackupName(cli: Cli, to: string, state: BackupState | undefined, file: string): string {
   const name = backupNameIn(cli, to, file);

@@ -4,7 +4,7 @@ import { UsageError } from "../../errors.ts";
 
 /**
  * The completion script for each shell. Each script gets its candidates from `wherry __complete -- WORD...`, where the
- * last WORD is the one being completed. It runs the same executable that the user typed.
+ * last WORD is the one being completed. The script calls Wherry by the name or path that the user typed.
  */
 const scripts: Readonly<Record<string, string>> = {
   bash: `# In ~/.bashrc: source <(wherry completion bash)

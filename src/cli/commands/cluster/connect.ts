@@ -52,8 +52,9 @@ export function define(cli: Cli) {
 type ServerAddress = Pick<MergeOptions, "host" | "port" | "serverName">;
 
 /**
- * Returns the API server addresses to try, in order. Without --server, the SSH hostname comes first. It may be an alias
- * that only ssh can resolve, so the fallback is `{}`, which selects the address that the server reports.
+ * Returns the API server addresses to try, in order. Without --server, the SSH hostname is tried first. That hostname
+ * may be an alias that only ssh can resolve, so an empty entry (`{}`) follows. The empty entry stands for the IP
+ * address on which the server accepted the SSH connection.
  */
 function candidateAddresses(target: string, server: string | undefined): ServerAddress[] {
   const normalizeHost = (host: string) => host.replace(/^\[|\]$/g, "").toLowerCase();

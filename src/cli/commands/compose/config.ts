@@ -55,6 +55,7 @@ export function define(cli: Cli) {
         project,
         serviceArguments.length > 0 ? serviceArguments : Object.keys(project.services),
       );
+      // Convert the project only to validate it.
       if (names.length > 0)
         await projectToObjects(project, { files, directories: stubDirectories }, { isLenient: true });
       for (const note of project.notes) await cli.warn(`note: ${note}`);

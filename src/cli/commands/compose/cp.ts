@@ -99,7 +99,8 @@ async function copyWithTar(cli: Cli, { container, isUpload, local, remote }: Tra
   }
   const flags = { container: container.name, preserve: true, copiesContents };
   if (isUpload) {
-    // Copying a file to "DIRECTORY/" requires that directory to exist.
+    // If the source is a file and the destination ends with "/", append the file's name. As with `docker cp`, the
+    // destination directory must then already exist.
     const copiesIntoDirectory =
       remote.endsWith("/") && (await files.kindOf(absolutePath(workingDirectory, local))) === "file";
     const to = copiesIntoDirectory ? absolutePath(path, baseName(local)) : path;

@@ -71,8 +71,8 @@ export function define(cli: Cli) {
       const containers = await projectContainers(cli, name);
       const target = await loadProjectFiles(cli, name, flags, containers);
       const store = new ImportRecordStore(cli, target);
-      // The record tracks the progress of an earlier import. Its phase goes from "copying" (the volumes) to "starting"
-      // (the services) to "done", or is "reverting" while the import is being undone.
+      // The record stores the phase that an earlier import reached. An import copies the volumes ("copying"), starts
+      // the services ("starting"), and is then "done". While it is being undone, the phase is "reverting".
       const record = await store.read();
       const interrupt = new AbortController();
       const options: ImportOptions = {

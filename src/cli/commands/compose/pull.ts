@@ -44,8 +44,8 @@ export function define(cli: Cli) {
       }
       const options = { isQuiet: flags.quiet === true, onlyMissing: flags.policy === "missing" };
       const failedImages = await pullImages(cli, await nodeDockerHosts(cli, flags.to), images, options);
-      // If a service was built in the cluster before, clear its recorded build, so that the next `up` uses the pulled
-      // image.
+      // If a service was built in the cluster before, forget that build, so that the next `up` uses the pulled image.
+      // Passing `{}` to `recordBuilds` clears the stored result.
       const replaced = buildsOf(project).filter(({ image }) => images.includes(image) && !failedImages.includes(image));
       if (replaced.length > 0 && flags.to === undefined && !options.onlyMissing)
         await recordBuilds((await cli.session()).api, await resolveTarget(cli, definition), replaced, {});

@@ -151,6 +151,7 @@ export function define(cli: Cli) {
 
     const options = {
       allow: flags.allow,
+      // The deploy does not apply these workloads, but other services may still wait for them.
       awaited: plan.workloads.filter(({ name }) => isLeftUnchanged(name)),
       prunes: removesOrphans,
     };
@@ -205,8 +206,8 @@ export function define(cli: Cli) {
       requestedServices.includes(name) ? flags.forceRecreate : flags.alwaysRecreateDeps,
     );
     const workloadsToRecreate = new Set([...workloadsOf(servicesToRecreate), ...workloadsWithNewVolumes]);
-    // Validate the deployment before pulling or building. If it is rejected, no image tag has changed, and the user has
-    // not waited for a build.
+    // Validate the deployment before pulling or building, so that a rejected deployment neither changes image tags nor
+    // makes the user wait for a build.
     const hasImageWork = imagePlan.pulls.length + imagePlan.builds.length > 0;
     if (hasImageWork) await checkDeployment(cli, deployment, options);
     await printNotes();

@@ -12,7 +12,10 @@ interface Row {
   readonly image: string;
   readonly sizeBytes: number;
   readonly nodes: readonly string[];
-  /** The number of containers (not pods) that use the image. The name is kept because it is part of the JSON output. */
+  /**
+   * The number of containers that use the image. The key is still `pods`, because renaming it would change the JSON
+   * output.
+   */
   readonly pods: number;
 }
 

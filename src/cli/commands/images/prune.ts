@@ -58,8 +58,8 @@ export function define(cli: Cli) {
 }
 
 /**
- * Removes an image by removing its tags. If Docker lists a tag that is not in `names`, keeps the image and returns
- * false.
+ * Removes an image by removing its tags. If the image now has a tag that is not in `names`, this function keeps the
+ * image and returns false.
  */
 async function remove(host: DockerHost, { id, names }: NodeImage): Promise<boolean> {
   const tags = (await inspectImage(host, id))?.RepoTags.filter((tag) => !tag.includes("@"));

@@ -76,7 +76,7 @@ export function define(cli: Cli) {
       const onPlanned = (deployment: ComposeDeployment) => {
         project = deployment;
       };
-      // Naming a flag here makes Compose files an error, because that flag works only with plain manifests.
+      // --prune works only with plain manifests. If `manifestOnlyFlag` is set, a Compose file is rejected.
       const manifestOnlyFlag = flags.prune ? "--prune" : undefined;
       const { manifests, errors: manifestErrors } = await readManifestsAndErrors(cli, {
         ...{ filename, recursive, isOffline, selector: flags.selector },
@@ -92,8 +92,9 @@ export function define(cli: Cli) {
           ? applyServerSide(cli, manifest, writeOptions, flags.forceConflicts === true)
           : applyObject(await deployContext(cli), manifest, {
               ...writeOptions,
-              // For Compose objects, which are not in `manifests`, reset any environment variable that was manually
-              // switched between `value` and `valueFrom`.
+              // An object that is not in `manifests` comes from a Compose file. If a user has switched one of its
+              // environment variables between `value` and `valueFrom`, restore the file's version instead of failing as
+              // kubectl does.
               resetsVariables: !manifests.includes(manifest),
             });
       const show = async ({ object, operation }: ApplyObjectResult) => {

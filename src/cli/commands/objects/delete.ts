@@ -66,7 +66,8 @@ export function define(cli: Cli) {
         await cli.warn(
           "Warning: Immediate deletion does not wait for confirmation that the running resource has been terminated. The resource may continue to run on the cluster indefinitely.",
         );
-      // If -f names a Compose file, `onPlanned` receives its project, which is deleted separately from `targets`.
+      // If -f names a Compose file, `selectObjects` passes the project to `onPlanned` instead of returning its objects.
+      // The project is then deleted separately.
       let project: ComposeDeployment | undefined;
       const onPlanned = (deployment: ComposeDeployment) => {
         project = deployment;

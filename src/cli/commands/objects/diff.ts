@@ -67,6 +67,7 @@ async function compare(cli: Cli, filename: readonly string[], recursive: boolean
   const toDiffText = ({ kind }: Target, object: AnyObject, other: AnyObject | undefined, side: "before" | "after") =>
     goYaml(filterManagedFields(kind === secretKind ? maskSecret(object, other, side) : object));
   const { selector, prune } = flags;
+  // Setting `manifestOnlyFlag` rejects Compose files, because --prune works only with manifests.
   const compose = { profiles: [], manifestOnlyFlag: prune ? "--prune" : undefined };
   const applied: LiveObject[] = [];
   for (const manifest of await readManifests(cli, filename, { recursive, namespace, selector, compose })) {

@@ -91,8 +91,8 @@ export function define(cli: Cli) {
         withNamespace: flags.allNamespaces === true,
         showLabels: flags.showLabels === true,
         labelColumns: (flags.labelColumns ?? "").split(",").filter((label) => label !== ""),
-        // Any non-empty value requests a kind prefix. It is replaced with the real prefix, such as "pod/", for each
-        // table.
+        // "yes" is a placeholder. `printTables` and `watch` replace any non-empty value with the kind's prefix, such as
+        // "pod/".
         prefix: flags.showKind === true ? "yes" : "",
         colour: useColour(cli),
       };
@@ -124,7 +124,8 @@ interface TargetFlags {
 
 /**
  * Replaces each manifest's object with the live object, so that -l can match the live labels. If a read fails, the
- * object from the file is kept. The error is reported later, and only if that object matches the selector.
+ * error is ignored and the object from the file is kept. If that object matches the selector, the command reads it
+ * again later and reports the error then.
  */
 async function withLiveObjects({ api }: Session, manifests: readonly Manifest[]): Promise<Manifest[]> {
   const result: Manifest[] = [];

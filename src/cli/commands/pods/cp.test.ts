@@ -63,6 +63,7 @@ function fakeContainer(directories: readonly string[], output: readonly Uint8Arr
     return {
       protocol: "v5.channel.k8s.io",
       closed: Promise.resolve({ code: 1000, reason: "" }),
+      // A frame's first byte is its channel: 0 is stdin, 1 is stdout, 3 is the exit status, and 255 closes a channel.
       send: async (frame) => {
         if (frame[0] === 255) closeInput();
         else stdin.push(frame.slice(1));

@@ -15,7 +15,7 @@ import { canUseTty } from "../../streams/tty.ts";
 
 const profileNames = ["legacy", "general", "baseline", "restricted", "netadmin", "sysadmin"] as const;
 type Profile = (typeof profileNames)[number];
-/** The security context of each debug profile. The profile names are kubectl's. */
+/** The profiles have the same names as those of `kubectl debug`. */
 const profiles: Readonly<Record<Profile, object | undefined>> = {
   legacy: undefined,
   general: { capabilities: { add: ["SYS_PTRACE"] } },

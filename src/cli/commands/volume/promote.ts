@@ -44,8 +44,9 @@ export function define(cli: Cli) {
 }
 
 /**
- * Describes the data from which a volume will continue. The kind "data" is a writable volume that the node already has,
- * and "copy" is its standby copy. The epoch is a counter that increases whenever the volume changes nodes.
+ * Describes the data that a volume will have after the promotion. `source` is a writable volume that the node already
+ * has ("data"), the node's standby copy ("copy"), or a snapshot. The epoch is a counter that increases whenever the
+ * volume moves to another node.
  */
 function describeSource({ source }: PreparedPromotion["members"][number], node: string, nowMs: number): string {
   if (source.kind === "data")
@@ -59,8 +60,8 @@ function describeConsequences(
   { volume, record, node, members, mixingRisk, holderResponds }: PreparedPromotion,
   nowMs: number,
 ): string[] {
-  // `holder` is the node that currently serves the volume. `armed` means that this node stops writing when its lease
-  // expires. `mixingRisk` is set if the promoted volumes (`members`) would have data from different points in time.
+  // `members` are the volumes that are promoted together. `holder` is the node that currently serves them. If `armed`
+  // is true, the holder stops writing by itself when its lease expires.
   const { holder, armed, state, reason } = record;
   const otherVolumeNames = members.slice(1).map(displayNameOf).join(", ");
   const lines = [
@@ -73,7 +74,7 @@ function describeConsequences(
   if (mixingRisk !== undefined) lines.push(`Warning: ${mixingRisk}. Check the application's data afterwards.`);
   else if (otherVolumeNames !== "")
     lines.push(`Also promoting ${otherVolumeNames} from the same instant, which the same workload uses.`);
-  // A volume's "hold" records the unfinished operation for which its pods are stopped.
+  // `holdOf` returns the unfinished operation, if any, that keeps the volume's pods stopped.
   if (node !== holder && members.some((member) => holdOf(member.volume)?.operation === "rollback"))
     lines.push("The unfinished rollback is cancelled.");
   if (state === "Behind" && reason !== undefined) lines.push(`The volume is Behind: ${reason}`);

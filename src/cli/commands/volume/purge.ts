@@ -45,7 +45,8 @@ export function define(cli: Cli) {
         await purgeDeletion(cluster, deletion);
         await cli.print(`${deletion.kind}/${deletion.name} purged (${deletion.id})`);
       }
-      // If some of a deletion's data was not found, that data may be on an unreachable node.
+      // Only reachable nodes were purged. Data may remain on an unreachable node if the user asked to purge everything,
+      // or if the reachable nodes did not have all the data of the selected deletions.
       const dataMayRemain = all || matchingDeletions.some(lacksData);
       if (trash.unreachableNodes.size > 0 && dataMayRemain)
         throw new Error(

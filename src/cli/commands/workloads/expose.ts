@@ -75,8 +75,8 @@ Examples:
       const declared = exposedPorts(object, flags.port, flags.protocol);
       const ports = declared.length > 0 ? declared : await portsOfComposeImage(cli, object);
       if (ports.length === 0) throw new UsageError("couldn't find port via --port flag or introspection: give --port");
-      // Check that the Ingress has a port to route to before creating anything. This call throws if there is no clear
-      // choice.
+      // Fail before creating anything if it is unclear which port the Ingress should route to. `chooseHttpPort` throws
+      // in that case.
       if (flags.host !== undefined) chooseHttpPort(`${kind.kind} ${name}`, ports, flags.port);
       const parsedTargetPort = flags.targetPort === undefined ? undefined : portOrName(flags.targetPort);
       const labels = flags.labels === undefined ? object.metadata?.labels : parseLabels(flags.labels);

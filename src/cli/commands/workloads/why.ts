@@ -28,8 +28,8 @@ export function define(cli: Cli) {
           const name = args.at(-1)?.split("/").at(-1) ?? "";
           const nowMs = cli.env.clock.now();
           const volumes = await readList(api, persistentVolumeKind, undefined).catch(() => []);
-          // The target was not found. It may be a pod that Wherry deleted during a volume operation, and whose manifest
-          // is saved on the volume. Otherwise, look for a deleted object in the event history.
+          // The target was not found. A volume operation may have deleted the pod temporarily and saved its manifest on
+          // the PersistentVolume, so check that first. Then look for a deleted object in the event history.
           const deletedTargetDiagnosis =
             diagnoseSavedPod(name, namespace, volumes) ??
             diagnoseDeleted(name, namespace, await pastEvents(api, namespace, nowMs), nowMs);

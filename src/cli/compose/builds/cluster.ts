@@ -12,7 +12,7 @@ import type { Cli } from "../../cli.ts";
 import { deployContext } from "../../deploy_context.ts";
 import type { ComposeDeployment } from "../deployment.ts";
 
-/** With `isQuiet`, the log is printed only if a build fails. */
+/** Runs `builds` in the cluster. With `isQuiet`, the build log is printed only if a build fails. */
 export async function buildInCluster(
   cli: Cli,
   { bundle, composed, images }: ComposeDeployment,

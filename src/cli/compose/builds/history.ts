@@ -1,6 +1,7 @@
 /**
- * Remembers which image was built for each service. Docker Compose does not need such a list, because each build
- * updates the service's tag. Images built in the cluster have immutable names instead.
+ * Records which image was built for each service. Images built in the cluster get a new, immutable name for each build,
+ * so `up` needs this history to find a service's latest image. Docker Compose needs no history, because every build
+ * reuses the service's tag.
  */
 import { z } from "zod";
 import { builtImagePrefix } from "../../../additions/builds/image_name.ts";
@@ -110,8 +111,9 @@ export function recordBuilds(
 }
 
 /**
- * Marks the builds that are now deployed. Call this after a deploy. An unmarked build would look pending again after a
- * rollback, and the next `up` would redeploy it.
+ * Marks the builds that are now deployed, by clearing their `replaces` field. Call this after a deploy. Otherwise,
+ * after a rollback to the replaced image, the build would look as if it had never been deployed, and the next `up`
+ * would deploy it again.
  */
 export function markDeployedBuilds(api: RestClient, project: ProjectRef): Promise<void> {
   return update(api, project, ({ entries, deployedImage }) =>
@@ -123,7 +125,8 @@ export function markDeployedBuilds(api: RestClient, project: ProjectRef): Promis
 
 /**
  * Moves each service's current image to the front of the history. Call this before services are removed. After a
- * rollback, the current image is not the newest build, and removing the service would lose that information.
+ * rollback, only the deploy record shows that a service runs an older build, and removing the service also removes it
+ * from that record.
  */
 export function rememberCurrentImages(api: RestClient, project: ProjectRef): Promise<void> {
   return update(api, project, (history) =>

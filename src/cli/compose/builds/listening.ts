@@ -1,6 +1,6 @@
 /**
- * Finds out which services with a built image really listen on their declared port, so that a rolling update can safely
- * wait for that port.
+ * Checks whether services that run a built image actually listen on the port that they declare. A rolling update may
+ * wait for that port only if they do.
  */
 
 import type { Bundle } from "../../../additions/deploy/bundle.ts";
@@ -46,7 +46,8 @@ async function respondsToHttp(cli: Cli, { pod: { metadata } }: Container, port: 
     const request = { method: "HEAD", path, headers: new Headers(), body: null, signal: controller.signal };
     const { status, body } = await api.relay(request);
     await body?.cancel();
-    // The API server itself responds with these codes if the user may not reach the pod, or if the port is closed.
+    // These codes may come from the API server instead of the pod, for example if the user lacks permission or the port
+    // is closed. They do not prove that the pod is listening.
     return ![403, 429, 502, 503].includes(status);
   } catch {
     return false;

@@ -53,8 +53,8 @@ export interface Findings {
 const updateFirstHint = 'Run "docker compose up -d" first, or undo the change';
 
 /**
- * Lists the named volumes. Includes the volumes of disabled profiles, which would otherwise be empty when the profile
- * is enabled later.
+ * Lists the project's named volumes, including those that only disabled profiles use. If such a volume were not
+ * imported, it would be empty when the user enables its profile later.
  */
 export function namedVolumes(fullProject: Project) {
   return Object.entries(fullProject.volumes).map(([key, entry]) => ({
@@ -66,8 +66,9 @@ export function namedVolumes(fullProject: Project) {
 }
 
 /**
- * Checks that each image name still refers to the image that the containers run, because a newer image could migrate
- * the data. Returns the tags to create for built images that lack the expected name.
+ * Checks that each service's image name still refers to the image that its containers run. Otherwise the import would
+ * start a newer image, which could migrate the data. If a service builds its image and no image has the expected name,
+ * the image of its container must be tagged with that name. Returns those tags for the caller to create.
  */
 export async function checkImages(
   cli: Cli,
@@ -178,8 +179,8 @@ export async function checkNetworks(
 }
 
 /**
- * Reports a problem for each volume that another project also uses, because after the import the two projects would
- * have separate copies.
+ * Reports a hazard for each volume that another project also uses, because after the import the two projects would have
+ * separate copies.
  */
 export async function checkSharedVolumes(
   cli: Cli,

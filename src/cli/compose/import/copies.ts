@@ -6,7 +6,10 @@ import { podSpecOf } from "../../objects/pod_owner.ts";
 import { containersIn } from "../workload_fields.ts";
 import type { DockerContainer } from "./docker_project.ts";
 
-/** The target of a copy: either a PersistentVolumeClaim, or one replica's volume for a VOLUME path of the image. */
+/**
+ * The target of a copy. It is either a PersistentVolumeClaim, or the anonymous volume that one replica of a workload
+ * mounts at a path that its image declares with VOLUME.
+ */
 export type Destination =
   | { readonly claim: string }
   | { readonly workload: string; readonly path: string; readonly replica: number };

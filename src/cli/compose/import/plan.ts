@@ -50,8 +50,8 @@ export interface ImportPlan {
 }
 
 /**
- * Selects the services that have containers, with their actual replica counts. After `docker compose down`, selects all
- * enabled services.
+ * Selects the services that have Docker containers, and uses each service's container count as its replica count. If
+ * there are no containers, as after `docker compose down`, selects all enabled services.
  */
 export async function selectServicesToImport(
   cli: Cli,

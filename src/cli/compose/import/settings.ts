@@ -17,7 +17,7 @@ const [optionalString, optionalNumber, optionalBoolean] = [
 const optionalStrings = z.array(z.string()).nullish();
 const optionalMap = z.record(z.string(), z.string()).nullish();
 
-/** The `DockerConfig` fields that images and containers have in common. */
+/** The `Config` section of Docker's inspect output. Images and containers both have this section. */
 export const DockerConfig = z.object({
   ...{
     Env: optionalStrings,
@@ -96,8 +96,8 @@ const capabilities = (list: Maybe<readonly string[]>) =>
   sortedUnique(list?.map((entry) => entry.toUpperCase().replace("CAP_", "")));
 const normalizePath = (path: string) => path.replaceAll(/\/+/g, "/").replace(/(?<=.)\/$/, "");
 /**
- * Normalizes a network, PID or IPC mode for comparison. If the file says "service:NAME", Docker stores a container ID.
- * If the file has no value, Docker stores its default.
+ * Reduces a network, PID or IPC mode to "shared", "host" or "", because Docker does not store the file's value
+ * verbatim. It stores "container:ID" for "service:NAME", and its own default if the file sets no mode.
  */
 const normalizeMode = (mode: Maybe<string>) =>
   /^(service|container):/.test(mode ?? "") ? "shared" : mode === "host" ? mode : "";

@@ -81,8 +81,8 @@ export async function performImport(
       await fillVolume(cli, volume);
       await reportStep(cli, "Volume", volume.copy.volume, "Copied");
     }
-    // Disable restarts only after the copy. If the power fails before this point, Docker can still restart the
-    // containers.
+    // Disable restarts only after the copy. If the power fails during the copy, the containers then still have their
+    // original restart policies, so Docker can restart them.
     for (const { id, name } of containers)
       await runProgram(cli, `update ${name}`, "docker", "update", "--restart=no", id);
     const startedAt = (id: string) => stoppedContainers.find((candidate) => candidate.id === id)?.startedAt ?? "";
@@ -163,8 +163,9 @@ export async function revertImport(
   target: TargetProject,
   record: ImportRecord,
 ): Promise<void> {
-  // In the "copying" phase, Wherry has no pods to remove. A failed write is then ignored unless it is a conflict, so
-  // that the Docker containers are restarted even if the cluster is down.
+  // Record that the import is being reverted. In the "copying" phase there are no pods to remove, so the Docker
+  // containers can be restarted even if the cluster is down. A failed write is therefore ignored in that phase. A
+  // conflict is never ignored, because it means that another command has changed the record.
   const hasPods = record.phase !== "copying";
   await store.write({ ...record, phase: "reverting" }).catch((error: unknown) => {
     if (hasPods || isConflict(error)) throw error;

@@ -69,7 +69,8 @@ export async function createVolumes(
     return readObject(api, persistentVolumeKind, undefined, volumeName);
   };
   const { client } = await volumeCluster(cli);
-  // A "slot" is the ID of the replica that uses a volume. Slots sort by creation time, so they start with a timestamp.
+  // Each replica has its own set of image volumes, identified by a "slot". A slot starts with a timestamp, so that
+  // newer slots sort after older slots.
   const slotPrefix = Math.floor(clock.now()).toString(36);
   const created: EmptyVolume[] = [];
   for (const copy of plan.copies) {
@@ -143,8 +144,9 @@ export async function discardVolumes(cli: Cli, target: TargetProject, claimNames
     await removeAndWait(context, { kind: persistentVolumeClaimKind, namespace, name });
     await reportStep(cli, "Volume", name, "Removed");
   }
-  // Delete the PersistentVolumes for image VOLUME paths that were never bound to a PVC. They are empty, and the node
-  // would otherwise mount them instead of the copies from a later import.
+  // Delete the project's image volumes (for paths that an image declares as VOLUME) if they were never bound to a PVC.
+  // These volumes are empty. If they remained, the node would mount them instead of the volumes that a later import
+  // fills.
   for (const volume of await readList(api, persistentVolumeKind, undefined, {
     labelSelector: projectSelector(target.name),
   })) {

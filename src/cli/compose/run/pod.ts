@@ -53,8 +53,8 @@ export function oneOffPod(workload: AnyObject, service: string, overrides: Overr
     throw new Error(`the service ${service} has no container`);
   const metadata = fieldOf(workload, "spec", "template", "metadata");
   const storedSettings = composeSettingsOf(isRecord(metadata) ? { metadata } : {});
-  // Drop `ownHosts` (hostnames that resolve to the pod itself), because the service's hostnames must still resolve to
-  // the service.
+  // Drop `ownHosts`, which makes the service's hostnames resolve to the pod's own address. In a `compose run` pod,
+  // those names must resolve to the running service instead.
   const { ownHosts: _ownHosts, containers: containerSettings = {}, ...podSettings } = storedSettings ?? {};
   const { staysExited: _stays, imageHealthCheck: _check, ...serviceSettings } = containerSettings[service] ?? {};
   const { readinessProbe: _ready, startupProbe: _startup, restartPolicy: _sidecar, ...container } = serviceContainer;

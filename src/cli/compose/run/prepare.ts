@@ -107,7 +107,8 @@ async function planRun(cli: Cli, fullDeployment: ComposeDeployment, request: Run
     throw new Error(
       `nothing was changed:\n  ${[...plan.problems, ...remainingHazards.map(hazardText)].join("\n  ")}${allowHint(remainingHazards)}`,
     );
-  // As in Compose, the container does not share the service's anonymous volumes.
+  // Replace the service's anonymous volumes with emptyDirs, because in Compose a `run` container does not share them
+  // with the service.
   const emptyMounts = mounts
     .filter(({ identity }) => identity?.type === "anonymous" && objectName(identity.service) === name)
     .map(({ path }) => ({ path, isReadOnly: false, source: { emptyDir: {} } }));

@@ -26,8 +26,8 @@ const [pollMs, attachErrorWaitMs, transientErrorTimeoutMs, startTimeoutMs] = [15
 const statusChannel = 3;
 
 /**
- * Creates the pod and its NetworkPolicy. The policy is created first, so that the pod never runs without it. It then
- * gets an ownerReference to the pod, so that it is garbage-collected with the pod.
+ * Creates the pod and its NetworkPolicy. The policy is created first, so that the pod never runs unprotected. Once the
+ * pod exists, the policy gets an ownerReference to the pod, so that both are deleted together.
  */
 export async function createOneOff(cli: Cli, namespace: string, pod: AnyObject, policy: AnyObject | undefined) {
   const { api } = await cli.session();
@@ -94,9 +94,9 @@ export const awaitStarted = (cli: Cli, oneOff: OneOffPod, signal: AbortSignal) =
   pollDuringStartup(cli, oneOff, signal, async (container) => (container.state === "created" ? undefined : container));
 
 /**
- * Attaches to the container, or returns undefined if attaching is not possible yet. The node reports that error in the
- * stream's first message, so this function briefly waits for the message. Stdin is forwarded only afterwards, because
- * input sent on a failed connection is lost.
+ * Attaches to the container, or returns undefined if attaching is not possible yet. The node reports a failed attach in
+ * the stream's first message, so this function briefly waits for that message before it returns the connection.
+ * Otherwise, the caller could send stdin on a failed connection, and that input would be lost.
  */
 async function tryAttach(cli: Cli, { namespace, name, container }: OneOffPod, options: StreamOptions) {
   const { api } = await cli.session();

@@ -17,8 +17,8 @@ const Backoff = z.object({
   count: z.number(),
   notBeforeMs: z.number(),
   /**
-   * The retry tokens that have already been used. A user can end a back-off early by setting an Ingress's retry
-   * annotation to a new value. Each value produces one token, which allows one attempt.
+   * The retry tokens that have already been used. A token is derived from the value of an Ingress's retry annotation. A
+   * user can end a back-off early by changing that value, because an unused token allows one immediate attempt.
    */
   retryTokens: z.array(z.string()),
 });

@@ -41,8 +41,8 @@ export interface AcmeOptions extends AcmeServer {
 /** The state of a TLS Secret that Wherry may write, because no user or other controller manages it. */
 type WritableState = Exclude<SecretState, { owner: "other" }>;
 /**
- * The failures of one attempt, keyed by back-off key (see `#hostKey` and `#orderKey`). A failure's kind is "refused" if
- * it counts against the CA's rate limits and needs a long back-off, and "failed" otherwise.
+ * The failures of one attempt, keyed by back-off key (see `#hostBackoffKey` and `#orderBackoffKey`). A failure's kind
+ * is "refused" if it counts against the CA's rate limits and needs a long back-off, and "failed" otherwise.
  */
 type Failures = ReadonlyMap<string, Failure>;
 
@@ -104,9 +104,9 @@ export class AcmeIssuer {
     for (const host of spec.hosts) this.#hostsInFlight.add(host);
     try {
       const isSameCa = secret?.metadata.annotations?.[directoryAnnotation] === this.#options.directoryUrl;
-      // A `renewAtMs` of 0 means that the current certificate must be replaced now, for example because it is from
-      // another CA. In that case, do not pass the certificate to `#attemptOrder`, which might keep it while any of its
-      // hosts has a problem.
+      // If a host has a problem, `#attemptOrder` may postpone the order and keep the current certificate. That must not
+      // happen if `renewAtMs` is 0, which means "replace now" (for example, the certificate is from another CA). In
+      // that case, act as if there were no current certificate.
       const waitMs = await this.#attemptOrder(
         spec,
         renewAtMs === 0 ? undefined : state.current,
@@ -176,8 +176,8 @@ export class AcmeIssuer {
     for (const host of records.keys())
       if (isBackingOff(this.#hostKey(host))) problems.push({ host, isUnreachable: false });
     const hosts = hostsToOrder(spec.hosts, problems, current, isRenewalDue, clock.now());
-    // A partial renewal leaves out the hosts that still have a problem. It happens only when the certificate nears
-    // expiry.
+    // While a host has a problem, the renewal may be postponed. Close to expiry, the certificate is renewed without
+    // that host (a "partial renewal"), so reconcile again by then.
     const untilPartialRenewalMs = current === undefined ? 0 : partialRenewalTimeMs(current) - clock.now();
     if (hosts.length === 0) return untilPartialRenewalMs > 0 ? Math.min(waitMs, untilPartialRenewalMs) : waitMs;
     if (isBackingOff(this.#orderKey(hosts))) return waitMs;
@@ -188,7 +188,8 @@ export class AcmeIssuer {
       new Map([...records].filter(([host]) => hosts.includes(host))),
       replacedCertificateId,
     );
-    // After a failure, extend the back-offs that are affected. After a success, clear those of the order and its hosts.
+    // After a failure, extend the back-off of each failed host or order. After a success, clear the back-offs of the
+    // order and of all its hosts.
     const backoffKeys =
       failures.size > 0 ? [...failures.keys()] : [this.#orderKey(hosts), ...hosts.map((host) => this.#hostKey(host))];
     await this.#store.updateBackoffs((before) => {
@@ -215,8 +216,8 @@ export class AcmeIssuer {
       const message =
         typeof addressesOrError === "string" ? addressesOrError : dnsProblem(host, addressesOrError, nodeAddresses);
       if (message !== undefined) {
-        // Only a host without DNS records counts as unreachable. A host that resolves elsewhere may still reach the
-        // cluster through a proxy.
+        // Only a host without DNS records can safely be dropped from the certificate. A host that resolves elsewhere
+        // may still reach the cluster through a proxy.
         problems.push({ host, isUnreachable: typeof addressesOrError !== "string" && addressesOrError.length === 0 });
         this.#events.reportState(spec, "Warning", "CertificateWaits", message);
       } else if (typeof addressesOrError !== "string") records.set(host, addressesOrError);

@@ -75,9 +75,9 @@ export class AcmeError extends Error {
 }
 
 /**
- * Returns the error message for each host that an ACME problem document mentions. The hosts come from the subproblems.
- * If those name none, the detail text is searched for quoted hostnames, which is how Let's Encrypt's servers (Boulder
- * and Pebble) report them.
+ * Returns the error message for each host that an ACME problem document mentions. The hosts normally come from the
+ * subproblems. If no subproblem names a host, this searches `detail` for quoted hostnames, because Let's Encrypt's
+ * servers (Boulder and Pebble) report hosts that way.
  */
 export function hostErrorsOf(
   { type, detail = "", subproblems = [] }: Problem,

@@ -55,9 +55,9 @@ async function createOrder({ session, hosts, replacedCertificateId }: OrderOptio
     try {
       return await session.post(newOrder, { identifiers, replaces: replacedCertificateId }, hosts);
     } catch (error) {
-      // The CA may reject `replaces` because the old certificate is unknown, already replaced or from another account.
-      // CAs use different errors for this, so retry without `replaces` after any ACME error that does not ask the
-      // client to wait.
+      // Retry without `replaces`, which the CA may have rejected because the old certificate is unknown, already
+      // replaced or from another account. CAs report this with different errors, so retry after every ACME error except
+      // those that tell the client to wait.
       if (!(error instanceof AcmeError) || error.type === "rateLimited" || error.retryAfterMs !== undefined)
         throw error;
     }

@@ -97,8 +97,8 @@ export class AcmeSession {
   }
 
   /**
-   * Sends a signed POST, or a POST-as-GET if `payload` is undefined. If the CA's error mentions any of `hosts`, they
-   * are listed in the AcmeError's `hostErrors`.
+   * Sends a signed POST, or a POST-as-GET if `payload` is undefined. If the request fails, the AcmeError's `hostErrors`
+   * lists each host from `hosts` that the CA's error mentions.
    */
   async post(url: string, payload?: object, hosts: readonly string[] = []): Promise<AcmeResponse> {
     return this.#post(await this.#signer(), url, payload, hosts);

@@ -98,7 +98,8 @@ export interface Ipv6Problem {
   readonly message: string;
   /**
    * True if the AAAA record is known to be wrong, because a server outside this cluster responded. False if the address
-   * did not respond. The record may then be correct, because the local node may lack IPv6 connectivity.
+   * did not respond. In that case, the record may still be correct, because this node may simply lack IPv6
+   * connectivity.
    */
   readonly isConfirmed: boolean;
 }

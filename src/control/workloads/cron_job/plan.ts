@@ -15,8 +15,8 @@ const maxWaitMs = 60_000;
 
 export interface CronJobView {
   /**
-   * The CronJob. It must be read after `jobs`. With an older status, a Job that has already run and been deleted would
-   * be started again.
+   * The caller must read the CronJob after `jobs`. Otherwise its status could miss a Job that has already run and been
+   * deleted, and that Job would be started again.
    */
   readonly cronJob: Observed<CronJob>;
   /** The Jobs that the CronJob controls. */
@@ -152,8 +152,8 @@ function syncJobStatus(
 }
 
 /**
- * Adds a started Job to the status. A finished Job is not listed as active. That case occurs if an earlier reconcile
- * created the Job but failed to update the status.
+ * Adds a started Job to the status. The Job may already be finished, if an earlier reconcile created it but failed to
+ * update the status. A finished Job is not listed as active.
  */
 export function withStartedJob(status: CronJobStatus, job: Observed<Job>, atMs: number): CronJobStatus {
   const { namespace, name, uid, resourceVersion } = job.metadata;

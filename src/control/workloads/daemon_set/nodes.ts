@@ -35,8 +35,8 @@ function tolerationsOf({ spec }: ObservedDaemonSet): DeepReadonly<Toleration>[] 
     ...toleratedConditions,
     ...(template?.hostNetwork ? [["network-unavailable", "NoSchedule"] as const] : []),
   ].map(([condition, effect]) => ({ key: `node.kubernetes.io/${condition}`, operator: "Exists", effect }));
-  // An automatic toleration replaces an equivalent toleration in the template, so that any `tolerationSeconds` there is
-  // dropped.
+  // If the template has a toleration that is equivalent to an automatic one, use the automatic one. This drops the
+  // template's `tolerationSeconds`, so the pod tolerates the taint indefinitely.
   const isEquivalent = (a: DeepReadonly<Toleration>, b: DeepReadonly<Toleration>) =>
     a.key === b.key && a.operator === b.operator && a.effect === b.effect && !a.value;
   const fromTemplate = (template?.tolerations ?? []).map(

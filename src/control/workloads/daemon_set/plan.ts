@@ -149,8 +149,8 @@ function isAvailable({ set, nowMs }: DaemonSetView, pod: ObservedPod): boolean {
 }
 
 /**
- * Deletes old pods up to `maxUnavailable`. Pods that are already unavailable are deleted immediately. A later reconcile
- * creates the replacements.
+ * Deletes old pods for as long as no more than `maxUnavailable` nodes lack an available pod. An old pod that is already
+ * unavailable is deleted regardless of that limit. A later reconcile creates the replacements.
  */
 function updateWithoutSurge(
   view: DaemonSetView,

@@ -65,7 +65,10 @@ export interface DeploymentPlan {
   readonly requeueAfterMs?: number;
 }
 
-/** Plans one step towards the Deployment's desired state. It is called again when the step's effect is observed. */
+/**
+ * Plans one step towards the Deployment's desired state. The controller calls this again once it observes the step's
+ * effect.
+ */
 export function planDeployment({ deployment, replicaSets, pods, nowMs }: DeploymentView): DeploymentPlan {
   // A draft is a ReplicaSet with its planned replica count. The steps below adjust that count.
   const drafts: ReplicaSetDraft[] = replicaSets
@@ -181,8 +184,8 @@ function highestRevision(drafts: readonly ReplicaSetDraft[]): bigint {
 }
 
 /**
- * Returns the revision for the new ReplicaSet, which must be higher than all others. After a rollback, the reused
- * ReplicaSet therefore gets a new revision.
+ * Returns the revision for the new ReplicaSet, meaning the one that matches the Deployment's template. It must have the
+ * highest revision, so an old ReplicaSet is renumbered when a rollback reuses it.
  */
 function revisionForNewReplicaSet(newDraft: ReplicaSetDraft, old: readonly ReplicaSetDraft[]): string {
   const next = highestRevision(old) + 1n;

@@ -35,7 +35,10 @@ export function runJobController(context: ControlContext, signal: AbortSignal): 
   const queue = new WorkQueue(clock);
   const expectations = new Expectations(pods);
   const podControl = new PodControl(context, events, expectations);
-  /** The UIDs of pods whose tracking finalizer this controller has removed, although the cache still shows it. */
+  /**
+   * The UIDs of pods that still have the tracking finalizer in the cache, although this controller has already removed
+   * it.
+   */
   const pendingFinalizerRemovals = new Set<string>();
   const podFailuresByJob = new Map<string, readonly PodFailure[]>();
 
@@ -65,8 +68,9 @@ export function runJobController(context: ControlContext, signal: AbortSignal): 
     const isPodListComplete = await podControl.areExpectationsSatisfied(key);
     const ownership = planOwnership(cachedJob, cachedJob.spec.selector, claimablePodsOf(cachedJob));
     if (await applyOwnershipPlan(client, jobKind, cachedJob, podKind, ownership, trackingFinalizer)) return;
-    // Read the Job from the API, so that its status is at least as new as the pod list. Otherwise a completed index
-    // could be missing from both the status and the pod list, and would run again.
+    // Read the Job from the API instead of the cache, so that its status is at least as new as the pod list. Otherwise,
+    // a succeeded pod of an Indexed Job could be gone from the list while the cached status does not count it yet. Its
+    // index would then run again.
     const job = await client.get(jobKind, { namespace, name });
     if (job.metadata.uid !== cachedJob.metadata.uid || isFinished(job) || !isManagedByJobController(job)) return;
     const podsBefore = ownership.owned.map(withPendingWrites);
@@ -99,7 +103,7 @@ export function runJobController(context: ControlContext, signal: AbortSignal): 
     return { requeueAfterMs: plan.requeueAfterMs };
   };
 
-  /** Applies this controller's pending deletions and finalizer removals to a cached pod. */
+  /** Returns the pod as it will look once the cache reflects this controller's deletions and finalizer removals. */
   const withPendingWrites = (pod: ObservedPod): ObservedPod => {
     const { uid, deletionTimestamp, finalizers = [] } = pod.metadata;
     const isDeleted = deletionTimestamp === undefined && expectations.isBeingDeleted(uid);

@@ -20,8 +20,9 @@ import { decideVerdict, msUntilDeadline } from "./verdict.ts";
 
 export interface JobView {
   /**
-   * The Job, which must be read after `pods`. A finished pod can be deleted as soon as the Job's status counts it. With
-   * an older status, the pod could be missing from both places, and its work would run again.
+   * The Job. It must be read after `pods`, because a finished pod can be deleted as soon as the Job's status counts it.
+   * If the Job were read first, that pod could be missing from both the status and `pods`, and its work would run
+   * again.
    */
   readonly job: Observed<Job>;
   /** The pods that the Job controls, with the controller's pending writes applied. */
@@ -36,8 +37,8 @@ export interface JobView {
 /** The actions to take now. status.ts computes the resulting status. */
 export interface JobPlan {
   /**
-   * Whether the Job has succeeded or failed. Set only if this was decided in this reconcile. The remaining pods are
-   * deleted only after the verdict is stored in the status, so that a new leader does not count them as failures.
+   * The Job's success or failure, set only in the reconcile that decides it. A later reconcile deletes the remaining
+   * pods, once the verdict is stored in the status. Otherwise, a new leader could count the deleted pods as failures.
    */
   readonly verdict?: JobVerdict;
   readonly create: readonly Pod[];

@@ -38,8 +38,8 @@ export function replacesOnlyAfterTermination({ spec }: Observed<Job>): boolean {
 }
 
 /**
- * Whether the pod counts as failed. A terminating pod also counts, because it may never reach the Failed phase.
- * However, it does not count if the Job replaces pods only after they have fully terminated.
+ * Whether the pod counts as failed. A pod in the Failed phase always counts. A terminating pod may never reach that
+ * phase, so it counts too, unless the Job waits for pods to terminate fully before replacing them.
  */
 export function hasFailed(job: Observed<Job>, { metadata, status }: ObservedPod): boolean {
   if (status.phase === "Failed") return true;

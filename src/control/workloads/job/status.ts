@@ -21,7 +21,7 @@ export interface ReconciledJob {
   readonly pods: readonly ObservedPod[];
   /** The number of pods that were just created. They are not in `pods`. */
   readonly createdCount: number;
-  /** Whether the Job has succeeded or failed. Set only if this was decided in this reconcile. */
+  /** The decision that the Job has succeeded or failed. Set only by the reconcile that makes the decision. */
   readonly verdict?: JobVerdict | undefined;
   /** Whether `pods` is complete, apart from the pods that were just created. */
   readonly isPodListComplete: boolean;
@@ -85,9 +85,10 @@ export function planJobStatus({
     podsToUntrack.push(pod);
     if (uncounted.succeeded.includes(uid) || uncounted.failed.includes(uid)) continue;
     if (isIndexed(job) && index === undefined) continue;
+    // Record the pod as succeeded or failed. If the Job has already succeeded, a pod is a failure only if its phase is
+    // Failed, and not merely because it is being deleted.
     if (phase === "Succeeded") {
       if (!isIndexed(job)) uncounted.succeeded.push(uid);
-      // Pods that are deleted after the verdict count as failures only if the verdict is a failure.
     } else if (storedVerdict?.succeeded === true ? phase === "Failed" : isDone) {
       if (matchFailurePolicy(spec.podFailurePolicy, pod).countsTowardsLimit) uncounted.failed.push(uid);
     }

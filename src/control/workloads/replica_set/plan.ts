@@ -25,8 +25,9 @@ export interface ReplicaSetView {
   /** The number of pods per node, including those of the owning Deployment's other ReplicaSets. */
   relatedPodCountByNode(): ReadonlyMap<string, number>;
   /**
-   * Maps a pod's UID to its slot. If the image of a Docker Compose service declares VOLUME paths, each replica gets its
-   * own set of volumes, and the slot identifies that set. Other pods have no slot. Newer slots sort after older slots.
+   * Returns each pod's "slot", by pod UID. Only the pods of a Compose service whose image declares VOLUME paths have a
+   * slot. Each of these replicas has its own set of volumes, and the slot identifies that set. Newer slots sort after
+   * older slots.
    */
   slots?(): ReadonlyMap<string, string>;
 }
@@ -54,8 +55,8 @@ export function planReplicaSet(view: ReplicaSetView): ReplicaSetPlan {
   if (missing >= 0) return { create: Math.min(missing, maxPodChangesPerSync), remove: [] };
   const relatedOnNode = view.relatedPodCountByNode();
   const slots = view.slots?.();
-  // As in Compose, the replica that was added last is removed first, even if an older one is unhealthy or has
-  // restarted.
+  // Remove the pod with the newest slot first, as Compose does, even if an older pod is unhealthy or has restarted.
+  // Only the pod-deletion-cost annotation takes precedence.
   const slotOf = (pod: ObservedPod) => slots?.get(pod.metadata.uid) ?? noSlot;
   const bySlot = (a: ObservedPod, b: ObservedPod) =>
     slotOf(a) === slotOf(b) ? 0 : deletionCost(a) - deletionCost(b) || (slotOf(a) > slotOf(b) ? -1 : 1);

@@ -84,8 +84,8 @@ export function runReplicaController<T extends KubeObject>(
         replicaSet,
         pods: ownership.owned.filter(({ metadata }) => !expectations.isBeingDeleted(metadata.uid)),
         relatedPodCountByNode: () => countRelatedPodsByNode(replicaSet),
-        // A slot identifies the volumes of one replica of a Docker Compose service. It affects which pod is deleted
-        // first.
+        // If the replicas of a Docker Compose service have their own volumes, each replica has an ID, called a slot.
+        // Scaling down deletes the pod with the newest slot first.
         slots: () => slotsByPod(volumes.list()),
       });
       try {
@@ -138,7 +138,7 @@ export function runReplicaController<T extends KubeObject>(
   return runController({ ...context, name: adapter.component, queue, synced, workers: 5, reconcile }, signal);
 }
 
-/** The failure recorded in the status. It is preserved until the next attempt. */
+/** Returns the failure in the ReplicaFailure condition, so that a reconcile that skips scaling can preserve it. */
 function failureOf(replicaSet: Observed<ReplicaSet>): ReplicaFailure | undefined {
   const condition = replicaSet.status.conditions?.find(({ type }) => type === "ReplicaFailure");
   if (condition === undefined) return undefined;

@@ -21,7 +21,10 @@ function isRejected(pod: ObservedPod): boolean {
   return message.startsWith("Pod was rejected") || (!reason && composeSettingsOf(pod) !== undefined);
 }
 
-/** How long to wait before creating pods. Pods that were created in the same second count as one attempt. */
+/**
+ * Returns how long to wait before creating replacement pods. The delay grows with each recent attempt that was
+ * rejected. Rejected pods that were created in the same second count as one attempt.
+ */
 export function rejectionDelayMs(pods: readonly ObservedPod[], nowMs: number): number {
   const times = pods.filter(isRejected).map(({ metadata }) => timeMs(metadata.creationTimestamp) ?? 0);
   const attemptTimes = new Set(

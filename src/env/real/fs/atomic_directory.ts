@@ -57,7 +57,8 @@ export async function writeDirectory(
     await rename(temporaryLink, link);
   }
 
-  // Runs even if the files were up to date, because a crash may have happened before the links were created.
+  // Create the top-level links even if the files were up to date, because an earlier call may have crashed before it
+  // created them.
   const names = new Set([...filesByPath.keys()].map((path) => path.split("/")[0] ?? path));
   for (const name of names) {
     const entryPath = join(directory, name);

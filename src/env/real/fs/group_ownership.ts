@@ -7,9 +7,9 @@ const fileGroupBits = 0o660;
 const directoryGroupBits = setgidBit | 0o770;
 
 /**
- * Applies an fsGroup: gives `group` ownership of `path` and its contents, with read and write access. With
- * `onRootMismatch`, nothing is done if `path` itself already matches. Symbolic links are not followed. Call this on a
- * newly mounted volume, before containers use it.
+ * Applies an fsGroup: gives `group` ownership of `path` and its contents, with read and write access. Symbolic links
+ * are not followed. Call this on a newly mounted volume, before containers use it. `onlyIfRootDiffers` implements the
+ * OnRootMismatch policy: nothing is done if `path` itself already has the right group and mode.
  */
 export async function applyFsGroup(path: string, group: number, onRootMismatch: boolean): Promise<void> {
   const { gid, mode } = await lstat(path);
@@ -18,8 +18,9 @@ export async function applyFsGroup(path: string, group: number, onRootMismatch: 
 }
 
 /**
- * Applies the group to a tree. Each directory is changed after its contents, so the root is changed last. After an
- * interruption the root still does not match, so the next `onRootMismatch` call processes the tree again.
+ * Applies the group to a tree. Each directory is changed after its contents, so the root is changed last. An
+ * interrupted run therefore leaves the root unchanged, and the OnRootMismatch policy does not skip the unfinished tree
+ * next time.
  */
 async function applyRecursively(path: string, group: number): Promise<void> {
   const { gid, mode, ...stats } = await lstat(path);

@@ -10,8 +10,10 @@ let fileCount = 0;
 
 /**
  * Writes `text` to a temporary file, unlinks the file, and calls `start` with its descriptor, for use as a child
- * process's standard input. A pipe would not work, because nft 0.9.8 (Debian 11) reads its input by opening /dev/stdin.
- * Bun implements pipes as sockets, which cannot be opened that way.
+ * process's standard input.
+ *
+ * A pipe would not work for nft 0.9.8 (Debian 11), which reads its input by opening /dev/stdin. Bun implements pipes as
+ * sockets, and opening /dev/stdin fails for a socket.
  */
 export function withInputFile<T>(text: string, start: (input: number) => T): T {
   const input = openInput(text);

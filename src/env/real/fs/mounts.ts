@@ -23,8 +23,8 @@ export async function mountPoints(): Promise<MountPoint[]> {
 }
 
 /**
- * Returns the path as it appears in the mount table, by resolving symbolic links. (The path of the data directory may
- * contain a link.) The last component is not resolved, because resolving an unresponsive network mount would hang.
+ * Resolves symbolic links, so that the path matches its entry in the mount table. The data directory, for example, may
+ * be behind a link. The last component is not resolved, because that would hang on an unresponsive network mount.
  */
 async function canonicalPath(path: string): Promise<string> {
   const absolute = resolve(path);
@@ -50,8 +50,8 @@ export async function isMountPoint(path: string): Promise<boolean> {
  */
 export async function unmountAll(path: string, lazily = false): Promise<void> {
   const points = await mountsBelow(path);
-  // Make a local volume's bind mount private first. Otherwise, unmounting its children would also unmount them at the
-  // bind mount's source.
+  // If a local volume's bind mount has submounts, make it private first. Otherwise, the unmounts would propagate to the
+  // volume's source directory, and remove the original mounts there.
   for (const mountPoint of points)
     if (mountPoint.includes("~local-volume/") && points.some((other) => other.startsWith(`${mountPoint}/`)))
       await runCommand("mount", ["--make-rprivate", mountPoint]);
@@ -109,7 +109,8 @@ async function hasPropagation(rawPath: string, pattern: RegExp): Promise<boolean
   for (const line of (await readFile("/proc/self/mountinfo", "utf8")).split("\n")) {
     const fields = line.split(" ");
     const mountPoint = unescapePath(fields[4] ?? "");
-    // If there are several mounts at one path, the last one is visible.
+    // The longest mount point that contains the path wins. If several mounts share that mount point, the last one wins,
+    // because it hides the others.
     const containsPath = path === mountPoint || mountPoint === "/" || path.startsWith(`${mountPoint}/`);
     if (mountPoint === "" || !containsPath || mountPoint.length < longestMountPoint.length) continue;
     longestMountPoint = mountPoint;

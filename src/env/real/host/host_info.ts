@@ -15,9 +15,10 @@ async function readFirstAvailable(...paths: string[]): Promise<string> {
 }
 
 /**
- * Returns the host's resolv.conf without loopback nameservers, which pods cannot reach. If there are no other
- * nameservers, returns systemd-resolved's file of upstream servers instead. If that file is missing, returns
- * resolv.conf unchanged.
+ * Returns the resolv.conf for pods, which cannot reach the host's loopback nameservers. In order of preference:
+ * 1. the host's resolv.conf without its loopback nameservers, if any nameserver remains
+ * 2. systemd-resolved's file of upstream servers, if it exists
+ * 3. the host's resolv.conf, unchanged
  */
 async function resolvConf(): Promise<string> {
   const text = await readFirstAvailable("/etc/resolv.conf");

@@ -17,16 +17,16 @@ const checkEveryMs = 5000;
  */
 const idleCpuMs = 250;
 /**
- * The number of consecutive idle checks before memory is first released. It is low because startup code rarely runs
+ * The number of consecutive idle checks before the first shrink. The number is low because startup code rarely runs
  * again, so its compiled form can be discarded early.
  */
 const idleChecksAfterStart = 1;
 /**
- * The number of idle checks before later releases. It is higher, so that a brief pause in the load does not discard
- * compiled code.
+ * The number of consecutive idle checks before each later shrink. The number is high, so that a brief pause in the load
+ * does not discard compiled code.
  */
 const idleChecksAfterWork = 12;
-/** Memory is released only after this much CPU time was spent on work, because less work leaves too little garbage. */
+/** The minimum CPU time spent on work before the next shrink. Less work leaves too little garbage to be worth it. */
 const minWorkMs = 500;
 /**
  * Heaps above this size are not shrunk, because shrinking pauses the process, and the pause grows with the heap. For a
@@ -34,9 +34,9 @@ const minWorkMs = 500;
  */
 export const maxHeapBytes = 192 * 2 ** 20;
 /**
- * The CPU time that counts as heavy work. Heavy work leaves data that expires later: watch cache entries expire within
- * three minutes, and the store's history within eleven minutes. Memory is therefore released `extraReleases` more
- * times, every `idleChecksPerExtraRelease` checks (2.5 minutes).
+ * Work counts as heavy if it used at least this much CPU time. Some data from heavy work becomes garbage only later:
+ * watch cache entries expire within three minutes, and the store's history within eleven minutes. After heavy work, the
+ * heap is therefore shrunk five more times, 2.5 minutes apart.
  */
 const heavyWorkMs = 5000;
 const extraReleases = 5;

@@ -14,8 +14,8 @@ const run = (program: string, args: readonly string[]) => promisify(execFile)(pr
 const logindManager = ["org.freedesktop.login1", "/org/freedesktop/login1", "org.freedesktop.login1.Manager"] as const;
 const dbusMatchRule = `type='signal',interface='${logindManager[2]}',member='PrepareForShutdown'`;
 /**
- * The logind drop-in file that sets the maximum shutdown delay. Its name starts with "zz" because the last file in sort
- * order wins, and unattended-upgrades installs "unattended-upgrades-logind-maxdelay.conf", which sets 30 seconds.
+ * The logind drop-in file that sets the maximum shutdown delay. The last drop-in in sort order wins. The "zz" prefix
+ * makes this file override "unattended-upgrades-logind-maxdelay.conf", which would limit the delay to 30 seconds.
  */
 export const logindDropInPath = "/etc/systemd/logind.conf.d/zz-wherry.conf";
 /** The path of the same drop-in file in older versions of Wherry. */

@@ -14,10 +14,12 @@ const processHeap: Heap = {
 };
 
 /**
- * Limits memory use during a large transfer. Call the returned function with the size of each chunk, and it collects
- * garbage every few megabytes. This is needed because decoding leaves several copies of each chunk, and Bun lets more
- * than 100 MB of copies accumulate before a full collection. A larger heap is collected less often, because each pause
- * is longer.
+ * Limits memory use during a large transfer. Decoding leaves several copies of each chunk, and Bun lets more than 100
+ * MB of these copies accumulate before it runs a full collection. Call the returned function with the size of each
+ * chunk, and it collects garbage every few megabytes.
+ *
+ * A collection pauses the process for longer if the heap is larger. A larger heap is therefore collected less often,
+ * and a heap above `maxHeapBytes` is not collected by this function at all.
  */
 export function transferGarbageCollector(heap = processHeap): (transferredBytes: number) => void {
   let remainingBytes = minBytesBetweenCollections;

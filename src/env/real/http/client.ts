@@ -46,7 +46,7 @@ const internalRequestLimits = { connectMs: 30_000, headersMs: 0, bodyIdleMs: 0 }
 /**
  * Sends a request inside the cluster. Prefers Bun's fetch, which adds no startup time. Uses undici in two cases:
  * - A header is repeated. Bun's fetch would join the values with commas.
- * - The runtime is not Bun. Other runtimes' fetch does not accept certificates.
+ * - The runtime is not Bun. Other runtimes' fetch has no options for TLS certificates.
  */
 async function fetchInCluster(url: string, init: ClientInit, proxy: string | undefined): Promise<Response> {
   const repeatsHeader = [...new Headers(init.headers).values()].some((value) => Array.isArray(toNodeHeader(value)));

@@ -42,7 +42,8 @@ const streamWindowBytes = 256 << 10;
 const connectionWindowBytes = 1 << 20;
 const noBytes = new Uint8Array();
 /**
- * Chunks of a request body are merged up to this size, because a smaller Uint8Array has more memory overhead than data.
+ * Chunks of a request body are merged up to this size. Below it, a Uint8Array's memory overhead exceeds the size of its
+ * data.
  */
 const maxMergedChunkBytes = 256;
 
@@ -254,8 +255,8 @@ class IncomingBody {
   }
 
   /**
-   * Adds a chunk, merging small chunks to save memory. A client may send one byte per frame, and flow control does not
-   * limit the memory overhead of each chunk.
+   * Adds a chunk, merging small chunks to save memory. Flow control counts only payload bytes, so a client that sends
+   * one byte per frame could otherwise use far more memory than the window allows.
    */
   #append(chunk: Uint8Array): void {
     const last = this.#chunks.length - 1;

@@ -2,8 +2,8 @@
 import type { HttpHandler, Peer } from "../../http.ts";
 
 /**
- * The maximum size of one socket write. It is small because each connection holds an encrypted copy of its unsent data,
- * and the copies for a thousand stalled clients must fit in memory.
+ * The maximum size of one socket write. TLS keeps an encrypted copy of each write until it has been sent. The size is
+ * small so that these copies fit in memory even if a thousand clients stop reading.
  */
 export const writeChunkBytes = 64 * 1024;
 
@@ -32,8 +32,9 @@ export function loggedPath(path = ""): string {
 }
 
 /**
- * Builds the request URL. The host is supplied by the client, and handlers use only the path and query. Throws if the
- * path does not start with "/", because it would then become part of the host.
+ * Builds the request URL. A missing or malformed host is replaced with "localhost", which is harmless because handlers
+ * use only the path and query. Throws if the path does not start with "/", because such a path would be parsed as part
+ * of the host.
  */
 export function urlOf(host: string | undefined, path: string): string {
   if (!path.startsWith("/")) throw new Error("the request path must begin with /");

@@ -28,8 +28,8 @@ export const cliHttpRelay: HttpRelay = {
 };
 
 /**
- * Sends the request. If `agent` is false, a new connection is opened. Connections are not pooled, because a request
- * fails if the server has just closed the pooled connection, and a relayed request cannot be retried.
+ * Sends the request. If `agent` is false, a new connection is opened. Connections are deliberately not pooled: the
+ * server may close an idle connection just as it is reused, and the relay cannot retry the failed request.
  */
 function send(relayed: RelayedRequest, agent: Agent | false): Promise<RelayedResponse> {
   return new Promise((resolve, reject) => {

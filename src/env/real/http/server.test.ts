@@ -483,7 +483,8 @@ test("connections time out only while no request is in flight", async () => {
   finishResponse();
   expect(await slow).toStartWith("HTTP/1.1 200");
 
-  // An idle HTTP/2 connection gets GOAWAY and closes without an error, but not while a request is in flight.
+  // An HTTP/2 connection stays open while a request is in flight. Once it is idle, it gets GOAWAY and closes without an
+  // error.
   const session = connectHttp2(`https://127.0.0.1:${port}`, { ca: clusterCa.certificatePem });
   const errors: Error[] = [];
   session.on("error", (error) => errors.push(error));
@@ -553,8 +554,8 @@ test("an unread HTTP/1.1 request body applies backpressure without breaking the 
   socket.write(Buffer.alloc(size), () => {
     isSent = true;
   });
-  // Send 100 other requests to let time pass. They take much longer than an unblocked upload would, so if the upload is
-  // still pending afterwards, backpressure has blocked it.
+  // Let time pass by sending 100 other requests. Without backpressure, the large upload would finish long before they
+  // do.
   const tls = { caPem: clusterCa.certificatePem };
   for (let round = 0; round < 100; round++)
     await (await realHttpClient.fetch(`${url}/unread`, { method: "POST", body: "x".repeat(1 << 18), tls })).text();

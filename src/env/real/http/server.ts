@@ -140,15 +140,15 @@ async function listen(
       };
       server.once("error", onError).once("listening", resolve).listen({ host, port: options.port, ipv6Only: false });
     });
-  // Binding to "::" accepts IPv4 too. It fails if IPv6 is disabled, so fall back to IPv4 only. If the port is in use,
-  // the fallback fails too and reports that error.
+  // Binding to "::" accepts both IPv6 and IPv4 connections. If that fails, assume that IPv6 is disabled and bind to
+  // IPv4 only. If the real cause is that the port is in use, the second attempt throws that error.
   if (options.dualStack && options.address === "0.0.0.0") await bind("::").catch(() => bind(options.address));
   else await bind(options.address);
   const address = server.address();
   const port = typeof address === "object" && address !== null ? address.port : options.port;
 
-  // Closes idle connections. node:http's own timeouts do not apply to the TLS sockets that are passed to it.
-  // The timer starts only after binding, because the caller cannot call `close` if binding fails.
+  // Close idle connections with a custom timer, because node:http's timeouts do not apply to sockets that the TLS
+  // server accepted. Start the timer only after binding has succeeded, so that a failed bind does not leave it running.
   const sweepTimer = setInterval(() => {
     const now = performance.now();
     for (const [socket, activity] of connections) {
@@ -246,7 +246,8 @@ function toRequest(incoming: IncomingMessage, signal: AbortSignal, body = new Re
   const headers = new Headers();
   for (const [name, value] of Object.entries(incoming.headers)) {
     if (value === undefined) continue;
-    // Node has joined repeated headers with commas, so use the original values.
+    // Node joins the values of a repeated header with commas. For Impersonate-* headers, read the separate values
+    // instead, because a value such as a group name can itself contain a comma.
     const values = name.startsWith("impersonate-") ? incoming.headersDistinct[name] : undefined;
     for (const headerValue of values ?? (Array.isArray(value) ? value : [value])) addHeader(headers, name, headerValue);
   }

@@ -28,8 +28,9 @@ export function acceptWebSocket(
   accept: WebSocketAccept,
 ): Promise<void> {
   negotiatedProtocols.set(request, accept.protocol);
-  // The ws library cannot parse the subprotocol "SPDY/3.1+portforward.k8s.io" because of the slash. So the header is
-  // hidden from ws, and the "headers" listener above writes the negotiated subprotocol.
+  // The ws library cannot parse the subprotocol "SPDY/3.1+portforward.k8s.io", because it contains a slash. Delete the
+  // request header so that ws does not see it. The "headers" listener above adds the negotiated subprotocol to the
+  // response instead.
   delete request.headers["sec-websocket-protocol"];
   return new Promise((resolve, reject) => {
     socket.once("close", resolve);

@@ -14,8 +14,8 @@ import { realHttpRelay } from "./relay.ts";
 const keySuffix = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
 
 /**
- * Opens a WebSocket using `relay`, the HTTP client that sends requests unchanged. This client can send a header several
- * times, whereas Bun's built-in client would join the values with commas.
+ * Opens a WebSocket through `relay`, an HTTP client that sends requests unchanged. Use this function if a header must
+ * be sent several times, because Bun's built-in WebSocket client would join the values with commas.
  */
 export async function connectWebSocketViaRelay(
   url: string,

@@ -114,8 +114,8 @@ export class FloatingAddress {
     );
     guard.on("exit", () => {
       if (this.#guard !== guard) return;
-      // The guard exited by itself, so it timed out during a stall of this process and removed the address. Make the
-      // next `addOrRenew` call add the address again.
+      // The guard exited without being told to. This means that this process stalled, and the guard timed out and
+      // removed the address. Reset the state, so that the next `addOrRenew` call adds the address again.
       this.#guard = undefined;
       this.#renewedAtMs = Number.NEGATIVE_INFINITY;
     });

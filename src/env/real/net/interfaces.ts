@@ -4,8 +4,8 @@ import { realKernelFiles } from "../host/kernel_files.ts";
 type Interfaces = ReturnType<typeof networkInterfaces>;
 
 /**
- * The maximum age of the cached list. A time limit is needed because some events, such as an unplugged cable, affect
- * the interface list but leave the kernel's addresses unchanged.
+ * The maximum age of the cached list. Changes are normally detected through /proc/net/fib_trie, but some, such as an
+ * unplugged cable, do not show up in that file.
  */
 const maxAgeMs = 60_000;
 

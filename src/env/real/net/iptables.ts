@@ -41,9 +41,9 @@ export function chainForAcceptRules(ruleDump: string): "DOCKER-USER" | "FORWARD"
   const foreignRules = ruleDump
     .split("\n")
     .filter((line) => line.startsWith("-A FORWARD ") && !/--comment "?wherry/.test(line));
-  // Prefer DOCKER-USER, which Docker reserves for other software. It always runs first, because Docker moves its jump
-  // rule to the top of FORWARD at every start. The chain may be missing: firewalld removes Docker's chains if it starts
-  // after Docker.
+  // Prefer DOCKER-USER, the chain that Docker reserves for other software. Docker moves the jump to this chain to the
+  // top of FORWARD at every start, so the chain always runs first. The chain may be missing, because firewalld removes
+  // Docker's chains if firewalld starts after Docker.
   if (foreignRules[0] === "-A FORWARD -j DOCKER-USER") return "DOCKER-USER";
   return foreignRules.length > 0 || /^:FORWARD DROP/m.test(ruleDump) ? "FORWARD" : undefined;
 }

@@ -30,8 +30,8 @@ export async function listenLazily(path: string, methods: GrpcMethods, clock: Cl
     grpcServer ??= loadGrpcServer();
     grpcServer.catch(warn).then(() => socket.destroyed || accept(socket));
   });
-  // If the path is too long, bind it as /proc/self/fd/N/NAME using the directory's descriptor. The descriptor stays
-  // open, because closing the server unlinks the socket by that path.
+  // If the path is too long, open its directory and bind the socket as /proc/self/fd/N/NAME. The directory must stay
+  // open until the server closes, because the server then unlinks the socket through that same /proc path.
   const directory = Buffer.byteLength(path) > maxPathBytes ? await open(dirname(path), "r") : undefined;
   const close = async () => {
     server.close();

@@ -1,6 +1,5 @@
 /**
- * Bindings to the C library for packet sockets, raw sockets and extended attributes, which neither Bun nor Deno
- * provides.
+ * Bindings to the C library for features that Bun and Deno lack: packet sockets, raw sockets and extended attributes.
  */
 
 /** The C signatures, with byte arrays for pointers. A negative result means failure. */

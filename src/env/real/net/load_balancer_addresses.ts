@@ -137,8 +137,9 @@ export class LoadBalancerAddresses {
   }
 
   /**
-   * Replaces the guard: a shell that removes the addresses when this process exits or is killed, because another host
-   * will take them over. The shell uses less than a megabyte.
+   * Starts a new guard for these addresses, and stops the previous one. The guard removes the addresses when this
+   * process exits or is killed, so that another host can take them over. It is a shell script, which needs less than a
+   * megabyte of memory.
    */
   #replaceGuard(assignments: readonly string[]): void {
     const previousGuard = this.#guard;
@@ -170,7 +171,7 @@ export class LoadBalancerAddresses {
   /**
    * Sends ARP probes for `targets`. If `neighbours` is given, those hosts and the default gateways are probed too.
    * Returns:
-   * - `addresses`: the sender IPs of the ARP packets received from other hosts since the last call.
+   * - `repliedAddresses`: the sender IPs of the ARP packets received from other hosts since the last call.
    * - `probed`: the IPs for which this call sent a probe.
    */
   async poll(

@@ -80,7 +80,7 @@ export async function openNetlink(): Promise<Netlink | undefined> {
       close: () => void libc.close(socket),
     };
   } catch {
-    // The host's C library is not glibc.
+    // Loading libc.so.6 fails if the host's C library is not glibc.
     return undefined;
   }
 }

@@ -59,7 +59,7 @@ export function netlinkMessage(
   return bytes;
 }
 
-/** Returns the attributes by type. For a netfilter message, pass 4 as `at` to skip the nfgenmsg header. */
+/** Returns the attributes by type. For a netfilter message, pass 4 as `startOffset` to skip the nfgenmsg header. */
 export function attributesIn(bytes: Uint8Array, at = 0): Map<number, Uint8Array> {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   const found = new Map<number, Uint8Array>();

@@ -1,7 +1,7 @@
 /**
- * Measures the path MTU to another host. Links on the path may have a smaller MTU than the local one, and a router may
- * fail to report that. Probes are therefore sent with the Don't Fragment bit, as `ping -M do` does (similar to RFC
- * 8899).
+ * Measures the path MTU to another host, by sending ICMP echo requests of different sizes with the Don't Fragment bit
+ * set (like `ping -M do`; see also RFC 8899). Probing is needed because a router with a smaller MTU may drop large
+ * packets without reporting an error.
  */
 import { setTimeout as pause } from "node:timers/promises";
 import { ipv4Octets } from "../../../lib/ipv4.ts";

@@ -1,4 +1,4 @@
-/** TCP connections to pods. Implements the interface in node/host.ts. */
+/** Opens TCP connections to pods. Implements `Dialer` from node/host.ts. */
 import { connect } from "node:net";
 import type { RawConnection } from "../../http.ts";
 import { rawConnection } from "../http/raw_connection.ts";

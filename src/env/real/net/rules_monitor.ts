@@ -9,8 +9,8 @@ export class RulesMonitor {
   #child: ChildProcess | undefined;
   #hasChanged = false;
   /**
-   * The number of upcoming `haveChanged` calls that must return true, because a newly started monitor may have missed a
-   * change.
+   * How many more times `haveChanged` must return true unconditionally. This covers changes that were made before a
+   * newly started monitor began listening.
    */
   #forcedChangeReports = 0;
 

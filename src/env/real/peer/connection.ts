@@ -70,10 +70,7 @@ export class PeerConnection {
   #sendQueueBytes = 0;
   /** Bytes passed to the socket that the kernel has not accepted yet. */
   #writingBytes = 0;
-  /**
-   * True while messages are queued because `windowBytes` are already being written. A completed write then proves that
-   * the peer is reading.
-   */
+  /** True while messages wait in `#sendQueue` because the socket already buffers `maxSocketBufferBytes`. */
   #isBackedUp = false;
   #isFlushScheduled = false;
   #quietTicks = 0;
@@ -211,9 +208,9 @@ export class PeerConnection {
       const [firstMessage] = messages;
       this.#socket.write(messages.length === 1 && firstMessage ? firstMessage : Buffer.concat(messages, bytes), () => {
         this.#writingBytes -= bytes;
-        // While the queue is backed up, pings are delayed, so treat a completed write as proof that the peer is alive.
-        // At other times a completed write proves nothing, because the kernel buffers the data even if the peer is
-        // down.
+        // If the queue is backed up, a write completes only because the peer is reading. Count that as a heartbeat,
+        // since pings are stuck in the queue. Otherwise, a completed write proves nothing, because the kernel accepts
+        // data even if the peer is down.
         if (this.#isBackedUp) this.#quietTicks = 0;
         if (this.#sendQueue.length > 0) this.#flush();
         else if (this.#state === "closed") this.#socket.end();

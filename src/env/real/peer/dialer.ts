@@ -44,8 +44,8 @@ export class Dialer {
   /** The reason for the last failure at each address. */
   readonly #lastFailures = new Map<string, string>();
   /**
-   * The failures that have been logged, as "ADDRESS REASON". Each is logged only once until the peer reconnects.
-   * Remembering only the last failure would not be enough, because reasons alternate when a cable is unplugged.
+   * The failures that have been logged, as "ADDRESS REASON". Each is logged only once until the peer reconnects. This
+   * is a set because one outage, such as an unplugged cable, can produce several reasons in alternation.
    */
   readonly #loggedFailures = new Set<string>();
 
@@ -61,8 +61,8 @@ export class Dialer {
   }
 
   /**
-   * Whether the latest attempt at any of the peer's addresses failed with `reason`. The addresses need not agree: the
-   * peer may reject this member at one address and be unreachable at the others.
+   * Whether there is an address whose latest attempt failed with `reason`. One address is enough, because the peer may
+   * reject the connection at one address and be unreachable at the others.
    */
   hasFailedFor(reason: string): boolean {
     return [...this.#lastFailures.values()].includes(reason);
@@ -121,7 +121,8 @@ export class Dialer {
       port: Number(address.slice(colon + 1)),
       cert: identity.certificatePem,
       key: identity.privateKeyPem,
-      // A peer is identified by its key, so the issuer and validity dates are irrelevant. See peer_link.ts.
+      // Skip certificate validation. A peer is identified by its public key, which `onConnected` verifies, so the
+      // issuer and validity dates are irrelevant. See env/peer_link.ts.
       rejectUnauthorized: false,
       minVersion: "TLSv1.3",
     });

@@ -123,7 +123,7 @@ export class MessageReader {
       this.#headerLength = 0;
       const { type, length } = this.#parseHeader();
       if (chunk.length - at >= length) {
-        // Use a Uint8Array, because the `slice()` below must copy, and a Buffer's does not.
+        // Do not use a Buffer here. The `slice()` below must make a copy, and `Buffer.slice` only returns a view.
         const view = new Uint8Array(chunk.buffer, chunk.byteOffset + at, length);
         const payload = 2 * length < chunk.buffer.byteLength ? view.slice() : view;
         at += length;

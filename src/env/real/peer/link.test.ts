@@ -78,7 +78,7 @@ describe("the real link", () => {
     raw.write(encodeMessage(messageTypes.hello, encodeHello(hello)));
     return raw;
   };
-  /** Like `greet`, but waits until `node` has chosen this connection as the one to use for the peer. */
+  /** Like `connectAndSendHello`, but waits until `node` has chosen this connection as the one to use for the peer. */
   const greetAndWaitUntilChosen = async (node: TestNode, identity: KeyPair) => {
     const raw = await greet(node, identity);
     await until(() => raw.messages.some(({ type }) => type === messageTypes.use), "the node to choose this connection");

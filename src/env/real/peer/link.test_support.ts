@@ -18,7 +18,10 @@ import { tickMs } from "./connection.ts";
 import { MessageReader } from "./frames.ts";
 import { realPeerLink } from "./link.ts";
 
-/** Returns two identities, sorted by key. The peer with the lower key decides which connection is used. */
+/**
+ * Returns two identities, sorted by public key hash. The order matters if both peers dial each other, because the peer
+ * with the lower hash decides which connection to keep.
+ */
 export async function twoIdentities(): Promise<[PeerIdentity, PeerIdentity]> {
   const [one, other] = [await pki.createPeerIdentity("one"), await pki.createPeerIdentity("other")];
   return one.publicKeySha256 < other.publicKeySha256 ? [one, other] : [other, one];
@@ -182,8 +185,8 @@ export class InterruptibleProxy {
 }
 
 /**
- * Whether Node.js is installed. A forged key works only in Node.js, whose OpenSSL does not check that a private key
- * matches its embedded public key. Bun's TLS rejects such a key.
+ * True if Node.js is installed, which the forger needs. A forged private key embeds a public key that does not belong
+ * to it. Bun's TLS rejects such a key, but Node.js's OpenSSL accepts it.
  */
 export const canForgeKeys = spawnSync("node", ["--version"]).status === 0;
 

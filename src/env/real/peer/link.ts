@@ -62,7 +62,8 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
   readonly #instanceId: string;
   readonly #dialers = new Map<string, Dialer>();
   /**
-   * One Pair for each peer's key. A Pair chooses which of the connections to that peer (its candidates) carries data.
+   * One Pair per peer, by the peer's key. Two members may have several connections to each other, called candidates.
+   * The Pair chooses which candidate carries data.
    */
   readonly #pairs = new Map<string, Pair<PairCandidate>>();
   readonly #candidates = new Map<PeerConnection, PairCandidate>();
@@ -334,8 +335,9 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
         const build = hello?.build === "" ? undefined : hello?.build;
         this.#effects.log.info("peer connected", { peer: this.#nameOf(key), address, build });
         this.#loggedRejections.delete(key);
-        // Do not reset the dial back-off if the peer has just rejected this process as a clone. A clone that chooses
-        // the connection gets this far on every attempt, because the rejection arrives only afterwards.
+        // Do not reset the dial back-off if the peer has recently rejected this process as a clone. If the clone is the
+        // side that chooses the connection, every attempt looks successful at this point, because the peer's rejection
+        // arrives later.
         if (!this.#wasRejectedAsClone(key)) this.#dialers.get(key)?.recordSuccess();
         this.#handler.connected?.(key);
       },

@@ -2,9 +2,10 @@ import { expect, test } from "bun:test";
 import { Pair } from "./pair.ts";
 
 /**
- * Creates a Pair, which tracks the connections to one peer and selects which to use. Only one of the two peers, the
- * deciding side, makes that choice. The Pair's actions are recorded as strings such as "use c1" or "drop c2: reason". A
- * connection's `instance` identifies the peer's process. A "clone" is a second process with the peer's key.
+ * Creates a Pair, which tracks the connections to one peer. Of the two peers, only the "deciding side" chooses which
+ * connection to use. The Pair's actions are recorded as strings such as "use c1" or "drop c2: reason".
+ *
+ * A connection's `instance` identifies the peer's process. A "clone" is a second process with the peer's key.
  */
 function createPair({ isDecidingSide }: { readonly isDecidingSide: boolean }) {
   const actions: string[] = [];

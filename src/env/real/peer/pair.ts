@@ -5,12 +5,13 @@ import { alreadyConnected } from "../../peer_link.ts";
 /** A connection that may be chosen to carry the data. */
 export interface Candidate {
   /**
-   * Identifies the peer's process. It differs after a restart, and for a clone (a second process with the same key).
+   * Identifies the peer's process. A restarted peer has a new ID. A clone (a second process that uses the peer's key)
+   * also has its own ID.
    */
   readonly instance: string;
   /** The other end's address, without the port. */
   readonly host: string;
-  /** Sends a ping. The pair is notified when the pong arrives. */
+  /** Sends a ping. When the pong arrives, `Pair.probeSucceeded` is called. */
   probe(): void;
 }
 
@@ -48,9 +49,9 @@ export class Pair<C extends Candidate> {
   #inUse: C | undefined;
   #probeTicks = 0;
   /**
-   * The latest connection from a rival, meaning a suspected clone: a process on another host that has the peer's key. A
-   * rival is reported as a clone only if it connects repeatedly, because a single connection may have arrived late from
-   * a process that has since exited.
+   * The latest connection from a suspected clone: a process on another host that uses the peer's key. The clone is
+   * reported only if it connects repeatedly, because a single connection may have arrived late from a process that has
+   * since exited.
    */
   #rival: { readonly connection: C; readonly isRepeated: boolean } | undefined;
 
@@ -122,8 +123,8 @@ export class Pair<C extends Candidate> {
   }
 
   /**
-   * If the connection comes from a different process on a different host, records it as a rival and returns true. A
-   * different process on the same host is not a rival, because it means that the peer has restarted.
+   * If the connection comes from a different process on a different host, records it as a suspected clone and returns
+   * true. A different process on the same host only means that the peer has restarted.
    */
   #recordIfRival(connection: C): boolean {
     const inUse = this.#inUse;
@@ -133,9 +134,9 @@ export class Pair<C extends Candidate> {
   }
 
   /**
-   * Drops the connection and returns true if it comes from a rival. Only the non-deciding side calls this. That side
-   * cannot leave the connection waiting, because the rival would choose it and start sending data at once. Dropping is
-   * safe: if the rival is really the peer after a move to another host, it dials again.
+   * Drops the connection and returns true if it comes from a suspected clone. Called only if the peer is the deciding
+   * side. A clone then decides too, so it would choose this connection and start sending data at once. Dropping is safe
+   * even if the suspicion is wrong: a peer that has moved to another host simply dials again.
    */
   #rejectIfRival(connection: C): boolean {
     if (!this.#recordIfRival(connection)) return false;

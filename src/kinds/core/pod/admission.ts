@@ -71,8 +71,9 @@ export function preparePodUpdate(
   const { resources } = pod.spec;
   if (old.spec.resources !== undefined && isSubsetOf(resources, old.spec.resources))
     pod.spec.resources = mutableCopy(old.spec.resources);
-  // Re-add the default tolerations with the durations that the pod got at creation. The durations are configurable, so
-  // they may differ from `defaultTolerationSeconds`.
+  // Re-add the default tolerations. Take their durations from the stored pod rather than from
+  // `defaultTolerationSeconds`, because the server may have been configured with other durations when the pod was
+  // created.
   const previousSeconds = (key: string) =>
     Number(
       old.spec.tolerations?.find((toleration) => toleration.key === key && toleratesNoExecute(toleration, key))

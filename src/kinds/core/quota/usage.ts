@@ -242,8 +242,8 @@ export function missingResourcesMessage(names: readonly string[], spec: DeepRead
 
 /**
  * Returns the time at which a terminating pod stops counting against quota, so that a pod on a lost node does not block
- * its replacement. The time is `deletionTimestamp` plus one more grace period, plus one minute to allow for clock skew
- * between servers.
+ * its replacement. `deletionTimestamp` marks the end of the pod's grace period. This function adds a second grace
+ * period, and one minute for clock skew between servers.
  */
 export function quotaReleaseTimeMs({ metadata }: { readonly metadata?: DeepReadonly<ObjectMeta> | undefined }): number {
   const { deletionTimestamp, deletionGracePeriodSeconds = 0 } = metadata ?? {};

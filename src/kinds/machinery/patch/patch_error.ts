@@ -1,6 +1,6 @@
 /**
- * A patch that cannot be applied. If `malformed` is true, the patch itself is invalid; otherwise it does not apply to
- * this object.
+ * A patch that cannot be applied. If `isMalformed` is true, the patch itself is invalid. Otherwise the patch is valid,
+ * but does not apply to this object.
  */
 export class PatchError extends Error {
   override readonly name = "PatchError";

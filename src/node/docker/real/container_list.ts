@@ -117,8 +117,9 @@ export class ContainerList {
   }
 
   /**
-   * Returns the IDs of the containers that Docker is expected to list. Call this before listing. Otherwise, a container
-   * created during the request would be expected but not listed, and would be treated as hidden.
+   * Returns the IDs of the containers that should appear in Docker's list. Any that do not appear are treated as
+   * hidden. So call this before requesting the list, or a container created during the request would wrongly count as
+   * hidden.
    */
   #expectedIds(podUids: readonly string[] | undefined): string[] {
     if (podUids === undefined) return this.#options.hiddenContainers?.trackedIds() ?? [];
@@ -153,8 +154,8 @@ export class ContainerList {
   }
 
   /**
-   * Evicts the cache entries for the containers' previous states. A container that is missing from `summaries` is
-   * evicted only if `coversAllPods` is true.
+   * Evicts cache entries for states that their containers have left. If `coversAllPods` is true, a container that is
+   * missing from `summaries` no longer exists, so its entries are evicted too.
    */
   #evictOutdatedEntries(summaries: readonly ContainerSummary[], coversAllPods: boolean): void {
     const states = new Map(summaries.map(({ Id: id, State: state }) => [id, state]));
@@ -165,9 +166,9 @@ export class ContainerList {
   }
 
   /**
-   * Inspects a container in the created state, and falls back to its summary after a timeout. Docker blocks the
-   * inspection while the container starts, and a start can hang, for example on an NFS mount. Waiting would delay other
-   * pods, and omitting the container would make the kubelet replace it.
+   * Inspects a container in the "created" state. Docker blocks this request while the container starts, and a start can
+   * hang, for example on an NFS mount. To avoid delaying other pods, this method times out and returns a result built
+   * from `summary`. It cannot omit the container instead, because the kubelet would then replace it.
    */
   #inspectCreated(summary: ContainerSummary): Promise<InspectedContainer | undefined> {
     const { Id: id } = summary;

@@ -118,8 +118,8 @@ test("if a container's start hangs, only the first list call is delayed, and the
 
 test("an image's source repositories are read with the newest API version that Docker supports", async () => {
   const image = { RepoTags: ["app:latest"], RepoDigests: ["app@sha256:2"], Id: "sha256:2", Size: 1 };
-  // Like Docker, return the origin fields only for API 1.53 or later. `Config` is empty, because Docker omits unset
-  // fields since API 1.52.
+  // Like Docker, return the fields that describe an image's origin only for API 1.53 or later. `Config` is empty in
+  // that response, because API 1.52 and later omit unset fields.
   const imageResponder = (originFields: object) => (request: IncomingMessage) =>
     Number(/^\/v1\.(\d+)\//.exec(request.url ?? "")?.[1]) >= 53 ? { ...image, Config: {}, ...originFields } : image;
   apiVersion = "1.55";

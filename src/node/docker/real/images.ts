@@ -40,8 +40,8 @@ export class DockerImages {
   }
 
   /**
-   * Returns the repositories that an image was pulled from, by scanning its `docker save` archive. With the containerd
-   * image store, Docker reports the repositories nowhere else before API 1.53.
+   * Returns the repositories that an image was pulled from, by scanning its `docker save` archive. If Docker uses the
+   * containerd image store and an API older than 1.53, the archive is the only place that lists them.
    */
   async sources(imageId: string): Promise<readonly string[] | undefined> {
     if (!this.#connection.archivesIncludeImageSources) return undefined;

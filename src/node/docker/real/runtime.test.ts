@@ -229,7 +229,7 @@ describe.skipIf(!isDockerAvailable)("a real runtime (needs Docker)", () => {
         "tr '\\0' ' ' </proc/1/cmdline; ls -d /host/proc",
         {
           pidNamespaceOf: target,
-          // Mount the host's root. It is a special case for mount propagation, because it contains Docker's data root.
+          // Mounting "/" needs special mount propagation settings, because "/" contains Docker's data directory.
           mounts: [{ hostPath: "/", containerPath: "/host", readOnly: false }],
         },
       );
@@ -284,7 +284,7 @@ describe.skipIf(!isDockerAvailable)("a real runtime (needs Docker)", () => {
           return found?.sources ?? runtime.imageSources(found?.id ?? "");
         };
         expect(await runtime.imageStatus(image)).toMatchObject({ tags: [image] });
-        // The containerd store records the registry without its port.
+        // Docker's containerd image store records the registry without its port.
         const isContainerdStore = JSON.stringify((await docker.info()).DriverStatus).includes("containerd.snapshotter");
         expect(await sourcesOf(image)).toEqual([`${isContainerdStore ? "127.0.0.1" : host}/secret/image`]);
         expect(await sourcesOf("busybox:latest")).toEqual([]);

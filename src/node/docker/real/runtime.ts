@@ -50,8 +50,9 @@ export interface DockerOptions {
   readonly dockerHost: string;
   readonly clusterUid: string;
   /**
-   * The node's data directory. Two checks need it: whether Docker's image store was switched, and whether any "hidden"
-   * containers are still running although Docker no longer lists them.
+   * The node's data directory. The runtime keeps state there to detect two problems:
+   * - Docker was switched to a different image store.
+   * - A container is "hidden": it is still running, but Docker no longer lists it.
    */
   readonly dataDir?: string;
   /**
@@ -77,8 +78,9 @@ class DockerRuntime implements ContainerRuntime {
   #cachedHostRestrictions: HostRestrictions | undefined;
   #cachedCgroupDriver: RuntimeVersion["cgroupDriver"] | undefined;
   /**
-   * The Git commit that containerd was built from, as Docker last reported it. A shim group is a set of containers that
-   * share one containerd shim, and its name is derived from this commit.
+   * The Git commit that containerd was built from, as Docker last reported it. Containers that share one containerd
+   * shim form a "shim group". Group names are derived from this commit, so that an upgraded containerd does not reuse
+   * old shims.
    */
   #containerdCommit: string | undefined;
   #applyReservationsResult: Promise<boolean> | undefined;
@@ -221,8 +223,8 @@ class DockerRuntime implements ContainerRuntime {
 
   async #hostRestrictionsFor({ security }: ContainerConfig): Promise<HostRestrictions> {
     const restrictions = await this.#hostRestrictions();
-    // Docker's privileged mode fails if the host lacks a capability. A privileged container must then be given the
-    // host's devices explicitly.
+    // Docker's privileged mode fails if the host lacks a capability. On such a host, Wherry emulates that mode, which
+    // includes passing each host device to the container explicitly.
     const needsNoHostDevices = !security.privileged || restrictions.missingCapabilities.length === 0;
     const { detectsMissingCapabilities } = this.#connection;
     return needsNoHostDevices
@@ -251,8 +253,8 @@ class DockerRuntime implements ContainerRuntime {
   }
 
   /**
-   * Creates a container. If the name is already in use in this cluster, the existing container is reused if it has
-   * `expectedLabels`. Otherwise it is a leftover from a failed attempt, and is replaced.
+   * Creates a container. If this cluster already has a container with that name and with `expectedLabels`, that
+   * container is reused. If its labels differ, it is left over from a failed attempt and is replaced.
    */
   async #create(
     name: string,
@@ -296,8 +298,8 @@ class DockerRuntime implements ContainerRuntime {
     if (inspected?.State.Status === "running") this.#containerList.recordRunning(sandboxId, inspected);
     const limits = inspected?.Config.Labels[labels.podLimits];
     const cgroupParent = inspected?.HostConfig.CgroupParent ?? "";
-    // Call `setPodLimits` even if the pod has no limits, because it also checks that the host's cgroups are visible.
-    // The node's resource reservations need that check too.
+    // `setPodLimits` throws if Wherry cannot see the host's cgroups. Call it even for a pod without limits, because
+    // --system-reserved and --kube-reserved also depend on access to those cgroups.
     if (cgroupParent !== "") await setPodLimits(pid, cgroupParent, JSON.parse(limits ?? "{}"));
     return { pid };
   }

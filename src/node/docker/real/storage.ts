@@ -114,8 +114,8 @@ export class DockerStorage {
         GraphDriver?.Data?.UpperDir ?? (await this.#upperDirectory(containerId, State.Pid)),
       );
       if (directory !== undefined) return { directory };
-      // As a last resort, have Docker measure the layer. That works with any storage driver, but Docker measures at
-      // normal I/O priority, and only one container at a time.
+      // As a last resort, have Docker measure the layer. That works with any storage driver, but has two drawbacks:
+      // Docker does not lower its I/O priority for it, and measures only one container at a time.
       const response = await connection.request("GET", path, {
         query: { size: true },
         timeoutMs: slowRequestTimeoutMs,

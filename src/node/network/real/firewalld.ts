@@ -1,7 +1,7 @@
 /**
- * Configures firewalld through firewall-cmd, as Docker also does. Since firewalld 2.2, only firewalld itself may change
- * its nftables table. Only the runtime configuration is changed, so a reload drops the changes and network_repair.ts
- * applies them again.
+ * Configures firewalld through firewall-cmd, as Docker does. Editing firewalld's nftables table directly is not
+ * possible since firewalld 2.2. Wherry changes only firewalld's runtime configuration, so a reload drops the changes.
+ * network_repair.ts then applies them again.
  */
 import { run } from "../../../env/real/host/run_tool.ts";
 

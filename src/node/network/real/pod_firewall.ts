@@ -1,6 +1,6 @@
 /**
- * Allows the cluster's traffic through the host's firewalls (both iptables back ends, nftables and firewalld). Also
- * loads the source filter, an nftables table that marks external connections (see source_rules.ts).
+ * Allows the cluster's traffic through the host's firewalls: legacy iptables, iptables-nft, nftables and firewalld.
+ * Also loads the "source filter", an nftables table that marks external connections (see source_rules.ts).
  */
 
 import { readFileSync } from "node:fs";
@@ -132,7 +132,8 @@ async function addForwardRules(tool: IptablesTool, ruleDump: string): Promise<bo
  */
 async function areLegacyTablesUnreadable(): Promise<boolean> {
   if (!(await hasLegacyTables()) || (await dumpFilterTable("iptables-legacy")) !== undefined) return false;
-  // Before version 1.8, plain `iptables` was the legacy tool. It can read the tables unless it reports nf_tables.
+  // `iptables-legacy` could not read the tables, but plain `iptables` may be the legacy tool, as it always was before
+  // version 1.8. It is the legacy tool unless its version string contains "nf_tables".
   const version = await run("iptables", ["--version"]).catch(() => undefined);
   return version === undefined || version.stdout.includes("nf_tables");
 }

@@ -104,8 +104,11 @@ try {
   run("nft", "add chain ip node postrouting { type nat hook postrouting priority srcnat; }");
   run("nft", "add rule ip node postrouting ip daddr 198.51.100.1 masquerade");
 
-  // Simulate the ingress proxy's addresses in 192.0.2.0/24: .1 and .2 are this node, .7 is another node, .80 is a
-  // Gateway, and .81 is DNATed to a pod by a Service.
+  // Set up five addresses to test egress to the ingress proxy:
+  // - 192.0.2.1 and 192.0.2.2: the proxy on this node
+  // - 192.0.2.7: the proxy on another node
+  // - 192.0.2.80: a Gateway
+  // - 192.0.2.81: a Service that is DNATed to a pod, bypassing the proxy
   for (const address of [proxyAddress, "192.0.2.1", "192.0.2.2"])
     run("ip", "address", "add", `${address}/32`, "dev", "lo");
   run("nft", "add chain ip node prerouting { type nat hook prerouting priority dstnat; }");
@@ -151,7 +154,8 @@ try {
   client.kill();
   echo.kill();
 
-  // Another process removes the rules, and they are restored. Then simulate a node restart with a new KernelPolicies.
+  // Check that `restore` re-creates the rules after another process has removed them. Then simulate a node restart by
+  // creating a new KernelPolicies.
   await kernel.apply(view(pods, { podSelector }));
   assert.deepEqual(await kernel.restore(), []);
   run("nft", "flush", "ruleset");

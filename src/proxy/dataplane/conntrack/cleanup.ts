@@ -92,8 +92,8 @@ export class UnrepliedConnectionCleaner {
   }
 
   /**
-   * Takes the endpoints removed so far as one batch, so that they need only one conntrack dump. The dump is delayed by
-   * another grace period, so that the most recently removed endpoint also has time to reply.
+   * Takes the endpoints removed so far as one batch, so that they need only one conntrack dump. Waits for
+   * `replyGraceMs` again before the dump, because the last endpoint in the batch may have been removed just now.
    */
   #scheduleBatch(): void {
     const removed = this.#removedByEndpoint;

@@ -20,7 +20,10 @@ export async function enableFlowAccounting(): Promise<void> {
   }
 }
 
-/** The netlink socket. It is opened on first use and then reused, because opening it takes as long as a dump. */
+/**
+ * The netlink socket. It is opened on first use and then reused, because opening it takes as long as reading the whole
+ * conntrack table.
+ */
 let netlinkPromise: Promise<Netlink | undefined> | undefined;
 
 /** Yields the conntrack entries in batches. Must not be called concurrently. */

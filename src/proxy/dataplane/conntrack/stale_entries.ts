@@ -1,6 +1,7 @@
 /**
- * Finds the kernel state that is stale after a rule change: conntrack entries of UDP flows, and session affinity
- * entries. TCP connections are left to drain, unless they never received a reply. Does no I/O.
+ * Finds the conntrack entries and session affinity entries that are stale after an nftables rule change. Does no I/O.
+ * Conntrack entries are mainly deleted for UDP flows. The entry of a TCP connection is deleted only if the connection
+ * never received a reply, so that established connections can drain.
  */
 import { parseCidr } from "../../../lib/ip.ts";
 import type { Element } from "../nftables/forwarding.ts";
@@ -33,8 +34,8 @@ export function staleFlows(change: ElementChange, privateAddress: string): Stale
 export const anyPort = 0;
 
 /**
- * Some Services also forward the ports that they do not list ("other ports"). Returns the stale UDP flows to those
- * ports.
+ * Returns the stale UDP flows to ports that a Service forwards although its spec does not list them. The nftables map
+ * "other_ports_targets" has the endpoints for such ports.
  */
 function staleFlowsToUnlistedPorts({ removed, changedGroups }: ElementChange): StaleEntry[] {
   const pairsOf = (elements: readonly Element[]) =>

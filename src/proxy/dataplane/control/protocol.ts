@@ -144,7 +144,7 @@ export function checkState(value: unknown): ProxyState {
 
 /**
  * Validates the lists that appear in both full states and incremental changes. `ownEndpoints` are the endpoint IPs on
- * this node. `keptPorts` belong to host processes and are not forwarded.
+ * this node. `keptPorts` are the ports that host processes listen on, which the proxy must not forward.
  */
 function checkLists(lists: Readonly<Record<"ownEndpoints" | "keptPorts" | "healthChecks", unknown>>) {
   const { ownEndpoints, keptPorts, healthChecks } = lists;

@@ -118,7 +118,7 @@ describe("the link to the proxy", () => {
 
   test("waits a minute for a proxy that starts slowly", async () => {
     let nowMs = 0;
-    // Each poll advances the clock by a second, until the server starts.
+    // Each read of this clock advances it by a second. The fake proxy starts listening only after 59 seconds.
     const monotonicMs = () => {
       if (nowMs === 59_000) void startFakeProxy();
       nowMs = Math.min(nowMs + 1000, 60_000);
@@ -142,7 +142,8 @@ describe("the link to the proxy", () => {
       const record = (message: string) => void messages.push(message);
       const log = { ...silentLog, warn: record, error: record };
       let isClosed = false;
-      // The link reads the clock right after it spawns a proxy, so close the link at that point.
+      // Close the link while a new proxy is starting. The link logs that it lost the old proxy, spawns a new one, and
+      // then reads the clock. So the first clock read after a log message is the right moment.
       const monotonicMs = () => {
         if (messages.length > 0) {
           link?.close();

@@ -28,8 +28,8 @@ export interface ConnectProxyOptions {
 }
 
 /**
- * The control plane's connection to the proxy. Until `close` is called, it restarts the proxy if needed and resends the
- * last applied state.
+ * The control plane's connection to the proxy. If the connection breaks before `close` is called, this object
+ * reconnects, restarts the proxy if needed, and resends the last applied state.
  */
 export interface ProxyConnection extends ProxyLink {
   readonly pid: number;

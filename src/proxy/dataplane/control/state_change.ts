@@ -11,9 +11,7 @@ export interface StateChange {
   readonly from: number;
   readonly to: number;
   readonly listeners: ListChange<Listener>;
-  /**
-   * The IPs of the endpoints on this node. This field and the following fields are present only if they have changed.
-   */
+  /** The IPs of the endpoints on this node. Like the other optional fields, this is omitted if it has not changed. */
   readonly ownEndpoints?: NonNullable<ProxyState["ownEndpoints"]>;
   /** The ports that host processes listen on, which must not be forwarded. */
   readonly keptPorts?: NonNullable<ProxyState["keptPorts"]>;

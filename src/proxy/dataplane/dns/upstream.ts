@@ -77,7 +77,8 @@ async function queryOverTcp(tcp: TcpSockets, endpoint: EndpointAddress, query: U
     return await promise;
   } finally {
     signal.removeEventListener("abort", stop);
-    // Close the connection only after the promise has settled, because `reset` can call `closed` synchronously.
+    // Close the connection only now that the promise has settled. `reset` can call the `closed` handler synchronously,
+    // so an earlier call would reject the promise with the wrong error.
     if (stream === undefined) connecting.cancel();
     else stream.reset();
   }

@@ -17,7 +17,7 @@ export type WaitState =
   /** Waiting for the backend to read the request body. */
   | "backendRead"
   | "responseHead"
-  /** Waiting for traffic in either direction on a started response, a gRPC call or a WebSocket. */
+  /** Waiting for more data in either direction. Applies to a response that has begun, a gRPC call or a WebSocket. */
   | "stream"
   /**
    * Waiting for the client to read the response. The client connection's handler enforces this timeout, so the exchange

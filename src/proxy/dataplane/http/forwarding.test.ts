@@ -167,6 +167,7 @@ describe("input from a backend", () => {
     const backend = await startRawBackend(fixture);
     await fixture.apply({ a: [{ to: [backend], protocol: "h2c" }] });
     const client = dial(fixture).send("POST / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n");
+    // The proxy adds "te: trailers" to the request's headers, so that word shows that the request has arrived.
     (await waitForBackend(backend, "trailers")).send(Buffer.concat([frame(frameType.settings, 0, 0), ...frames]));
     await client.waitForClose();
     return client.received;
@@ -290,8 +291,8 @@ describe.each([
       const backend: HttpBackend = { key, weight: 1, endpoints, protocol: "h2", tls: { verify } };
       return [{ backends: [backend] }];
     };
-    // Except for "good", each host is named after the reason why verification fails. The host "public" trusts only the
-    // public CAs.
+    // Verification succeeds only for the host "good". It fails if the server name is wrong, if the CA is wrong, if both
+    // are wrong, or if the route trusts only the public CAs.
     await tlsFixture.apply({
       good: route("good", { name: "db.example", ca: ca.certificatePem }),
       name: route("name", { name: "other.example", ca: ca.certificatePem }),

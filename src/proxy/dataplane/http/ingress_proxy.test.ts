@@ -38,7 +38,8 @@ describe.each([
     const hosts = { "": [{ to: [nodePort] }] };
     await fixture.apply(hosts);
     expect(await fixture.fetchText("any", "/")).toBe("pod");
-    // Frontends are Service addresses and ports. Restrict only the node port, and no "ADDRESS:PORT" pair (`addressed`).
+    // `restrictedFrontends` lists the Service ports whose pods a NetworkPolicy restricts: "ADDRESS:PORT" pairs in
+    // `addressed`, and node ports in `nodePorts`. Here the backend poses as a restricted node port.
     const restrictedFrontends = { addressed: [], nodePorts: [nodePort.port], nodeAddresses: [nodePort.address] };
     await fixture.apply(hosts, [], { restrictedFrontends });
     expect((await fixture.request("any", "/")).status).toBe(502);

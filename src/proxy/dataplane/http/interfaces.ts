@@ -68,7 +68,7 @@ export interface Client {
   setReadingBody(shouldRead: boolean): void;
   /** Sends 101 and hands over the connection, with the bytes that followed the request. */
   switchProtocols(headers: Headers, upgrade: string, spellings: HeaderCasing): UpgradedConnection | undefined;
-  /** Reports that the exchange's `bufferedBytes` have grown. The connection is reset if that exceeds a limit. */
+  /** Reports that the exchange's `bufferedBytes` has grown. The connection is reset if too many bytes are buffered. */
   bufferGrew(): void;
 }
 
@@ -86,8 +86,8 @@ export interface ClientEvents {
   /** Whether this is a gRPC call, whose client may stop reading for a long time. */
   readonly isGrpc: boolean;
   /**
-   * Starts the exchange. This is normally the first event. If the request has no body, `requestEnded` is called before
-   * it.
+   * Starts the exchange. For a request with a body, this is the first event. For a request without a body,
+   * `requestEnded` is called first, and then `begin`.
    */
   begin(): void;
   requestData(bytes: Uint8Array, from: number, to: number): void;

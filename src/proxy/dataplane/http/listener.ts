@@ -143,7 +143,7 @@ export class Listener implements HttpConnectionOwner, LinkOwner {
     const options = {
       address,
       port,
-      // The preamble is the data to read before TLS starts: a PROXY header or the ClientHello.
+      // A PROXY header, or the ClientHello with the server name for routing, must be read before TLS starts.
       readsBeforeTls: this.#supportsProxyProtocol || this.routesByServerName,
       ...(this.#config.tls ? { tlsHost } : {}),
     };
@@ -211,7 +211,7 @@ export class Listener implements HttpConnectionOwner, LinkOwner {
   #tableForScheme(isSecure: boolean, request: ClientRequest): RouteTable<LiveRoute> {
     const otherSchemeTable = this.#options.ingressTable(isSecure);
     if (otherSchemeTable === undefined || this.#options.ingressTable(!isSecure) !== this.table) return this.table;
-    // Returns undefined if no route matches.
+    // Whether the route that matches the request belongs to an Ingress. Returns undefined if no route matches.
     const matchesIngressRoute = (table: RouteTable<LiveRoute>) => {
       const match = table.find(request);
       return typeof match === "string" ? undefined : match.route.key.startsWith("ingress/");

@@ -86,7 +86,8 @@ export function enableAcceptQueueMigration(): void {
   try {
     writeFileSync("/proc/sys/net/ipv4/tcp_migrate_req", "1");
   } catch {
-    // The kernel is too old, or permission was denied. Some connections may then be reset during a handover.
+    // The kernel is too old, or permission was denied. Queued connections may then be reset when a new proxy process
+    // takes over the port.
   }
 }
 

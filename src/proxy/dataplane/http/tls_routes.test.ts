@@ -190,8 +190,8 @@ test("if two Gateways on one host trust different client CAs, an invalid client 
     depth: 8,
     passCertificate: false,
   } as const;
-  // This also tests CAs that the TLS library cannot load: the two PEM texts lack a final newline, so their
-  // concatenation is invalid.
+  // The two CA certificates lack a final newline, so the TLS library cannot load their concatenation. The test
+  // therefore also covers a CA bundle that fails to load.
   const other = { to, path: { type: "prefix", value: "/other" }, filters: [{ ...strict, ca: podPair.cert }] } as const;
   await fixture.apply({ "": [other, { to, filters: [{ ...strict, ca: clientPair.cert }] }] }, [proxyPair]);
   const replies = await Promise.all([clientPair, podPair, {}].map((pair) => get("app.example.com", pair)));

@@ -18,8 +18,8 @@ export interface ChainOptions {
 
 /**
  * Bits of the conntrack mark. `forwardedMark` means that the kernel forwarded the connection to an endpoint, so
- * firewalls can accept it. `masqueradeMark` requests SNAT. These bits are unlikely to conflict with other software,
- * because kube-proxy and the kubelet use the same bits in packet marks.
+ * firewalls can accept it. `masqueradeMark` requests SNAT. Kubernetes reserves the same two bits in packet marks, so
+ * other software is likely to avoid them.
  */
 export const forwardedMark = "0x8000";
 export const masqueradeMark = "0x4000";
@@ -112,8 +112,8 @@ export const canBeAddedLater = (name: string) => name.startsWith("remember_");
 const minAssumedEndpoints = 16;
 
 /**
- * Returns the given chain names plus spare "pick" chains, so that endpoints can be added to Services without new
- * chains.
+ * Returns the given chain names, plus spare "pick" chains for other endpoint counts. A "pick" chain cannot be added to
+ * an existing table, so the spares let a Service scale without a rebuild of the table.
  */
 export function chainsWithSpares(names: Iterable<string>): Set<string> {
   const all = new Set(names);

@@ -9,8 +9,8 @@
  * Rules are added only to chains that can drop packets. The iptables tool is used instead of nft, because iptables
  * cannot list a table once nft has added a rule to it.
  *
- * This file does not handle native nftables firewalls. Wherry's kubelet does, because it can report the problem if a
- * firewall cannot be changed.
+ * Native nftables firewalls are configured by Wherry's kubelet instead, because the kubelet can tell the user if that
+ * fails.
  */
 import {
   chainForAcceptRules,

@@ -53,9 +53,9 @@ export type SetName =
   | "other_ports_targets";
 
 /**
- * A listener with `otherPorts` is a catch-all: it forwards every port of its address that has no listener of its own.
- * The kernel picks one of this many slots at random, and each slot holds an endpoint. Twelve slots divide evenly among
- * up to four endpoints, and also among six or twelve.
+ * The number of endpoint slots of a catch-all listener (a listener with `otherPorts`). Such a listener forwards all
+ * ports of its address that no other listener handles. The endpoints are repeated to fill the slots, and the kernel
+ * picks a slot at random. With 12 slots, the load is even for 1, 2, 3, 4, 6 or 12 endpoints.
  */
 export const otherPortsSlots = 12;
 
@@ -70,9 +70,11 @@ function exposureOf({ exposure, frontend }: Listener): Exposure {
 }
 
 /**
- * Whether the listener needs the userspace proxy. That is the case if its Service requests the proxy, or if any of its
- * addresses is a loopback address, which the kernel does not forward. `inside` holds the endpoints for in-cluster
- * clients if externalTrafficPolicy is Local.
+ * Whether the listener needs the userspace proxy. It does if its Service uses a feature of that proxy, or if its
+ * frontend or an endpoint has a loopback address, which the kernel does not forward.
+ *
+ * If externalTrafficPolicy is Local, a listener has two endpoint lists: `inside` for in-cluster clients, and
+ * `endpoints` for external clients.
  */
 export function isRelayed({ relay, frontend, endpoints, inside = [] }: Listener): boolean {
   return (
@@ -143,6 +145,8 @@ export function elementsOf(
   const setPrefix = isNodePort ? "node_" : "";
   add(servicesMapName, `goto ${setPrefix}${exposure}`);
   const addEndpoints = (clients: "" | "outsiders_", targets: readonly EndpointAddress[]) => {
+    // A "picks" element jumps to the chain that chooses one of N endpoint indexes. The "endpoints" map then translates
+    // the index to an address and a port.
     if (targets.length > 0) add(`${setPrefix}${clients}picks`, `goto ${setPrefix}${clients}pick_${targets.length}`);
     const firstIndex = clients === "" ? 0 : externalIndexOffset;
     for (const [index, { address, port: toPort }] of targets.entries())
@@ -170,7 +174,8 @@ function otherPortsElements({ frontend, endpoints }: Listener): Element[] {
 
 /**
  * Returns the nftables elements for the ingress proxy's HTTP ports, by frontend. The elements DNAT connections to the
- * same port on the userspace proxy's address, so that Wherry's firewall rules accept them.
+ * same port on the userspace proxy's address. This lets them through the host's firewall, where Wherry's rules accept
+ * connections that were DNATed to that address.
  *
  * A port is skipped if the proxy could not open it. A port is also skipped if clients reach it through a Service on a
  * different `publicPort`, because the firewall already accepts Service traffic.

@@ -68,7 +68,6 @@ export class LinuxNetwork implements HostNetwork {
    * `RulesMonitor` runs a child process instead.
    */
   #rulesWatcher: RulesMonitor | RulesGeneration | undefined;
-  /** The number of calls to `restore` so far. */
   #round = 0;
 
   async canForward(): Promise<boolean> {

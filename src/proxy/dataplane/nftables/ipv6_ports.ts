@@ -1,7 +1,7 @@
 /**
  * Opens the host's IPv6 firewall for the ingress proxy's HTTP ports. A small nftables table sets `forwardedMark` on
- * connections to these ports, and the rules from firewall.ts accept that mark. IPv4 needs no such table, because IPv4
- * connections are DNATed to the proxy, and firewall.ts accepts them for that reason.
+ * connections to these ports, and the rules from firewall.ts accept that mark. IPv4 needs no such table: IPv4
+ * connections reach the proxy through DNAT, and the rules from firewall.ts already accept those DNATed connections.
  */
 import { run } from "../../../env/real/host/run_tool.ts";
 import { forwardedMark } from "./chains.ts";

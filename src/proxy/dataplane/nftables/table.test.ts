@@ -35,8 +35,8 @@ const tableSpec = (elementGroups: Record<string, readonly Element[]>): TableSpec
   elementGroups: new Map(Object.entries(elementGroups)),
 });
 /**
- * Returns the listener's nftables elements. Its relays (sockets of the userspace proxy) get fixed ports: 40002 for
- * clients outside the cluster ("/outsiders"), and 40001 for the default relay.
+ * Returns the listener's nftables elements. The relays, which are sockets of the userspace proxy, get fixed ports. The
+ * default relay gets 40001, and the "/outsiders" relay, for clients outside the cluster, gets 40002.
  */
 function elementsFor(listener: Listener, kernelForwards = true): Element[] {
   const relays = relaysOf(listener, kernelForwards).map(({ audience }) => audience);

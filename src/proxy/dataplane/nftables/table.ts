@@ -143,9 +143,9 @@ export function fullTableScript(spec: TableSpec): string {
     size 262144
   }
 `;
-  // The chain `remember` records session affinity. `leaving` jumps to it at priority srcnat - 15, ahead of the
-  // NetworkPolicy chain at srcnat - 10. The order matters: once the NetworkPolicy chain has applied SNAT, the kernel
-  // skips the remaining nat chains.
+  // The `leaving` chain records session affinity by jumping to the `remember` chain. Its priority (srcnat - 15) makes
+  // it run before the NetworkPolicy chain (srcnat - 10). That order is required, because the kernel skips the remaining
+  // nat chains once the NetworkPolicy chain has applied SNAT.
   const forwardingChains = `  chain other_ports {
     ip saddr != ${spec.clusterCidr} ct mark set ct mark | ${masqueradeMark}
     ct mark set ct mark | ${forwardedMark}

@@ -4,7 +4,7 @@ import { ipv4Octets } from "../../../lib/ipv4.ts";
 import type { EndpointAddress } from "../../state.ts";
 
 const signature = [0x0d, 0x0a, 0x0d, 0x0a, 0x00, 0x0d, 0x0a, 0x51, 0x55, 0x49, 0x54, 0x0a];
-/** The fixed fields of a version 2 header. `proxyCommand` holds both the version (2) and the PROXY command (1). */
+/** The fixed fields of a version 2 header. 0x21 means version 2 and the PROXY command. */
 const [proxyCommand, tcpOverIpv4, addressBlockLength] = [0x21, 0x11, 12];
 
 export function proxyProtocolHeader(version: 1 | 2, client: EndpointAddress, server: EndpointAddress): Uint8Array {

@@ -5,7 +5,9 @@ import type { EndpointAddress } from "../../state.ts";
 import { RelayedConnection } from "./relay.ts";
 import type { Stream, StreamConnectCallbacks, StreamEvents, TcpSockets } from "./stream.ts";
 
-/** A stream that records its calls. "finish" means that a FIN was sent. Set `full` to simulate a full write buffer. */
+/**
+ * A stream that records its calls. "halfClose" means that a FIN was sent. Set `full` to simulate a full write buffer.
+ */
 class RecordingStream implements Stream {
   readonly calls: string[] = [];
   full = false;

@@ -25,9 +25,9 @@ export interface RelayTargets {
 export interface LiveRelay {
   readonly port: number;
   /**
-   * Replaces the targets, and resolves once they are in effect. The result is the latest time at which a removed
-   * endpoint may have been given a connection, or -Infinity if no endpoint was removed. The caller uses it to give such
-   * connections time to be accepted.
+   * Replaces the targets, and resolves once they are in effect. If endpoints were removed, the result is the time at
+   * which the relay last picked an endpoint for a connection. That connection may have gone to a removed endpoint, so
+   * the caller allows time for the endpoint to accept it. If no endpoint was removed, the result is -Infinity.
    */
   setTargets(targets: RelayTargets): Promise<number>;
   /** Stops accepting connections. Open connections continue until they close. Never throws. */
@@ -40,7 +40,10 @@ export interface TcpRelays {
   abort(): Promise<void>;
 }
 
-/** Applies the targets to the load balancer. Returns the time that `LiveRelay.setTargets` describes. */
+/**
+ * Applies the targets to the load balancer. If endpoints were removed, returns the time at which the balancer last
+ * picked an endpoint. Otherwise, returns -Infinity.
+ */
 function configureBalancer(balancer: Balancer, { endpoints, affinitySeconds, relayOptions }: RelayTargets): number {
   balancer.usesLeastConnections = relayOptions.balance === "leastConnections";
   return balancer.setEndpoints(endpoints, affinitySeconds);

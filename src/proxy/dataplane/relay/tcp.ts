@@ -40,8 +40,8 @@ export interface TcpListener {
 }
 
 /**
- * The interval of the sweep that enables TCP keepalive on open connections. Enabling it costs system calls, so it is
- * not done on accept: most short connections close before the next sweep.
+ * How often TCP keepalive is enabled on all open connections. Enabling it on accept would cost system calls for every
+ * connection, whereas most short connections close before the next sweep.
  */
 const keepAliveSweepIntervalMs = 30_000;
 

@@ -149,7 +149,8 @@ export const bunTcp: TcpSockets = {
       socket: {
         ...handlers,
         open(socket) {
-          // Bun cannot cancel a connection attempt, so a cancelled attempt is closed here.
+          // Bun cannot abort a connection attempt. If the caller has cancelled it, close the connection as soon as it
+          // opens.
           if (isSettled) {
             socket.terminate();
             return;

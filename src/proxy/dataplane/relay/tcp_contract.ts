@@ -66,7 +66,10 @@ export function tcpContract(name: string, sockets: TcpSockets): void {
     });
   }
 
-  /** Connects to a port and returns the resulting error code. The RST may arrive before the client's connect event. */
+  /**
+   * Connects to a port and returns the resulting error code. Does not wait for the connect event, because the RST may
+   * arrive first.
+   */
   function connectionErrorAt(port: number): Promise<string> {
     const socket = net.connect({ port, host: address, allowHalfOpen: true });
     cleanUps.push(() => socket.destroy());

@@ -106,7 +106,8 @@ export async function listenUdp(options: UdpListenerOptions): Promise<UdpListene
           flow.lastActiveMs = clock.monotonicMs();
           listener.send(datagram, client);
         },
-        // ICMP port unreachable. The client's next datagram tries another endpoint.
+        // An error means that the endpoint replied with ICMP port unreachable. Close the flow, so that the client's
+        // next datagram tries another endpoint.
         error: fail,
       })
       .then((socket) => {

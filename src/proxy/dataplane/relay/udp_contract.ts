@@ -222,8 +222,8 @@ export function udpContract(name: string, sockets: UdpSockets): void {
       expect(await c.request(udpProxy.port, "1")).toBe("1");
       expect(udpProxy.listener.flows).toBe(2);
       await a.request(udpProxy.port, "3");
-      // Only b's flow was evicted, so the server has still seen only three source ports. The next request from b opens
-      // a new flow, with a fourth port.
+      // The flow of client `b` was evicted, but client `a` kept its flow. So the server has seen three source ports,
+      // one per client. The next request from `b` opens a new flow, with a fourth port.
       expect(server.sourcePorts.size).toBe(3);
       await b.request(udpProxy.port, "2");
       expect(server.sourcePorts.size).toBe(4);

@@ -7,8 +7,8 @@ import type { Random } from "../../../env/random.ts";
 import type { Destinations } from "./destinations.ts";
 
 /**
- * The dependencies of a backup route. The inherited API and RPC clients, and `archive`, all act with the permissions of
- * the user who sent the request.
+ * The dependencies of the console's HTTP handlers for backups. `archive` and the clients inherited from `VolumeCluster`
+ * use the permissions of the user who sent the request.
  */
 export interface BackupContext extends VolumeCluster {
   readonly random: Random;

@@ -15,8 +15,9 @@ const defaultTimeoutMs = 20_000;
 export class Destinations {
   readonly #env: Pick<Env, "clock" | "disk" | "httpClient">;
   /**
-   * For each destination, the number of calls that have timed out but are still running. New calls are rejected while
-   * the number is above 0, because each call into a hung file system blocks an I/O thread that the store also needs.
+   * For each destination, the number of calls that have timed out but are still running. While there is such a call,
+   * new calls are rejected. Otherwise, calls into a hung file system could use up the I/O threads, which the cluster's
+   * store also needs.
    */
   readonly #overdueCalls = new Map<string, number>();
 

@@ -18,9 +18,9 @@ import { namespaceKind } from "../../../kinds/core/namespace.ts";
 export type CanSeeNamespace = (namespace: string | undefined) => boolean;
 
 /**
- * Returns a predicate that tells whether the user may see an item, given the item's namespace and timestamp. A user
- * without cluster-wide access cannot see items that are older than the namespace, because they belong to an earlier
- * namespace with the same name.
+ * Returns a predicate that tells whether the user may see an item, given the item's namespace and timestamp. An item
+ * that is older than its namespace comes from a deleted namespace with the same name. Only users with cluster-wide
+ * access may see such an item.
  */
 async function createVisibilityCheck({ client }: VolumeCluster, canSeeNamespace: CanSeeNamespace) {
   const namespaces = canSeeNamespace(undefined) ? [] : (await client.listAll(namespaceKind)).items;
@@ -36,7 +36,7 @@ export async function visibleVolumes(
 ): Promise<DataList<VolumeSummary>> {
   const isVisibleAt = await createVisibilityCheck(cluster, canSeeNamespace);
   const { volumes, warnings } = await listVolumes(cluster, namespace, ({ metadata, spec, status }) =>
-    // A bound volume always belongs to the current namespace, so pass Infinity to skip the age check.
+    // A bound volume has a live PVC, so it cannot come from a deleted namespace. Pass Infinity to skip the age check.
     isVisibleAt(spec.claimRef?.namespace, status.phase === "Bound" ? Infinity : Date.parse(metadata.creationTimestamp)),
   );
   return { items: volumes, warnings, isFiltered: !canSeeNamespace(undefined) };
@@ -47,7 +47,7 @@ export async function visibleTrash(
   canSeeNamespace: CanSeeNamespace,
 ): Promise<DataList<TrashItem>> {
   const isFiltered = !canSeeNamespace(undefined);
-  // Measure sizes only for users with cluster-wide access, because that scans each node's entire trash.
+  // Measuring sizes scans each node's entire trash, so do it only for users with cluster-wide access.
   const { deletions, unreachableNodes } = await listDeletions(cluster, { withSizes: !isFiltered });
   const isVisibleAt = await createVisibilityCheck(cluster, canSeeNamespace);
   const items = deletions

@@ -28,12 +28,12 @@ const Location = z
   );
 
 export const ScheduleRequest = z.strictObject({
-  /** The cron schedule. Like the other optional fields, it keeps its current value if omitted. */
+  /** The cron schedule. If this field or another optional field is omitted, the current setting is kept. */
   schedule: validatedString(scheduleProblem).optional(),
   // The backup destination.
   to: Location.optional(),
   createDirectory: z.boolean().default(false),
-  /** Confirms that the backups missing from the destination were removed on purpose. */
+  /** Confirms that the user deliberately removed the backups that are missing from the destination. */
   acceptMissing: z.boolean().default(false),
   retention: z
     .strictObject({ last: Count.min(1), daily: Count, weekly: Count, monthly: Count })

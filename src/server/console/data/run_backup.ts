@@ -40,8 +40,8 @@ export async function prepareBackup(context: BackupContext): Promise<{ subject: 
           settings: volumes,
           signal,
           /**
-           * `progress.finished` is the result for one item, such as a volume. Its `gap` says why the item was not saved
-           * properly. Such problems are printed at the end.
+           * `progress.finished` is the result for one item, such as a volume. Print it now only if the item was saved
+           * properly. Otherwise its `gap` field holds the reason, which is printed at the end.
            */
           onProgress(progress) {
             if (!("finished" in progress)) {

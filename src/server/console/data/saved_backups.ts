@@ -1,4 +1,7 @@
-/** Decrypts a backup in the schedule's destination, and lists what it contains. */
+/**
+ * Decrypts a backup and lists its contents. The backup is read from the directory or bucket that scheduled backups are
+ * written to.
+ */
 
 import { readArchive } from "../../../additions/backup/archive.ts";
 import { BackupError } from "../../../additions/backup/backup_error.ts";
@@ -60,8 +63,8 @@ function decryptionFor({ encryption }: BackupSchedule, key: string | undefined):
 }
 
 /**
- * Throws if decrypting the backup would stall the server because its scrypt work factor is too high. The volume data
- * has a separate key file with the same work factor, so checking the archive's header is enough.
+ * Throws if the archive's scrypt work factor is so high that decrypting it would stall the server. The backup's volume
+ * data is encrypted separately, but needs no check, because it uses the same work factor.
  */
 async function checkWorkFactor(destination: Destination, name: string): Promise<void> {
   let header = "";

@@ -79,8 +79,8 @@ export async function backupsOverview({ client, clock, destinations }: BackupCon
     if (created === undefined) return [];
     const hasVolumeData = names.has(keyFileName(name));
     return [
-      // Only the name of a scheduled backup contains an `owner` ID. `keptBecause` says why a backup is kept beyond the
-      // retention policy.
+      // A backup's name contains an `owner` ID only if a schedule created the backup. `keptBecause` is set if the
+      // backup is kept although the retention policy would delete it.
       { name, bytes, created, isScheduled: owner !== undefined, hasVolumeData, keptBecause: keepReasons.get(name) },
     ];
   });
@@ -90,8 +90,8 @@ export async function backupsOverview({ client, clock, destinations }: BackupCon
 }
 
 /**
- * Returns the diagnostic findings about data that is not backed up. A finding is included if it concerns one specific
- * item, such as a volume (`about` is set), or data that the schedule excludes.
+ * Returns the diagnostic findings about data that is not backed up. There are two kinds: findings about the backup of
+ * one item, such as a volume (these have `about`), and findings about data that the schedule excludes.
  */
 async function backupCoverageGaps(client: Client, backups: BackupScheduleStatus, nowMs: number): Promise<Finding[]> {
   if (scheduleOf(backups)?.volumes !== "on") return [];
@@ -148,7 +148,7 @@ async function* testContent(): AsyncGenerator<Uint8Array> {
 }
 
 /**
- * Throws if restic is missing on a node with volumes, or on all nodes. Unreachable nodes are ignored, because the
+ * Throws if a node that has volumes lacks restic, or if no node has restic. Unreachable nodes are ignored, because the
  * backup itself reports them.
  */
 export async function checkRestic({ client, nodeRpc, clock }: BackupContext): Promise<void> {

@@ -75,6 +75,7 @@ scenario(
     const files = composeFile(service("web", { image: undefined, build: ".", command: "sim", expose: [80] }));
     await cluster.writeProjectFiles(projectDir, { ...files, Dockerfile: "FROM base" });
     await shop.mustRun("compose up --wait");
+    // 503 and 403 may come from the API server's proxy, so only the 404 counts as a response from the pod.
     for (const status of [503, 403, 404]) {
       const requests: string[] = [];
       cluster.clientRelay = createFetchRelay(async (url, init) => {

@@ -89,7 +89,8 @@ scenario("deploying one service records the other services' running versions in 
   await composeUp(shop, composeFile(serviceWithLevel("web", "2"), serviceWithLevel("db", "2")), " db");
   await shop.mustRun("compose up -d web");
   await shop.mustRun("compose up -d --force-recreate web");
-  // The first rollback changes nothing, and the second one must still go further back.
+  // The last two releases are identical, so the first rollback changes nothing. The second rollback must still move on
+  // to the release before them.
   await shop.mustRun("rollback shop");
   await shop.mustRun("rollback shop");
   expect(await shop.levelEnvByService()).toEqual({ web: "1", db: "2" });

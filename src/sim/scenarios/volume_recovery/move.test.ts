@@ -40,7 +40,7 @@ test("a workload's local, anonymous and replicated volumes move together or not 
         [currentNode, otherNode] = [otherNode, currentNode];
       }
       await waitForContents("one", currentNode);
-      // No volume is left with a hold, the lock that keeps pods from using it during a move.
+      // Check that no hold remains. A hold is the lock that keeps pods from using a volume during a move.
       expect((await complete(volumes())).flatMap((volume) => holdOf(volume) ?? [])).toEqual([]);
       await waitForCopyOn(otherNode);
     }

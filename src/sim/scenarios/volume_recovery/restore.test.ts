@@ -31,7 +31,10 @@ describe.each(Object.entries(lostEntriesByScenario))(
   (_, lostEntries) => {
     type TestCluster = Awaited<ReturnType<typeof boot>>;
 
-    /** Backs up the text "saved", runs `change`, and restores the cluster. */
+    /**
+     * Installs `objects`, writes "saved" to their volumes and takes a backup. Then runs `change`, removes `lostEntries`
+     * from the data directory, and restores the cluster.
+     */
     async function restoreAfter(
       sim: Simulation,
       cluster: TestCluster,

@@ -16,9 +16,9 @@ import { SimulatedPki } from "../../devices/pki.ts";
 import { SharedNetwork, SimulatedNode } from "../../node.ts";
 import type { Simulation } from "../../simulation.ts";
 
-/** The test users' own namespace, in which `view` and `edit` are bound. Its app runs on the agent. */
+/** The namespace in which the test users have the `view` or `edit` role, and the node that runs its app (the agent). */
 export const ownLocation = { namespace: "home", node: "a1" };
-/** A namespace in which the test users have no rights. Its app runs on a server. */
+/** A namespace in which the test users have no permissions, and the node that runs its app (a server). */
 export const otherLocation = { namespace: "neighbour", node: "n1" };
 /** The name that all objects of a test app have. */
 export const appName = "app";
@@ -142,8 +142,9 @@ async function joinWitness(sim: Simulation, server: SimulatedNode, token: string
 }
 
 /**
- * Signs in to the web console as the administrator, and returns only the session cookie, without the session key that
- * the page also holds. This models a leaked cookie: browsers send it to every application at the server's address.
+ * Signs in to the web console as the administrator, and returns only the session cookie. A real console page also sends
+ * a session key, which is omitted here to model a leaked cookie. The cookie can leak because browsers send it to every
+ * application at the server's address.
  */
 async function consoleCookie(server: SimulatedNode): Promise<Credential> {
   const origin = `https://${server.address}:6443`;
@@ -155,7 +156,8 @@ async function consoleCookie(server: SimulatedNode): Promise<Credential> {
 }
 
 /**
- * Creates a test app. It has one object of each kind for which a node's access is limited to that node's own objects.
+ * Creates a test app. For some kinds, such as Secrets, a node may access only the objects that relate to the node or
+ * its pods. The app has one object of each such kind.
  */
 async function createApp(admin: AdminApi, { namespace, node }: typeof ownLocation): Promise<void> {
   const metadata = { name: appName };

@@ -20,8 +20,8 @@ export interface AccessMatrix {
   readonly routes: readonly (RouteProbe & { readonly outcomes: Outcomes })[];
   readonly resources: readonly (ResourceProbe & { readonly outcomes: Outcomes })[];
   /**
-   * A witness (a member that only votes) tries to change its own member details, such as its name. This lists each
-   * change, and whether the servers accepted it.
+   * The changes that a witness (a member that only votes) tried to make to its own member details, such as its name.
+   * Each entry says whether the servers accepted the change.
    */
   readonly witness: readonly (readonly [change: string, isAccepted: boolean])[];
   /** Requests that were served although the route registry does not list their method. */
@@ -58,8 +58,8 @@ async function measure(cluster: AccessCluster): Promise<AccessMatrix> {
   };
   const resources = [];
   for (const probe of await resourceProbes(cluster)) {
-    // Only `scopedIdentities` are tested in every scope. The remaining identities get the same result everywhere, so
-    // the scope "other" is enough.
+    // Only `scopedIdentities` are tested in every scope. The remaining identities get the same result in all scopes, so
+    // they are tested in just one, the scope named "other".
     const isSkipped = (name: string) =>
       name === "admin" || (probe.scope !== "other" && !scopedIdentities.includes(name));
     resources.push({ ...probe, outcomes: await outcomesOf({ request: await probe.request() }, isSkipped) });

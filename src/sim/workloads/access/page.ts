@@ -15,7 +15,7 @@ function table(titles: readonly string[], rows: readonly (readonly string[])[]):
   return [line(titles), `|${"---|".repeat(titles.length)}`, ...rows.map(line)].join("\n");
 }
 
-/** Groups the items that have the same text, in the order of their first appearance. */
+/** Groups the items for which `textOf` returns the same text. The groups are in order of first appearance. */
 const groupByText = <T>(items: readonly T[], textOf: (item: T) => string) => [...Map.groupBy(items, textOf)];
 
 function routeTable({ routes, identities }: AccessMatrix): string {
@@ -28,6 +28,7 @@ function routeTable({ routes, identities }: AccessMatrix): string {
     const forbidden = [...outcomes].filter(([, { status }]) => status === 403).map(([identity]) => identity);
     const statuses = new Set(notDenied.map(([, outcome]) => describeOutcome(outcome, "all")));
     const deniedIdentities = identities.filter((identity) => !notDenied.some(([name]) => name === identity));
+    // If at most one identity is denied and the others have the same outcome, write "all" or "all except NAME".
     const names =
       deniedIdentities.length <= 1 && statuses.size === 1
         ? [[...statuses, ...deniedIdentities].join(" except ")]

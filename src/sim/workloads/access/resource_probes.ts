@@ -1,6 +1,7 @@
 /**
- * Builds the access matrix's test requests ("probes") for every verb of every resource that API discovery lists. Writes
- * are dry runs, so they go through admission without changing anything.
+ * Builds test requests ("probes") for the access matrix, a test that sends every API request with every identity. There
+ * are probes for every verb of every resource that API discovery lists. Writes are dry runs, so they go through
+ * admission without changing anything.
  */
 import { type ApiRequest, isSuccess } from "../../api_requests.ts";
 import { type AccessCluster, appName, otherLocation, ownLocation, signerName } from "./cluster.ts";
@@ -59,7 +60,7 @@ export async function resourceProbes(cluster: AccessCluster): Promise<ResourcePr
       const [plural = "", subresource] = discovered.name.split("/");
       const group = version === "v1" ? "" : `.${version.split("/")[0]}`;
       const resource = `${plural}${group}${subresource === undefined ? "" : `/${subresource}`}`;
-      // Authorization does not depend on the version.
+      // Probe each resource in only one API version, because authorization does not depend on the version.
       if (seenResources.has(resource)) continue;
       seenResources.add(resource);
       for (const target of await targetsOf(cluster, plural, discovered.namespaced))

@@ -1,5 +1,6 @@
 /**
- * Builds the access matrix's test requests ("probes") for every HTTP route and node operation in the route registry.
+ * Builds a test request ("probe") for every registered HTTP route and node operation. The access matrix test
+ * (matrix.ts) sends the probes as different identities to check who may use each route.
  */
 
 import { composeProjectLabel, stoppedKey } from "../../../additions/wherry_api/deploy/compose_label.ts";
@@ -36,8 +37,8 @@ const removeNewNode = [`/wherry/v1/members/${newNode}`, `/api/v1/nodes/${newNode
 function projectSetupRequests(namespace: string, isStopped: boolean): ApiRequest[] {
   const path = `/apis/apps/v1/namespaces/${namespace}/deployments`;
   const labels = { [composeProjectLabel]: "project" };
-  // Keep the pod unschedulable unless the project is stopped. An unscheduled pod is deleted at once, so the stop and
-  // remove routes do not have to wait.
+  // For a running project, select a node label that no node has, so that the pod is never scheduled. An unscheduled pod
+  // is deleted at once, so the stop and remove routes do not have to wait for it.
   const nodeSelector = isStopped ? {} : { absent: "true" };
   const containers = [{ name: "main", image: "nginx:1" }];
   const template = { metadata: { labels }, spec: { containers, nodeSelector, terminationGracePeriodSeconds: 0 } };
@@ -69,8 +70,9 @@ const perNamespace = (variant: (namespace: string) => Variants[string]): Variant
 });
 
 /**
- * Returns the requests to send to a route, by variant name ("" if there is only one). The default request is empty.
- * Routes that validate before they authorize get a valid request instead.
+ * Returns the requests to send to a route, by variant name ("" if there is only one). Most routes get a request with no
+ * content. A route that validates its input before it checks authorization needs valid input, or the request would
+ * never reach that check.
  */
 function variantsOf({ server }: AccessCluster, { method, path, listener }: Route): Variants {
   const name = listener === "api" ? path.replace("/wherry/v1/", "") : "";

@@ -24,7 +24,10 @@ export interface Container {
   write(path: string, text: string): Promise<void>;
 }
 
-/** A port on the node's address or on its loopback address, or a hostname on its port 80. */
+/**
+ * Where to send a request. This is either a port on the node's IP or loopback address, or a hostname that the node
+ * serves on port 80.
+ */
 export type Endpoint = { readonly port: number; readonly address: "node" | "loopback" } | { readonly host: string };
 
 export interface DeployCluster {

@@ -33,7 +33,8 @@ export class Comparison {
 
   /**
    * Checks that Wherry has every marker that Compose has. A marker is a file that the test writes to a volume to detect
-   * data loss. Extra markers in Wherry are allowed. For example, `down` in Wherry keeps the data of an image's VOLUME.
+   * data loss. Wherry may have extra markers, because it keeps more data. For example, `wherry compose down` keeps the
+   * volumes that were created for an image's VOLUME instructions.
    */
   async compareMarkers(project: Project, isLossAllowed: (path: string) => boolean): Promise<void> {
     for (const { name, path, ours, theirs } of await this.#dataPaths(project)) {
@@ -54,8 +55,8 @@ export class Comparison {
   }
 
   /**
-   * Compares the published ports. Services that were removed from the Compose file are ignored, because an interrupted
-   * deploy leaves them running only in Wherry.
+   * Compares the published ports. Services that were removed from the Compose file are ignored, because after an
+   * interrupted deploy they may still run under Wherry but not under Compose.
    */
   comparePorts(project: Project): Promise<void> {
     const { cluster } = this.#model;

@@ -31,7 +31,6 @@ export function newMountSource(project: Project, kind: StorageKind = "volume"): 
   return { type: "volume", key };
 }
 
-/** `role` is a number that identifies the service across renames. */
 export function newService(role: number, name: string): Service {
   return { role, name, image: "plain:1", replicas: 1, mounts: {}, ports: [], usesPassword: false };
 }
@@ -66,7 +65,7 @@ function pickUnsharedVolume({ volumes }: Project, choice: number): [string, Volu
   );
 }
 
-/** Returns a change that starts a new release, whose migration job has this outcome. */
+/** Returns a change that starts a new release of the app. `outcome` sets how the release's migration job behaves. */
 const migrationChange =
   (outcome: NonNullable<Project["migration"]>["outcome"]): Change =>
   (project) => {

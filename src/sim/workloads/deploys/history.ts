@@ -1,7 +1,7 @@
 /**
  * Tracks the versions of a Compose project that a test has deployed, and predicts the risks of the next deploy, such as
- * data loss. A service's `role` is a number that identifies it across renames. An orphan is a service that still runs
- * although it was removed from the Compose file.
+ * data loss. A service's `serviceId` is a number that identifies it across renames. An orphan is a service that still
+ * runs although it was removed from the Compose file.
  */
 import { type EntryPoint, isOnNode } from "./plan.ts";
 import { dataIdsByPath, type Project, type Service, sharedVolumeKey } from "./project.ts";
@@ -56,8 +56,8 @@ export class History {
   }
 
   /**
-   * Whether two containers may share a volume or directory. Each argument has a service name and a mount path. Sharing
-   * is allowed if any deployed Compose file mounted the same data at both paths.
+   * Whether two mounts, each given by service name and mount path, may legitimately use the same volume or directory.
+   * They may if any deployed Compose file mounted the same data at both paths.
    */
   mayShare(one: { name: string; path: string }, other: { name: string; path: string }): boolean {
     const roleOf = (name: string) => this.#services.find(({ service }) => service.name === name)?.service.role;
@@ -76,8 +76,8 @@ export class History {
   }
 
   /**
-   * Returns the reasons for which Wherry may legitimately stop this deploy. Doubtful cases count as risks. If there are
-   * none, the deploy must succeed.
+   * Returns the risks that would justify Wherry in rejecting this deploy. A doubtful case counts as a risk. If the list
+   * is empty, the deploy must succeed.
    */
   risksOf(next: Version, prunes: boolean): string[] {
     const { project, entry } = next;
@@ -114,8 +114,8 @@ function risksOfChange(old: ServiceVersion, next: Version, service: Service, pru
   const isRemovedFromFile = !next.project.services.some(({ name }) => name === old.service.name);
   const isOrphan = isRemovedFromFile && old.mayRun && !prunes;
   const changesDataAtPath = ([path, data]: [string, string]) => after.get(path) !== data;
-  // A deploy on the node mounts the directory itself. From another host, the storage depends on the directory's
-  // contents.
+  // If the deploy runs on the node, a bind mount uses the directory itself. If it runs on another host, the mount uses
+  // a copy or a PVC, depending on the directory's contents.
   const changesBindStorage = (data: string) => {
     const [oldStorage, newStorage] = [old, next].map(({ project, entry }) =>
       isOnNode(entry) ? "itself" : project.directories[data.replace("bind:", "")],
@@ -132,8 +132,8 @@ function risksOfChange(old: ServiceVersion, next: Version, service: Service, pru
     // as one service that was renamed.
     "a possible rename":
       isRemovedFromFile && [...before].some((mount) => after.has(mount[0]) && changesDataAtPath(mount)),
-    // A built image is named after its service. Wherry therefore cannot compare images to tell a renamed service from a
-    // new service.
+    // A built image is named after its service, so a rename changes the image name too. Wherry therefore cannot use the
+    // image to tell a renamed service from a new service.
     "a possible rename of a built service":
       isRemovedFromFile && before.size > 0 && !isSameService && [old.service, service].every(({ build }) => build),
     // Wherry may not know that the image has a VOLUME at this path, so it may warn that the new mount hides files.

@@ -93,8 +93,8 @@ export class Markers {
     for (const service of project.services)
       for (const [path, data] of dataIdsByPath(project, service))
         observations.push(await this.#mark(service, replicasOf(containers, service.name), path, data));
-    // Keep the observations of services that left the Compose file, because they may still run. If a service was only
-    // renamed, keep just the paths that it still mounts.
+    // Keep the old observations of a service that was removed from the Compose file, because its containers may still
+    // run. For a renamed service, keep the observations under its old name only for the paths that it still mounts.
     const isSuperseded = ({ name, role, path }: MountObservation) =>
       project.services.some(
         (service) => service.name === name || (service.role === role && !dataIdsByPath(project, service).has(path)),

@@ -1,7 +1,7 @@
 /**
  * Tracks the expected state of a Compose project during a randomized deploy test, and checks the cluster against it. A
  * marker is a file that the test writes to a volume to detect data loss. A migration is a job that must succeed before
- * its release starts. A service's role is a number that identifies it across renames.
+ * its release starts. A service's ID identifies it across renames. Its containers have the ID in the variable ROLE.
  */
 import type { Container, DeployCluster } from "./cluster.ts";
 import { History, type Version } from "./history.ts";
@@ -34,16 +34,19 @@ export class Model {
   /** The version that a command is deploying right now. */
   deploying: Project | undefined;
   /**
-   * The release numbers of killed deploys. Their migration jobs may already exist, and may start during the next
-   * command.
+   * The release numbers of the deploys that the test killed. The migration jobs of those deploys may already exist, and
+   * may start during the next command.
    */
   readonly interruptedMigrations = new Set<string>();
   readonly #startedMigrations = new Set<string>();
-  /** Another project, which the deploys must not affect. `ids` lists its containers. */
+  /**
+   * Another project, which the deploys must not affect. `ids` holds the IDs of its containers, and `marker` is the
+   * content of its marker file.
+   */
   neighbour: { readonly project: string; readonly ids: string; readonly marker: string } | undefined;
   /**
-   * A hazard is a risk that Wherry asks the user to confirm. This lists the hazards confirmed since the last successful
-   * deploy, each with the command's output.
+   * The hazards that the user has confirmed since the last successful deploy, each with the command's output. A hazard
+   * is a risky change that Wherry applies only after confirmation.
    */
   #confirmedHazards: { readonly id: string; readonly output: string }[] = [];
   /**

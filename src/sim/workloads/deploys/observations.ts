@@ -18,7 +18,10 @@ import {
 /** The service behind each endpoint. Keys look like "port 1", "loopback port 1" and "route site0". */
 export type PublishedEndpoints = ReadonlyMap<string, string>;
 
-/** Omits routes that require a login. Wherry cannot enforce the login, so it must not publish them. */
+/**
+ * Returns the ports and routes that should be reachable. A route that requires a login is omitted, because Wherry
+ * cannot enforce the login and so must not publish the route.
+ */
 function expectedEndpoints(services: readonly Service[]): PublishedEndpoints {
   return new Map(
     services.flatMap(({ name, ports, route }) => [

@@ -37,8 +37,8 @@ export interface Setup {
   /** The services that the cluster builds. */
   readonly built?: "web" | "db" | "both";
   /**
-   * The command that deploys a second project before the test starts. With a "similar-" value, the two projects have
-   * nearly the same name, such as "my_shop" and "my-shop".
+   * The command that deploys a second project (the "neighbour") before the test starts. If the value starts with
+   * "similar-", the two projects get nearly the same name, such as "my_shop" and "my-shop".
    */
   readonly neighbour: "none" | "up" | "apply" | "similar-up" | "similar-apply";
 }
@@ -85,8 +85,8 @@ export interface PlanLimits {
   /** The number of deploys after the first. */
   readonly deploys?: number;
   /**
-   * Set for a real cluster. The plan then omits slow steps. It also omits the second project, because several tests
-   * share that cluster.
+   * True if the plan runs on a real cluster. The plan then omits slow steps. It also omits the neighbour project,
+   * because several tests share that cluster.
    */
   readonly isReal?: boolean;
 }
@@ -112,7 +112,8 @@ export function generatePlan(seed: number, { deploys, isReal = false }: PlanLimi
     neighbour: hasNeighbour ? random.pick(["up", "up", "apply", "similar-up", "similar-apply"]) : "none",
   };
   const isPossible = (name: string) => (name === "mount-shared" ? hasNeighbour : !(isReal && name === "slow-release"));
-  // Each seed uses a subset of the edits, so that particular combinations occur often.
+  // Each seed uses only a random subset of the edit types. With fewer types to pick from, any given combination of them
+  // is more likely to occur.
   const [first = "rename-service", ...otherEdits] = (Object.keys(weights) as NonBuildEdit[])
     .filter((name) => isPossible(name) && random.chance(0.4))
     .flatMap((name) => Array<EditName>(weights[name]).fill(name));
@@ -134,7 +135,8 @@ export function generatePlan(seed: number, { deploys, isReal = false }: PlanLimi
   const interruption = () => (random.chance(0.2) ? { killAfterMs: Math.round(4 * 1000 ** random.fraction()) } : {});
   const deploy = (entry: EntryPoint): Deploy => {
     const kill = interruption();
-    // Confirm more often on a real cluster, because only a deploy that goes ahead is compared with Docker Compose.
+    // On a real cluster, each deploy's result is compared with Docker Compose. A declined deploy has no result, so
+    // confirm more often there.
     const choices = { prunes: random.chance(0.5), confirms: random.chance(isReal ? 0.85 : 0.6) };
     return { type: "deploy", entry, ...choices, ...kill, ...(kill.killAfterMs ? { repeats: random.chance(0.6) } : {}) };
   };

@@ -17,7 +17,7 @@ export type Image = (typeof images)[number] | "missing:1";
 export const imageVolumePath = "/store";
 
 export interface Service {
-  /** A number that identifies the service across renames. Services with different roles never have the same name. */
+  /** Identifies the service across renames. Services with different IDs never have the same name. */
   readonly role: number;
   name: string;
   image: Image;
@@ -39,8 +39,8 @@ export interface Service {
 
 export interface Volume {
   /**
-   * The volume's original key in the Compose file. If the key is renamed, the file gets a `name` field that is derived
-   * from the original key, so that it still refers to the same volume.
+   * The key that the volume first had in the Compose file. If an edit renames the key, the volume's entry gets an
+   * explicit `name` that is based on the original key. The entry then still refers to the same Docker volume.
    */
   readonly originalKey: string;
   readonly hasCustomName: boolean;
@@ -54,7 +54,7 @@ export interface Project {
   directories: Record<string, "small" | "large">;
   password: string | undefined;
   /**
-   * A job that must complete before the service with role 0 starts. The job and that service get `release` in their
+   * A job that must complete before the service with ID 0 starts. The job and that service get `release` in their
    * RELEASE variable.
    */
   migration?: { readonly release: number; readonly outcome: "succeeds" | "slow" | "fails" } | undefined;
@@ -109,7 +109,10 @@ export function environmentOf(project: Project, settings: ProjectSettings, servi
 
 const buildDirectory = ({ role }: Service) => `source${role}`;
 
-/** The variable BUILD, which identifies a built image. Undefined if the service is not built. */
+/**
+ * Returns the value of the BUILD environment variable, which identifies a built image. Undefined if the service is not
+ * built.
+ */
 export const buildIdOf = ({ build, image }: Service) => build && `${build.code}-from-${image}`;
 
 export const failsToBuild = ({ build, image }: Service): boolean =>

@@ -76,10 +76,11 @@ class Sequence {
   readonly #neighbour: Plan["setup"]["neighbour"];
   readonly #composeComparison: Comparison | undefined;
   /**
-   * True if the project already existed when the Git source was added. A source never prunes objects that it adopted.
+   * True if the project already existed when the Git source was added. The source then adopts the existing objects, and
+   * never prunes them.
    */
   #sourceHasAdopted = false;
-  /** The version behind each release number. It is tracked only if the plan has a rollback. */
+  /** Maps each release number to the project version that was deployed. Undefined if the plan has no rollback. */
   readonly #releases: Map<number, Version> | undefined;
 
   constructor(model: Model, { setup, operations }: Plan, compose: Comparison | undefined) {
@@ -90,8 +91,8 @@ class Sequence {
   }
 
   /**
-   * Whether the neighbour's name conflicts with the project's. If so, any command may be rejected. The user then
-   * confirms no hazards, because a confirmed command would change the neighbour.
+   * Whether the neighbour's name conflicts with the project's name. If so, Wherry may reject any command with a hazard.
+   * The simulated user never confirms these hazards, because the command would then change the neighbour.
    */
   get #hasNameConflict(): boolean {
     return this.#neighbour.startsWith("similar");
@@ -181,8 +182,9 @@ class Sequence {
     const number = earlierReleases[choice % earlierReleases.length]?.number ?? 0;
     const version = this.#releases?.get(number);
     if (version === undefined) return;
-    // A rollback would pause the Git source. The model does not support that, so remove the source first. A release
-    // that came from Git is then treated as if it came from the web console (the "route" entry point).
+    // Remove the Git source first, because a rollback would pause the source and the model cannot represent a paused
+    // source. If the release came from Git, model the rollback as a deploy from the web console, which `entry` calls
+    // "route".
     await model.user.removeSource();
     model.project = { ...version.project, serial: model.project.serial };
     const entry = version.entry === "git" ? "route" : version.entry;
@@ -332,8 +334,8 @@ class Sequence {
     const isExpectedToWork = running !== undefined && running.entry !== "git" && !this.#hasNameConflict;
     const isExternal = (data: string) =>
       Object.values(project.volumes).some((volume) => volume.isExternal && data === `volume:${volume.originalKey}`);
-    // A bind mount survives `--volumes` only if it was always deployed on the node. A deploy from another host turns
-    // the bind mount into a volume.
+    // `--volumes` does not delete bind mounts. However, a deploy from another host converts a bind mount to a volume.
+    // The data is therefore sure to survive only if every deploy ran on the node itself.
     const wasOnNode = model.history.attempts.every(({ entry }) => isOnNode(entry));
     const survivesRemoval = (data: string) =>
       isExternal(data) || data === `volume:${sharedVolumeKey}` || (wasOnNode && data.startsWith("bind"));
@@ -360,6 +362,7 @@ class Sequence {
     // Remove the source, because it would otherwise deploy the project again when the server restarts.
     await user.removeSource();
     model.history.noteAllRemoved();
+    // With `isHasty`, the next command starts at once, without waiting for the containers to stop.
     if (!operation.isHasty) await model.checkOnlyRunning([]);
   }
 

@@ -28,7 +28,10 @@ export const simProjectSettings: ProjectSettings = {
 
 export class SimCluster implements DeployCluster {
   readonly settleMs = 20_000;
-  /** Exposes the simulator-only controls of `DeployCluster`, which this class implements itself. */
+  /**
+   * `DeployCluster.simulated` holds the operations that only a simulated cluster supports. This class implements them
+   * directly, so the field is `this`.
+   */
   readonly simulated = this;
   readonly node: SimulatedNode;
   /** How far the CLI's clock is ahead of the server's. */

@@ -1,7 +1,7 @@
 /**
- * Simulates a user who deploys and removes a Compose project through the command line, the web console's HTTP route or
- * a Git source (a repository that the server deploys from). A hazard is a risk that stops a command until the user
- * confirms it with `--allow ID`.
+ * Simulates a user who deploys and removes a Compose project. The user has three ways to deploy: the command line, the
+ * web console's HTTP route, and a Git source (a repository that the server deploys from). A hazard is a risk that stops
+ * a command until the user confirms it with `--allow ID`.
  */
 import { z } from "zod";
 import { parseReleases, type Release } from "../../../additions/deploy/releases/release.ts";
@@ -61,7 +61,7 @@ export class User {
   readonly #cluster: DeployCluster;
   readonly #projectSettings: ProjectSettings;
   readonly #violations: Violations;
-  /** The host of the last deploy, on which all other commands also run. */
+  /** The host on which the last deploy ran. Later commands run on the same host. */
   #host: Checkout["host"] = "node";
 
   constructor(cluster: DeployCluster, projectSettings: ProjectSettings, violations: Violations, transcript: string[]) {
@@ -92,7 +92,10 @@ export class User {
     return namespace === undefined ? outcome : this.run(project, [...argv, "-n", namespace], attempt);
   }
 
-  /** Rolls back to this release. Also runs the release's Jobs, so that the same checks apply as after a deploy. */
+  /**
+   * Rolls back to the release `number`. The rollback also runs the release's Jobs, so that the test can check the
+   * result in the same way as after a deploy.
+   */
   async rollBack(number: number, prunes: boolean, { allow, killAfterMs }: AttemptOptions): Promise<Outcome> {
     const flags = ["--run-jobs", "--timeout", "0", ...(prunes ? ["--remove-orphans"] : []), ...allowFlags(allow)];
     return {
@@ -144,8 +147,8 @@ export class User {
   }
 
   /**
-   * Runs `work`. If it is still running after `killAfterMs`, kills and restarts the simulated server. A real server is
-   * shared, so it is never killed.
+   * Runs `work`. If it is still running after `killAfterMs`, kills and restarts the simulated server. If the test runs
+   * against a real server, `killAfterMs` is ignored, because that server is shared.
    */
   async #withServerKill(killAfterMs: number | undefined, work: () => Promise<Outcome>): Promise<Outcome> {
     const { simulated } = this.#cluster;
@@ -221,8 +224,7 @@ export class User {
     );
     if (showResult.stdout.trim() === "") return outcome;
     const waiting = SourceAwaitingApproval.safeParse(JSON.parse(showResult.stdout)).data?.status.error;
-    // A failed `source set` may or may not have stored the settings. Forget them, so that the next deploy sets them
-    // again.
+    // A failed `source set` may or may not have stored the flags. Forget them, so that the next deploy sets them again.
     const areSettingsStored = argv[1] !== "set" || outcome.output.includes("source approve");
     this.source = { settings: areSettingsStored ? settings : "", waitingCommit: waiting?.commit.id };
     if (outcome.status === "killed" || outcome.hazards.length > 0) return outcome;

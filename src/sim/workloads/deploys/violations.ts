@@ -1,9 +1,12 @@
 /**
- * The invariants of the randomized deploy tests. Scripts and tests depend on these names.
+ * The invariants of the randomized deploy tests. Each key names a violation, and its value states the rule that must
+ * hold. Do not rename the keys, because scripts and tests use them.
  *
- * A marker is a file that the test writes to a volume to detect data loss. A hazard is a risk that Wherry asks the user
- * to confirm. "The file" is the Compose file. A Git source is a repository that the server deploys from. An orphan is a
- * service that still runs although it was removed from the Compose file.
+ * - A marker is a file that the test writes to a volume to detect data loss.
+ * - A hazard is a risk that Wherry asks the user to confirm.
+ * - "The file" is the Compose file.
+ * - A Git source is a repository that the server deploys from.
+ * - An orphan is a service that still runs although it was removed from the Compose file.
  */
 import { ViolationList } from "../sequences.ts";
 
@@ -34,8 +37,8 @@ export const invariants = {
 export type ViolationName = keyof typeof invariants;
 
 /**
- * Collects violations. The test continues after the violations listed in the constructor, because they leave the test's
- * model of the cluster valid.
+ * Collects violations. The violations listed in the constructor do not stop the test, because the test's model of the
+ * cluster is still valid after them.
  */
 export class Violations extends ViolationList<ViolationName> {
   constructor() {

@@ -178,8 +178,9 @@ export class FleetChecker {
       const ready = podCondition(other, "Ready");
       return ready?.status === "True" || (timeMs(ready?.lastTransitionTime) ?? 0) > atMs - cacheLagMs;
     }).length;
-    // As in Kubernetes, rollouts and evictions are not coordinated. So a rollout is not blamed for recent evictions,
-    // and an eviction is not blamed for a recent rollout.
+    // As in Kubernetes, rollouts and evictions do not know about each other. When checking a rollout, count recently
+    // evicted pods as available. When checking an eviction, count the pods that a rollout recently terminated as
+    // available.
     const uncoordinatedCount = this.#terminated.filter(
       (other) => other.workload === workload && other.isEvicted !== isEvicted,
     ).length;

@@ -41,7 +41,8 @@ export class FleetFaults {
           if (fault === "power lost") {
             node.cutPower();
             node.docker.restart();
-            // The guard is the process that freezes pods on replicated volumes if their node loses its lease.
+            // A power loss also restarts the guard, a process that freezes pods when the node's lease on their
+            // replicated volumes expires.
             node.guard.reboot();
           } else node.kill();
           await sleep(clock, durationMs);

@@ -25,7 +25,7 @@ export interface WorkloadSpec {
   change(): Readonly<Record<string, unknown>> | undefined;
 }
 
-/** The kinds that workloads cycle through. The most common kinds appear more than once. */
+/** Generated workloads take their kinds from this list in turn. The most common kinds are listed more than once. */
 const kinds = [
   "Deployment",
   "StatefulSet",
@@ -40,8 +40,8 @@ const kinds = [
 ] as const;
 
 /**
- * Generates a workload, and sometimes a PodDisruptionBudget for it. `index` determines its kind and name. A small
- * workload starts with one pod, and the others with up to three.
+ * Generates a workload, and sometimes a PodDisruptionBudget for it. `index` determines its kind and name. The workload
+ * starts with one pod if `isSmall` is true, and with up to three pods otherwise.
  */
 export function generateWorkloadObjects(random: SeededRandom, index: number, isSmall: boolean): WorkloadSpec[] {
   const kindInCycle = kinds[index % kinds.length] ?? "Deployment";
@@ -49,7 +49,7 @@ export function generateWorkloadObjects(random: SeededRandom, index: number, isS
   const kind =
     isSmall && (kindInCycle === "DaemonSet" || kindInCycle === "CronJob") ? "ReplicationController" : kindInCycle;
   const name = `${kind.toLowerCase()}-${index}`;
-  // Every second StatefulSet has a volume.
+  // Each cycle through `kinds` has two StatefulSets. Only the first, at index 1, gets a volume.
   const workloadSpec = generateWorkload(random, kind, name, index % 10 === 1, isSmall ? 1 : 3);
   const hasBudget = !isSmall && (kind === "Deployment" || kind === "StatefulSet") && random.chance(0.5);
   if (!hasBudget) return [workloadSpec];

@@ -21,8 +21,8 @@ export class FleetUser {
   readonly #shouldForceDelete: boolean;
 
   /**
-   * If `shouldForceDelete` is true, pods are force-deleted instead of evicted. That deliberately violates the
-   * invariants.
+   * If `shouldForceDelete` is true, pods are force-deleted instead of evicted. This deliberately bypasses their
+   * disruption budgets, which the checker should then report.
    */
   constructor(sim: Simulation, nodes: readonly SimulatedNode[], checker: FleetChecker, shouldForceDelete: boolean) {
     this.#shouldForceDelete = shouldForceDelete;
@@ -32,8 +32,8 @@ export class FleetUser {
   }
 
   /**
-   * Runs until `untilMs`. `steps` is the approximate number of changes and evictions. They begin after a third of the
-   * time, even if some workloads are not created yet.
+   * Runs until `untilMs`, and makes about `steps` changes and evictions in total. The changes and evictions start after
+   * a third of the time, even if some workloads have not been created yet.
    */
   async run(workloadSpecs: readonly WorkloadSpec[], steps: number, untilMs: number): Promise<void> {
     const thirdMs = (untilMs - this.#sim.clock.monotonicMs()) / 3;

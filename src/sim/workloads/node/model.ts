@@ -46,7 +46,7 @@ export class Model {
     return [...this.#statesByKey.keys()];
   }
 
-  /** Records an acknowledged write. `knownBefore` is the newest version that was known when the request was made. */
+  /** Records an acknowledged write, and checks that its version is newer than any version seen before the request. */
   recordAcknowledged(key: string, mark: Mark, version: string | undefined, knownBefore: bigint): void {
     const writtenVersion = version === undefined ? undefined : BigInt(version);
     if (writtenVersion !== undefined && writtenVersion <= knownBefore)

@@ -24,8 +24,8 @@ export class PodChecker {
     { readonly name: string; readonly deployment: string; readonly replicas: number }
   >();
   /**
-   * The maximum pod counts of each Deployment and ReplicaSet, by UID. Each list covers all specs since the object was
-   * last steady, which means that no rollout or scaling was in progress.
+   * The history of the maximum pod count of each Deployment and ReplicaSet, by UID. A history goes back to when the
+   * object was last "steady" (neither rolling out nor scaling).
    */
   readonly #limits = new Map<string, { readonly atMs: number; readonly max: number; readonly isSteady: boolean }[]>();
   #violation: Violation | undefined;

@@ -20,9 +20,15 @@ interface Fault {
   readonly durationMs: readonly [from: number, to: number];
 }
 
-/** Conditions that rule out a fault when even a correct store could not recover from it. */
+/**
+ * Checks that decide whether a fault may be injected now. They prevent situations from which even a correct store could
+ * not recover.
+ */
 export interface FaultLimits {
-  /** Whether bit rot may be injected. It is safe only if the other members can restore the corrupted member's data. */
+  /**
+   * Whether a member's data may be damaged, by bit rot or by restoring an old disk image. This is safe only if the
+   * other members can restore that data.
+   */
   readonly mayInjectBitRot: () => boolean;
   /**
    * True if a member may change its address, which requires that all members know each other's addresses. Otherwise two
@@ -31,7 +37,10 @@ export interface FaultLimits {
   readonly mayChangeAddress: () => boolean;
 }
 
-/** An upper bound on writes in flight, because each client waits for its response. */
+/**
+ * An upper bound on the number of writes in flight. The number is bounded because each client sends only one write at a
+ * time.
+ */
 const maxInFlight = 10;
 
 interface DiskImage {

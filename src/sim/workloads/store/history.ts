@@ -1,8 +1,12 @@
 /**
- * Checks that what clients and watchers observed is strictly serialisable. Every response has a revision, and the
- * store's history shows what each revision changed, so the order of all writes is known. It remains to check that every
- * client saw that order, that the order respects real time, and that no acknowledged write is missing. Unlike Knossos
- * and Porcupine, this checker does not have to search for an order.
+ * Checks that the observations of clients and watchers are strictly serialisable.
+ *
+ * General checkers such as Knossos and Porcupine must search for a valid order of the writes. Here the order is already
+ * known, because every response has a revision, and the store's history lists the changes of each revision. So this
+ * module only checks that:
+ * - every client saw the writes in that order
+ * - the order is consistent with real time
+ * - no acknowledged write is missing
  */
 import { throwViolation } from "../../violation.ts";
 
@@ -34,7 +38,7 @@ export interface Operation {
   readonly client: string;
   readonly action: Action;
   readonly invokedMs: number;
-  /** Undefined if there was no response, or if it left the outcome unknown. */
+  /** Undefined if the client got no response, or if the response did not show whether the operation took effect. */
   outcome: Outcome | undefined;
 }
 
@@ -171,8 +175,8 @@ function checkResponses(history: History, operations: readonly Operation[]): voi
     if (action.type === "compareAndSwap") {
       const hasSucceeded = outcome.succeeded === true;
       advance(hasSucceeded ? outcome.revision - 1 : outcome.revision);
-      // Several operations can share a revision, so `state` may already include this transaction's changes. If the
-      // transaction succeeded, look up the key in the history instead.
+      // For a successful transaction, read the compared revision from the history. `state` cannot be used, because
+      // checking another operation with the same revision may already have advanced `state` past this transaction.
       const comparedRevision = hasSucceeded
         ? modRevisionAt(history, action.key, outcome.revision - 1)
         : (state.get(action.key)?.modRevision ?? 0);
@@ -205,7 +209,10 @@ function modRevisionAt(history: History, key: string, revision: number): number 
   return 0;
 }
 
-/** Checks that a watch has no gaps, repeats, reordering or invented events. It may end early. */
+/**
+ * Checks that a watch has no gaps, repeats, reordering or invented events. The watch need not have reached the last
+ * revision.
+ */
 function checkWatch(history: History, { watcher, from, events }: WatchRecord): void {
   events.forEach(({ revision, changes }, index) => {
     if (revision !== from + index)

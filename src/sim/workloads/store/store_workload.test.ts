@@ -77,7 +77,8 @@ async function runUntilCaught(
 }
 
 /**
- * Matches two errors that can lose acknowledged writes: the leader lacks a member's entries, or a term has two leaders.
+ * Matches the errors for two conditions that can lose acknowledged writes: the leader lacks entries that a member has,
+ * or a term has two leaders.
  */
 const divergenceError = /the leader's log was lost|[Tt]wo leaders/;
 /** Matches the errors for a response or watch event that contradicts the store's history. */

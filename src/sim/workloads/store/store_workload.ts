@@ -1,6 +1,6 @@
 /**
- * Runs clients and watchers against a multi-member store under faults. Afterwards, all members must agree, and all
- * observations must fit one history.
+ * Runs clients and watchers against a multi-member store while injecting faults. Afterwards, all members must have the
+ * same state, and everything that the clients and watchers saw must be consistent with a single order of writes.
  */
 import { sleep } from "../../../env/clock.ts";
 import { StoreError } from "../../../store/store.ts";
@@ -30,8 +30,8 @@ import { type Action, checkHistory, type Operation, type WatchRecord } from "./h
 export interface StoreWorkloadOptions {
   readonly members: number;
   /**
-   * Adds a member that votes but stores no data. With "register", it is a record in external storage instead of a
-   * process.
+   * Adds a witness: a member that votes but stores no data. If true, the witness is a process. If "register", it is
+   * only a record in external storage.
    */
   readonly witness?: boolean | "register";
   /** How the leader confirms its leadership for a read: by contacting a quorum, or by relying on its lease. */
@@ -54,6 +54,7 @@ export interface StoreWorkloadResult {
   readonly terms: number;
   /** The total number of revisions that the watchers received. */
   readonly watched: number;
+  /** How long the members took to converge after the faults ended. */
   readonly convergedMs: number;
   readonly faults: Readonly<Record<string, number>>;
 }
@@ -169,8 +170,8 @@ class StoreWorkload {
   }
 
   /**
-   * Whether one member's data may be corrupted now, which requires that the other members can restore it. This is false
-   * during a pending member removal, because the removal may be applied much later.
+   * Whether it is safe to corrupt one member's data now. The other members must be able to restore the data. It is
+   * never safe while a member's removal is pending, because the removal could take effect at any later time.
    */
   #mayCorruptData(): boolean {
     return (
@@ -204,8 +205,9 @@ class StoreWorkload {
   }
 
   /**
-   * Whether every committed entry is on two disks. While a member is down, the witness votes in its place, so new
-   * entries are on only one disk until that member catches up. Losing that disk would be a second failure.
+   * Whether every committed entry is on two disks. While one data member is down, the other forms a quorum with the
+   * witness, which stores no data. New entries then exist on only one disk until the first member catches up, so
+   * corrupting that disk would lose them.
    */
   #isEveryEntryOnTwoDisks(): boolean {
     const { machines, witness, simulatedRegisters } = this.#cluster;
@@ -231,7 +233,8 @@ class StoreWorkload {
         machine.disk.erase();
       }
       if (!machine.isRunning) {
-        // Track the start with a flag and a timeout, because its promise never settles if the process is killed.
+        // `isStarting` prevents overlapping starts. A timeout also clears it, because the promise of a start never
+        // settles if the process is killed.
         if (isStarting) continue;
         isStarting = true;
         const start = this.#cluster.restart(machine).then(
@@ -251,8 +254,9 @@ class StoreWorkload {
   }
 
   /**
-   * Removes random members, which then rejoin. Skips the removal shortly after bit rot was injected. The leader may not
-   * have noticed that failure yet, and three members do not tolerate a second failure.
+   * Repeatedly removes a random member, which then rejoins. No member is removed shortly after data corruption (bit
+   * rot) was injected. The leader may still consider the corrupted member healthy and allow the removal, and a
+   * three-member cluster cannot lose two members.
    */
   async #removeMembers(random: SeededRandom, untilMs: number): Promise<void> {
     const { clock, trace } = this.#sim;

@@ -1,6 +1,7 @@
 /**
- * Generates random annotations and labels for the tenant isolation tests. The keys come from the registry of keys that
- * Wherry reads, and from the catalog of other ingress controllers' annotations.
+ * Generates random annotations and labels for the tenant isolation tests, in which a tenant tries to interfere with the
+ * application of another user (`owner`). The keys are either Wherry's own (`registeredKeys`) or those of other ingress
+ * controllers (`catalog`).
  */
 import { catalog } from "../../../ingress/annotations/catalog.ts";
 import { type Key, registeredKeys } from "../../../registry/keys.ts";
@@ -15,7 +16,7 @@ export function oneOf<T>(random: SeededRandom, items: readonly T[]): T {
   return item;
 }
 
-/** Placeholders such as `{namespace}` are later replaced with the names of the application that the tenant targets. */
+/** Values to try with any key. Placeholders such as `{namespace}` are later filled in from the owner's application. */
 const genericValues = [
   "true",
   "false",

@@ -1,6 +1,7 @@
 /**
- * Checks that a tenant has not changed how traffic reaches the application of another user, the owner. It inspects the
- * state that was sent to the proxy and the kernel.
+ * The tenant simulation has two users: the owner, who runs an application, and an untrusted tenant. This file checks
+ * that the tenant has not changed how traffic reaches the owner's application, by inspecting the state that was sent to
+ * the proxy and the kernel.
  */
 import type { HttpListener } from "../../../ingress/http_state.ts";
 import type { PolicyView } from "../../../policy/policy_view.ts";
@@ -12,7 +13,8 @@ const ownersHosts: readonly string[] = [owner.host, owner.gatewayHost];
 const ownersPorts: readonly number[] = [owner.loadBalancerPort, owner.nodePort];
 
 /**
- * Returns the owner's state, keyed by the name of the invariant. Nothing that the tenant does may change these values.
+ * Returns the parts of the owner's state that the tenant must not be able to change. Each key names the violation to
+ * report if its value changes.
  */
 export async function observeOwner({ node, admin, placeholders }: TenantCluster) {
   const { state } = node.proxy;

@@ -21,8 +21,8 @@ export type Operation =
 export interface Plan {
   readonly setup: {
     /**
-     * If true, the tenant's first Ingress, Service, Gateway and route are created before the owner's. At first, they do
-     * not conflict with the owner's objects.
+     * If true, the tenant creates an Ingress, a Service, a Gateway and a route before the owner does. These objects
+     * start without conflicts, but the tenant's later changes may make them conflict with the owner's objects.
      */
     readonly isTenantOlder: boolean;
     readonly hasThreeServers?: boolean;

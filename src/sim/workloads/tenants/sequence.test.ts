@@ -16,6 +16,7 @@ test("the generated tests use every annotation and label that Wherry implements"
       .flatMap((operation) => (operation.type === "apply" ? operation.json.split('"') : [])),
   );
   const wherryKeys = registeredKeys.filter(({ type }) => type === "annotation" || type === "label");
+  // The catalog's first section lists the ingress-nginx annotations.
   const nginxKeys = catalog
     .slice(0, 1)
     .flatMap(({ prefixes: [prefix], rows }) =>
@@ -31,6 +32,7 @@ test("the checks detect each kind of interference with another user's applicatio
   await loadLazyModules();
   const plan: Plan = { setup: { isTenantOlder: false }, operations: [{ type: "backup" }] };
   const { value } = await simulatePlan(1, plan, async ({ admin, node }) => {
+    // `owner` identifies the other user's application. Interfere with it on purpose, so that the checks fail.
     const patch = (kind: string, body: object) =>
       admin.json("PATCH", `${collectionPath(owner.namespace, kind)}/${owner.name}`, body);
     await patch("Ingress", { spec: { tls: null } });

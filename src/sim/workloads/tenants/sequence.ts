@@ -168,8 +168,8 @@ class Sequence {
         isSaved ||= Buffer.from(await disk.readFile(`${backupDirectory}/${repository}/snapshots/${id}`)).includes(data);
     if (!isSaved) this.#violations.report("backup-not-saved", `the owner's volume was not saved (exit code ${code})`);
     const archive = names.find((name) => !namesBefore.includes(name) && /\.tar\b/.test(name));
-    // Remember the backup even if the command failed, unless it was killed (exit code 137). A tenant's backup hook can
-    // make the command fail, and the owner's data must still be restorable.
+    // Use the backup even if the command failed: a tenant's backup hook can cause that, and the owner's data must still
+    // be restorable. Ignore the backup only if the command timed out and was killed (exit code 137).
     if (code !== 137 && archive !== undefined) this.#backup = { path: `${backupDirectory}/${archive}`, data };
   }
 

@@ -9,8 +9,8 @@ import { excludedDirectory, foreignData, noData, stateFile, stateText, type Vers
 import type { Violations } from "./violations.ts";
 
 /**
- * How long a failed node's pods may keep writing after the node's last lease renewal. A failover may lose these writes
- * in addition to `maxLoss`, the volume's configured limit on lost writes.
+ * How long a failed node's pods may keep writing after the node's last lease renewal. A failover may therefore lose the
+ * writes of this period plus those of `maxLossSeconds`, the volume's configured limit.
  */
 const leaseMs = 15_000;
 /** A file in a directory that is excluded from backups. */
@@ -28,7 +28,7 @@ export interface Change {
 
 export class App {
   readonly history = new History();
-  /** The node of the process that was seen last. */
+  /** The node on which `observe` last found a running process. */
   node: string | undefined;
   /** How often the application's data has been replaced with another version. */
   replacementCount = 0;
@@ -38,7 +38,7 @@ export class App {
   readonly #setup: Setup;
   readonly #violations: Violations;
   readonly #seenProcessIds = new Set<string>();
-  /** Commands that are running, or that failed and may still take effect. */
+  /** The changes of commands that are running, or that failed and may still take effect. */
   #changes: Change[] = [];
   /**
    * A change whose command has succeeded, but whose data no process has seen yet. The next process must see that data.
@@ -145,8 +145,9 @@ export class App {
   }
 
   /**
-   * Whether a failover may result in `version`. A new volume's replica starts empty, so a failover may even result in
-   * no data. That is allowed only if the fault came within `maxLoss` of the first write.
+   * Whether a failover can explain why a process finds `version`. A process may even find no data, because the replica
+   * of a new volume starts empty. Finding no data is allowed only if the fault came within `maxLossSeconds` of the
+   * first write.
    */
   #mayFailOverTo(version: Version): boolean {
     if (this.#faultAtMs === undefined) return false;

@@ -51,8 +51,8 @@ export async function turnScheduleOff({ user, backups }: Model): Promise<void> {
 }
 
 /**
- * Moves the wall clock ahead by `days`, repeated `times` times. After each jump, the schedule takes a single backup to
- * catch up.
+ * Makes the wall clock jump ahead `times` times, by `days` days each. After each jump, the schedule takes a single
+ * backup to catch up.
  */
 export async function passDays(model: Model, { days, times }: OperationOf<"days">): Promise<void> {
   const { cluster, app, violations } = model;
@@ -77,15 +77,16 @@ export async function restore(model: Model, { pick, only, interrupt }: Operation
   const { cluster, backups, app, violations, setup, faults, isInstalled } = model;
   // If the application was deleted, choose only among complete backups.
   const choices = backups.all.filter((each) => (isInstalled ? each.exists : backups.isComplete(each)));
-  // A numeric `pick` counts back from the newest backup. "directory" restores the newest backup by passing only its
-  // directory.
+  // `pick` selects the backup. A number counts back from the newest one. The value "directory" selects the newest one,
+  // and makes the command name the backup directory instead of the file.
   const backup = choices.at(pick === "directory" ? -1 : -1 - (pick % choices.length));
   if (backup === undefined || (!isInstalled && !model.isHealthy)) return;
   const isComplete = backups.isComplete(backup);
   // If the backup is incomplete, the restore may take the missing data from an earlier backup.
   const possibleBackups = isComplete ? [backup] : backups.all.filter(({ timeMs }) => timeMs <= backup.timeMs);
   const change = app.allowVersions(possibleBackups.flatMap(({ versions }) => versions));
-  // The last backup of a deleted volume is pinned, so that it is not pruned. That ends once the volume is restored.
+  // Retention must keep the last backup of a deleted volume, so the model pins that backup. Unpin it now, because the
+  // restore may bring the volume back.
   backups.unpin(change.versions);
   const isNewest = backup === backups.all.findLast(({ exists }) => exists);
   const source = pick === "directory" && isNewest ? cluster.destination : backup.path;

@@ -1,6 +1,7 @@
 /**
- * Models the backup destination in the randomized volume tests: what each backup reportedly contains, and which backups
- * must still exist. The test application numbers its writes, and a version is its data after one of those writes.
+ * Models the backup destination in the randomized volume tests. The model tracks what Wherry reports each backup to
+ * contain, and which backups must still exist. The test application numbers its writes. "Version N" means the
+ * application's data after write N.
  */
 import type { App } from "./app.ts";
 import type { VolumeTestCluster } from "./cluster.ts";
@@ -93,8 +94,9 @@ export class Backups {
   }
 
   /**
-   * Unpins the backups that descend from the same first write as one of `versions`. Call this when deleted volumes may
-   * have been restored. A restored volume is backed up again, so its old backup may expire.
+   * Unpins the backups of the volumes that `versions` belong to. Two versions belong to the same volumes if they have
+   * the same root in the write history. Call this when deleted volumes may have been restored. Restored volumes get new
+   * backups, so their old backup may expire.
    */
   unpin(versions: readonly Version[]): void {
     const { history } = this.#deps.app;
@@ -203,8 +205,9 @@ export class Backups {
     const isFromCurrentSchedule = ({ scheduleNumber }: Backup) =>
       policy !== undefined && scheduleNumber === this.#scheduleNumber;
     const scheduledBackups = this.all.filter(isFromCurrentSchedule);
-    // Backups taken after the application was deleted are empty, but still count toward the retention limits. Older
-    // backups therefore keep expiring. The documentation promises to keep only the last good backup of a deleted item.
+    // After the application is deleted, the schedule takes empty backups. They count toward the retention limits, and
+    // so push out older backups. This is allowed, because the documentation promises to keep only the last good backup
+    // of a deleted item.
     const lastWithApp = scheduledBackups.findLastIndex(({ versions }) =>
       versions.some((version) => version !== noData),
     );

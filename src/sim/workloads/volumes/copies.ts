@@ -1,7 +1,9 @@
 /**
  * Models the nodes' disks in the randomized volume tests: which data must still exist, the snapshots, and the age of
- * replicas. The holder is the node with a volume's primary copy, and the standby is the node with its replica. The test
- * application numbers its writes, and a version is its data after one of those writes.
+ * replicas. Terms:
+ * - holder: the node with a volume's primary copy.
+ * - standby: the node with the volume's replica.
+ * - version: the test application numbers its writes, and version N is its data after write N.
  */
 import type { App } from "./app.ts";
 import type { StoredCopy, VolumeTestCluster } from "./cluster.ts";
@@ -185,14 +187,15 @@ export class Copies {
     }
   }
 
-  /** Checks that `copy` has every write up to `completeUntilMs`, as `command` reported. */
+  /** Checks the claim made by `command` that `copy` has every write up to `completeUntilMs`. */
   async #checkAge(command: string, copy: ReportedCopy, completeUntilMs: number) {
     const { app, violations } = this.#dependencies;
     const stored = (await this.storedCopies()).filter(({ path }) => path.includes(copy.name));
     const onNode = stored.filter(({ node }) => node === copy.node);
     const versions = versionsOf(copy.volume, onNode);
-    // If a standby has just been promoted to holder, the copy may match the new holder's data, so accept that version
-    // too. `app.history` does not record a promotion until a pod starts on the new holder.
+    // Also accept the version on the holder's disk if the holder has just been promoted from standby. That version may
+    // be missing from `app.versionsSince`, because the model learns of a promotion only when a pod starts on the new
+    // holder.
     const promoted = stored.filter(
       ({ node, path }) => node === copy.holder && node !== app.node && path.includes(`/volumes/${copy.name}/data/`),
     );

@@ -1,7 +1,7 @@
 /**
- * The state of one randomized volume test, the checks that follow each step, and shared functions for waiting. The
- * holder is the node with a volume's primary copy, and the standby is the node with its replica. A hold is unrelated:
- * it is a lock that keeps pods off a volume during a move or restore.
+ * The state of one randomized volume test, the checks that follow each step, and shared functions for waiting.
+ * - The "holder" is the node with a volume's primary copy, and the "standby" is the node with its replica.
+ * - A "hold" is a lock that keeps pods off a volume during a move or restore. It has nothing to do with the holder.
  */
 import type { CommandResult } from "../../command_line.ts";
 import { App } from "./app.ts";

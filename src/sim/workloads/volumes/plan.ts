@@ -1,6 +1,6 @@
 /**
- * Generates a randomized volume test from a seed: a workload and a sequence of operations. The result is plain data, so
- * it can be printed and shortened.
+ * Generates a randomized volume test from a seed: a workload and a sequence of operations. The plan is plain data, so a
+ * failing plan can be printed and reduced to fewer operations.
  */
 import { SeededRandom } from "../../random.ts";
 import type { DestinationState, DumpState, Outage } from "./cluster.ts";
@@ -45,9 +45,9 @@ export interface RetentionFlags {
 type Interruptible = { readonly interrupt?: Interruption };
 
 /**
- * One step of a test. `pick` selects a backup, deletion or snapshot, counting back from the newest. A restore with
- * `pick: "directory"` is given the backup directory instead of a file. An operation is skipped if it is impossible in
- * the current state.
+ * One step of a test. It is skipped if it is impossible in the current state. `pick` is the index of the backup,
+ * deletion or snapshot to use, where 0 is the newest. With `pick: "directory"`, the restore command gets the backup
+ * directory and chooses a file itself.
  */
 export type Operation =
   | { readonly type: "write" }
@@ -106,8 +106,8 @@ const simulatedOnly: readonly Operation["type"][] = [
 ];
 
 /**
- * Generates the plan for a seed. Each seed uses a random subset of the operation generators, so that particular
- * combinations occur often ("swarm testing").
+ * Generates the plan for a seed. Each seed uses only a random subset of the operation generators ("swarm testing").
+ * With fewer kinds of operation in a plan, sequences that would otherwise be rare become likely.
  */
 export function generatePlan(seed: number, limits: PlanLimits = {}): Plan {
   const random = new SeededRandom(seed ^ 0x766f6c);

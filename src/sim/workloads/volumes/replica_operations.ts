@@ -1,6 +1,7 @@
 /**
- * The operations of the randomized volume tests that use snapshots or move the application to another node. The holder
- * is the node with a volume's primary copy, and the standby is the node with its replica.
+ * Operations for the randomized volume tests. These operations use snapshots, or move the application to another node.
+ * The holder is the node with a volume's primary copy, and the standby is the node with its replica. A version
+ * identifies one write of the application's data.
  */
 import type { Model } from "./model.ts";
 import type { Operation } from "./plan.ts";
@@ -65,8 +66,8 @@ export async function promote(model: Model): Promise<void> {
     const completeUntilMs = startedMs - (Number(minutes ?? 0) * 60 + Number(seconds) + 2) * 1000;
     const [previousVersion = noData, promotedVersion = previousVersion] = app.history.versionsSince(startedMs);
     const recentVersions = app.history.versionsSince(completeUntilMs);
-    // If the printed age is correct, `recentVersions` lists the promoted version twice: once from before the outage,
-    // and once from the promotion itself.
+    // If the printed age is correct, the application still had the promoted version at `reportedCopyTimeMs` or later.
+    // That version then appears twice in the list: once from before the outage, and once from the promotion.
     const isOlderThanReported =
       promotedVersion < previousVersion && recentVersions.filter((version) => version === promotedVersion).length < 2;
     if (isOlderThanReported)

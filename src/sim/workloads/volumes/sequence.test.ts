@@ -53,7 +53,10 @@ function editOutput(command: RegExp, pattern: RegExp, replacement: string): Sabo
   });
 }
 
-/** Deletes the oldest backup once there are two. The trigger is `get configmap`, which polls the backup schedule. */
+/**
+ * Deletes the oldest backup if there are at least two. It hooks into `get configmap`, because the simulation runs that
+ * command to poll the backup schedule.
+ */
 const loseOldestArchive = onCommand(/^get configmap/, async (run, cluster) => {
   const [oldest, next] = (await cluster.destinationFiles()).filter((name) => name.endsWith(".age"));
   if (next !== undefined) await cluster.servers[0]?.hostDisk.remove(`${cluster.destination}/${oldest}`);
@@ -68,7 +71,10 @@ const neverFreeze: Sabotage = ({ servers }) => {
   }
 };
 
-/** Makes all container starts fail. The trigger is `get namespace default`, which runs after a node restarts. */
+/**
+ * Makes all container starts fail after a node restart. It hooks into `get namespace default`, because the simulation
+ * runs that command after it restarts a node.
+ */
 const failContainerStarts = onCommand(/^get namespace default/, (run, { servers }) => {
   for (const { docker } of servers) docker.setFailureRate("start", 1);
   return run();

@@ -58,7 +58,8 @@ async function perform(model: Model, operation: Operation): Promise<unknown> {
     case "days":
       return passDays(model, operation);
     case "delete":
-      // Forget the saved disk, because it is unrelated to the volumes that are created after the deletion.
+      // Discard the disk copy that an earlier "copy-disk" step saved. That copy will not contain the volumes that are
+      // created after this deletion.
       model.olderDisk = undefined;
       return deleteAppAndCheckTrash(model, operation);
     case "recreate":
@@ -108,7 +109,8 @@ async function perform(model: Model, operation: Operation): Promise<unknown> {
       await model.copies.allowTrashLossOn(model.nodeOf(operation.node));
       return faults.setFullPool(model.nodeOf(operation.node));
     case "taint":
-      // Taint a node only while the application is running. Otherwise the application could be moving to that node.
+      // Taint a node only while the application is running, which `app.observe()` reports. An application that is not
+      // running may be in the middle of a move to that node.
       return model.isHealthy && (await app.observe()) && faults.setTaintedNode(model.nodeOf(operation.node));
     case "recover":
       return model.recover();

@@ -28,6 +28,7 @@ export async function uninstallApp(model: Model, scope: OperationOf<"delete">["s
 
 export async function deleteAppAndCheckTrash(model: Model, { scope }: OperationOf<"delete">): Promise<void> {
   const { app, copies, backups, violations } = model;
+  // Continue only if the application is running. If it is not, or the cluster is unhealthy, try to recover first.
   if (!model.isInstalled || !((model.isHealthy && (await app.observe())) || (await model.recover()))) return;
   const startedMs = model.cluster.nowMs();
   await uninstallApp(model, scope);

@@ -125,9 +125,7 @@ export class User {
     return (await this.#json(`volume snapshot list ${claim} -n ${namespace}`, outputSchemas.snapshots))?.snapshots;
   }
 
-  /**
-   * Returns when the most recently finished scheduled backup started, even if it failed. Returns 0 if there is none.
-   */
+  /** Returns the start time of the last scheduled backup that succeeded or failed, or 0 if there is none. */
   async lastAttemptMs(): Promise<number> {
     const state = (await this.#json("get configmap wherry-backup -n kube-system", outputSchemas.schedule))?.data;
     return Date.parse(state?.tried ?? state?.last ?? "") || 0;

@@ -48,7 +48,7 @@ export interface EtcdClientOptions {
 
 const initialBackoffMs = 20;
 const maxBackoffMs = 500;
-/** The timeout of one attempt of a repeatable request, after which the client tries another etcd member. */
+/** The timeout of one attempt of an idempotent request, after which the client tries another etcd member. */
 const maxAttemptMs = 3000;
 /** The minimum interval between switches to another member. */
 const minSwitchIntervalMs = 1000;
@@ -73,7 +73,7 @@ export class EtcdClient {
   }
 
   /**
-   * Calls an etcd method. Retries until the deadline if the request is repeatable, or if etcd certainly did not apply
+   * Calls an etcd method. Retries until the deadline if the request is idempotent, or if etcd certainly did not apply
    * it. After an Unavailable error, the outcome is unknown.
    */
   async call<Input, Response extends { readonly header: Header | undefined }>(
@@ -180,8 +180,8 @@ export class EtcdClient {
 const safeRequestBytes = 256 * 1024;
 
 /**
- * Converts a "too large" error to gRPC's Unknown code if the request was small. Such an error must refer to the
- * response, so etcd may have applied the request. Other errors are returned unchanged.
+ * Handles a "too large" error for a small request. In that case, it was the response that was too large, so etcd may
+ * have applied the request. The error is therefore given gRPC's Unknown code. Other errors are returned unchanged.
  */
 function asUnknownOutcome(error: unknown, requestBytes: number): unknown {
   if (!(error instanceof GrpcError) || error.code !== grpcCodes.resourceExhausted) return error;

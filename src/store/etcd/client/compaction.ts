@@ -13,9 +13,9 @@ export interface EtcdCompactionOptions {
 }
 
 /**
- * The key that Kubernetes API servers use to coordinate compaction. The key's etcd version counts the compaction
- * rounds, and its value is the last compacted revision. Wherry uses the same key, so that Wherry and a kube-apiserver
- * on the same etcd do not compact history that the other still needs.
+ * The key that Kubernetes API servers use to coordinate compaction. Each compaction round writes the compacted revision
+ * to this key, so the key's `version` (its write count) is the number of rounds so far. Wherry uses the same key, so
+ * that it can share an etcd with a kube-apiserver without either one compacting history that the other still needs.
  */
 const compactionKey = utf8Bytes("compact_rev_key");
 
@@ -27,7 +27,10 @@ const compactionKey = utf8Bytes("compact_rev_key");
 export class EtcdCompaction {
   readonly #options: EtcdCompactionOptions;
   #timer: Timer | undefined;
-  /** The round count and etcd's revision at the previous round. Undefined if this leader has not read them yet. */
+  /**
+   * The number of rounds and etcd's revision, as seen in the previous round. Undefined until this server has read them
+   * as the leader.
+   */
   #lastRound: { readonly rounds: number; readonly revision: number } | undefined;
 
   constructor(options: EtcdCompactionOptions) {

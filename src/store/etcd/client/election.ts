@@ -161,8 +161,8 @@ class HeldLease {
   }
 
   /**
-   * Extends the deadline after a renewal. The TTL is counted from the time the request was sent. etcd starts counting
-   * later, so the lease cannot expire before this deadline.
+   * Postpones the step-down deadline after the lease was granted or renewed. This server counts the TTL from when it
+   * sent the request, and etcd counts from when the request arrived. So the lease cannot expire before the deadline.
    */
   #extendDeadline(requestedAtMs: number): void {
     const { clock, ttlSeconds } = this.#options;

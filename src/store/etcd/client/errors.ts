@@ -24,7 +24,7 @@ const errorsByText: readonly (readonly [GrpcCode, string, StoreErrorCode])[] = [
   [grpcCodes.outOfRange, "too large lease TTL", "InvalidArgument"],
   [grpcCodes.resourceExhausted, "database space exceeded", "NoSpace"],
   [grpcCodes.resourceExhausted, "message larger than max", "TooLarge"],
-  // Part of the "message too large" error of Wherry's own etcd server (grpc/message_reader.ts).
+  // Wherry's own etcd server words its error for an oversized message differently (grpc/message_reader.ts).
   [grpcCodes.resourceExhausted, "are allowed", "TooLarge"],
   [grpcCodes.invalidArgument, "request is too large", "TooLarge"],
   [grpcCodes.invalidArgument, "key not found", "KeyNotFound"],

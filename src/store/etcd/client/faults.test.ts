@@ -97,7 +97,6 @@ function recordWatch(store: Store, startRevision: number) {
       ended: (reason) => reasons.push(reason),
     },
   );
-  // `reasons` holds the error that ended the watch, if any.
   return { batches, reasons, watch };
 }
 

@@ -68,7 +68,10 @@ function operationMessage(operation: Operation): kv.RequestOpInput {
   }
 }
 
-/** Converts a transaction to etcd's message. Ignores `request.term`, which the caller must enforce. */
+/**
+ * Converts a transaction to etcd's message. The message has no field for `request.term` (the required leader term), so
+ * the caller must enforce it.
+ */
 export function txnMessage(request: TxnRequest): kv.TxnRequestInput {
   return {
     compare: request.compare.map(compareMessage),

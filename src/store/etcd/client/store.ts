@@ -114,7 +114,8 @@ class EtcdStore implements Store {
       log,
       onHeader: (header) => client.recordHeader(header),
       switchMember: () => client.switchMember(),
-      // The fence key is a marker. When a watch receives its event, the watch has received all earlier events too.
+      // Writes a marker key (the "fence") to track the progress of watches. Events arrive in order, so a watch that has
+      // seen this write has also seen all earlier writes.
       writeFence: async () => {
         const put = { key: utf8Bytes(internalKeys.fence) };
         const { header } = await client.call(methods.put, put, { operation: "write the fence key", repeatable: true });
@@ -171,8 +172,8 @@ class EtcdStore implements Store {
 
   async txn(request: TxnRequest): Promise<TxnResponse> {
     const { term } = request;
-    // Reject term 0 here, because `guardedByTerm` could accept it. That guard compares the term with the election key's
-    // create revision, which etcd reports as 0 while there is no leader.
+    // Reject term 0 here, because it would pass `guardedByTerm` while there is no leader. The guard compares the term
+    // with the election key's create revision, and etcd uses 0 for a key that does not exist.
     if (term !== undefined && term <= 0) throw staleTermError(term);
     const message = txnMessage(term === undefined ? request : guardedByTerm(request, term));
     const options = { operation: "execute a transaction", repeatable: isReadOnly(request) };

@@ -21,7 +21,8 @@ export interface WatchesOptions {
   /** Switches to another member, because the current one has lost quorum. */
   readonly switchMember: () => void;
   /**
-   * Writes the fence key, a marker used to report watch progress (see `EtcdWatches`), and returns the write's revision.
+   * Writes the fence key and returns the write's revision. The fence key is a marker for detecting a watch's progress
+   * (see `EtcdWatches`).
    */
   readonly writeFence: () => Promise<number>;
 }
@@ -44,8 +45,8 @@ interface Watcher {
   /** Whether progress was requested and the fence key has not been written yet. */
   wantsProgress: boolean;
   /**
-   * The revision of the fence write, or Infinity if none is awaited. Progress is reported once `nextRevision` exceeds
-   * this revision.
+   * The revision of the fence write that this watch is waiting for, or Infinity if it is not waiting. Progress is
+   * reported once `nextRevision` exceeds this revision.
    */
   fenceRevision: number;
   isEnded: boolean;
@@ -63,10 +64,10 @@ const maxBackoffMs = 1000;
  * Listeners are called immediately, so only an incomplete revision is ever buffered, and the stream's flow control
  * provides backpressure.
  *
- * Progress is not requested with WatchProgressRequest. Before etcd 3.4.25 and 3.5.8, its response can overtake events
- * (etcd #15220), and later versions omit it for a watch that has had no events (#17507). Instead, the client writes a
- * marker key (the fence) and widens the watch to include that key. Events arrive in revision order in every etcd
- * version, so once the fence's event arrives, all earlier events have arrived too.
+ * Progress is not requested with WatchProgressRequest. Before etcd 3.4.25 and 3.5.8, the response to that request can
+ * overtake events (etcd #15220). Later versions send no response for a watch that has had no events (#17507). Instead,
+ * the client writes a marker key (the fence) and widens the watch to include that key. Events arrive in revision order
+ * in every etcd version, so once the fence's event arrives, all earlier events have arrived too.
  */
 export class EtcdWatches {
   readonly #options: WatchesOptions;

@@ -93,8 +93,8 @@ async function acquire(
   const prefix = prefixOf(name);
   const key = Buffer.concat([prefix.key, Buffer.from(lease.toString(16))]);
   const { ownKv, isHeld } = await enqueue(store, prefix, key, lease, value);
-  // Return now if an earlier call with the same lease already acquired the lock. Otherwise, cancelling this call would
-  // reach the catch block below and release that lock.
+  // An earlier call with the same lease may already hold the lock. In that case, return before the try block, so that
+  // cancelling this call cannot release the earlier call's lock.
   if (isHeld) return ownKv;
   try {
     await waitUntilOldest(store, prefix, ownKv, cancellation.signal);
@@ -157,8 +157,8 @@ function waitUntilDeleted(store: ClusterStore, key: Uint8Array, revision: number
 }
 
 /**
- * Waits for the first change at or after `startRevision` for which `matches` returns true. Also resolves if `signal` is
- * aborted or the history is compacted. Throws if the store stops.
+ * Waits for the first change at or after `startRevision` for which `shouldStopAt` returns true. Also resolves if
+ * `signal` is aborted or the history is compacted. Throws if the store stops.
  */
 function waitForChange(
   store: ClusterStore,

@@ -131,6 +131,7 @@ test("keep-alive and snapshot streams end on their own, and a malformed watch re
     .trim()
     .split("\n")
     .map((line) => Buffer.from(JSON.parse(line).result.blob, "base64"));
+  // etcdctl expects a snapshot's size to be a multiple of 512 bytes, plus a 32-byte hash.
   expect(Buffer.concat(blobs).length % 512).toBe(32);
 });
 

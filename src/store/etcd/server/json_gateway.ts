@@ -28,7 +28,8 @@ export interface JsonGatewayOptions {
 /** The maximum size of a JSON request: etcd's limit after base64 encoding, plus a margin. */
 const maxRequestBytes = 3 * 1024 * 1024;
 /**
- * How much of a rejected request is read and discarded. Closing the connection at once could lose the error response.
+ * After rejecting a request, the server reads and discards up to this many more bytes. If it closed the connection at
+ * once, the client might not receive the error response.
  */
 const maxDiscardedBytes = 32 * 1024 * 1024;
 /** A stream applies backpressure when this many bytes are buffered. */

@@ -46,7 +46,7 @@ export function kvService(store: ClusterStore): Handler[] {
       return { header: headerOf(store, revision), succeeded, responses };
     }),
     unaryHandler(store, methods.compact, async ({ revision }) => {
-      // Revision 0 is always compacted.
+      // Revisions start at 1, so a lower revision is reported as already compacted.
       if (revision < 1) throw etcdError("compacted");
       await store.compact(revision);
       return { header: headerOf(store) };

@@ -12,9 +12,10 @@ import { etcdError } from "../protocol/errors.ts";
 /** A client sets this header to "true" to avoid partitioned members (etcd's `clientv3.WithRequireLeader`). */
 const leaderHeader = "hasleader";
 /**
- * A stream that requires a leader is ended after this many consecutive checks without a leader, as in etcd. etcd also
- * rejects new streams immediately, but this server gives them the same grace period. The reason is that the clients of
- * a killed leader reconnect during the election, and etcd's client would give up its watch if it were rejected.
+ * A stream that requires a leader is ended after this many consecutive checks without a leader, as in etcd. Unlike
+ * etcd, this server does not immediately reject a stream that is opened while there is no leader. When a leader is
+ * killed, its clients reconnect during the election, and etcd's client would abandon its watch if the new stream were
+ * rejected.
  */
 const maxLeaderlessChecks = 3;
 const checkIntervalMs = 1000;

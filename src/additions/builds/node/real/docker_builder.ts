@@ -195,8 +195,8 @@ class DockerBuilder implements Builder {
   }
 
   /**
-   * The builder's daemon. Its socket is reached through /proc, so that no host directory has to be mounted for the
-   * socket.
+   * The connection to the Docker daemon inside the builder. It opens the daemon's socket through /proc/PID/root, so the
+   * socket does not have to be in a directory that is shared with the host.
    */
   get #builderDaemon(): DockerConnection {
     this.#connection ??= new DockerConnection(`unix:///proc/${this.#pid}/root${daemonSocket}`, this.#clock);

@@ -86,8 +86,8 @@ export function changeRequestOf(
   });
   switch (action.verb) {
     case "delete": {
-      // As with kubectl, dependents such as a Job's pods are deleted too. The UID precondition protects a newer object
-      // with the same name.
+      // As with kubectl, dependents such as a Job's pods are deleted too. The UID precondition makes the request fail
+      // if the object was replaced by a new one with the same name.
       const body = { kind: "DeleteOptions", apiVersion: "v1", propagationPolicy: "Background", preconditions: { uid } };
       return { method: "DELETE", path, contentType: "application/json", body };
     }

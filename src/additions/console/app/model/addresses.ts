@@ -39,8 +39,8 @@ function ingressAddresses(ingress: Observed<Ingress>, serviceNames: ReadonlySet<
 }
 
 /**
- * Whether the host has TLS. With the wherry.io/tls annotation, spec.tls is optional. A TLS entry without hosts applies
- * to all hosts.
+ * Whether the Ingress serves the host over TLS. If spec.tls is empty, the wherry.io/tls annotation alone enables TLS.
+ * An entry in spec.tls that lists no hosts applies to all hosts.
  */
 function hasTls(ingress: Observed<Ingress>, host: string): boolean {
   const { tls = [] } = ingress.spec;

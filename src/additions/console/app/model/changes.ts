@@ -77,7 +77,10 @@ function changesFromManagedFields({ kind, metadata }: ManagedObject): ObjectChan
   });
 }
 
-/** The field paths in a managedFields tree. A list entry that the manager created counts as a single field. */
+/**
+ * Returns the field paths in a managedFields tree. If the manager created a list entry, which the key "." indicates,
+ * only the entry's path is returned, and not each field inside it.
+ */
 function fieldsOf(tree: unknown, path: string): string[] {
   const entries = typeof tree === "object" && tree !== null ? Object.entries(tree) : [];
   const children = entries.filter(([key]) => key !== ".");

@@ -14,8 +14,10 @@ export function joinCommand(role: JoinRole, server: string, token: string): stri
 }
 
 /**
- * Returns the URL of a connected server for the join command. The page's origin is preferred if it is such a URL. Any
- * other origin may be a tunnel or an Ingress, and is used only if no server URL is known.
+ * Returns the server URL for the join command. In order of preference, that is:
+ * - The page's origin, if it is the URL of a connected server.
+ * - The HTTPS URL of any connected server.
+ * - The page's origin as a last resort, although it may be a tunnel or an Ingress.
  */
 export function serverUrl(members: Members | undefined, origin: string): string {
   const urls = (members?.members ?? []).flatMap(({ connected, clientUrls = [] }) => (connected ? clientUrls : []));

@@ -35,9 +35,9 @@ export function originOf({ sources, records }: OriginCandidates, app: ObjectId):
 }
 
 /**
- * Returns the name of the manifest set that contains any of the apps. Each set holds the manifests that an earlier
- * deploy saved. Returns undefined if no set or several sets match. A set's `objects` may be malformed, because users
- * can edit it by hand.
+ * Returns the name of the manifest set that contains any of the apps. A manifest set is a named group of manifests that
+ * an earlier deploy saved in a Secret. Returns undefined unless exactly one set matches. A set's `objects` may be
+ * malformed, because users can edit the Secret.
  */
 export function manifestSetNameOf(
   savedSets: readonly { readonly name: string | undefined; readonly objects: unknown }[],

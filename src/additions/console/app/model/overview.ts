@@ -1,6 +1,6 @@
 /**
- * Computes the problems (findings) that the overview page shows. They are the same as in `wherry doctor`, without its
- * checks of the local host. The functions here are pure.
+ * Computes the problems (findings) that the overview page shows. It runs the same checks as `wherry doctor`, except for
+ * the checks of the local host. The functions here are pure.
  */
 import type { ClusterApp, ClusterObjects } from "../../../diagnosis/apps.ts";
 import { closedRouteFindings } from "../../../diagnosis/closed_routes.ts";

@@ -104,8 +104,9 @@ export function changeOf(form: SourceForm, initial: SourceForm): SourceChange {
 }
 
 /**
- * Builds the request that adds a source. The page has a separate input for each variable in the repository's files, and
- * `enteredValues` holds their contents. A non-empty value overrides the same variable in `form.variables`.
+ * Builds the request that adds a source. Variables come from two places. `form.variables` is a text box with NAME=value
+ * lines. `enteredValues` holds the separate input fields that the page shows for the variables that the repository's
+ * files use. If both set a variable, a non-empty value in `enteredValues` wins.
  */
 export function newSourceOf(
   form: SourceForm,

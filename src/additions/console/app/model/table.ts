@@ -38,7 +38,8 @@ export function cellOf(
 ): string {
   if (columnIndex === -1) return metadata.namespace ?? "";
   if (columns[columnIndex]?.name !== "Age") return String(cells[columnIndex] ?? "");
-  // An object may be newer than `nowMs`, which is updated only every few seconds.
+  // `nowMs` is updated only every few seconds, so an object can be newer than `nowMs`. `Math.max` prevents a negative
+  // age.
   return ageOf(metadata.creationTimestamp, Math.max(nowMs, Date.parse(metadata.creationTimestamp ?? "") || 0));
 }
 

@@ -35,10 +35,7 @@ export function ForecastStats({ forecast: { nodes, certificates }, nowMs }: Fore
   );
 }
 
-/**
- * Shows a table of disks with their growth forecast, and a table of certificates with their expiry. `silentNodes` are
- * the nodes that returned no data.
- */
+/** Shows a table of disks with their growth forecast, and a table of certificates with their expiry. */
 export function ForecastTables({ forecast: { nodes, silent: silentNodes, certificates }, nowMs }: ForecastProps) {
   const [shownCertificates, showMoreButton] = useShowMore(
     certificates.toSorted((a, b) => a.notAfterMs - b.notAfterMs),

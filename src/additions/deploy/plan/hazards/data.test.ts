@@ -51,8 +51,11 @@ const recreateClaim: ScenarioStep = (cluster) => {
 
 /**
  * Each case has a title, a sequence of deploys, and the IDs of the hazards (risky changes) expected for the last
- * deploy. "Down" is `compose down`, and the "record" is the stored description of the previous deploy. An "image
- * volume" is the PVC for a VOLUME path in a Dockerfile. `node` is the node on which the deploy command runs.
+ * deploy. The cases use these terms:
+ * - "down" is `compose down`.
+ * - The "record" is the stored description of the previous deploy.
+ * - An "image volume" is the PVC for a VOLUME path in a Dockerfile.
+ * - `node` is the node on which the deploy command runs.
  */
 const cases: HazardTestCase[] = [
   [

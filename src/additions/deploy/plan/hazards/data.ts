@@ -52,8 +52,8 @@ const dropsImageVolume = (before: RecordedService | undefined, next: RecordedSer
   next.imageVolumes?.includes(path) === false && before?.imageVolumes?.includes(path) !== false;
 
 /**
- * Whether a bind mount lacks its local files. Either a PVC replaces the local path, or nothing is mounted (the backing
- * type "none") because the file is too large to copy.
+ * Whether a bind mount will not contain its local files. This happens if a PVC is mounted in place of the local path,
+ * or if a file is too large to copy and so is not mounted at all (the backing type "none").
  */
 function isEmptyBindMount(mount: RecordedMount | undefined): boolean {
   const type = mount?.backing.type;
@@ -82,7 +82,8 @@ function isLost(
     return old.subPath !== mount.subPath || dropsFiles;
   }
 
-  // The PVC of an image's VOLUME path is not lost: the node still mounts it if the image declares the path.
+  // The node mounts the PVC for an image's VOLUME path automatically. So its data is lost only if the image no longer
+  // declares that path.
   if (mount === undefined && !isRenamed && isImageVolumeClaim(old, next.workload))
     return dropsImageVolume(before, next, old.path);
   if (!old.isWritable) return isReadOnlyDataLost(old, mount);
@@ -120,8 +121,9 @@ function isStillMounted(
     if (mount === undefined || isLeftInOldNamespace(old, before, service.next)) return false;
     const alreadyHadMount = !service.isRenamed && service.before?.mounts.some(usesOldBacking);
     if (!alreadyHadMount || !old.isWritable) return true;
-    // A service that already shared the writable data may be just a backup job. Count its mount only if the mount is
-    // writable and the detected rename is doubtful.
+    // This service already mounted the data before the deploy, so it may be only a backup job and not the data's new
+    // owner. Count it only if it can write the data, and if the supposedly renamed service has a different image, which
+    // suggests that the rename was misdetected.
     const isRenameDoubtful = repositoryOf(before) !== repositoryOf(next);
     return mount.isWritable && isRenameDoubtful;
   });
@@ -138,7 +140,8 @@ function lostMountHazard(comparison: Comparison, change: ServiceChange, old: Rec
     isClaimMissing(comparison, isMoved ? { ...change, next: before } : change, old.backing.name)
   )
     return undefined;
-  // Rename detection can be wrong, so no loss is reported for a renamed service if its data is still mounted somewhere.
+  // Renames are only guessed, so avoid false alarms for a renamed service. Report no loss if the service mounts nothing
+  // at this path (unless the old volume was anonymous), or if some service still mounts the old data.
   const holdsData = !["imageVolume", "copy"].includes(old.backing.type);
   if (
     isRenamed &&
@@ -343,8 +346,9 @@ function unusedPvcHazard(
 }
 
 /**
- * Returns a note for each anonymous volume that is reused after `compose down`, because Docker Compose would create a
- * new volume instead. The note mentions only the PVC, because the planner cannot check whether the data still exists.
+ * Returns a note for each anonymous volume that is reused after `compose down`. Users may not expect this, because
+ * Docker Compose would create a new volume. The note does not promise that the data is still there, because the planner
+ * cannot check that.
  */
 export function reusedVolumeNotes({ changes, observed, bundle }: Comparison): string[] {
   return changes.flatMap(({ next, before, isRenamed }) => {

@@ -75,9 +75,11 @@ function emptiedVariableHazards(
   const newValues = variablesOf(container, next.namespace, [...manifestsToApply, ...observed.objects]);
   const interpolated = bundle.services.find(({ name }) => name === next.name)?.variables ?? {};
   const unsetVariables = Object.keys(interpolated).filter((name) => !interpolated[name]);
-  // Find the variables that had a value and are now unset. The record normally lists the variables that were
-  // interpolated. Without that list, there are two signs of a lost value: a variable that has disappeared from the
-  // container, and a value that has become shorter (see `mayBeTruncated`).
+  // Find the variables that had a value in the previous deploy and are now unset. The record normally lists the
+  // variables that had a value (`before.interpolated`). If the record has no such list, infer a loss in two ways:
+  // - `lostVariables`: the variable has disappeared from the container.
+  // - `mayBeTruncated`: the variable may have been part of another value, so check below for values that became
+  //   shorter.
   const lostVariables = unsetVariables.filter(
     (name) => before.interpolated?.includes(name) ?? (before.variables.includes(name) && !newValues.has(name)),
   );
@@ -106,8 +108,8 @@ function emptiedVariableHazards(
       value?.includes(generated) && currentValues?.get(key) && !currentValues.get(key)?.includes(generated);
     return (wasSet || coolifyGeneratorOf(name) !== undefined) && [...newValues].some(isReplaced) ? [name] : [];
   });
-  // Without a record, it is unknown which variables came from an env_file. Assume that any variable that is read from a
-  // Secret did, unless it holds a command argument.
+  // If the previous deploy stored no record, guess which variables came from an env_file. Count every variable that is
+  // read from a Secret, except those that Wherry generated to hide a credential in a command argument.
   const mayBeFromFile = (name: string) =>
     keyReferenceOf(envEntryOf(oldContainer, name)) !== undefined && !holdsSecretArgument(name);
   const previousEnvFileVariables =
@@ -139,7 +141,8 @@ function emptiedVariableHazards(
         `Set ${name} again`,
       ),
     ),
-    // Report a missing variable only once, even if it is substituted into several values.
+    // If `lostVariables` already reports a variable, skip the interpolated values. They probably changed because of
+    // that variable, so reporting them would repeat the same problem.
     ...emptiedVariables
       .filter((name) => lostVariables.length === 0 || keyReferenceOf(envEntryOf(container, name)) === undefined)
       .map((name) =>

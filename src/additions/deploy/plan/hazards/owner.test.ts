@@ -25,8 +25,8 @@ const namespaceFromSource = (name: string) => ({
 
 /**
  * Each case has a title, a sequence of deploys, and the IDs of the hazards (risky changes) expected for the last
- * deploy. A "source" is a Git repository that Wherry
- * deploys from, and the "record" is the stored description of a deployment.
+ * deploy. In the titles, a "source" is a Git repository that Wherry deploys from. "Without a record" means that
+ * Wherry's stored description of the earlier deployment has been deleted.
  */
 const cases: HazardTestCase[] = [
   [

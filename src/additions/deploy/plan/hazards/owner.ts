@@ -1,7 +1,9 @@
 /**
  * Detects objects that a deploy would take over from another deployment, and reports them as hazards that the user must
- * confirm. "Owner" here means the user or Git source that deploys an object, not an ownerReference. A deployment's
- * "record" lists the objects that it applied.
+ * confirm. Terms:
+ * - A "deployment" is a deployed Compose project or set of manifests, not a Kubernetes Deployment.
+ * - Its "owner" is the user or Git source that deploys it, not an ownerReference.
+ * - Its "record" lists the objects that it applied.
  */
 import { kindSlashName } from "../../../../client/rest/object.ts";
 import { goJson } from "../../../../lib/json/go_json.ts";
@@ -68,8 +70,9 @@ function deploymentTakeoverHazard(comparison: Comparison): Hazard | undefined {
 }
 
 /**
- * Returns the other deployments whose records list the object. Each takeover increases the object's `takeovers` count,
- * so the deployment with the highest count is the current owner.
+ * Returns the other deployments whose records list the object. Each record stores a `takeovers` count for the object. A
+ * deployment that takes the object over stores a higher count, so the object belongs to the deployment with the highest
+ * count.
  */
 function competingDeployments(
   { otherRecords }: ClusterSnapshot,
@@ -83,8 +86,8 @@ function competingDeployments(
 }
 
 /**
- * Returns the other deployment that would lose the object, if any. Deployments that already share the object may
- * continue to share it.
+ * Returns the deployment from which this deploy would take the object, if any. It is not a takeover if both deployments
+ * already share the object.
  */
 export function displacedDeployment(comparison: Comparison, manifest: Manifest, live: LiveObject) {
   const { observed } = comparison;

@@ -107,8 +107,8 @@ function networkPolicyHazards(comparison: Comparison, deleted: readonly LiveObje
       return old === undefined ? [] : [[old, manifest] as const];
     }),
   ];
-  // Losing an egress restriction is intended if the service joins another Compose network or another service's pod.
-  // Both changes are detected by a new label on the pod.
+  // A Compose service is expected to lose its egress restriction if it joins another network or another service's pod,
+  // so that is not a hazard. Either change adds a label to the pod template, so look for a new label.
   const joinsNetwork = (old: LiveObject, next: LiveObject) =>
     bundle.project !== undefined &&
     Object.keys(podTemplateOf(next.object)?.labels ?? {}).some(

@@ -46,8 +46,10 @@ const withHostDirectory = (name: string, path: string) => ({ ...withVolume(name,
 
 /**
  * Each case has a title, a sequence of deploys, and the IDs of the hazards (risky changes) expected for the last
- * deploy. An "orphan" was removed from the files but still runs, "down" is `compose down`, and the "record" is the
- * stored description of the previous deploy.
+ * deploy. For example, "writer:pg:db" means that pg would use the same data or port as db. Terms in the titles:
+ * - An "orphan" is a service that was removed from the Compose file but still runs.
+ * - "down" is `compose down`.
+ * - The "record" is the stored description of the previous deploy.
  */
 const cases: HazardTestCase[] = [
   [

@@ -96,8 +96,9 @@ interface Conflict {
  */
 function conflicts(comparison: Comparison, { superseded, orphans }: Leftovers): Conflict[] {
   const { observed, bundle, manifestsToApply, liveOf } = comparison;
-  // For plain manifests, treat a stopped orphan as running, because the web console's Start button would resume it. A
-  // Compose project does not need this: `replacedOrphans` in ../run_state.ts keeps such an orphan stopped.
+  // If the app consists of plain manifests, count a stopped orphan as running, because starting the app in the web
+  // console would start the orphan too. Starting a Compose project leaves a replaced orphan stopped (see
+  // `replacedOrphans` in ../run_state.ts).
   const willResume = (one: LiveObject) =>
     bundle.project === undefined &&
     orphans.includes(one) &&
@@ -149,8 +150,8 @@ function isShareable({ observed, changes }: Comparison, manifest: Manifest, { ba
 }
 
 /**
- * Whether the workload already shared this data with a different app before `compose down`. If so, it may share the
- * data again.
+ * Whether the workload already wrote to this data before `compose down`, and `other` is a different app (it runs a
+ * different image). The two are then assumed to share the data on purpose.
  */
 function wasShared({ changes }: Comparison, manifest: Manifest, other: LiveObject, mount: RecordedMount | undefined) {
   const key = mount && dataKey(mount.backing, manifest.namespace);

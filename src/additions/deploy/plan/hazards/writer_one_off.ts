@@ -18,10 +18,11 @@ import type { LiveObject } from "../plan.ts";
 import { writableVolumeKeys } from "../usage.ts";
 
 /**
- * Whether the one-off pod runs the same process as the service. There are two ways to match:
- * - The pod has `oneOffCopyLabel`, which means that it was started with the service's own command. This works even if
- *   that command was edited later.
- * - The pod has the same command, and the same container name or image. This works even if the service was renamed.
+ * Whether the one-off pod runs the same process as the service's workload. Either of these conditions is enough:
+ * - The container names match, and the pod has `oneOffCopyLabel`, which marks a pod that was started with the service's
+ *   own command. This finds the pod even if the service's command has changed since.
+ * - The commands match, and so do the container names or the images. This finds the pod even if the service was
+ *   renamed.
  */
 function runsSameProcess(pod: AnyObject, workload: AnyObject): boolean {
   const [podContainer] = containersOf(pod);

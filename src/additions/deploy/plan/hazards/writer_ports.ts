@@ -14,10 +14,10 @@ import { selects } from "../usage.ts";
 import { type Handover, orphanRemedy } from "./writer.ts";
 
 /**
- * Returns the objects to delete to free the needed ports, and a hazard (a risky change that the user must confirm) for
- * each port that is still in use. If the user confirms the hazard, the object that holds the port is deleted.
- * `leftovers` are the live objects that are no longer in the files, and `pruned` lists the leftovers that this deploy
- * prunes.
+ * Plans how to free the ports that this deploy needs. Returns the objects to delete first, and a hazard (a risky change
+ * that the user must confirm) for each port that is still in use. If the user confirms a hazard, the object that holds
+ * the port is deleted too. `leftovers` are the live objects that are no longer in the files. `pruned` lists those that
+ * this deploy deletes anyway.
  */
 export function portHandover(comparison: Comparison, leftovers: Leftovers, pruned: readonly LiveObject[]): Handover {
   const { observed, bundle, manifestsToApply, options } = comparison;

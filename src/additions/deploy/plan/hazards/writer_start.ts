@@ -1,6 +1,7 @@
 /**
- * Checks whether it is safe to start a stopped service. While it was stopped, a renamed copy or a copy in another
- * project may have started to use its data. Both would then write to that data.
+ * Checks whether it is safe to start a stopped Compose service. In the meantime, the same service may have been
+ * deployed under a new name or in another project, with the same data. Starting the stopped service would then give
+ * that data two writers.
  */
 import type { RecordedService } from "../../record/record.ts";
 import { overlapsData, servicesOf } from "../../record/services.ts";
@@ -37,7 +38,8 @@ export function hazardsOfStarting({ record, objects }: ClusterSnapshot, starting
   return starting.flatMap((workload) =>
     runningOrStarting.flatMap((other) => {
       const isSameProject = other.namespace === workload.namespace && projectOf(other) === projectOf(workload);
-      // Within a project, services may share data. Only a removed service and a current service can conflict.
+      // Services of one project may share data on purpose. They conflict only if exactly one of the two was removed
+      // from the Compose files, because the other may be the same service under a new name.
       if (isSameProject && isRemovedFromFiles(other) === isRemovedFromFiles(workload)) return [];
       // If both workloads are about to start, report the conflict only once.
       if (startingKeys.includes(targetKey(other)) && isRemovedFromFiles(other)) return [];

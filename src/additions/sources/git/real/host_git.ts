@@ -138,7 +138,8 @@ async function withSandbox<T>(
   const connection = await checkedConnection(remote, options);
   const isRoot = process.getuid?.() === 0;
   const temporaryDirectories: string[] = [];
-  // Root owns these directories, so git cannot replace a path that root writes to.
+  // These directories stay owned by root. Otherwise git, which runs as "nobody", could replace a path in them with a
+  // symbolic link before root writes to that path.
   const createTemporaryDirectory = async (parent: string) => {
     const directory = await mkdtemp(join(existsSync(parent) ? parent : tmpdir(), directoryPrefix));
     temporaryDirectories.push(directory);
@@ -159,7 +160,8 @@ async function withSandbox<T>(
     }
     const limits = [`--fsize=${options.maxDownloadBytes ?? maxDownloadBytes}`, `--data=${maxMemoryBytes}`, "--core=0"];
     const user = isRoot ? [`--reuid=${nobodyId}`, `--regid=${nobodyId}`, "--clear-groups"] : [];
-    // A second timeout, in case the server is killed and its own timer never fires.
+    // Wrap git in timeout(1) as a fallback. `run` normally kills git when the time is up, but it cannot if the server
+    // itself has been killed.
     const timeout = ["timeout", "--signal=KILL", `${timeoutMs / 1000 + 10}`];
     const wrapper = [...limits, "--", "setpriv", ...user, "--no-new-privs", "--", ...timeout, "git"];
     const env = { ...environment, PATH: path, GIT_CEILING_DIRECTORIES: join(home, "..") };

@@ -23,8 +23,8 @@ export interface FreezerOptions {
 const guardMarginSeconds = 10;
 const thawAttempts = 3;
 /**
- * How long `wasPausedSince` remembers that a container was paused. The kubelet calls that method to decide whether to
- * retry a failed probe. One hour is enough, because no probe runs that long.
+ * How long `wasPausedSince` remembers that a container was paused. The kubelet retries a failed probe if the container
+ * was paused while the probe ran. No probe runs for an hour, so older pauses do not matter.
  */
 const thawHistoryMs = 3_600_000;
 /**
@@ -152,8 +152,8 @@ export function dockerFreezer({ dockerHost, clock, statePath, thawCommand }: Fre
     async recover() {
       const text = await readFile(statePath, "utf8").catch(() => undefined);
       if (text === undefined) return;
-      // The file is not fsynced, so it may be empty after a power failure. That is safe, because a power failure also
-      // stops the paused containers.
+      // The file is not fsynced, so it may be empty after a power failure. That is safe: no container survives a power
+      // failure, so there is nothing to thaw.
       await thawContainers(dockerHost, text.match(/[0-9a-f]{64}/g) ?? [], clock);
       await rm(statePath, { force: true });
     },

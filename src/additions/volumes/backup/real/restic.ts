@@ -102,8 +102,8 @@ type Invocation = Partial<Pick<ResticCommand, "cwd" | "input" | "signal" | "onIn
 interface SparseFileInfo {
   readonly files: readonly SparseFile[];
   /**
-   * The sparse files that must be restored by streaming `restic dump`. Undefined if this restic version supports
-   * `--sparse`.
+   * The sparse files to restore from the output of `restic dump`, because restic 0.14 has no `restore --sparse`.
+   * Undefined for later versions.
    */
   readonly streamedFiles: readonly StreamedFile[] | undefined;
 }
@@ -115,7 +115,8 @@ function restoreFilter(requestedPath: string | undefined, skipped: readonly stri
   if (requestedPath === undefined) return skipped.map((path) => `--exclude=${escapePattern(path)}`);
   if (!skipped.includes(requestedPath))
     return [`--include=${escapePattern(requestedPath)}`, ...skipped.map((path) => `--include=!${escapePattern(path)}`)];
-  // `requestedPath` itself is skipped, so restore only its parent directories, to get their owners and modes.
+  // `requestedPath` itself is skipped. Its parent directories are still restored, so that they get their original
+  // owners and modes.
   return [
     `--include=${escapePattern(dirname(requestedPath))}`,
     `--include=!${escapePattern(dirname(requestedPath))}/*`,
@@ -228,7 +229,8 @@ class RealResticRepository implements ResticRepository {
   }
 
   async backUpStream(fileName: string, input: AsyncIterable<Uint8Array>, options: BackupOptions) {
-    // Remove stale locks in advance. Other commands retry after a lock error, but a stream cannot be read twice.
+    // Remove stale locks before starting. Unlike other commands, this one cannot be retried after a lock error, because
+    // the input stream can be read only once.
     if (!this.#hasBackedUp) await this.unlock();
     return this.#backUp(["--stdin", `--stdin-filename=${fileName}`], { input }, options);
   }

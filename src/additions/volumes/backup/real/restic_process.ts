@@ -28,8 +28,8 @@ const maxStderrBytes = 16 * 1024;
 const monitorIntervalMs = 500;
 const stallTimeoutMs = 15 * 60_000;
 /**
- * How long restic gets to remove its lock after SIGINT. It is then sent SIGKILL. Wherry does not wait for it to exit,
- * because a process on a hung file system may never do so.
+ * How long restic has after SIGINT to remove its repository lock and exit. After this time, Wherry sends SIGKILL and
+ * stops waiting, because a process on a hung file system may never exit.
  */
 const killAfterMs = 5000;
 const inheritedVariables = /^(PATH|TMPDIR|SSL_CERT_(FILE|DIR)|(HTTPS?|NO)_PROXY|(https?|no)_proxy)$/;
@@ -80,8 +80,8 @@ class ResticProcess {
       RESTIC_PROGRESS_FPS: "1",
       GOMEMLIMIT: String(Math.floor(limitBytes * 0.7)),
     };
-    // Kill restic when Wherry exits. Pods that were paused for the backup resume at that point, so restic would
-    // otherwise read changing files into a snapshot that is tagged as consistent.
+    // Have the kernel kill restic if Wherry exits. Pods that were paused for the backup resume when Wherry exits. If
+    // restic kept running, it would save changing files in a snapshot that is tagged as consistent.
     const argv = ["--pdeathsig", "KILL", "--", executable, ...cacheFlags, ...backend.flags, ...caFlags, ...args];
     const child = spawn("setpriv", argv, { cwd, env, stdio: [input ? "pipe" : "ignore", "pipe", "pipe"] });
     this.#command = command;
@@ -134,8 +134,8 @@ class ResticProcess {
   }
 
   /**
-   * Pipes the input to restic. Standard input is closed only if the input is complete, because restic saves whatever it
-   * has read at end of file.
+   * Pipes the input to restic. If reading the input fails, restic is stopped without closing its standard input.
+   * Otherwise restic would see a normal end of file and save the truncated data.
    */
   async #pipeInput(input: AsyncIterable<Uint8Array>): Promise<void> {
     const { stdin } = this.#child;

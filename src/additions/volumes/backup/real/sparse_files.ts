@@ -71,8 +71,8 @@ export interface StreamedFile {
 }
 
 /**
- * A file is streamed only if its holes add up to at least this size. Each streamed file needs its own restic process.
- * The threshold therefore excludes PostgreSQL WAL segments, because a volume can have hundreds of them.
+ * A file is streamed only if its holes add up to at least this size, because each streamed file needs its own restic
+ * process. The value is high enough to exclude PostgreSQL's 16 MiB WAL segments, of which a volume can have hundreds.
  */
 const minStreamedHoleBytes = 16 * 1024 ** 2;
 

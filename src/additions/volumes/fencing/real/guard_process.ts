@@ -1,6 +1,7 @@
 /**
- * Runs the fencing guard: a separate process that freezes pods whose volume lease has expired. Wherry sends it "orders"
- * (a deadline per pod) and reads its status through files, which guard_script.ts describes.
+ * Runs the fencing guard, a separate process that freezes pods whose volume lease has expired. Wherry and the guard
+ * communicate through files (see guard_script.ts): Wherry writes the "orders", which give each pod's deadline, and the
+ * guard writes its status.
  */
 import { spawn } from "node:child_process";
 import { createHash } from "node:crypto";
@@ -103,8 +104,8 @@ export class GuardProcess implements Guard {
   }
 
   async release(): Promise<void> {
-    // Recover the watchdog's path from the header of the orders file. If the guard has died, the watchdog is still
-    // counting down to a host reset. `#send` then needs the path to start a new guard, which closes the watchdog.
+    // If the guard has died, the watchdog is still counting down to a host reset, and `#send` must start a new guard to
+    // close it. The new guard needs the watchdog's path, so read the path from the header of the orders file.
     this.#watchdogPath ??= this.#readOrders()[0]?.[3];
     try {
       if (existsSync(this.#path("orders"))) await this.#send("exit", []);
@@ -146,8 +147,8 @@ export class GuardProcess implements Guard {
     this.#replaceFile("orders", `${lines.join("\n")}\n`);
     let status = await this.#awaitConfirmation(action, () => this.#pid() !== undefined);
     // If no guard has confirmed the orders, start a new guard. Try a systemd scope first, and fall back to a plain
-    // child process. A plain child gets SIGTERM when Wherry's unit stops, and then freezes the pods before their leases
-    // expire, which is safe.
+    // child process. The fallback is safe, although the child gets SIGTERM when Wherry's unit stops: it then freezes
+    // the pods early, without waiting for their leases to expire.
     for (const inSystemdScope of usesSystemd ? [true, false] : [false]) {
       if (status !== undefined) break;
       const unresponsivePid = this.#pid();

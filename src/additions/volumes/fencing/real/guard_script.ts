@@ -3,7 +3,7 @@
  * guard dies or cannot freeze such a pod, the watchdog is no longer fed and resets the host. The guard is a bash script
  * because bash needs a tenth of the memory of a Bun process.
  *
- * Its only argument is a directory with the following files.
+ * The script's only argument is a directory with the following files.
  *
  * Wherry writes `orders`. The first line is "1 SEQUENCE ACTION WATCHDOG":
  * - 1 is the format's version.
@@ -12,16 +12,17 @@
  * - WATCHDOG is the device's path, or "none".
  *
  * Each further line describes one pod, as "UNTIL POD EPOCHS CGROUP CGROUP":
- * - UNTIL is the host uptime at which to freeze the pod (in hundredths of a second), "kill" or "thaw".
- * - POD and EPOCHS identify the pod and its volumes for a restarted Wherry. The guard ignores them.
+ * - UNTIL is "kill", "thaw", or the host uptime at which to freeze the pod (in hundredths of a second).
+ * - POD and EPOCHS identify the pod and its volumes. Wherry reads them back after a restart, and the guard ignores
+ *   them.
  * - The two CGROUPs are the pod's directory under Docker's cgroupfs driver and under its systemd driver.
  *
  * The guard writes `status`, as "SEQUENCE RESULT". RESULT is one of:
  * - "ok": the orders are in effect.
- * - "pending": a pod is not frozen yet, or the pass over the pods took a second or more. A lease may have expired
- *   unnoticed during such a slow pass, so in both cases the guard does not feed the watchdog, and tries again.
- * - "no-watchdog CAUSE": the watchdog cannot be opened. CAUSE is copied from the file `error`, which Wherry cannot read
- *   reliably because each new attempt empties it.
+ * - "pending": the guard did not feed the watchdog, and will try again. Either a pod is not frozen yet, or checking the
+ *   pods took a second or more, so a lease may have expired unnoticed.
+ * - "no-watchdog CAUSE": the watchdog cannot be opened. The guard copies CAUSE from the file `error`. Wherry cannot
+ *   rely on that file, because each new attempt to open the watchdog empties it.
  *
  * The guard writes its PID to `pid`. It exits if it finds another PID there, because a new guard has then replaced it.
  */

@@ -1,6 +1,6 @@
 /**
- * Finds and configures the host's watchdog device, which reboots the host if the fencing guard process hangs. The guard
- * opens the device itself.
+ * Finds and configures the host's watchdog device for fencing. A separate process, the guard, opens the device and
+ * keeps resetting its timer. If the guard hangs, the watchdog reboots the host.
  */
 import { existsSync } from "node:fs";
 import { readFile, realpath } from "node:fs/promises";
@@ -31,8 +31,8 @@ export async function prepareWatchdog(device: string): Promise<string> {
     throw unusableError("cannot be stopped (nowayout), so an upgrade would reboot");
   if ((((await readAttribute("options")) ?? magicCloseFlag) & magicCloseFlag) === 0)
     throw unusableError("stops if its process dies");
-  // Run wdctl only if the timeout is wrong, because wdctl stops the watchdog as a side effect, and a running guard may
-  // depend on it.
+  // Run wdctl only if the timeout is wrong. It stops the watchdog as a side effect, which would leave a guard that is
+  // already running unprotected.
   if ((await readAttribute("timeout")) !== watchdogSeconds)
     await tryRun("wdctl", "--settimeout", String(watchdogSeconds), path);
   const timeout = await readAttribute("timeout");

@@ -26,16 +26,16 @@ const extractOptions = [
 ];
 
 /**
- * A file that changed within this time before the first pass is always copied again in the second pass. Timestamps are
- * coarse, so such a file could be modified again without getting a new ctime.
+ * If a file changed less than this long before the first pass, the second pass always copies it again. Timestamps are
+ * coarse, so another write to that file might not change its ctime.
  */
 const recentChangeWindowMs = 2000;
 
 /** Returns a digest that changes whenever the entry is modified, replaced or renamed. */
 const versionOf = ({ inode, ctime, path }: Entry) => digestOf(`${inode} ${ctime} ${path}`);
 /**
- * Returns the digest by which `prune` recognizes an entry to keep. For a directory it covers only the path, because the
- * second pass resets the attributes of every directory anyway.
+ * Returns a digest for comparing an entry between the source and the copy. `prune` deletes the entries of the copy that
+ * have no match. A directory is compared only by path, because the second pass resets its attributes anyway.
  */
 const identityOf = (entry: Entry) => digestOf(entry.isDirectory ? entry.path : entry.attributes);
 const bytesOf = (texts: readonly string[]) => Buffer.from(texts.join(""), "latin1");

@@ -1,4 +1,7 @@
-/** Lists a directory tree with find(1), which does not follow symbolic links even while the tree changes. */
+/**
+ * Lists a directory tree. It uses find(1), because find never follows a symbolic link, even if another process changes
+ * the tree during the walk.
+ */
 import { createHash } from "node:crypto";
 import { toolOutput } from "./tool_stream.ts";
 

@@ -109,7 +109,8 @@ export async function receiveStream(directory: string, stream: AsyncIterable<Uin
         isWriting = false;
       }
     } catch (error) {
-      // If a write to btrfs fails, `pipeline` throws that error into this generator. Do not blame the input stream.
+      // If `isWriting` is set, the error is not from the input stream: a write to btrfs failed, and `pipeline` threw
+      // that error into this generator at the `yield`.
       if (isWriting) return;
       firstFailure = { error };
       kill();
@@ -157,7 +158,10 @@ export async function showSubvolume(path: string): Promise<Subvolume> {
   };
 }
 
-/** Lists the subvolumes directly inside a subvolume. Pods choose these names, so use the paths only for display. */
+/**
+ * Lists the subvolumes directly inside a subvolume. Use the returned paths only for display: pods choose the names, so
+ * the paths are untrusted.
+ */
 export async function childSubvolumes(path: string): Promise<string[]> {
   const lines = (await btrfs("subvolume", "list", "-o", path)).matchAll(/^ID \d+ gen \d+ top level \d+ path (.*)$/gm);
   return [...lines].map(([, child = ""]) => child);

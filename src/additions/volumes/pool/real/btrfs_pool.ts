@@ -246,6 +246,7 @@ export class BtrfsPool implements Pool {
     });
   }
 
+  /** Creates an empty staging subvolume into which a restore writes its data, and returns the path. */
   async stage(volume: string, bytes: number): Promise<string> {
     const stagePath = this.#stagePath(volume);
     await this.#subvolumes.open({ mayCreate: true });

@@ -114,7 +114,8 @@ export class PoolFileSystem {
   }
 
   async space(): Promise<PoolSpace> {
-    // Read the pending bytes first, so that pages flushed between the two reads count twice rather than not at all.
+    // Subtract buffered writes, which statfs still counts as free space. Read them before calling statfs. A write that
+    // is flushed in between is then counted twice, which is safer than not counting it.
     const pendingBytes = await this.counters.pendingBytes();
     const { blocks, bavail, bsize } = await statfs(this.root);
     return { totalBytes: blocks * bsize, freeBytes: Math.max(0, bavail * bsize - pendingBytes) };

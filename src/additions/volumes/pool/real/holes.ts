@@ -111,8 +111,8 @@ function holeOf(command: Buffer): Hole | undefined {
 class HoleFilter {
   #pendingHole: Hole | undefined;
   /**
-   * The path of the file that the stream has just created. The sender omits the holes of a new file, so any zeros that
-   * it writes to that file are real data.
+   * The path of the file that the stream has just created. Writes to this file are not converted: `btrfs send` skips
+   * the holes of a new file, so any zeros that it does write are real data.
    */
   #newFilePath: Buffer | undefined;
 

@@ -37,11 +37,12 @@ export async function mountImage(image: string, mountPoint: string): Promise<voi
   const { size, blocks } = await stat(image);
   if (blocks * 512 < size) await allocate(image, 0, size);
   await mkdir(mountPoint, { recursive: true, mode: 0o700 });
-  // --nooverlap reuses a device that already has the image. Two devices on one image would corrupt it.
+  // With --nooverlap, losetup reuses the loop device that the image is already attached to, if any. Attaching the image
+  // to two devices would corrupt it.
   const losetupArgs = ["--find", "--show", "--nooverlap", "--sector-size", "4096", image];
   const device = (await execute("losetup", ...losetupArgs)).stdout.trim();
   try {
-    // Without direct I/O the pool is still safe, but its pages are cached twice.
+    // Ignore a failure. Without direct I/O, the data is still safe, but is held in the page cache twice.
     await execute("losetup", "--direct-io=on", device).catch(() => undefined);
     await writeFile(`/sys/block/${basename(device)}/queue/discard_max_bytes`, "0");
     await mount(["-t", "btrfs", "-o", "noatime,nodiscard", device], mountPoint);
@@ -77,7 +78,7 @@ export async function growImage(image: string, mountPoint: string, bytes: number
   await growFileSystemToImageSize(image, mountPoint);
 }
 
-/** Shrinks the file system from `size` by `bytes`, or by less if btrfs cannot free that much space. */
+/** Shrinks the file system by `bytesToFree`, or by less if btrfs cannot free that much space. */
 async function shrinkFileSystem(mountPoint: string, size: number, bytes: number): Promise<void> {
   // If the timeout interrupts a resize, the next attempt continues from the chunks that were already moved.
   const signal = AbortSignal.timeout(shrinkTimeoutMs);

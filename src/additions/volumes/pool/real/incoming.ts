@@ -1,6 +1,6 @@
 /**
- * Limits the space used by the btrfs streams that a node receives, so that copies of other nodes' volumes never take
- * the space reserved for its own volumes. ../budget.ts computes the limit.
+ * Limits the space that incoming btrfs streams may use. The streams carry copies of other nodes' volumes, and these
+ * copies must never take the space that is reserved for this node's own volumes. ../budget.ts computes the limit.
  */
 import { type BudgetInput, noSpaceForCopy, planBudget } from "../budget.ts";
 
@@ -42,8 +42,8 @@ export class IncomingStreams {
   }
 
   /**
-   * Aborts the incoming streams if the pool is short of space. This is needed for stalled streams, because
-   * `withSpaceLimit` checks the space only when a chunk arrives.
+   * Aborts the incoming streams if the pool is short of space. `withSpaceLimit` checks the space only when a chunk
+   * arrives, so without this method a stalled stream would keep its space.
    */
   stopIfLowOnSpace(measurements: BudgetInput): void {
     if (!planBudget(measurements).isLowOnSpace) return;
@@ -68,8 +68,8 @@ export class IncomingStreams {
         }
         const { availableForCopiesBytes } = planBudget(measurements);
         if (availableForCopiesBytes < chunk.length) throw noSpaceForCopy(stream.volume, measurements);
-        // Check again once the streams have written an eighth of the remaining space. The margin is this large because
-        // small files take several times as much space on disk as in the stream.
+        // Check again once the streams together have written an eighth of the remaining space. The fraction is this
+        // small because small files take several times as much space on disk as in the stream.
         const bytesUntilNextCheck = availableForCopiesBytes / 8 / this.#streams.size;
         checkAtBytes = stream.writtenBytes + Math.min(32 * mebibyte, Math.max(mebibyte / 2, bytesUntilNextCheck));
       }

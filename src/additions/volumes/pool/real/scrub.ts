@@ -93,8 +93,8 @@ export async function isScrubDue(root: string, counters: BtrfsCounters): Promise
   const record = await readScrubRecord(root);
   if (record === undefined) return true;
   const ageMs = Math.abs(Date.now() - record.finishedAtMs);
-  // New read errors trigger a scrub. If damage is already known, they do so at most once an hour, because a pod may
-  // keep reading a damaged file.
+  // New read errors trigger a scrub. If damage is already known, wait an hour between scrubs, because a pod may keep
+  // reading a damaged file.
   if ((record.errors === 0 || ageMs >= hourMs) && (await counters.deviceErrorCount()) > record.deviceErrors)
     return true;
   return ageMs >= (record.errors > 0 ? intervalAfterErrorsMs : intervalMs);
@@ -119,8 +119,8 @@ export async function scrub(
     try {
       const file = await firstUnreadableFile(scratchSnapshot, signal);
       if (file === undefined) continue;
-      // Look up the path again, and record the damage for the subvolume that is newest now. Snapshots that were
-      // received during the check share the damaged blocks.
+      // Replication may have received newer snapshots during the check, and they share the damaged blocks. Look up the
+      // path again, so that the damage is recorded for the newest subvolume.
       await withLockedPath(async (path, part) => {
         damagedVolumes.add(volume);
         await saveDamage(root, { volume, part, file, lastSubvolume: (await showSubvolume(path)).id });

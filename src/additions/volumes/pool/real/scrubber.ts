@@ -23,8 +23,8 @@ export class Scrubber {
     for (const volume of await listNames(`${this.#subvolumes.root}/volumes`)) {
       const withLockedPath: ScrubTarget["withLockedPath"] = (use) =>
         this.#subvolumes.withVolumeLock(volume, async () => {
-          // Determine here, not before the scrub, whether this node has the volume's writable data or a standby copy. A
-          // scrub takes hours, and the volume can move meanwhile.
+          // A scrub takes hours, and a volume can move to another node meanwhile. So wait until this volume's turn to
+          // check whether this node has its writable data or a standby copy.
           const part = (await exists(this.#subvolumes.dataPath(volume))) ? "data" : "copy";
           const path = await this.#subvolumes.pathOf(volume, part);
           if (path !== undefined) await use(path, part);
@@ -68,6 +68,7 @@ export class Scrubber {
     const damage = (await readScrubRecord(this.#subvolumes.root))?.damaged.find((each) => each.volume === volume);
     const path = damage && (await this.#subvolumes.pathOf(volume, damage.part));
     if (damage === undefined || path === undefined) return undefined;
+    // `lastSubvolume` is the ID of the newest damaged subvolume. IDs only increase, so a higher ID means a replacement.
     return (await showSubvolume(path)).id <= damage.lastSubvolume ? damage : undefined;
   }
 

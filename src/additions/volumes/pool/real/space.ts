@@ -93,8 +93,8 @@ export class PoolSpaceManager {
   }
 
   /**
-   * Grows the image if `extraBytes` more would not fit, and returns the new measurements. The lock is taken only if the
-   * image has to grow, so that other calls do not wait for a running shrink.
+   * Grows the image file if the pool lacks room for `extraBytes` of additional data, and returns the new measurements.
+   * The lock is taken only if the file has to grow, so a call that needs no growth does not wait for a running shrink.
    */
   async growIfNeeded(extraBytes = 0): Promise<BudgetInput> {
     const measurements = await this.measure();

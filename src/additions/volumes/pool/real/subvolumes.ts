@@ -20,7 +20,10 @@ export const isReplicationCopy = (name: string) => name.startsWith(snapshotPrefi
 export class Subvolumes {
   readonly root: string;
   readonly fileSystem: PoolFileSystem;
-  /** The lock keys are a volume's name, "receive VOLUME" for an incoming copy, and "" for the whole file system. */
+  /**
+   * There are three kinds of lock key: "VOLUME" locks a volume, "receive VOLUME" is held while a snapshot of that
+   * volume is received from another node, and "" locks the whole file system.
+   */
   readonly locks = new KeyedMutex();
   /**
    * Caches snapshot details by volume and name, because a snapshot never changes. `stamp` is the inode number and ctime
@@ -129,7 +132,8 @@ export class Subvolumes {
   async hasChanged(volume: string, name: string): Promise<boolean> {
     const path = await this.requireDataPath(volume);
     const snapshot = await this.requireSnapshot(volume, name);
-    // Sync first: the generation advances only when a transaction commits, and dirty pages are in no transaction yet.
+    // A change is detected by the subvolume's generation number, which btrfs increases only when it commits a
+    // transaction. Sync first, so that writes that are still in the page cache are committed too.
     await syncFileSystem(path);
     const data = await showSubvolume(path);
     return snapshot.parentUuid !== data.uuid || data.generation > snapshot.generationAtCreation;

@@ -4,9 +4,9 @@ import { poolFiles } from "../pool_files.ts";
 import { exists } from "./files.ts";
 
 /**
- * Unmounts the image file that stores the node's replicated volumes, which also detaches its loop device. `wherry
- * uninstall` calls this. It deletes no volume data, and does not touch a file system that the user provided. Returns
- * the image's path if there is one.
+ * Unmounts the disk image that stores the node's replicated volumes, and detaches its loop device. Returns the image's
+ * path, or undefined if there is no image. Used by `wherry uninstall`. No volume data is deleted. If the user provided
+ * a file system instead of the image, that file system stays mounted.
  */
 export async function unmountPoolImage(dataDir: string): Promise<string | undefined> {
   const { root, image, expectedIdFile } = poolFiles({ dataDir });

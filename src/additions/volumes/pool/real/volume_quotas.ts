@@ -53,8 +53,9 @@ export class VolumeQuotas {
   }
 
   /**
-   * Makes the files of a clone sparse again if the clone exceeds the volume's size. An older Wherry release or an old
-   * btrfs-progs may have filled the files' holes with zeros when it received them.
+   * Punches holes in the files at `path` if they exceed the volume's size. `path` is a clone: a writable copy of a
+   * snapshot that is about to become the volume's data. Its files can be too large because older versions of Wherry and
+   * btrfs-progs filled the holes of sparse files with zeros when they received a snapshot.
    */
   async makeSparseIfOversized(path: string, sizeBytes: number): Promise<void> {
     if ((await showQuota(path)).usedBytes <= sizeBytes) return;
@@ -86,8 +87,8 @@ export class VolumeQuotas {
     capacityBytes: number,
   ): Promise<(() => Promise<void>) | undefined> {
     const { entry, referencedBytes } = await this.#read(volume, path);
-    // `capacityBytes` comes from the PersistentVolume, which is updated last during an expansion. So keep the cached
-    // size if it is larger.
+    // During an expansion, the PersistentVolume is updated last, so its `capacityBytes` may still be the old size. Use
+    // the cached size if that is larger.
     const sizeBytes = Math.max(capacityBytes, entry.sizeBytes ?? 0);
     if (sizeBytes !== entry.sizeBytes) entry.lastMeasurement = undefined;
     entry.sizeBytes = sizeBytes;

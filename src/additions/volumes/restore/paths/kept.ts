@@ -33,8 +33,9 @@ function compile(pattern: string): Pattern {
 }
 
 /**
- * Matches a directory entry's name against the first segment of the pattern. Returns the remaining patterns to try on
- * the entry's children, of which "**" can produce several. An empty remainder means that the entry itself is excluded.
+ * Matches a directory entry's name against the first segment of the pattern. Returns the "remainders": the patterns
+ * that the entry's children still have to match. There can be several, because "**" matches any number of segments. A
+ * remainder with no segments means that the entry itself is excluded.
  */
 function remaindersAfter(pattern: Pattern, name: string): Pattern[] {
   const [first, ...remainder] = pattern;

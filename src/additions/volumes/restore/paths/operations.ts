@@ -13,7 +13,7 @@ const PathScope = z.object({
   path: AbsolutePath,
   /** Exclude patterns in restic's syntax. The restore leaves matching files unchanged. */
   excludes: z.array(z.string()).readonly().optional(),
-  /** Other host paths on the node. If they are inside `path`, the restore leaves them unchanged. */
+  /** The node's other mounted host paths. If one of them is nested inside `path`, the restore leaves it unchanged. */
   keep: z.array(z.string()).readonly().optional(),
 });
 export type PathScope = z.infer<typeof PathScope>;

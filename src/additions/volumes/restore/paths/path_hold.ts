@@ -111,8 +111,8 @@ export async function stopPathPods(
 }
 
 /**
- * Removes the hold, if there is one. First re-creates the bare pods (those without a controller) that `stopPathPods`
- * deleted and saved in the hold.
+ * Re-creates the bare pods (those without a controller) that `stopPathPods` deleted, from the copies saved in the hold.
+ * Then removes the hold. Does nothing if the path has no hold.
  */
 export async function releasePathHold(api: Pick<VolumeCluster, "client" | "clock">, target: NodePath): Promise<void> {
   await recreateSavedPods(api, describePath(target), await pathHoldOf(api.client, target));

@@ -14,14 +14,14 @@ export interface PathUseOptions {
 }
 
 /**
- * Returns:
+ * Finds out which pods use a host path. Returns:
  * - `podUids`: the unfinished pods that mount the path.
  * - `running`: the name of a pod whose running container may be using the path.
  * - `orphaned`: the name of a pod that was deleted from the API, but still has a running container.
  */
 export async function findPathUse({ nodeName, client, runtime, files }: PathUseOptions, path: string) {
-  // List containers before pods. With this order, a container without a listed pod belongs to a deleted pod, never to a
-  // pod that was just created.
+  // List the containers before the pods. If a container's pod is then missing from the pod list, that pod must have
+  // been deleted. In the opposite order, it could also be a pod that was just created.
   const { containers } = await runtime.list();
   const { items } = await client.listAll(podKind, { fieldSelector: `spec.nodeName=${nodeName}` });
   const podUids: string[] = [];

@@ -1,6 +1,6 @@
 /**
- * Restores a bind mount or host path, as one step in restoring all the data that a workload uses. While the data is
- * replaced, the path has a hold that keeps pods from mounting it. See DESIGN.md.
+ * Restores one bind mount or host path, as a step in restoring a workload's data. While its data is being replaced, the
+ * path is locked with a "hold", which keeps pods from mounting it. See DESIGN.md.
  */
 import { rfc3339 } from "../../../../env/clock.ts";
 import type { VolumeCluster } from "../../cluster.ts";
@@ -96,8 +96,9 @@ export async function stagePath(
         isNewHold = existingHold === undefined;
         return { ...newHold, since: existingHold?.since ?? rfc3339(clock.now()), pods: existingHold?.pods };
       });
-      // Record the pods that use the path now, so that `stopPods` stops only those. They may be replaced earlier, when
-      // the restore stops the pods of another volume. The replacement pods cannot start because of the hold.
+      // Remember which pods use the path now, so that `stopPods` stops only those. Before `stopPods` runs, the restore
+      // may already have deleted these pods because they also use another volume. Their replacements need not be
+      // stopped, because the hold keeps them from starting.
       podUids = (await nodeRpc.call(nodeName, findHostPathUsers, { path }).catch(() => undefined))?.podUids;
       return isNewHold;
     },

@@ -7,8 +7,8 @@ import type { RestoreFiles } from "../files.ts";
 import { unsafePathReason } from "../replace_path.ts";
 
 /**
- * The entries to move out of and into one directory. `subpath` is its path below the root, such as "/a/b", or "" for
- * the root itself.
+ * The entries to move out of and into one directory. `subpath` is relative to the directory that is being restored,
+ * such as "/a/b", and is "" for that directory itself.
  */
 export interface DirectorySwap {
   readonly subpath: string;

@@ -39,7 +39,7 @@ async function copyAttributes(from: string, to: string): Promise<void> {
 
 /**
  * The real file operations. Slow operations run in child processes, so that they do not occupy the I/O threads that the
- * store needs.
+ * cluster's data store needs.
  */
 export const realRestoreFiles: RestoreFiles = {
   async kindOf(path) {

@@ -23,8 +23,8 @@ for (const url of [httpUrl, httpsUrl]) {
 // In-cluster requests bypass the proxy. The test proxy rejects the address 0.0.0.0, so this request succeeds only if it
 // connects directly.
 results.push(await (await clusterHttpClient().fetch(httpUrl.replace("boat.invalid", "0.0.0.0"))).text());
-// The server's certificate is also verified through a CONNECT tunnel, so a request with the wrong server name must
-// fail.
+// A request with the wrong server name must fail. This shows that the client still verifies the server's certificate
+// when it connects through the proxy's CONNECT tunnel.
 const headers = { "impersonate-group": joinHeaderValues(["a", "b"]) };
 const wrongNameRequest = realHttpClient.fetch(httpsUrl, { headers, tls: { caPem, serverName: "other.invalid" } });
 results.push(await wrongNameRequest.then(String, () => "refused"));

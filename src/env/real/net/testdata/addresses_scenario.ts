@@ -65,11 +65,12 @@ try {
     while (!(await condition())) assert.ok(performance.now() < endMs, `timed out waiting for ${description}`);
   };
 
+  // A "movable" address can be taken over by another host, and a "fixed" address cannot.
   assert.equal(await processA.send(`set-movable ${address}`), "ok");
   await until("the address to be reachable", isReachable);
   assert.equal(cachedMac(), hostA.mac);
   await until("an ARP reply from host A", async () => (await processB.send(`probe ${address}`)) === address);
-  // Other hosts reply to probes too. 192.0.2.13 stands in for the router.
+  // A probe also gets replies from hosts that do not run Wherry, such as a router. The client plays that role here.
   await until("an ARP reply from the client", async () => (await processB.send("probe 192.0.2.13")) === "192.0.2.13");
   assert.equal(await processB.send("probe 198.51.100.1"), "not probed: 198.51.100.1");
 

@@ -154,7 +154,7 @@ try {
   run("nft", "add", "table", "ip", "test_nat");
   run("nft", "add chain ip test_nat prerouting { type nat hook prerouting priority dstnat; }");
 
-  // Other firewalls are opened for incoming Service traffic and outgoing pod traffic.
+  // Wherry adds accept rules to other firewalls, so that pods can reach Services and outside addresses.
   run("ip", "address", "add", "169.254.43.1/32", "dev", "lo", "scope", "host");
   run("nft", "add rule ip test_nat prerouting ip daddr 10.43.0.7 dnat to 169.254.43.1");
   const assertBlocked = (pid: number, address: string) =>

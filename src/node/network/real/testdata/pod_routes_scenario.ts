@@ -106,7 +106,7 @@ try {
   assertReaches(runOnThisNode, "10.42.1.2");
   assert.match(run("ip", "link", "show", "wherry-vxlan"), /mtu 1450/);
 
-  // A smaller path MTU is measured, logged, and applied to the route, so that pods discover it.
+  // Lower the path MTU. The node must measure and log the new MTU, and set it on the route, so that pods discover it.
   const until = async (description: string, condition: () => boolean | Promise<boolean>) => {
     const endMs = performance.now() + 20_000;
     while (!(await condition())) {
@@ -142,7 +142,7 @@ try {
   assert.match(await waitForRestore(), /route 10.42.1.0\/24 via 10.42.1.0/);
   assertReaches(runInPod, "10.42.1.2");
 
-  // A closed firewall is opened for the other node, and no other host can use the tunnel.
+  // Add a default-deny firewall. The node must open the tunnel port for the other node, but not for any other host.
   run("nft", "add table inet site");
   run("nft", "add chain inet site inputs { type filter hook input priority filter; policy drop; }");
   assert.match(await waitForRestore(), /accept rules for tunnels in inet site inputs/);

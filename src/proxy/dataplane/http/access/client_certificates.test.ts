@@ -228,9 +228,8 @@ function sharedWithAll(ingress: TestIngress): TestIngress {
 
 /**
  * Serves two tenants: /team from the namespace "team", and /shop from the namespace "shop". The "team" Ingress is
- * older. The options are host names:
- * - `team` and `shop` are the hosts of the two Ingresses.
- * - `owned` is a host that belongs to a third namespace, which shares it with all other namespaces.
+ * older. The options `team` and `shop` are the hostnames of the two Ingresses. If `owned` is set, a third namespace
+ * owns that hostname and shares it with all namespaces.
  */
 function serveTenants(teamSecret: StringMap, { owned = "", team = "", shop = "" }: Partial<StringMap> = {}) {
   fixture.secrets.set("team/ca", teamSecret);
@@ -273,7 +272,10 @@ test("another namespace's Secret does not change which clients a route admits", 
   }
 });
 
-/** Returns a CA whose name has one attribute. Its signature is invalid, which does not matter for a root. */
+/**
+ * Returns a CA certificate whose subject and issuer consist of one attribute, with the given OID and DER tag. The
+ * certificate's signature is invalid, but the signature of a root CA is not checked.
+ */
 function caWithName(oid: readonly number[], valueTag: number): string {
   const attribute = writeDer(derTags.sequence, writeDer(derTags.oid, oid), writeDer(valueTag, [0x31]));
   const name = writeDer(derTags.sequence, writeDer(0x31, attribute));

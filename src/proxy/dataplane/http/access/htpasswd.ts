@@ -42,7 +42,8 @@ export async function matchesHash(password: Buffer, hash: string): Promise<boole
 }
 
 async function matchesBcrypt(password: Buffer, hash: string): Promise<boolean> {
-  // Bun's implementation runs on another thread, but rejects an empty password.
+  // Prefer Bun's implementation, because it runs on another thread. It rejects an empty password, so that case uses the
+  // portable implementation.
   if (typeof Bun !== "undefined" && password.length > 0)
     return Bun.password.verify(new Uint8Array(password.subarray(0, maxBcryptPasswordBytes)), hash, "bcrypt");
   return matchesPortableBcrypt(password, hash);

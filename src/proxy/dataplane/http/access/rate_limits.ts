@@ -13,9 +13,9 @@ export class RateLimiter {
   readonly #clock: Clock;
   readonly #generationSize: number;
   /**
-   * The time at which each bucket will be empty, stored in two maps (generations). Using a bucket moves it to the
-   * current generation. When the current generation is full, it replaces the previous generation. This bounds memory
-   * and evicts only the least recently seen clients.
+   * For each bucket, the time at which it will be empty. The two maps ("generations") form an approximate LRU cache,
+   * which bounds memory use. Every request writes its buckets to `#current`. When `#current` is full, it becomes
+   * `#previous`, and the old `#previous` is dropped.
    */
   #current = new Map<string, number>();
   #previous = new Map<string, number>();

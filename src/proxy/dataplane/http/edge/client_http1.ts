@@ -37,10 +37,12 @@ export class Http1ClientConnection implements StreamEvents, Client, ClientConnec
   readonly version = "1.1";
   /** The underlying TCP connection, which enforces the per-client limits. */
   readonly #link: ClientLink;
-  /** The socket. */
   readonly #wire: Wire;
   readonly #owner: HttpConnectionOwner;
-  /** The deadline between requests. During a request, the `Exchange` enforces the timeouts instead. */
+  /**
+   * When the connection times out. This applies mainly between requests, because `#exchange` enforces the timeouts of a
+   * request in flight.
+   */
   #deadlineMs = noDeadline;
   readonly #headReader = new HeadReader();
   readonly #bodyReader = new BodyReader();
@@ -51,7 +53,7 @@ export class Http1ClientConnection implements StreamEvents, Client, ClientConnec
   #isPaused = false;
   /** The request in flight. */
   #request: RequestHead | undefined;
-  /** The exchange proxies the request in flight and its response. */
+  /** The object that forwards the current request to a backend and relays the response. */
   #exchange: ClientEvents | undefined;
   #isRequestComplete = false;
   #mustSendContinue = false;
@@ -119,6 +121,7 @@ export class Http1ClientConnection implements StreamEvents, Client, ClientConnec
     this.#read();
   }
 
+  /** Called when the socket's write buffer has emptied. This is unrelated to `drain`. */
   drained(): void {
     if (this.#request !== undefined) this.#exchange?.clientWritable();
     else this.#readNextRequest();

@@ -37,7 +37,10 @@ export class Http2ClientConnection implements ClientConnection, Http2ConnectionO
   /** Whether a stream was opened since the last check. */
   #hasOpenedStream = false;
   #isDraining = false;
-  /** Caches the last request head, because the next one is often identical. */
+  /**
+   * The last request's headers and their parsed form. They are cached because the next request often has identical
+   * headers.
+   */
   #lastHeaders: HeaderList | undefined;
   #lastEndsStream = false;
   #lastRequest: Http2RequestResult = "malformed";
@@ -231,7 +234,8 @@ class Http2Request implements StreamOwner, Client {
       this.#reset(errorCode.cancel);
   }
 
-  // Reading the request. Http2Connection checks that trailers end the stream.
+  // The following methods read the request. They need not check that trailers end the stream, because Http2Connection
+  // does.
 
   headers(trailers: HeaderList): void {
     if (areValidHttp2Fields(trailers, 0)) this.#endRequest();

@@ -3,7 +3,8 @@ import type { HttpSettings } from "../../../../ingress/http_settings.ts";
 /** The current resource usage of one client address, or of all clients together. */
 export class Usage {
   /**
-   * Identifies the client. The key is "" for the total, and for the usage shared by all proxies in front of this node.
+   * Identifies the client. The key is "" in two cases: for the total of all clients, and for the one Usage that all
+   * proxies in front of this node share.
    */
   readonly key: string;
   connectionCount = 0;
@@ -85,8 +86,9 @@ export class ClientLimits {
   }
 
   /**
-   * Resets connections until the limits are met. Each step resets one client's connection with the largest buffer. If
-   * the total limit is exceeded, the client with the most buffered bytes is chosen.
+   * Resets connections until the limits are met. Each step picks a client, and resets the connection of that client
+   * that has the largest buffer. If the per-client limit is exceeded, the client is `usage`. Otherwise it is the client
+   * with the most buffered bytes.
    */
   #evict(usage: Usage): void {
     // Measure again first. Connections do not report when their buffers shrink, so the recorded values may be too high.

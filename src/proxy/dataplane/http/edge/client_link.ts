@@ -208,7 +208,8 @@ export class ClientLink implements StreamEvents, ConnectionWithTimeouts, Bufferi
       return;
     }
     this.#peer = { ...this.#peer, address: canonicalAddress(header.address ?? "") ?? this.#peer.address };
-    // The client's address is now known, so count the connection against that client instead of the load balancer.
+    // The PROXY header has revealed the client's address, so admit the connection again, now under that client's
+    // limits.
     this.#releaseUsage();
     this.#admit(this.#peer.address);
     if (this.#usage === undefined) this.wire.reset();

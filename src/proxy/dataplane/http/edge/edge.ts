@@ -74,7 +74,7 @@ export class SharedListenerState {
   #scheduleCheck(): void {
     if (this.#timer !== undefined) return;
     const { idleTimeoutMs, headerTimeoutMs, bodyTimeoutMs } = this.settings;
-    // Check once a second, or four times within the shortest timeout if that is more often.
+    // The interval is a quarter of the shortest timeout, but at most one second.
     this.#timer = this.clock.schedule(Math.min(4000, idleTimeoutMs, headerTimeoutMs, bodyTimeoutMs) / 4, () => {
       this.#timer = undefined;
       if (this.#connections.size > 0) this.#scheduleCheck();

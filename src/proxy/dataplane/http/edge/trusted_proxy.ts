@@ -12,7 +12,7 @@ export interface ClientOrigin {
 
 /**
  * Returns the client's address, scheme, port and host as the headers report them. Missing or invalid values fall back
- * to `peer`, which describes the proxy's own connection.
+ * to `peer`, which describes the connection from the trusted proxy to Wherry.
  */
 export function originOf(headers: Headers, peer: ClientOrigin, trusted: CidrSet): ClientOrigin {
   const valuesOf = (name: string) => commaSeparatedValues(headers, name);

@@ -52,8 +52,8 @@ export class BodyReader {
   }
 
   /**
-   * Call this when the connection closes. Returns true if the body is delimited by the close, and is therefore
-   * complete.
+   * Call this when the connection closes. Returns true if the close marks the normal end of the body, because the
+   * message has neither a Content-Length nor chunked encoding.
    */
   finishOnClose(): boolean {
     const isComplete = this.#state === "untilClose";

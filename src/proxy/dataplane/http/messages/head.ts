@@ -121,8 +121,8 @@ function readHeaders(text: string, from: number, framing: Framing): string[] {
 }
 
 /**
- * If the header is a hop-by-hop or framing header, records it in `framing` and returns true. These headers are not
- * forwarded.
+ * If the proxy handles the header itself (Host, Expect, and the hop-by-hop and framing headers), saves any needed value
+ * in `parseState` and returns true. The caller then leaves the header out of the list to forward.
  */
 function consumeFramingHeader(name: string, value: string, framing: Framing): boolean {
   switch (name) {
@@ -253,7 +253,8 @@ export function parseResponseHead(text: string, method: string): ResponseHead {
     return { status, headers, spellings, length: 0, isKeepAlive, upgrade };
   }
   if (status < 200 || status === 204) return { status, headers, spellings, length: 0, isKeepAlive, upgrade };
-  // Chunked encoding together with Content-Length is invalid but widely tolerated. Do not reuse the connection.
+  // A response with both chunked encoding and Content-Length is invalid, but widely tolerated. Accept it as chunked,
+  // but do not reuse its connection.
   if (framing.isChunked)
     return {
       status,

@@ -11,9 +11,9 @@ export interface InheritedGuard<T> {
 const signatures = new WeakMap<HttpFilter, string>();
 
 /**
- * Returns the guards that a request inherits from other routes. A backend may interpret an ambiguous path as belonging
- * to one of the routes in `alsoGuardedBy`, so their guards apply too. Omits duplicates, and filters that the matched
- * route already has.
+ * Returns the guards that a request inherits from other routes. If a request's path is ambiguous, the backend may read
+ * it as the path of another route. `alsoGuardedBy` lists those routes, and the request must pass their guards too. The
+ * result omits duplicates, and guards that the matched route already has.
  */
 export function inheritedGuards<T>({ route, alsoGuardedBy = [] }: Match<T>): InheritedGuard<T>[] {
   if (alsoGuardedBy.length === 0) return [];

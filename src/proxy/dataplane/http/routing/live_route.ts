@@ -61,8 +61,9 @@ export class Backends {
   }
 
   /**
-   * Applies the endpoints of the acquired backends, and drops all other backends. Returns the latest time at which a
-   * request may have been sent to a removed endpoint.
+   * Switches to the prepared configuration: updates the endpoints of the acquired backends, and drops all other
+   * backends. Returns the latest time at which a request may have been sent to an endpoint that is now removed, or
+   * -Infinity if no endpoint was removed.
    */
   commit(acquired: Iterable<HttpBackend>): number {
     let lastPickMs = Number.NEGATIVE_INFINITY;

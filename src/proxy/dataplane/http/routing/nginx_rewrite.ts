@@ -3,7 +3,9 @@ import type { LocalResponse } from "../error_pages.ts";
 import { expandTemplate, type RequestContext } from "./nginx_variables.ts";
 import { encodePath, encodeQueryText, encodeUnprintable, pathOf, queryOf } from "./request_path.ts";
 
-/** A ".." segment, as any common server would recognise it. */
+/**
+ * Matches a ".." path segment. Some servers also treat a backslash or a semicolon as a delimiter, so those match too.
+ */
 const parentSegment = /[/\\]\.\.(?:[/\\;]|$)/;
 
 /** Whether a variable's value is percent-decoded text. */

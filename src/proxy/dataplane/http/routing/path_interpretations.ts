@@ -37,8 +37,8 @@ const stages: readonly (readonly ((path: string) => string)[])[] = [
 ];
 
 /**
- * The ways in which a backend may interpret a request path. Empty if the path is unambiguous, and undefined if there
- * are too many interpretations to check.
+ * Returns the ways in which a backend may interpret a request path. Returns an empty list if the path is unambiguous,
+ * and undefined if there are too many interpretations to check.
  */
 export function pathInterpretations(rawPath: string): Iterable<string> | undefined {
   if (!ambiguousSyntax.test(rawPath)) return [];

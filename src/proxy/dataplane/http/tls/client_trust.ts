@@ -58,7 +58,8 @@ export class ClientTrustTable {
     const filters = filtersByRoute.flat();
     if (filters.length === 0) return undefined;
     const verifiers = [...new Set(filters.map((filter) => this.#verifierOf(filter, previous)))];
-    // The handshake itself may reject a client only if every route asks for that (`inHandshake`) with the same CA.
+    // Rejecting a client during the handshake affects all routes of the host. Do that only if every route requests it
+    // (`inHandshake`), and all of them use the same CA.
     const isRequired =
       verifiers.length === 1 &&
       filtersByRoute.every((routeFilters) => routeFilters.some(({ inHandshake }) => inHandshake));

@@ -26,8 +26,8 @@ import {
 const limits = { signatures: 32, paths: 8, pathBytes: 128 << 10 } as const;
 
 /**
- * The minimum RSA key size at OpenSSL's security level 2, which is nginx's default. SHA-1 signatures are rejected below
- * to match the same level.
+ * The minimum RSA key size at OpenSSL's security level 2, which is nginx's default. That level also forbids SHA-1
+ * signatures, so `#pathProblem` rejects them.
  */
 const minRsaBits = 2048;
 
@@ -90,7 +90,7 @@ export class ClientVerifier {
   #revocationLists: RevocationLists | undefined;
   /**
    * Cached results, so that a connection's chain is not verified again for each request. They are keyed by chain, and
-   * then by `depth`.
+   * then by `maxIntermediates`.
    */
   readonly #results = new WeakMap<readonly X509Certificate[], Map<number, PeerCertificate>>();
 
@@ -99,10 +99,7 @@ export class ClientVerifier {
     this.crl = crl;
   }
 
-  /**
-   * Verifies a chain, which starts with the client's certificate. `depth` is the maximum number of intermediate CAs.
-   * Never throws.
-   */
+  /** Verifies a chain, which starts with the client's certificate. Never throws. */
   verify(chain: readonly X509Certificate[], depth: number): PeerCertificate {
     const [certificate] = chain;
     if (certificate === undefined) return { status: "none" };
@@ -167,7 +164,7 @@ export class ClientVerifier {
         (!isRoot && certificate.digest === "sha1" ? "CA signature digest algorithm too weak" : undefined) ??
         (at === 0 ? undefined : issuerProblem(certificate, path.slice(1, at), isRoot)) ??
         this.#revocationProblem(certificate, issuer ?? certificate, at === 0 || !isRoot, budget);
-      // If the budget ran out, a list that revokes the certificate may have been skipped, so reject the chain.
+      // If the budget ran out, a CRL that revokes the certificate may not have been checked, so reject the chain.
       if (budget.isSpent) return tooComplexMessage;
       if (problem !== undefined) return problem;
     }
@@ -232,7 +229,10 @@ function allowsUsage({ extensions }: CertificateFields, oid: string, bits: numbe
   return extension === undefined || ((extension.value.content[1] ?? 0) & bits) !== 0;
 }
 
-/** Checks the validity period and the key size. These checks also apply to a certificate from an unknown CA. */
+/**
+ * Checks the validity period and the key size. Neither check needs the issuer, so they also run on a certificate from
+ * an unknown CA.
+ */
 function validityProblem({ x509 }: CertificateFields): string | undefined {
   const now = Date.now();
   if (!(Date.parse(x509.validFrom) <= now)) return "certificate is not yet valid";

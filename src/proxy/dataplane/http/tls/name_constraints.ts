@@ -24,13 +24,13 @@ interface Name {
   readonly host: string | undefined;
 }
 
-/** The maximum number of comparisons for one path. OpenSSL has a similar limit. */
+/** The maximum number of name comparisons for one certificate chain. OpenSSL has a similar limit. */
 const maxComparisons = 1 << 16;
 const ipv6Bytes = 16;
 
 /**
- * Checks each certificate in a path against the constraints of the CAs above it. The path starts with the leaf. A name
- * of an unsupported type cannot be compared, so it is rejected if a CA has any constraint for that type.
+ * Checks each certificate in a chain against the constraints of the CAs above it. The chain starts with the leaf. A
+ * name of an unsupported type cannot be compared, so it is rejected if a CA has any constraint for that type.
  */
 export function satisfiesNameConstraints(path: readonly CertificateFields[]): boolean {
   if (!path.some(({ extensions }) => extensions.has(oids.nameConstraints))) return true;

@@ -6,8 +6,9 @@ import { join } from "node:path";
 export const caExtension = "basicConstraints=critical,CA:TRUE";
 
 /**
- * The OpenSSL configuration. Tests use the section `shop` in a name constraint, and `scoped` to limit a revocation list
- * to one distribution point.
+ * The OpenSSL configuration. Two sections exist for tests to refer to by name:
+ * - `[shop]` is a distinguished name, for use in a name constraint.
+ * - `[scoped]` limits a revocation list to one distribution point.
  */
 const config = `[req]
 distinguished_name=dn

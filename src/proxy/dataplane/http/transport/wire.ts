@@ -25,7 +25,10 @@ export interface Wire {
   resume(): void;
   /** Sends FIN after pending writes. The other direction stays open. */
   finish(): void;
-  /** Closes after pending writes, or once the peer has read nothing for `closeTimeoutMs`. */
+  /**
+   * Closes the connection after pending writes are sent. If the peer reads nothing for `closeTimeoutMs`, the connection
+   * is closed without them.
+   */
   close(): void;
   /** Enables TCP keepalive probes. */
   keepAlive(): void;
@@ -58,7 +61,8 @@ export interface AcceptedWire extends Wire {
    */
   peerCertificate(ca: ClientCa): PeerCertificate;
   /**
-   * True if the host's CAs or revocation lists have changed since the handshake. It is updated by `peerCertificate`.
+   * True if the host's CAs or revocation lists have changed since the handshake. Each call to `peerCertificate` updates
+   * this flag.
    */
   readonly isHandshakeOutdated?: boolean;
 }
@@ -106,8 +110,8 @@ export type PeerCertificate =
   | { readonly status: "untrusted" | "invalid"; readonly certificate: X509Certificate; readonly reason: string };
 
 /**
- * The certificates for one host's handshakes. A `SocketProvider` caches TLS contexts by the object identity of `pair`
- * and `clientTrust`.
+ * The certificates for one host's handshakes. Reuse the same `pair` and `clientTrust` objects while they are unchanged,
+ * because a `SocketProvider` uses them as keys to cache TLS contexts.
  */
 export interface TlsHost {
   readonly pair: KeyPair;

@@ -40,7 +40,8 @@ const keepAliveMs = 60_000;
 
 /**
  * A shared buffer that collects one wire's writes during an event. It is flushed when the event ends or another wire
- * writes. A message head, a chunk size and a chunk then need one system call and one TLS record instead of three.
+ * writes. Batching saves system calls and TLS records: for example, the HTTP headers, a chunk's size line and the
+ * chunk's data are sent in one write instead of three.
  */
 const batch = Buffer.allocUnsafeSlow(64 << 10);
 /** The maximum size of a write that is added to the batch. Larger writes go directly to the socket. */
@@ -99,7 +100,8 @@ class BunWire implements AcceptedWire {
     const { trust, chain = [], tlsHost, serverName = "" } = this.tls;
     const resultAtHandshake = trust?.verify(chain, ca) ?? notRequested;
     if (resultAtHandshake.status !== "notRequested") return resultAtHandshake;
-    // The host did not trust `ca` at the time of the handshake. Check whether its configuration has changed since then.
+    // At the time of the handshake, the TLS settings for this server name did not include `ca`. Check whether the
+    // current settings include it.
     const currentResult = tlsHost(serverName).clientTrust?.verify(chain, ca) ?? notRequested;
     if (currentResult.status !== "notRequested") this.isHandshakeOutdated = true;
     return trust === undefined ? notRequested : currentResult;
@@ -325,8 +327,8 @@ function peerChainOf(socket: Socket<BunWire>): X509Certificate[] {
 function selectHost(socket: Socket<BunWire>, tls: ServerTlsState, serverName: string): TlsHost {
   const { pair, clientTrust } = tls.tlsHost(serverName);
   const trust = tls.offersHttp === false ? undefined : clientTrust;
-  // Do not reject a missing or invalid certificate in the handshake (the `false` argument). The route rejects it later,
-  // so that the client gets an HTTP error.
+  // Request the client certificate, but pass `false` so that the handshake succeeds even if the certificate is missing
+  // or invalid. The route rejects the request later, so that the client gets an HTTP error.
   if (trust !== tls.trust) socket.setVerifyMode(trust !== undefined, false);
   tls.trust = trust;
   tls.serverName = serverName;
@@ -498,13 +500,13 @@ function handshakeProblem(
   error: Error | null,
   verify: BackendVerification | undefined,
 ): Error | undefined {
-  // Bun also reports an untrusted certificate as a failure. The handshake really failed only if no cipher was
-  // negotiated.
+  // Bun reports an error both for a failed handshake and for an untrusted certificate. To tell them apart, check
+  // whether a cipher was negotiated.
   if (!socket.getCipher()?.name) return new Error("the TLS handshake failed");
   if (verify === undefined) return undefined;
-  // Ignore Bun's name mismatch error and check the name here, because Bun compares against the SNI name, which may not
-  // be the expected name. This cannot hide an invalid chain, because Bun checks the name only after it has verified the
-  // chain.
+  // Bun checks the certificate against the SNI name, but `verify` may expect a different name. So ignore Bun's name
+  // mismatch error, and check the name here. Ignoring that error cannot hide an invalid chain, because Bun reports it
+  // only after the chain has been verified.
   const isNameMismatch = !!error && "code" in error && error.code === "ERR_TLS_CERT_ALTNAME_INVALID";
   return error && !isNameMismatch ? error : identityProblem(verify, socket.getPeerCertificate());
 }

@@ -57,7 +57,7 @@ export class Http1BackendConnection implements StreamEvents, UpstreamRequest, Bo
   #isKeepAlive = false;
   #isPaused = false;
   #mayUpgrade = false;
-  /** The response has ended, but `responseEnded` has not been called yet. */
+  /** True if the response has been read completely, but `responseEnded` has not been called yet. */
   #isResponseComplete = false;
   #trailers: Headers | undefined;
   #isClosed = false;

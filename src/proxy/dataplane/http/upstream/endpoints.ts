@@ -26,7 +26,7 @@ export interface EndpointOptions {
   /** Resolves an endpoint that has a DNS name instead of an address. */
   readonly addressesOf: (name: string) => Promise<readonly string[]>;
   readonly clientCertificate: (id: string) => KeyPair | undefined;
-  /** Whether a connection would bypass a NetworkPolicy. */
+  /** True if the proxy must not connect to this address and port, because doing so would bypass a NetworkPolicy. */
   readonly isRestricted: (address: string, port: number) => boolean;
 }
 
@@ -35,8 +35,8 @@ const maxIdleConnections = 256;
 /** How long an idle connection is kept. Many backends close it sooner, some after only 5 s. */
 const idleTimeoutMs = 60_000;
 /**
- * A request that cannot be retried reuses a connection only if it has been idle for at most this long. Otherwise the
- * backend might close the connection just as the request is sent. The value must be below common idle timeouts, such as
+ * A backend may close an idle connection just as a request is sent on it. A request that cannot be retried therefore
+ * avoids connections that have been idle for longer than this. The value must be below common idle timeouts, such as
  * Gunicorn's 2 s.
  */
 const maxIdleWithoutRetryMs = 1000;

@@ -31,8 +31,8 @@ export class EpollStream implements Stream, Watcher {
   #queue: Uint8Array[] | undefined;
   #hasInput = false;
   /**
-   * Whether to keep reading after a short read. A short read normally means that the socket is drained, but a FIN, an
-   * error or an urgent byte can also cut a read short.
+   * Whether to keep reading after a read that did not fill the buffer. Such a read normally means that nothing is left.
+   * But a read also stops early at a FIN, an error or TCP urgent data, and epoll does not report those a second time.
    */
   #mustReadUntilEmpty = false;
   #hasReceivedEof = false;

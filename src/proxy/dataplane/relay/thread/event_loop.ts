@@ -68,7 +68,7 @@ export class EventLoop implements Clock {
     this.#deferredWork.push(work);
   }
 
-  /** Watches the descriptor until `release`. Returns false if the kernel cannot register it. */
+  /** Watches the descriptor until `closeDescriptor`. Returns false if the kernel cannot register it. */
   watch(fd: number, watcher: Watcher): boolean {
     this.#lastSerial = (this.#lastSerial + 1) | 0;
     this.#epollCtlEvent[0] = allEvents;

@@ -122,8 +122,8 @@ class ConnectAttempt implements Watcher {
     const fd = this.#fd;
     if (fd >= 0) {
       setNoDelay(fd);
-      // Delay the handshake's final ACK. Most clients have sent data by the time the endpoint accepts, so the ACK can
-      // go with that data and save a packet.
+      // Delay the handshake's final ACK. By the time the endpoint accepts, the proxy usually has data from its client
+      // to forward. The ACK is then sent together with that data, which saves a packet.
       setQuickAck(fd, false);
       const isConnecting =
         libc.connect(fd, sockaddrOf(endpoint), sockaddrBuffer.length) === 0 || errno() === abi.EINPROGRESS;

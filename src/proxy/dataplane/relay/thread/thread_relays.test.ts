@@ -68,6 +68,7 @@ test("both threads share one connection limit", async () => {
   budget.open += 2;
   expect(await roundTrip(port)).toBe("x");
   expect(await roundTrip(port)).toMatch(/ECONNRESET|EPIPE/);
+  // `budget.limit` is the main thread's share: the total of 3, minus the relay thread's one connection.
   expect([budget.totals, budget.limit]).toEqual([{ open: 3, refused: 1 }, 2]);
   budget.open--;
   expect(await roundTrip(port)).toBe("x");

@@ -32,7 +32,8 @@ export class ThreadRelays implements TcpRelays {
   /** Starts the thread, and resolves when it accepts commands. */
   static async start(options: ThreadOptions): Promise<ThreadRelays> {
     const relays = new ThreadRelays(options);
-    // Use "abort" as a ping. A new thread has no connections to abort, and its response shows that it is ready.
+    // Send "abort" as a ping: the response shows that the thread is ready. The command has no effect, because a new
+    // thread has no connections to abort.
     await relays.#request({ type: "abort" });
     relays.#onFailure = options.onFailure;
     return relays;

@@ -104,8 +104,8 @@ export function requestOf(
 }
 
 /**
- * Whether a redeploy would revert edits that were made directly in the cluster. `preview` must be for the unedited
- * files of the previous deploy, so that any change to an existing object is a revert.
+ * Whether a redeploy would revert edits that were made directly in the cluster. `preview` must be computed from the
+ * previous deploy's files, unmodified. Any change that it shows for an existing object then undoes such an edit.
  */
 export const revertsChanges = (preview: Pick<Preview, "changes"> | undefined): boolean =>
   preview?.changes.some(({ action, fields }) => action !== "create" && fields.length > 0) === true;
@@ -117,8 +117,8 @@ export function formOf(request: DeployRequest): FileForm {
 }
 
 /**
- * Rebases the user's edits (the difference between `base` and `form`) onto `latest`. Throws if an edited file has a
- * conflicting change in `latest`.
+ * Applies the user's edits to `latest`. `base` is the form as the user loaded it, and `form` is the form after the
+ * edits. Throws if an edited file has a conflicting change in `latest`.
  */
 export function rebaseForm(form: FileForm, base: FileForm, latest: FileForm): FileForm {
   if (JSON.stringify(base) === JSON.stringify(latest)) return form;

@@ -23,7 +23,8 @@ export function plotMarkersOf(revisions: readonly Revision[], events: readonly O
       kind: "deploy",
       text: strings.metrics.rolloutMarker(number, images.map(shortImage)),
     };
-    // A rollback reuses an old ReplicaSet, so only an event shows when the rollback happened.
+    // A rollback reuses an old ReplicaSet, which keeps its creation time. The time of the rollback must therefore come
+    // from the event for scaling that ReplicaSet up.
     const isRollback = revisions.some((other) => other.number < number && other.createdAt > createdAt);
     const rollbackEvent =
       isRollback && events.find(({ message }) => message?.startsWith(`Scaled up replica set ${name} from 0 `));

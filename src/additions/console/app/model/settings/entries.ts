@@ -44,8 +44,9 @@ export function storedValue({ data = {} }: ConfigObject, key: string): string | 
 export const isValidKey = (key: string) => /^[\w.-]{1,253}$/.test(key) && key !== "." && !key.startsWith("..");
 
 /**
- * Builds a merge patch for the edited keys, conditional on the resourceVersion of `latest`. A value of undefined in
- * `edits` removes the key. Throws EditConflict if an edited key has changed between `base` and `latest`.
+ * Builds a merge patch for the edited keys. `base` is the object as it was when the user started editing, and `latest`
+ * is the object now. The patch applies only to the resourceVersion of `latest`. A value of undefined in `edits` removes
+ * the key. Throws EditConflict if an edited key differs between `base` and `latest`.
  */
 export function keysPatch(
   kind: ConfigKind,

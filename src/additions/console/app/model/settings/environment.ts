@@ -36,7 +36,8 @@ export interface Variable {
    */
   readonly entry?: EnvVar | undefined;
   /**
-   * If this variable overrides a variable from `envFrom`, the Secret or ConfigMap that defines the overridden variable.
+   * Set if this `env` variable hides an `envFrom` variable of the same name. Refers to the Secret or ConfigMap that the
+   * hidden variable comes from.
    */
   readonly overrides?: ConfigRef | undefined;
 }
@@ -130,8 +131,8 @@ export interface EnvironmentPlan {
 }
 
 /**
- * Plans the edits. `suffix` makes the names of the new objects unique. It must be random, because a digest of the
- * values would help an attacker guess a password.
+ * Plans the edits. `suffix` makes the names of the new objects unique. Pass a random suffix rather than a hash of the
+ * values, because anyone who can see the name could test password guesses against that hash.
  */
 export function planEnvironment(
   app: { readonly name: string; readonly labels: Readonly<Record<string, string>> },

@@ -19,8 +19,8 @@ const timeoutMs = 15_000;
  */
 export function useLogTail({ namespace, status }: App, nowMs: number): LogTail | undefined {
   const [tail, setTail] = useState<LogTail>();
-  // If no pod is failing, read a healthy pod's log. This helps with an unreachable app, because the log often shows
-  // which port the app listens on.
+  // If no pod is failing, read a healthy pod's log. The app may be running but unreachable, and its log often shows
+  // which port it really listens on.
   const pod = status.failingPods[0] ?? status.pods.at(-1);
   const startedContainers = (pod ? containerStatusesOf(pod) : []).filter(
     (one) => one.state?.running ?? lastTermination(one),

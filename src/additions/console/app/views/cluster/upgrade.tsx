@@ -28,8 +28,8 @@ const requestUpgrade = (request: object) =>
 export function UpgradePage({ nowMs }: ViewProps) {
   const versions = versionsOf(useNodes().items);
   const { value, failure } = usePolled<UpgradeOverview>(upgradePath, 2000);
-  // The upgrade that this page started. It is displayed for as long as polling still returns the previous upgrade
-  // (`previousId`), because the server may restart before the next poll.
+  // The upgrade that this page started. The server may restart before the next poll, so the polled value can still be
+  // the previous upgrade (`previousId`) for a while. The page displays `startedUpgrade` until the polled ID changes.
   const [startedUpgrade, setStartedUpgrade] = useState<{
     readonly upgrade: Upgrade;
     readonly previousId: string | undefined;
@@ -50,7 +50,8 @@ export function UpgradePage({ nowMs }: ViewProps) {
     )
       await rollbackAction.run(() => startUpgrade({ rollback: true, skipBackup: upgrade?.backup === undefined }));
   };
-  // An `Upgrade` without an archive is a rollback. A rollback can be repeated if it failed or skipped a node.
+  // `upgrade` describes either a real upgrade, which has an archive, or a rollback, which has none. A real upgrade can
+  // be rolled back. A rollback can only be retried, and only if it failed or skipped a node.
   const canRollBack =
     upgrade?.archive !== undefined || upgrade?.phase === "failed" || upgrade?.nodes.some(({ skipped }) => skipped);
   const hasChangedNodes = upgrade?.nodes.some(({ state }) => state === "done" || upgrade.archive === undefined);

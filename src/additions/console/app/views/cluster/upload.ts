@@ -41,7 +41,10 @@ function base64Of(blob: Blob): Promise<string> {
   });
 }
 
-/** Uploads the archives in chunks. Returns the archive fields for the request that starts the upgrade. */
+/**
+ * Uploads the archives in chunks. Returns the fields `archive` and `otherArchives` for the request that starts the
+ * upgrade.
+ */
 export async function uploadArchives(
   archives: readonly { readonly file: File; readonly sha256: string }[],
   onProgress: (fraction: number) => void,

@@ -32,8 +32,8 @@ export function useQuery<T>(route: string, request: object): Result<T> {
 }
 
 /**
- * A backup's name and its decryption key. `key` is undefined until the user enters it. The user need not enter a key
- * that the cluster stores.
+ * A backup's name and its decryption key. `key` is undefined until the user enters it. If the cluster stores the key,
+ * the user does not have to enter it.
  */
 export interface BackupAccess {
   readonly backup: string;

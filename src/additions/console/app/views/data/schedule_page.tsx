@@ -51,7 +51,8 @@ interface ScheduleFormProps {
 }
 
 function ScheduleForm({ schedule: polled, hasLostBackups }: ScheduleFormProps) {
-  // Keep the schedule as it was when the form opened, so that polling does not change what counts as an edit.
+  // Remember the schedule as it was when the form opened. Edits are detected by comparing the form with this copy, so
+  // polling must not update it.
   const [scheduleAtOpen] = useState(polled);
   const [values, setValues] = useState(initialValues(scheduleAtOpen));
   const [createDirectory, setCreateDirectory] = useState(false);

@@ -67,8 +67,8 @@ interface VolumeTableProps {
 }
 
 /**
- * Lists volumes with their status. A volume has a `hold` while an operation, such as a restore, keeps pods from using
- * it.
+ * Shows a table of volumes and their status. If an operation such as a restore currently blocks pods from using a
+ * volume, the row also shows the reason (`volume.hold`).
  */
 export function VolumeTable({ volumes, appsOf, emptyText, nowMs }: VolumeTableProps) {
   const [visibleVolumes, showMoreButton] = useShowMore(volumes, 100);

@@ -83,7 +83,8 @@ export function parseSavedJson({ data }: ConfigObject, key: string): unknown {
 }
 
 export function savedRequestOf(secret: ConfigObject): DeployRequest | undefined {
-  // Check only the files here. The server validates the rest when the request is sent again.
+  // Validate only the `files` field here. The server validates the other fields when the saved request is deployed
+  // again.
   const request = parseSavedJson(secret, savedRequestKey) as DeployRequest | undefined;
   const files = request?.files;
   return Array.isArray(files) && files[0] && files.every((file) => typeof file?.path === "string")

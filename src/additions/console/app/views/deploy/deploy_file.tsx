@@ -105,9 +105,10 @@ function FileFormView({ initial, readSaved, isRedeploy, nowMs, namespaceFilter }
   };
   useEffect(() => void (isRedeploy && showPreview(true)), []);
   if (plan !== undefined) {
-    // Decide whether to warn that the deploy reverts changes made in the cluster. A redeploy's preview shows this
-    // directly, unless images must be built: their placeholders always appear as changes. In all other cases, use
-    // `isOutdated`.
+    // Warn if the deploy would revert changes that were made directly in the cluster. A redeploy uses the unedited
+    // saved files, so any change in its preview is such a revert. That does not hold if images must be built, because
+    // the preview then has placeholder image names, which always look like changes. In that case, and for a normal
+    // deploy, rely on `hasClusterDrifted`.
     const revertsClusterChanges =
       plan.request.recreate && !plan.servicesToBuild?.length ? revertsChanges(plan.preview) : isOutdated;
     return (
@@ -201,8 +202,8 @@ function FileFormView({ initial, readSaved, isRedeploy, nowMs, namespaceFilter }
 }
 
 /**
- * Returns whether the saved files differ from the objects in the cluster. Pass undefined to pause the check. It runs
- * again when `readSaved` is next passed.
+ * Returns whether the objects in the cluster differ from the saved files. While `readSaved` is undefined, the hook
+ * keeps its last result. It checks again when `readSaved` becomes defined.
  */
 function useIsOutdated(readSaved: (() => Promise<FileForm>) | undefined): boolean {
   const [isOutdated, setOutdated] = useState(false);

@@ -1,6 +1,6 @@
 /**
- * The dialog for deleting an app or a project. The server decides which objects to delete, as for `wherry compose
- * down`.
+ * The dialog for deleting an app or a project. The server selects the objects to delete in the same way as for `wherry
+ * compose down`.
  */
 import { useState } from "preact/hooks";
 import type { RemovalRequest } from "../../../../deploy/plan/plan.ts";
@@ -78,7 +78,6 @@ export async function confirmAndRemove(removal: Removal): Promise<void> {
 }
 
 interface EffectsProps extends Removal {
-  /** The option that keeps the volumes. */
   readonly keepVolumes: RemovalOption;
   /** The option that moves the volumes to the trash. */
   readonly trashVolumes: RemovalOption;

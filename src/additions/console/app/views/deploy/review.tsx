@@ -19,8 +19,8 @@ export interface Plan {
 
 interface ReviewProps extends Plan {
   /**
-   * True if the request is based on saved files and the app has been changed since they were saved. Deploying would
-   * revert those changes.
+   * True if the request uses the files that were saved with an earlier deploy, but the app has since been changed in
+   * the cluster. Deploying would revert those changes.
    */
   readonly revertsClusterChanges?: boolean;
   readonly nowMs: number;

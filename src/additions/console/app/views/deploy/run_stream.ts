@@ -15,9 +15,9 @@ const retryMs = 1000;
 const maxRetries = 300;
 
 /**
- * Starts the run. Calls `onEvents` with all events so far whenever one arrives, and returns the final list. The list
- * ends with a "done" event, unless the server restarted or was unreachable for minutes. Throws if the server rejects
- * the run.
+ * Starts the run, and returns all of its events. After each new event, calls `onEvents` with the events so far. The
+ * last event is "done", unless the server restarted or was unreachable for minutes. Throws if the server rejects the
+ * run.
  */
 export async function startAndFollowRun(
   action: "apply" | "rollback" | "remove" | "stop" | "start",

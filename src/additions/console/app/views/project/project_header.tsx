@@ -29,8 +29,8 @@ interface ProjectHeaderProps {
   readonly sources: readonly Source[];
   readonly savedFiles: SavedFiles | undefined;
   /**
-   * Whether the data on how the project was deployed has loaded. The buttons are disabled until then, because their
-   * actions depend on it.
+   * Whether the console has finished loading the project's deployment details. The buttons are disabled until then,
+   * because what they do depends on how the project was deployed.
    */
   readonly isLoaded: boolean;
 }

@@ -28,9 +28,9 @@ export interface SavedFiles {
 type SavedSecret = ConfigObject & { readonly metadata: { readonly labels?: Readonly<Record<string, string>> } };
 
 /**
- * Finds the namespace and name of a project's saved files, if an earlier Wherry version deployed the project. Those
- * versions stored no deployment record, which normally provides the name. Each Secret with saved files lists the
- * objects that were deployed, so this searches those lists for the project's apps.
+ * Finds the namespace and name of the saved files for a project that an earlier Wherry version deployed. The name
+ * normally comes from the deployment record, but those versions stored no record. Each Secret with saved files lists
+ * the objects that were deployed from them, so this hook looks for the Secret that lists the project's apps.
  */
 export function useLegacyFilesId({ namespace, apps }: Project, isEnabled: boolean) {
   const path = isEnabled ? `${pathOf("v1", "secrets", namespace)}?labelSelector=${savedFilesLabel}` : undefined;

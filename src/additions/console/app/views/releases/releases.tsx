@@ -93,7 +93,7 @@ function ReleaseRow({ id, release, nowMs }: ReleaseProps) {
         <Badge tone={tones[outcome]}>{release.isFailedBuild ? strings.buildFailed : strings.outcomes[outcome]}</Badge>
         <ReleaseTitle release={release} nowMs={nowMs} />
       </summary>
-      {/* The log is stored when the deploy finishes. That also changes `key`, so the log is loaded again. */}
+      {/* The log is stored only when the deploy finishes. `key={outcome}` remounts the details then, to reload it. */}
       {isOpen && <ReleaseDetails key={outcome} id={id} release={release} />}
     </details>
   );

@@ -47,7 +47,8 @@ export const strings = {
     },
     checking: "Checking…",
     cancel: "Cancel",
-    // The remaining strings replace the default wording of the shared `Changes` and `Progress` components.
+    // The rollback page reuses the `Changes` and `Progress` components. The strings below replace their default
+    // wording.
     nothing: "The cluster already matches this release.",
     orphans: "Objects that the release does not have keep running, unless you remove them under Options.",
     running: "Rolling back, and waiting for the pods… This continues if you close the page.",

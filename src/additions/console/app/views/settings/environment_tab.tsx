@@ -45,8 +45,9 @@ function Environment({ app }: { readonly app: App }) {
     name: container.name,
     variables: variablesOf(container, configObjects.objectOf),
   }));
-  // A Secret or ConfigMap is never edited in place here: the changed values go into a new copy. List the originals for
-  // a notice, except for the app's own earlier copies (APP-env-*).
+  // This tab never edits a Secret or ConfigMap in place. It saves the changed values in a new object named APP-env-*.
+  // Collect the original objects, so that a note can tell the user about this. Objects that are already named APP-env-*
+  // need no note.
   const sourcesToCopy = edits.flatMap(({ container, name, value }) => {
     const { source } =
       containerVariables.find((one) => one.name === container)?.variables.find((one) => one.name === name) ?? {};

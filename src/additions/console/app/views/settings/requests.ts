@@ -19,7 +19,10 @@ export function workloadPath({ typeName, namespace, name }: App): string {
 export const mergePatch = (path: string, body: unknown) =>
   applyChange({ method: "PATCH", path, contentType: "application/merge-patch+json", body });
 
-/** Retries a read-modify-write function after a 409 Conflict. Even a status update can cause such a conflict. */
+/**
+ * Runs a read-modify-write function, and retries it after a 409 Conflict. A conflict can happen without another user's
+ * edit, because a controller's status update also changes the resourceVersion.
+ */
 export async function retryOnConflict<T>(write: () => Promise<T>): Promise<T> {
   for (let attempt = 1; ; attempt++) {
     try {

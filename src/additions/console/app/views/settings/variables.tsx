@@ -36,8 +36,8 @@ export function Variables({ app, container, title, variables, edits, setEdits }:
     const variable = findVariable(name);
     const otherEdits = currentEdits.filter((one) => one.name !== name);
     if (value !== undefined && value === variable?.value) return otherEdits;
-    // Change only the value of an existing edit. The edit also holds the variable's original `env` entry, which is
-    // needed to detect a concurrent change.
+    // If the variable already has an edit, update that edit's value instead of creating a new edit. The existing edit
+    // remembers the variable's original `env` entry, which is used to detect a concurrent change.
     const existingEdit = currentEdits.find((one) => one.name === name);
     if (existingEdit !== undefined) return currentEdits.map((one) => (one === existingEdit ? { ...one, value } : one));
     const kind = variable?.kind ?? (isSecret ? "Secret" : "plain");

@@ -18,8 +18,8 @@ const inspectionKeyOf = ({ url, ref, path, profiles, name, namespace, buildsName
 
 /**
  * The form for adding a Git source (a repository that the cluster deploys from). The first submit inspects the
- * repository, and the second submit deploys it. `namespace` is the one selected in the console. It is the default for
- * manifests that specify none.
+ * repository, and the second submit deploys it. `namespace` is the console's selected namespace, which is used for
+ * manifests that do not specify their own.
  */
 export function AddSource({ namespace }: { readonly namespace: string | undefined }) {
   const text = strings.form;

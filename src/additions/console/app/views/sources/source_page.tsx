@@ -234,9 +234,8 @@ function TextList({ items }: { readonly items: readonly string[] }) {
 }
 
 /**
- * Asks the current user to confirm taking over the source, unless it already runs as that user. After a takeover, the
- * source deploys with the current user's permissions. Returns the request's `takeOver` field, or undefined if the user
- * declines.
+ * A source deploys with the permissions of one user. If that is not the current user, this function asks the current
+ * user to take the source over. Returns `{ takeOver }` to include in the request, or undefined if the user declines.
  */
 async function confirmTakeOver({ user }: Source): Promise<{ readonly takeOver: boolean } | undefined> {
   const takeOver = (await whoAmI()) !== user;

@@ -34,8 +34,8 @@ export function StateBadge({ source }: { readonly source: Parameters<typeof stat
 }
 
 /**
- * Returns the current release if it is a rollback. After a rollback, the running commit differs from the last commit
- * that the source applied.
+ * Returns the app's current release if a rollback created it. In that case, the release names the running commit, and
+ * the source's `status.applied` does not.
  */
 export function useCurrentRollback({ namespace, status }: Source): Release | undefined {
   const [current] = appliedReleases(useReleases(namespace)(status.deployment));

@@ -39,8 +39,9 @@ interface ComparisonCase {
 const canDenyWithStatus = ({ annotations }: TestIngress, status: number) =>
   (status === 401 && "auth-type" in annotations) || (status === 403 && "allowlist-source-range" in annotations);
 /**
- * Whether Wherry may also apply another route's access control to the request. That happens if the path is ambiguous,
- * or if a regular expression shadows the other route.
+ * Whether Wherry may apply the access control of a route that the request did not match. Wherry does so if the
+ * request's path is ambiguous (for example, it contains "//" or "%2f"), or if a broad regular expression such as
+ * `/(.*)` hides a protected route.
  */
 const mayInheritAccessControl = ({ ingresses, request }: ComparisonCase) =>
   /[\\;]|\/\/|\/\.|%(?:2[35ef]|3[bf]|5c)/i.test(pathOf(request.target)) ||
@@ -132,8 +133,8 @@ test.skipIf(nginxBinary === undefined)(
     );
     await fc.assert(property, { seed: 1, numRuns: 50 });
     if (process.env.FUZZ_FACTOR !== undefined) console.log(Object.fromEntries(tally));
-    // Check that the generated requests reached backends, redirects and access checks. Otherwise the test proves
-    // nothing.
+    // Require each of these statuses at least once. This shows that the generated requests exercised backends,
+    // redirects and access checks.
     for (const status of [200, 204, 301, 302, 400, 401, 404]) expect(tally.get(`same ${status}`)).toBeGreaterThan(0);
   },
 );
