@@ -15,7 +15,12 @@ import {
   parentCommandPage,
 } from "../src/cli/help/pages.ts";
 import type { HelpPage, HelpSection } from "../src/cli/help/render.ts";
-import { missingCommands, missingFlags, missingGlobalFlags, printerFlags } from "../src/cli/kubectl_exceptions.ts";
+import {
+  printerFlags,
+  unsupportedKubectlCommands,
+  unsupportedKubectlFlags,
+  unsupportedKubectlGlobalFlags,
+} from "../src/cli/kubectl_exceptions.ts";
 import { wrapText } from "../src/cli/output/word_wrap.ts";
 import { flagUsage, type ServerCommand, type Setting, settingHelp } from "../src/server/config/settings.ts";
 import { upCommand } from "../src/server/config/up_command.ts";
@@ -113,7 +118,9 @@ function kubectlDifferences(): string {
       .split(" ")
       .map((flag) => (flag === "printer" ? "printer flags" : flag.split(",").map(code).join("/")))
       .join(", ");
-  const rows = Object.entries(missingFlags).flatMap(([path, flags]) => (flags ? [[code(path), flagList(flags)]] : []));
+  const rows = Object.entries(unsupportedKubectlFlags).flatMap(([path, flags]) =>
+    flags ? [[code(path), flagList(flags)]] : [],
+  );
   return `## Differences from kubectl
 
 Wherry lacks the following commands and flags of kubectl 1.35, and does not run kubectl plugins. If you use a listed
@@ -123,11 +130,11 @@ ${fenced("sh", ["export KUBECONFIG=$(wherry kubeconfig --path)"])}
 
 ### Missing commands
 
-${wrapText(missingCommands.map(code).join(", "), 120).join("\n")}
+${wrapText(unsupportedKubectlCommands.map(code).join(", "), 120).join("\n")}
 
 ### Missing global flags
 
-${wrapText(flagList(missingGlobalFlags), 120).join("\n")}
+${wrapText(flagList(unsupportedKubectlGlobalFlags), 120).join("\n")}
 
 ### Missing flags
 

@@ -168,7 +168,7 @@ for (running of seeds) {
             members,
             witness: parsed.register ? "register" : parsed.witness,
             reads: parsed.lease ? "lease" : "quorum",
-            changes: parsed.changes,
+            removesMembers: parsed.changes,
             compacts: parsed.compact,
             seconds: minutes * 60,
           })

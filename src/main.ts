@@ -13,7 +13,7 @@ async function run(): Promise<number> {
       return (await import("./server/process/up.ts")).up(args, version);
     case "witness":
       // A witness is a cluster member that votes but stores no cluster data.
-      return (await import("./server/process/witness.ts")).witness(args, version);
+      return (await import("./server/process/witness.ts")).runWitness(args, version);
     case "data-plane":
       return runDataPlaneCommand(args);
     case "relay-thread":
@@ -181,7 +181,7 @@ async function runCli(): Promise<number> {
     },
     uninstall: {
       list: async (node) => (await import("./server/process/uninstall.ts")).describeHostRemoval(node),
-      remove: async (node, print) => (await import("./server/process/uninstall.ts")).cleanHost(node, print),
+      remove: async (node, print) => (await import("./server/process/uninstall.ts")).uninstallFromHost(node, print),
     },
   });
 }

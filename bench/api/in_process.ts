@@ -81,7 +81,7 @@ async function main(): Promise<void> {
     kubelets: () => undefined,
     build: { version: "0.0.0" },
     relay: env.httpRelay,
-    jsonBytes: createCachingJsonSerializer(),
+    serializeJson: createCachingJsonSerializer(),
   });
 
   const headers = { "user-agent": "bench/1", accept: "application/json" };

@@ -1,9 +1,9 @@
 /** The startup configuration of a member process. */
 import { z } from "zod";
-import { IdText, MemberText } from "../../src/store/membership/members_file.ts";
+import { HexId, MemberJson } from "../../src/store/membership/members_file.ts";
 
 /** A `AssignedMembership` as JSON. */
-export const MemberSlotJson = z.object({ clusterId: IdText, memberId: IdText, members: z.array(MemberText) });
+export const MemberSlotJson = z.object({ clusterId: HexId, memberId: HexId, members: z.array(MemberJson) });
 
 export const MemberSetup = z.object({
   name: z.string(),

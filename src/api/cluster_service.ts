@@ -1,6 +1,6 @@
 import { z } from "zod";
 import { joinRoles } from "../additions/wherry_api/cluster/bootstrap_token.ts";
-import { IdText, MemberText } from "../store/membership/members_file.ts";
+import { HexId, MemberJson } from "../store/membership/members_file.ts";
 
 /** The cluster operations that the API serves under /wherry/v1. Implemented in server/members/membership.ts. */
 export interface ClusterService {
@@ -14,7 +14,7 @@ export interface ClusterService {
    * only after the token is verified. A host that rejoins starts without data and gets a new member ID. A witness (a
    * member that only votes in Raft) receives no secrets.
    */
-  admit(token: string, readJoiningMember: () => Promise<JoiningMember>): Promise<JoinGrant | MemberGrant>;
+  admit(token: string, readJoiningMember: () => Promise<JoiningMember>): Promise<ServerJoinResponse | BaseJoinResponse>;
   /** Creates a join token. */
   createToken(tokenRequest: JoinTokenRequest): Promise<GrantedToken>;
   members(): Promise<ClusterMembers>;
@@ -106,8 +106,8 @@ export type GrantedToken = z.infer<typeof GrantedToken>;
  * The part of a join response that every new member gets: its ID and the cluster's current members. A witness gets
  * nothing more.
  */
-export const MemberGrant = z.object({ clusterId: IdText, memberId: IdText, members: z.array(MemberText) });
-export type MemberGrant = z.infer<typeof MemberGrant>;
+export const BaseJoinResponse = z.object({ clusterId: HexId, memberId: HexId, members: z.array(MemberJson) });
+export type BaseJoinResponse = z.infer<typeof BaseJoinResponse>;
 
 /** The secrets and settings that all servers of a cluster share. */
 export const SharedCredentials = z.object({
@@ -121,13 +121,13 @@ export const SharedCredentials = z.object({
 export type SharedCredentials = z.infer<typeof SharedCredentials>;
 
 /** Everything that a server needs to join the cluster. It contains secrets. */
-export const JoinGrant = MemberGrant.extend(SharedCredentials.shape);
-export type JoinGrant = z.infer<typeof JoinGrant>;
+export const ServerJoinResponse = BaseJoinResponse.extend(SharedCredentials.shape);
+export type ServerJoinResponse = z.infer<typeof ServerJoinResponse>;
 
 export const ClusterMembers = z.object({
-  clusterId: IdText,
+  clusterId: HexId,
   members: z.array(
-    MemberText.extend({
+    MemberJson.extend({
       isLeader: z.boolean(),
       /** Whether the responding server is connected to this member. Always true for the responding server itself. */
       connected: z.boolean(),

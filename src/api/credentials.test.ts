@@ -75,7 +75,7 @@ test("a certificate from another CA is re-issued", async () => {
 });
 
 /** A disk that fails when the named file is written, to simulate a power loss. */
-function powerCutAt(name: string): Disk {
+function diskThatFailsToWrite(name: string): Disk {
   return {
     ...realDisk,
     writeFileAtomic: (path, bytes, writeOptions) =>
@@ -89,7 +89,7 @@ test("a renewal is repeated at the next start if it wrote the key but not the ce
     loadServerCertificate(pki, ca, names, { ...options(), disk, nowMs });
   const now = realClock.now();
   const first = await loadCertificateAt(now);
-  await expect(loadCertificateAt(now + 300 * dayMs, powerCutAt("apiserver.crt"))).rejects.toThrow("no power");
+  await expect(loadCertificateAt(now + 300 * dayMs, diskThatFailsToWrite("apiserver.crt"))).rejects.toThrow("no power");
   expect(readFileSync(join(dataDir, "pki", "apiserver.crt"), "utf8")).toBe(first.certificatePem);
   const second = await loadCertificateAt(now);
   expect(await pki.keyMatchesCertificate(second)).toBe(true);
@@ -97,7 +97,7 @@ test("a renewal is repeated at the next start if it wrote the key but not the ce
 });
 
 test("the CA is created again if its first creation was interrupted", async () => {
-  await expect(loadCa(pki, { ...options(), disk: powerCutAt("ca.crt") })).rejects.toThrow("no power");
+  await expect(loadCa(pki, { ...options(), disk: diskThatFailsToWrite("ca.crt") })).rejects.toThrow("no power");
   expect(await pki.keyMatchesCertificate(await loadCa(pki, options()))).toBe(true);
 });
 

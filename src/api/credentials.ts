@@ -5,7 +5,7 @@
 
 import { isJoinToken } from "../additions/wherry_api/cluster/bootstrap_token.ts";
 import type { Disk } from "../env/disk.ts";
-import type { CertificateRequest, KeyPair, PeerIdentity, Pki } from "../env/pki.ts";
+import type { CertificateTemplate, KeyPair, PeerIdentity, Pki } from "../env/pki.ts";
 import type { Random } from "../env/random.ts";
 import { ipFamily } from "../lib/ip.ts";
 
@@ -18,7 +18,7 @@ const earliestPlausibleTimeMs = Date.UTC(2025, 0, 1);
  * How often the server checks its serving certificates. The interval is short because the wall clock can jump, for
  * example when it is set after boot, which can make a certificate invalid at once.
  */
-export const certificateCheckMs = 60_000;
+export const certificateCheckIntervalMs = 60_000;
 /** A certificate is renewed if it expires within this time. */
 const renewBeforeMs = 90 * dayMs;
 
@@ -140,9 +140,10 @@ export async function loadServerCertificate(
   // temporarily.
   const listPath = `${dataDir}/pki/apiserver.names`;
   const recordedNames = (await disk.exists(listPath)) ? new TextDecoder().decode(await disk.readFile(listPath)) : "";
-  const isStale = recordedNames !== extra.join("\n");
-  const pair = await loadCertificate(pki, ca, "apiserver", request, { ...options, isStale });
-  if (isStale) await disk.writeFileAtomic(listPath, new TextEncoder().encode(extra.join("\n")), { mode: 0o600 });
+  const haveExtraNamesChanged = recordedNames !== extra.join("\n");
+  const pair = await loadCertificate(pki, ca, "apiserver", request, { ...options, mustReissue: haveExtraNamesChanged });
+  if (haveExtraNamesChanged)
+    await disk.writeFileAtomic(listPath, new TextEncoder().encode(extra.join("\n")), { mode: 0o600 });
   return pair;
 }
 
@@ -154,8 +155,8 @@ export async function loadCertificate(
   pki: Pki,
   ca: KeyPair,
   file: string,
-  request: Omit<CertificateRequest, "validDays">,
-  options: CredentialOptions & { readonly nowMs: number; readonly isStale?: boolean },
+  request: Omit<CertificateTemplate, "validDays">,
+  options: CredentialOptions & { readonly nowMs: number; readonly mustReissue?: boolean },
 ): Promise<KeyPair> {
   const { dnsNames = [], ipAddresses = [] } = request;
   const renew = async () => {
@@ -166,7 +167,7 @@ export async function loadCertificate(
   const stored = await readPair(pki, options, file);
   // Renew if the pair is absent or mismatched. A mismatch occurs if the last renewal was interrupted after writing the
   // key.
-  if (typeof stored !== "object" || options.isStale) return renew();
+  if (typeof stored !== "object" || options.mustReissue) return renew();
   const [info, issuer, isIssuedByCa] = await Promise.all([
     pki.inspect(stored.certificatePem),
     pki.inspect(ca.certificatePem),

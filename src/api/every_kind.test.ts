@@ -111,7 +111,7 @@ async function runLifecycle(kind: AnyKind): Promise<void> {
     includeObject: "None",
     metaVersion: "v1",
     nowMs,
-    columnDefinitions: true,
+    includeColumnDefinitions: true,
   });
   const cells = valueAt(table, "rows.0.cells");
   expect(cells).toHaveLength(kind.columns.length);

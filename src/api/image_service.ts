@@ -27,4 +27,4 @@ export interface OfferedImage {
  * The route for sharing images. With the query parameter `name`, it returns the result of `offer`. With `name` and
  * `id`, it returns the result of `archive`.
  */
-export const imagePath = "/wherry/v1/image";
+export const imageRoutePath = "/wherry/v1/image";

@@ -1,7 +1,7 @@
 import type { Functions, Overload } from "./functions.ts";
 import { qualifiedName } from "./parser.ts";
 import { compilePattern, PatternProblem } from "./regex.ts";
-import { accumulator, type Call, type Expr, type Fold, type List, type Select, type Struct } from "./syntax.ts";
+import { accumulatorName, type Call, type Expr, type Fold, type List, type Select, type Struct } from "./syntax.ts";
 import { parseDuration, parseTimestamp } from "./time.ts";
 import {
   bool,
@@ -228,11 +228,11 @@ class Checker {
 
   #checkCall(expr: Call): Type {
     const { name, target, args, at } = expr;
-    const container = target === undefined ? undefined : qualifiedName(target);
-    const fullName = container === undefined ? name : `${container}.${name}`;
-    const isLocal = container !== undefined && this.#lookUpLocal(container.split(".")[0] ?? "") !== undefined;
+    const qualifier = target === undefined ? undefined : qualifiedName(target);
+    const fullName = qualifier === undefined ? name : `${qualifier}.${name}`;
+    const isLocal = qualifier !== undefined && this.#lookUpLocal(qualifier.split(".")[0] ?? "") !== undefined;
     const isMemberCall =
-      target !== undefined && (container === undefined || isLocal || !this.#declarations.functions.has(fullName));
+      target !== undefined && (qualifier === undefined || isLocal || !this.#declarations.functions.has(fullName));
     const candidates = this.#declarations.functions.get(isMemberCall ? name : fullName);
     const operands = isMemberCall && target !== undefined ? [target, ...args] : args;
     const savedAllowsMixedTypes = this.#allowsMixedTypes;
@@ -337,7 +337,7 @@ class Checker {
     const [first = "", second] = expr.variables;
     const types = this.#loopVariableTypes(range, second !== undefined, expr.range.at);
     const init = this.check(expr.init);
-    const scope = new Map([[accumulator, init]]);
+    const scope = new Map([[accumulatorName, init]]);
     const loopScope = new Map([
       ...scope,
       [first, types[0]],

@@ -39,7 +39,7 @@ const maxCost = 2 ** 64;
 const capped = (value: number) => Math.min(value, maxCost);
 
 export const costs = {
-  name: 1,
+  variableRead: 1,
   select: 1,
   list: 10,
   map: 30,
@@ -47,7 +47,7 @@ export const costs = {
   /** The cost per character of a string. */
   perCharacter: 0.1,
   /** The cost per character of a regex pattern. */
-  pattern: 0.25,
+  perPatternCharacter: 0.25,
 } as const;
 
 export const exactly = (value: number): Range => ({ min: value, max: value });
@@ -114,12 +114,13 @@ const maxFormatLength = 64;
 export function patternMatchCost(estimateResultSize?: (sizes: readonly SizeEstimate[]) => SizeEstimate): CostRule {
   return {
     estimate: (sizes) => {
-      const text = scaled(plus(sizeAt(sizes, 0), exactly(1)), costs.perCharacter);
-      const cost = times(text, scaled(sizeAt(sizes, 1), costs.pattern));
+      const textCost = scaled(plus(sizeAt(sizes, 0), exactly(1)), costs.perCharacter);
+      const cost = times(textCost, scaled(sizeAt(sizes, 1), costs.perPatternCharacter));
       return { cost, ...(estimateResultSize === undefined ? {} : { size: estimateResultSize(sizes) }) };
     },
     actual: (args) =>
-      Math.ceil((1 + actualSizeAt(args, 0)) * costs.perCharacter) * Math.ceil(actualSizeAt(args, 1) * costs.pattern),
+      Math.ceil((1 + actualSizeAt(args, 0)) * costs.perCharacter) *
+      Math.ceil(actualSizeAt(args, 1) * costs.perPatternCharacter),
   };
 }
 

@@ -10,7 +10,7 @@ import { listLibrary, setLibrary } from "./libraries/lists.ts";
 import { optionalLibrary } from "./libraries/optionals.ts";
 import { quantityLibrary } from "./libraries/quantities.ts";
 import { versionLibrary } from "./libraries/semver.ts";
-import { textLibrary } from "./libraries/strings.ts";
+import { stringsLibrary } from "./libraries/strings.ts";
 import { urlLibrary } from "./libraries/urls.ts";
 import { parse } from "./parser.ts";
 import { plan } from "./planner.ts";
@@ -42,7 +42,7 @@ export const kubernetesFunctions: Functions = functionsOf([
   macroLibrary,
   optionalLibrary,
   regexLibrary,
-  textLibrary,
+  stringsLibrary,
   listLibrary,
   setLibrary,
   quantityLibrary,

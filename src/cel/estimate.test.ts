@@ -163,7 +163,7 @@ describe("the estimated cost of a rule", () => {
       expect([maxCost(schema(), rule), maxCost(schema(max), rule)]).toEqual([unbounded, bounded]);
     });
 
-  test("uses the schema's size limits for a list that a ternary selects (as in Istio's ServiceEntry)", () => {
+  test("still uses a list's size limits from the schema if the list is one branch of a ternary (as in Istio's ServiceEntry)", () => {
     const schema: RuleSchema = { type: "object", properties: { names: arraySchema(stringSchema(64), 256) } };
     const rule = "(has(self.names) ? self.names : []).exists(k, k.contains('/'))";
     expect(maxCost(schema, rule)).toBeLessThan(10_000);

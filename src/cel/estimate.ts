@@ -1,6 +1,6 @@
 import type { CheckedExpression } from "./checker.ts";
 import { costs, exactly, plus, type Range, type SizeEstimate, times, union, unknownSize } from "./cost.ts";
-import { accumulator, type Call, type Expr, type Fold } from "./syntax.ts";
+import { accumulatorName, type Call, type Expr, type Fold } from "./syntax.ts";
 import { type Type, unwrapOptionalType } from "./types.ts";
 import { Uint } from "./values.ts";
 
@@ -54,7 +54,7 @@ class Estimator {
         let local: ExprEstimate | undefined;
         for (const scope of this.#scopes) local = scope.get(expr.name) ?? local;
         const found: ExprEstimate = local ?? { cost: zero, path: [expr.name] };
-        return { ...found, cost: exactly(costs.name), size: this.#sizeOf(expr, found.path) ?? found.size };
+        return { ...found, cost: exactly(costs.variableRead), size: this.#sizeOf(expr, found.path) ?? found.size };
       }
       case "select":
         return this.#select(expr);
@@ -179,7 +179,7 @@ class Estimator {
       size: collection.entries?.[which],
       path: childPath(collection, which === "key" ? (isList ? "@indices" : "@keys") : isList ? "@items" : "@values"),
     });
-    const accumulatorBinding = [accumulator, init] as const;
+    const accumulatorBinding = [accumulatorName, init] as const;
     const variables: (readonly [string, ExprEstimate])[] =
       second === undefined
         ? [[first, loopVariable(isList ? "value" : "key")]]

@@ -42,7 +42,7 @@ export class AccessDecisionCache implements AccessChecker {
  * roughly the work of comparing one item, writing one character, or scanning 16 characters. Kubernetes' cost model
  * treats some of these operations as free, so without this limit they could take seconds or exhaust memory.
  */
-const maxWork = 10_000_000;
+const maxWorkSteps = 10_000_000;
 
 /** The state of one run of a program: its variables and its accumulated cost. */
 export class Evaluation implements CallContext {
@@ -69,7 +69,7 @@ export class Evaluation implements CallContext {
 
   addWork(steps: number): void {
     this.#workSteps += steps;
-    if (this.#workSteps > maxWork) throw new CostExceeded();
+    if (this.#workSteps > maxWorkSteps) throw new CostExceeded();
   }
 }
 

@@ -16,7 +16,7 @@ const fragments = [
     " ",
   ),
 ];
-const source = fc.oneof(
+const arbitraryExpression = fc.oneof(
   fc.array(fc.constantFrom(...fragments), { maxLength: 40 }).map((parts) => parts.join("")),
   fc.string({ unit: "binary", maxLength: 60 }),
 );
@@ -31,7 +31,7 @@ const variables = { o: fromJson({ a: [1, "b", null, { a: 2.5 }] }), x: 1n };
 describe("arbitrary input", () => {
   test("compiles and runs without throwing, or reports a syntax error with a position", () => {
     fc.assert(
-      fc.property(source, (text) => {
+      fc.property(arbitraryExpression, (text) => {
         const compiled = environment.compile(text);
         if ("problems" in compiled) return expect(compiled.problems).toMatch(/^ERROR: <input>:\d+:\d+: /);
         compiled.program.estimate(() => undefined);

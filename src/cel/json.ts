@@ -77,7 +77,7 @@ class JsonList extends ListValue {
     return fromJson(this.#items[index], this.#type.item);
   }
   /** The list's merge strategy, from x-kubernetes-list-type. */
-  override get merge(): ListType["merge"] {
+  override get mergeStrategy(): ListType["merge"] {
     return this.#type.merge;
   }
 }

@@ -243,7 +243,7 @@ describe("limits", () => {
     expect(evaluateToJson(`optional.of(1)${".optMap(x, x + 1)".repeat(60)}.value()`)).toBe(61);
   });
 
-  test("operations on small values that expand to huge trees are bounded", () => {
+  test("the limits stop operations on a huge tree that a short expression builds from shared lists", () => {
     const hugeTree = `optional.of([1])${".optMap(x, [x, x])".repeat(40)}.value()`;
     expect(evaluateToJson(hugeTree)).toBe("!the value is too large for JSON");
     for (const expression of [

@@ -1,4 +1,4 @@
-import { accumulator, type Call, type Expr, SyntaxProblem } from "./syntax.ts";
+import { accumulatorName, type Call, type Expr, SyntaxProblem } from "./syntax.ts";
 
 const literal = (value: boolean | bigint, at: number): Expr => ({ op: "literal", at, value });
 const nameExpr = (text: string, at: number): Expr => ({ op: "name", at, name: text });
@@ -23,7 +23,7 @@ export function expandMacro(original: Call): Expr {
   if (args.length === 2) {
     if (original.name === "optMap" || original.name === "optFlatMap")
       return expandOptMap(target, variableNameOf(first), second, original.name === "optFlatMap", at);
-    if (original.name === "sortBy") return sortBy(target, first, second, at);
+    if (original.name === "sortBy") return expandSortBy(target, first, second, at);
   }
   if (args.length === 2) return expandComprehension(original.name, target, [first], undefined, second, at) ?? original;
   if (third === undefined) return original;
@@ -43,7 +43,7 @@ function expandHas(operand: Expr, at: number): Expr {
 }
 
 function variableNameOf(expr: Expr): string {
-  if (expr.op === "name" && expr.name !== accumulator) return expr.name;
+  if (expr.op === "name" && expr.name !== accumulatorName) return expr.name;
   throw new SyntaxProblem("argument must be a simple name", expr.at);
 }
 
@@ -51,23 +51,23 @@ function variableNameOf(expr: Expr): string {
 function expandComprehension(
   macro: string,
   range: Expr,
-  names: readonly Expr[],
+  loopVariables: readonly Expr[],
   filter: Expr | undefined,
   body: Expr,
   at: number,
 ): Expr | undefined {
-  const accumulatorExpr = nameExpr(accumulator, at);
+  const accumulatorExpr = nameExpr(accumulatorName, at);
   const build = (init: Expr, whileTrue: Expr, step: Expr, finalResult: Expr = accumulatorExpr): Expr => {
-    const variables = names.map(variableNameOf);
+    const variables = loopVariables.map(variableNameOf);
     if (variables.length === 2 && variables[0] === variables[1])
-      throw new SyntaxProblem(`duplicate variable name: ${variables[0]}`, names[1]?.at ?? at);
+      throw new SyntaxProblem(`duplicate variable name: ${variables[0]}`, loopVariables[1]?.at ?? at);
     return { op: "fold", at, range, variables, init, condition: whileTrue, step, result: finalResult };
   };
   const alwaysTrue = literal(true, at);
   const stepIf = (test: Expr | undefined, step: Expr) =>
     test === undefined ? step : call("_?_:_", at, test, step, accumulatorExpr);
   const append = (item: Expr) => call("_+_", at, accumulatorExpr, list(at, item));
-  const hasTwoVariables = names.length === 2;
+  const hasTwoVariables = loopVariables.length === 2;
   switch (macro) {
     case "all":
       return build(
@@ -92,13 +92,15 @@ function expandComprehension(
     case "map":
       return hasTwoVariables ? undefined : build(list(at), alwaysTrue, stepIf(filter, append(body)));
     case "filter":
-      return hasTwoVariables || !names[0] ? undefined : build(list(at), alwaysTrue, stepIf(body, append(names[0])));
+      return hasTwoVariables || !loopVariables[0]
+        ? undefined
+        : build(list(at), alwaysTrue, stepIf(body, append(loopVariables[0])));
     case "transformList":
       return hasTwoVariables ? build(list(at), alwaysTrue, stepIf(filter, append(body))) : undefined;
     case "transformMap":
     case "transformMapEntry": {
-      if (!hasTwoVariables || !names[0]) return undefined;
-      const entry = macro === "transformMap" ? [names[0], body] : [body];
+      if (!hasTwoVariables || !loopVariables[0]) return undefined;
+      const entry = macro === "transformMap" ? [loopVariables[0], body] : [body];
       const empty: Expr = { op: "map", at, entries: [] };
       return build(empty, alwaysTrue, stepIf(filter, call("cel.@mapInsert", at, accumulatorExpr, ...entry)));
     }
@@ -111,7 +113,7 @@ function expandComprehension(
  * Expands `optMap` and `optFlatMap`. The expansion uses the target twice, so it binds the target to a variable. Copying
  * the target instead would double the size of the tree for each macro in a chain.
  */
-function expandOptMap(target: Expr, variableName: string, body: Expr, flat: boolean, at: number): Expr {
+function expandOptMap(target: Expr, variableName: string, body: Expr, isFlatMap: boolean, at: number): Expr {
   const callOnTarget = (text: string): Expr => ({
     op: "call",
     at,
@@ -120,13 +122,13 @@ function expandOptMap(target: Expr, variableName: string, body: Expr, flat: bool
     args: [],
   });
   const inner: Expr = { op: "let", at, name: variableName, value: callOnTarget("value"), body };
-  const mapped = flat ? inner : call("optional.of", at, inner);
+  const mapped = isFlatMap ? inner : call("optional.of", at, inner);
   const choice = call("_?_:_", at, callOnTarget("hasValue"), mapped, call("optional.none", at));
   return { op: "let", at, name: "@optional", value: target, body: choice };
 }
 
 /** Expands `sortBy`, so that each item's key is computed only once. */
-function sortBy(target: Expr, item: Expr, key: Expr, at: number): Expr {
+function expandSortBy(target: Expr, item: Expr, key: Expr, at: number): Expr {
   const input = nameExpr("@input", at);
   const keys = expandComprehension("map", input, [item], undefined, key, at) ?? input;
   const sorted: Expr = { op: "call", at, name: "@sortByAssociatedKeys", target: input, args: [keys] };

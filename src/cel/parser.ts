@@ -56,8 +56,8 @@ class Parser {
   #position = 0;
   #depth = 0;
 
-  constructor(list: readonly Token[]) {
-    this.#tokens = list;
+  constructor(tokens: readonly Token[]) {
+    this.#tokens = tokens;
   }
 
   get #token(): Token {
@@ -129,8 +129,8 @@ class Parser {
     const operators = binaryOperators[precedence];
     if (operators === undefined) return this.#unary();
     let left = this.#binaryOperation(precedence + 1);
-    for (let length = 0; operators.has(this.#token.text) && this.#token.type !== "literal"; length++) {
-      if (length >= maxDepth)
+    for (let chainLength = 0; operators.has(this.#token.text) && this.#token.type !== "literal"; chainLength++) {
+      if (chainLength >= maxDepth)
         throw new SyntaxProblem(`expression recursion limit exceeded: ${maxDepth}`, this.#token.at);
       const { text, at } = this.#token;
       this.#position++;
@@ -168,8 +168,8 @@ class Parser {
 
   #suffixes(start: Expr): Expr {
     let operand = start;
-    for (let length = 0; ; length++) {
-      if (length >= maxDepth)
+    for (let chainLength = 0; ; chainLength++) {
+      if (chainLength >= maxDepth)
         throw new SyntaxProblem(`expression recursion limit exceeded: ${maxDepth}`, this.#token.at);
       const { at } = this.#token;
       if (this.#accept(".")) {

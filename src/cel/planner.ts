@@ -4,7 +4,7 @@ import type { Evaluation } from "./evaluation.ts";
 import { accepts, isError, type Overload } from "./functions.ts";
 import { optionalItem } from "./libraries/optionals.ts";
 import { itemAt } from "./standard.ts";
-import { accumulator, type Call, type Expr, type Fold, type List, type Select, type Struct } from "./syntax.ts";
+import { accumulatorName, type Call, type Expr, type Fold, type List, type Select, type Struct } from "./syntax.ts";
 import type { Type } from "./types.ts";
 import {
   CelError,
@@ -112,7 +112,7 @@ class Planner {
       const { variable } = reference;
       const missingVariableError = new CelError(`no such attribute(s): ${variable}`);
       return (evaluation) => {
-        evaluation.addCost(costs.name);
+        evaluation.addCost(costs.variableRead);
         const value = evaluation.variables[variable];
         return value === undefined ? missingVariableError : value;
       };
@@ -121,7 +121,7 @@ class Planner {
     for (const scope of this.#scopes) local = scope.get(name) ?? local;
     const { slot = 0, initializer } = local ?? {};
     return (evaluation) => {
-      evaluation.addCost(costs.name);
+      evaluation.addCost(costs.variableRead);
       const cached = evaluation.locals[slot];
       if (cached !== undefined) return cached;
       const value = initializer?.(evaluation) ?? null;
@@ -191,7 +191,7 @@ class Planner {
       case "orValue":
         return optionalOrStep(this.compile(first), this.compile(second), name === "or");
       case "_+_":
-        if (first.op !== "name" || first.name !== accumulator || second.op !== "list") return undefined;
+        if (first.op !== "name" || first.name !== accumulatorName || second.op !== "list") return undefined;
         return second.items[0] && appendStep(this.compile(first), this.compile(second.items[0]));
       case "_[_]":
         return indexStep(this.compile(first), this.compile(second));
@@ -241,7 +241,7 @@ class Planner {
           if (value.value === undefined) continue;
           value = value.value;
         }
-        const problem = put(mapEntries, key, value);
+        const problem = insertUniqueEntry(mapEntries, key, value);
         if (problem !== undefined) return problem;
       }
       evaluation.addCost(costs.map);
@@ -279,7 +279,7 @@ class Planner {
     const init = this.compile(initExpr);
     const slots = { accumulator: this.#slotCount++, first: this.#slotCount++, second: this.#slotCount++ };
     const [firstName = "", secondName] = variables;
-    const resultScope = new Map<string, Local>([[accumulator, { slot: slots.accumulator }]]);
+    const resultScope = new Map<string, Local>([[accumulatorName, { slot: slots.accumulator }]]);
     const loopScope = new Map<string, Local>([...resultScope, [firstName, { slot: slots.first }]]);
     if (secondName !== undefined) loopScope.set(secondName, { slot: slots.second });
     const [condition, step] = this.#withScope(loopScope, () => [this.compile(conditionExpr), this.compile(stepExpr)]);
@@ -410,11 +410,12 @@ function insertStep(map: Step, keyOrMap: Step, value: Step | undefined): Step {
       const evaluated = value(evaluation);
       return isError(evaluated)
         ? evaluated
-        : (put(growingMap.entries, first, evaluated, "insert failed: key %s already exists") ?? growingMap);
+        : (insertUniqueEntry(growingMap.entries, first, evaluated, "insert failed: key %s already exists") ??
+            growingMap);
     }
     if (!(first instanceof MapValue)) return noSuchOverload;
     for (const entryKey of first.keys()) {
-      const problem = put(
+      const problem = insertUniqueEntry(
         growingMap.entries,
         entryKey,
         first.get(entryKey) ?? null,
@@ -426,7 +427,7 @@ function insertStep(map: Step, keyOrMap: Step, value: Step | undefined): Step {
   };
 }
 
-function put(
+function insertUniqueEntry(
   entries: Map<string, readonly [Value, Value]>,
   key: Value,
   value: Value,

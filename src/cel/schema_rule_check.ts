@@ -22,7 +22,7 @@ import {
 const maxRuleCost = 10_000_000;
 /** The cost limit for all rules of a CRD version together. */
 const maxSchemaCost = 100_000_000;
-const reasons = ["FieldValueDuplicate", "FieldValueForbidden", "FieldValueInvalid", "FieldValueRequired"];
+const supportedReasons = ["FieldValueDuplicate", "FieldValueForbidden", "FieldValueInvalid", "FieldValueRequired"];
 
 /**
  * Validates the rules in a CRD version's schema. `path` is the schema's field path, such as
@@ -55,10 +55,14 @@ class RuleChecker {
     const { path, uncorrelatablePath } = context;
     const count =
       context.maxOccurrences === undefined ? undefined : maxChildOccurrences(schema, context.maxOccurrences);
-    const visitChild = (part: RuleSchema | undefined, step: string, childUncorrelatablePath = uncorrelatablePath) => {
-      if (part === undefined) return;
-      const isResourceRoot = part["x-kubernetes-embedded-resource"] === true;
-      this.visit(part, {
+    const visitChild = (
+      childSchema: RuleSchema | undefined,
+      step: string,
+      childUncorrelatablePath = uncorrelatablePath,
+    ) => {
+      if (childSchema === undefined) return;
+      const isResourceRoot = childSchema["x-kubernetes-embedded-resource"] === true;
+      this.visit(childSchema, {
         path: `${path}.${step}`,
         isResourceRoot,
         maxOccurrences: count,
@@ -187,8 +191,8 @@ function ruleFieldProblems(rule: SchemaRule, path: string, type: SchemaType | un
     errors.push(requiredValue(`${path}.message`, "message must be specified if rule contains line breaks"));
   if (messageExpression !== "" && messageExpression.trim() === "")
     errors.push(requiredValue(`${path}.messageExpression`, "messageExpression must be non-empty if specified"));
-  if (reason !== undefined && !reasons.includes(reason))
-    errors.push(notSupportedValue(`${path}.reason`, reason, reasons));
+  if (reason !== undefined && !supportedReasons.includes(reason))
+    errors.push(notSupportedValue(`${path}.reason`, reason, supportedReasons));
   if (fieldPath !== "" && fieldPath.trim() === "")
     errors.push(invalidValue(`${path}.fieldPath`, fieldPath, "fieldPath must be non-empty if specified"));
   else if (hasLineBreak(fieldPath))

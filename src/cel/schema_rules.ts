@@ -189,26 +189,26 @@ class RuleEvaluator {
   #budget = maxRequestCost;
   #isExhausted = false;
 
-  validateNode(node: RuleNode, value: unknown, before: OldValue, path: string): void {
+  validateNode(node: RuleNode, value: unknown, oldValue: OldValue, path: string): void {
     if (this.#isExhausted || value === null || value === undefined) return;
-    this.#evaluateRules(node, value, before, path);
-    for (const part of node.allOf) this.validateNode(part, value, before, path);
+    this.#evaluateRules(node, value, oldValue, path);
+    for (const part of node.allOf) this.validateNode(part, value, oldValue, path);
     if (Array.isArray(value)) {
       if (node.items === undefined) return;
       const keys =
         node.schema["x-kubernetes-list-type"] === "map" ? node.schema["x-kubernetes-list-map-keys"] : undefined;
-      const oldItemsByKey = keys && Array.isArray(before.value) ? byKeys(before.value, keys) : undefined;
+      const oldItemsByKey = keys && Array.isArray(oldValue.value) ? byKeys(oldValue.value, keys) : undefined;
       for (const [index, item] of value.entries()) {
         const oldItem = oldItemsByKey?.get(keyOf(item, keys ?? []));
         this.validateNode(
           node.items,
           item,
-          childOldValue(before, item, oldItem, keys !== undefined),
+          childOldValue(oldValue, item, oldItem, keys !== undefined),
           `${path}[${index}]`,
         );
       }
     } else if (isRecord(value)) {
-      const old = isRecord(before.value) ? before.value : {};
+      const old = isRecord(oldValue.value) ? oldValue.value : {};
       for (const [name, part] of Object.entries(value)) {
         const childNode = node.values ?? node.properties.get(name);
         if (childNode === undefined) continue;
@@ -216,20 +216,20 @@ class RuleEvaluator {
         this.validateNode(
           childNode,
           part,
-          childOldValue(before, part, Object.hasOwn(old, name) ? old[name] : undefined, /* canCorrelate */ true),
+          childOldValue(oldValue, part, Object.hasOwn(old, name) ? old[name] : undefined, /* canCorrelate */ true),
           childPath,
         );
       }
     }
   }
 
-  #evaluateRules(node: RuleNode, value: unknown, before: OldValue, path: string): void {
+  #evaluateRules(node: RuleNode, value: unknown, oldValue: OldValue, path: string): void {
     if (node.rules.length === 0) return;
     const schemaTypeName = node.schema.type ?? "";
     const at = path === "" ? "<nil>" : path;
     const self = fromJson(value, node.type.type);
-    const hasOldValue = before.value !== undefined && before.value !== null;
-    const oldSelf: Value = hasOldValue ? fromJson(before.value, node.type.type) : null;
+    const hasOldValue = oldValue.value !== undefined && oldValue.value !== null;
+    const oldSelf: Value = hasOldValue ? fromJson(oldValue.value, node.type.type) : null;
     for (const { rule, program, messageProgram, readsOldSelf } of node.rules) {
       if (typeof program === "string") {
         this.errors.push(invalidValue(at, schemaTypeName, `rule compile error: ${program}`));
@@ -262,7 +262,7 @@ class RuleEvaluator {
         this.#evaluateMessage(messageProgram, variables) ?? (rule.message?.trim() || `failed rule: ${ruleLabel}`);
       const target = rule.fieldPath ? `${path}${path === "" ? rule.fieldPath.replace(/^\./, "") : rule.fieldPath}` : at;
       const error = errorFor(rule.reason, target, schemaTypeName, detail);
-      if (!readsOldSelf && before.isUnchanged()) this.warnings.push(`${error.field}: ${error.message}`);
+      if (!readsOldSelf && oldValue.isUnchanged()) this.warnings.push(`${error.field}: ${error.message}`);
       else this.errors.push(error);
     }
   }
@@ -304,12 +304,12 @@ function errorFor(reason: string | undefined, path: string, value: string, detai
   return reason === "FieldValueDuplicate" ? duplicateValue(path, value) : invalidValue(path, value, detail);
 }
 
-function childOldValue(before: OldValue, value: unknown, old: unknown, canCorrelate: boolean): OldValue {
-  const isCorrelated = before.isCorrelated && canCorrelate;
+function childOldValue(oldValue: OldValue, value: unknown, old: unknown, canCorrelate: boolean): OldValue {
+  const isCorrelated = oldValue.isCorrelated && canCorrelate;
   return {
     value: isCorrelated ? old : undefined,
     isCorrelated,
-    isUnchanged: isCorrelated ? memoize(() => old !== undefined && sameValue(value, old)) : before.isUnchanged,
+    isUnchanged: isCorrelated ? memoize(() => old !== undefined && sameValue(value, old)) : oldValue.isUnchanged,
   };
 }
 

@@ -75,7 +75,7 @@ const listConcatCost: CostRule = {
 const maxConcatDepth = 32;
 
 function concatLists(a: ListValue, b: ListValue, meter: WorkCounter): ListValue {
-  if (a.merge !== undefined) return mergeLists(a, b, a.merge, meter);
+  if (a.mergeStrategy !== undefined) return mergeLists(a, b, a.mergeStrategy, meter);
   const list = new JoinedList(a, b);
   if (list.depth <= maxConcatDepth) return list;
   meter.addWork(list.size);
@@ -86,7 +86,12 @@ function concatLists(a: ListValue, b: ListValue, meter: WorkCounter): ListValue 
  * Concatenates lists whose x-kubernetes-list-type is set or map. New items are appended, and an item with an existing
  * key replaces the old one.
  */
-function mergeLists(a: ListValue, b: ListValue, merge: NonNullable<ListValue["merge"]>, meter: WorkCounter): ListValue {
+function mergeLists(
+  a: ListValue,
+  b: ListValue,
+  merge: NonNullable<ListValue["mergeStrategy"]>,
+  meter: WorkCounter,
+): ListValue {
   const items = Array.from({ length: a.size }, (_, index) => a.at(index));
   const mergeKeyOf = (item: Value) =>
     merge === "set" || !isMap(item) ? item : new PlainList(merge.keys.map((key) => item.get(key) ?? null));
@@ -306,7 +311,7 @@ function affixCost(): CostRule {
 
 const timeFunctions = new Library();
 const dayOfYear = (date: Date) => Math.floor((date.getTime() - new Date(date).setUTCMonth(0, 1)) / 86_400_000);
-const fields: readonly [string, (date: Date) => number][] = [
+const timestampGetters: readonly [string, (date: Date) => number][] = [
   ["getFullYear", (date) => date.getUTCFullYear()],
   ["getMonth", (date) => date.getUTCMonth()],
   ["getDayOfYear", dayOfYear],
@@ -318,16 +323,16 @@ const fields: readonly [string, (date: Date) => number][] = [
   ["getSeconds", (date) => date.getUTCSeconds()],
   ["getMilliseconds", (date) => date.getUTCMilliseconds()],
 ];
-for (const [name, field] of fields) {
+for (const [name, readField] of timestampGetters) {
   timeFunctions.add(`timestamp.${name}() -> int`, (time: Timestamp) => {
     // The empty zone means UTC.
     const date = localTimeIn(time, "");
-    return date instanceof CelError ? date : BigInt(field(date));
+    return date instanceof CelError ? date : BigInt(readField(date));
   });
   timeFunctions.add(`timestamp.${name}(string) -> int`, (time: Timestamp, zone: string, meter: WorkCounter) => {
     meter.addWork(5_000);
     const date = localTimeIn(time, zone);
-    return date instanceof CelError ? date : BigInt(field(date));
+    return date instanceof CelError ? date : BigInt(readField(date));
   });
 }
 for (const [name, unit] of [

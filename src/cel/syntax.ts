@@ -112,7 +112,7 @@ export function children(expr: Expr): readonly Expr[] {
 }
 
 /** The name of the variable that holds the innermost fold's accumulator. It is not a valid identifier in user code. */
-export const accumulator = "@result";
+export const accumulatorName = "@result";
 
 /** An expression that cannot be compiled. `at` is the offset in the text. */
 export class SyntaxProblem extends Error {

@@ -56,7 +56,7 @@ export abstract class ListValue {
    * Set only if x-kubernetes-list-type is "set" or "map". For such lists, equality ignores the order, and `+` merges
    * items.
    */
-  get merge(): "set" | { readonly keys: readonly string[] } | undefined {
+  get mergeStrategy(): "set" | { readonly keys: readonly string[] } | undefined {
     return undefined;
   }
 }
@@ -246,7 +246,7 @@ export function equal(a: Value, b: Value, meter: WorkCounter): boolean {
 
 function equalLists(a: ListValue, b: ListValue, meter: WorkCounter): boolean {
   if (a.size !== b.size) return false;
-  if (a.merge !== undefined) {
+  if (a.mergeStrategy !== undefined) {
     for (let at = 0; at < a.size; at++) if (!includes(b, a.at(at), meter)) return false;
     return true;
   }

@@ -29,7 +29,7 @@ export interface CliResult {
   readonly err: string;
   readonly requests: readonly RecordedRequest[];
   /** The files that the command wrote, by path. */
-  readonly saved: Readonly<Record<string, string>>;
+  readonly writtenFiles: Readonly<Record<string, string>>;
 }
 
 export const nowMs = Date.parse("2026-11-23T12:00:00Z");
@@ -59,13 +59,13 @@ function instantClock(maxDelayMs = Number.POSITIVE_INFINITY): Clock {
   };
 }
 
-function memoryDisk(files: Readonly<Record<string, string>>, saved: Record<string, string>): Disk {
+function memoryDisk(files: Readonly<Record<string, string>>, writtenFiles: Record<string, string>): Disk {
   const notFoundError = (path: string) => new DiskError("read", path, "ENOENT");
   const unsupported = () => Promise.reject(new Error("the command line only reads and replaces files"));
   return {
     open: unsupported,
     writeFileAtomic: async (path, bytes) => {
-      saved[path] = new TextDecoder().decode(bytes);
+      writtenFiles[path] = new TextDecoder().decode(bytes);
     },
     makeDirectory: async () => undefined,
     rename: unsupported,
@@ -124,7 +124,7 @@ export interface CliTestOptions {
 export async function wherry(argv: readonly string[], options: CliTestOptions = {}): Promise<CliResult> {
   const { respond = () => undefined, files = {}, input = "", terminal: isTerminal = false } = options;
   const requests: RecordedRequest[] = [];
-  const saved: Record<string, string> = {};
+  const writtenFiles: Record<string, string> = {};
   let out = "";
   let err = "";
   const text = (bytes: string | Uint8Array) => (typeof bytes === "string" ? bytes : new TextDecoder().decode(bytes));
@@ -166,7 +166,7 @@ export async function wherry(argv: readonly string[], options: CliTestOptions = 
   const clock = instantClock(options.maxTimerMs);
   const code = await runCommandLine(argv, {
     clock,
-    disk: memoryDisk({ "/home/me/config": kubeconfig, ...files }, saved),
+    disk: memoryDisk({ "/home/me/config": kubeconfig, ...files }, writtenFiles),
     random: new SeededRandom(1),
     pki: new SimulatedPki(clock),
     terminal,
@@ -211,5 +211,5 @@ export async function wherry(argv: readonly string[], options: CliTestOptions = 
     version: "0.1.0",
     uninstall: options.uninstall ?? { list: async () => [], remove: async () => undefined },
   });
-  return { code, out, err, requests, saved };
+  return { code, out, err, requests, writtenFiles };
 }

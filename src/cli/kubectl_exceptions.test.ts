@@ -1,6 +1,10 @@
 import { expect, test } from "bun:test";
 import { wherry } from "./cluster.test_support.ts";
-import { missingCommands, missingFlags, missingGlobalFlags } from "./kubectl_exceptions.ts";
+import {
+  unsupportedKubectlCommands,
+  unsupportedKubectlFlags,
+  unsupportedKubectlGlobalFlags,
+} from "./kubectl_exceptions.ts";
 
 async function expectRejection(argv: readonly string[], message: RegExp): Promise<void> {
   const { code, err, requests } = await wherry(argv);
@@ -8,11 +12,12 @@ async function expectRejection(argv: readonly string[], message: RegExp): Promis
 }
 
 test("suggests kubectl for every unsupported kubectl command", async () => {
-  for (const command of missingCommands) await expectRejection(command.split(" "), /has no ".+" command; use kubectl/);
+  for (const command of unsupportedKubectlCommands)
+    await expectRejection(command.split(" "), /has no ".+" command; use kubectl/);
 });
 
 test("suggests kubectl for every unsupported kubectl flag", async () => {
-  for (const [command, flags] of Object.entries(missingFlags))
+  for (const [command, flags] of Object.entries(unsupportedKubectlFlags))
     for (const flag of flags.split(/[ ,]/).filter(Boolean))
       await expectRejection(
         [...command.split(" "), flag, "x"],
@@ -21,7 +26,7 @@ test("suggests kubectl for every unsupported kubectl flag", async () => {
 });
 
 test("suggests kubectl for an unsupported global flag, before or after the command", async () => {
-  for (const flag of missingGlobalFlags.split(/[ ,]/))
+  for (const flag of unsupportedKubectlGlobalFlags.split(/[ ,]/))
     for (const argv of [
       ["get", "pods", `${flag}=6`],
       [`${flag}=6`, "get", "pods"],

@@ -5,7 +5,7 @@
  */
 import { UsageError } from "./errors.ts";
 
-export const missingCommands: readonly string[] = [
+export const unsupportedKubectlCommands: readonly string[] = [
   "alpha",
   "alpha kuberc",
   "alpha kuberc set",
@@ -29,7 +29,7 @@ export const missingCommands: readonly string[] = [
   "set selector",
 ];
 
-export const missingGlobalFlags =
+export const unsupportedKubectlGlobalFlags =
   "--cache-dir --certificate-authority --client-certificate --client-key --disable-compression --kuberc --log-flush-frequency --match-server-version --password --profile --profile-output --username -v,--v --vmodule --warnings-as-errors";
 
 /** kubectl adds these flags to every command that can print an object. */
@@ -39,7 +39,7 @@ export const printerFlags = "--allow-missing-template-keys --show-managed-fields
  * The kubectl flags that Wherry lacks, by command. Has an entry for every command that exists in both kubectl and
  * Wherry.
  */
-export const missingFlags: Readonly<Record<string, string>> = {
+export const unsupportedKubectlFlags: Readonly<Record<string, string>> = {
   annotate: `--field-manager -k,--kustomize --list --local --resource-version ${printerFlags}`,
   "api-resources": "--cached --show-managed-fields",
   "api-versions": "",
@@ -131,7 +131,7 @@ const kubectlHint =
 /** The error for a command that only kubectl has. Undefined for any other command. */
 export function kubectlOnlyCommandError(path: readonly string[]): UsageError | undefined {
   const command = path.join(" ");
-  return missingCommands.includes(command)
+  return unsupportedKubectlCommands.includes(command)
     ? new UsageError(`wherry has no "${command}" command; ${kubectlHint}`)
     : undefined;
 }
@@ -141,11 +141,11 @@ export function kubectlOnlyCommandError(path: readonly string[]): UsageError | u
  * "undo"]. If it is empty, only the global flags are checked.
  */
 export function kubectlOnlyFlagError(path: readonly string[], flag: string): UsageError | undefined {
-  const commandFlags = path.length === 0 ? "" : missingFlags[path.join(" ")];
+  const commandFlags = path.length === 0 ? "" : unsupportedKubectlFlags[path.join(" ")];
   if (
     commandFlags === undefined ||
     flag === "" ||
-    !`${commandFlags} ${missingGlobalFlags}`.split(/[ ,]/).includes(flag)
+    !`${commandFlags} ${unsupportedKubectlGlobalFlags}`.split(/[ ,]/).includes(flag)
   )
     return undefined;
   return new UsageError(`${["wherry", ...path].join(" ")} has no ${flag} flag; ${kubectlHint}`);

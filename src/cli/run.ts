@@ -39,7 +39,7 @@ interface ResolvedCommand {
  */
 export async function runCommandLine(argv: readonly string[], env: CliEnv): Promise<number> {
   const { terminal } = env;
-  let path = "wherry";
+  let commandName = "wherry";
   try {
     if (argv.length === 0 || (argv.length === 1 && ["help", "--help", "-h"].includes(argv[0] ?? ""))) {
       await terminal.write(renderHelp(rootPage(), textWidth(terminal)));
@@ -48,29 +48,29 @@ export async function runCommandLine(argv: readonly string[], env: CliEnv): Prom
     const args =
       argv[0] === "help" ? [...argv.slice(1), "--help"] : argv[0] === "--version" ? ["version", "--client"] : argv;
     const resolved = resolveCommand(args);
-    path = ["wherry", ...resolved.path].join(" ");
+    commandName = ["wherry", ...resolved.path].join(" ");
     if (resolved.entry.load === undefined) {
-      await terminal.write(renderHelp(parentCommandPage(path, resolved.entry), textWidth(terminal)));
+      await terminal.write(renderHelp(parentCommandPage(commandName, resolved.entry), textWidth(terminal)));
       return resolved.rest.some((arg) => arg === "--help" || arg === "-h") ? 0 : 2;
     }
     const { define } = await resolved.entry.load();
     const kinds = new KindRegistry(allKinds);
     try {
-      await execute(path, define, resolved, env, kinds);
+      await execute(commandName, define, resolved, env, kinds);
     } catch (error) {
       // Run the command again, now that custom resources have been discovered. This is safe, because commands resolve
       // their resource types before they change anything.
       if (!(error instanceof CustomKindsDiscovered)) throw error;
-      await execute(path, define, resolved, env, kinds);
+      await execute(commandName, define, resolved, env, kinds);
     }
     return 0;
   } catch (error) {
-    return await reportError(error, path, env);
+    return await reportError(error, commandName, env);
   }
 }
 
 async function execute(
-  path: string,
+  commandName: string,
   define: (cli: Cli) => CommandUnknownOpts,
   resolved: ResolvedCommand,
   env: CliEnv,
@@ -80,7 +80,7 @@ async function execute(
   const dashIndex = resolved.rest.indexOf("--");
   let session: Promise<Session> | undefined;
   let flags: GlobalFlags = {};
-  const warnings: Promise<void>[] = [];
+  const pendingWarningWrites: Promise<void>[] = [];
   const cli: Cli = {
     env,
     get flags() {
@@ -89,13 +89,15 @@ async function execute(
     afterDash: dashIndex < 0 ? undefined : resolved.rest.slice(dashIndex + 1),
     kinds,
     session: () => {
-      session ??= openSession(env, flags, (text) => warnings.push(terminal.writeError(`Warning: ${text}\n`)));
+      session ??= openSession(env, flags, (text) =>
+        pendingWarningWrites.push(terminal.writeError(`Warning: ${text}\n`)),
+      );
       return session;
     },
     print: (line) => terminal.write(`${line}\n`),
     warn: (line) => terminal.writeError(`${line}\n`),
   };
-  const command = define(cli).name(path).exitOverride().showSuggestionAfterError();
+  const command = define(cli).name(commandName).exitOverride().showSuggestionAfterError();
   const commandFlags = new Set(command.options.flatMap(({ long, short }) => [long, short ?? long]));
   for (const option of globalOptions.filter(({ long }) => !commandFlags.has(long)))
     command.addOption(commandFlags.has(option.short) ? new Option(`${option.long} <value>`).hideHelp() : option);
@@ -109,14 +111,14 @@ async function execute(
     command.allowExcessArguments().hook("preAction", ({ args, registeredArguments }) => {
       const excessArgs = args.slice(registeredArguments.length);
       if (excessArgs.length > 0 && registeredArguments.at(-1)?.variadic !== true)
-        throw new UsageError(`unexpected argument "${excessArgs.join(" ")}"\nSee ${path} --help.`);
+        throw new UsageError(`unexpected argument "${excessArgs.join(" ")}"\nSee ${commandName} --help.`);
     });
     await command.parseAsync(normaliseFlags(resolved.rest, command, resolved.entry.stopsFlagsAtFirstArg), {
       from: "user",
     });
   } catch (error) {
     if (error instanceof CommanderError && error.code === "commander.helpDisplayed")
-      return await terminal.write(renderHelp(commandPage(path, resolved.entry, command), textWidth(terminal)));
+      return await terminal.write(renderHelp(commandPage(commandName, resolved.entry, command), textWidth(terminal)));
     // If the arguments have a flag that only kubectl supports, report that flag instead of Commander's error. Do this
     // for every parsing error, because Commander may report a missing required flag before an unknown one. Unknown
     // flags remain in `command.args`.
@@ -132,7 +134,7 @@ async function execute(
     await discoverCustomKinds(cli);
     throw new CustomKindsDiscovered();
   } finally {
-    await Promise.all(warnings);
+    await Promise.all(pendingWarningWrites);
   }
 }
 
@@ -211,13 +213,13 @@ function unknownCommand(arg: string, path: readonly string[], table: readonly { 
   return new UsageError(`unknown command "${arg}" for "${commandPath}"${hint}\nSee ${commandPath} --help.`);
 }
 
-async function reportError(error: unknown, path: string, env: CliEnv): Promise<number> {
+async function reportError(error: unknown, commandName: string, env: CliEnv): Promise<number> {
   if (error instanceof BrokenPipe) return 1;
   if (error instanceof ExitError) return error.code;
   const printError = (text: string) => env.terminal.writeError(`${text}\n`).catch(() => undefined);
   if (error instanceof CommanderError) {
     if (error.exitCode === 0) return 0;
-    await printError(`${error.message}\nSee ${path} --help.`);
+    await printError(`${error.message}\nSee ${commandName} --help.`);
     return 2;
   }
   await printError(formatError(error));

@@ -67,7 +67,7 @@ beforeAll(async () => {
     clock: realClock,
     log: silentLog,
     build: { version: "0.1.0" },
-    jsonBytes: createCachingJsonSerializer(),
+    serializeJson: createCachingJsonSerializer(),
   });
   const tls = { ...certificate, clientCaPem: ca.certificatePem };
   listener = await realHttpServer(silentLog).listen({ address: "127.0.0.1", port: 0, tls }, handler);

@@ -4,7 +4,13 @@ import { VirtualClock } from "../sim/clock.ts";
 import { FakeApi } from "../sim/fake_api.ts";
 import { SeededRandom } from "../sim/random.ts";
 import { Client } from "./client.ts";
-import { checkVersion, markFormatInUse, pinFormats, requiredRelease, unpinFormats } from "./stored_formats.ts";
+import {
+  checkVersionSupportsFormats,
+  markFormatInUse,
+  pinFormats,
+  requiredRelease,
+  unpinFormats,
+} from "./stored_formats.ts";
 
 async function clusterWithNodeVersions(...versions: string[]) {
   const api = new FakeApi(new VirtualClock(), new SeededRandom(1));
@@ -37,7 +43,7 @@ test("rejects a stored data format while any node runs a release that does not s
   const { client } = await clusterWithNodeVersions("v1.35.0+wherry.0.2.0.g1a2b3c4d", "v1.35.0+wherry.0.1.0");
   await expect(markFormatInUse(client, "volume-holds")).rejects.toThrow('node "n1" runs 0.1.0');
   expect(await requiredRelease(client)).toBeUndefined();
-  await checkVersion(client, "0.1.0");
+  await checkVersionSupportsFormats(client, "0.1.0");
 });
 
 test("rejects older Wherry versions once a newer format has been used", async () => {
@@ -45,9 +51,11 @@ test("rejects older Wherry versions once a newer format has been used", async ()
   await markFormatInUse(client, "volume-holds");
   await markFormatInUse(client, "volume-holds");
   expect(api.calls.filter((call) => /^(create|update) configmaps/.test(call))).toHaveLength(1);
-  await expect(checkVersion(client, "0.1.0")).rejects.toThrow("has used volume-holds, which requires 0.2.0");
+  await expect(checkVersionSupportsFormats(client, "0.1.0")).rejects.toThrow(
+    "has used volume-holds, which requires 0.2.0",
+  );
   await expect(pinFormats(client, "0.1.0")).rejects.toThrow("too old");
-  await checkVersion(client, "0.2.0-dev+src.00ff00ff");
+  await checkVersionSupportsFormats(client, "0.2.0-dev+src.00ff00ff");
 });
 
 test("rejects a format while an upgrade could still roll back to an older version", async () => {

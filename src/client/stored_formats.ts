@@ -6,7 +6,7 @@
 import { type ConfigMap, configMapKind } from "../kinds/core/config_map.ts";
 import { nodeKind } from "../kinds/core/node.ts";
 import { isAlreadyExists, isConflict, isNotFound, StatusError } from "../kinds/meta/status_error.ts";
-import { isOlderRelease, versionInKubelet } from "../lib/version.ts";
+import { isOlderRelease, wherryVersionFromKubeletVersion } from "../lib/version.ts";
 import type { Client } from "./client.ts";
 
 /** The first release that understands each format. The names are stored, and appear in messages. */
@@ -37,7 +37,7 @@ export const formatsConfigMap = { namespace: "kube-system", name: "wherry-stored
  */
 const pinAnnotation = "wherry.io/upgrade-oldest-version";
 
-export interface Requirement {
+export interface VersionRequirement {
   readonly release: string;
   readonly format: string;
 }
@@ -53,7 +53,7 @@ export async function markFormatInUse(client: Client, format: keyof typeof store
   const problem = `cannot use ${format} until every node runs Wherry ${release} or later`;
   await updateFormatsConfigMap(client, async (stored) => {
     for (const { metadata, status } of (await client.listAll(nodeKind)).items) {
-      const version = versionInKubelet(status.nodeInfo?.kubeletVersion);
+      const version = wherryVersionFromKubeletVersion(status.nodeInfo?.kubeletVersion);
       if (version !== undefined && isOlderRelease(version, release))
         throw tooOldError(`${problem}: node "${metadata.name}" runs ${version}. Upgrade that node, or remove it`);
     }
@@ -71,12 +71,12 @@ export async function markFormatInUse(client: Client, format: keyof typeof store
  * Returns the minimum release that supports all formats in use, or undefined if none is in use. The ConfigMap stores
  * the minimum release with each format, so this works even for formats that were added by a newer Wherry.
  */
-export async function requiredRelease(client: Client): Promise<Requirement | undefined> {
+export async function requiredRelease(client: Client): Promise<VersionRequirement | undefined> {
   return requirementOf(await readFormatsConfigMap(client));
 }
 
 /** Throws a 409 error if a node running `version` would not support the cluster's data. */
-export async function checkVersion(client: Client, version: string): Promise<void> {
+export async function checkVersionSupportsFormats(client: Client, version: string): Promise<void> {
   rejectIfTooOld(await readFormatsConfigMap(client), version);
 }
 
@@ -101,8 +101,8 @@ export function unpinFormats(client: Client): Promise<void> {
   });
 }
 
-function requirementOf({ data }: ConfigMap): Requirement | undefined {
-  let newest: Requirement | undefined;
+function requirementOf({ data }: ConfigMap): VersionRequirement | undefined {
+  let newest: VersionRequirement | undefined;
   for (const [format, release] of Object.entries(data ?? {}))
     if (newest === undefined || isOlderRelease(newest.release, release)) newest = { format, release };
   return newest;

@@ -76,9 +76,9 @@ export class WorkQueue {
       return;
     }
     const atMs = this.#clock.monotonicMs() + delayMs;
-    const before = this.#delayed.get(key);
-    if (before !== undefined && before.atMs <= atMs) return;
-    before?.timer.cancel();
+    const existing = this.#delayed.get(key);
+    if (existing !== undefined && existing.atMs <= atMs) return;
+    existing?.timer.cancel();
     const timer = this.#clock.schedule(delayMs, () => {
       this.#delayed.delete(key);
       this.add(key);

@@ -77,7 +77,7 @@ export interface FakeNodeOptions {
   /** Nodes whose kubelet is unresponsive: their pods are neither started nor removed. */
   readonly unresponsiveNodes?: ReadonlySet<string>;
   /** Whether to bind unscheduled pods. Default: true. */
-  readonly binds?: boolean;
+  readonly bindsPods?: boolean;
 }
 
 /** Simulates the scheduler and the kubelet: binds pods, marks them ready, and removes terminating pods. */
@@ -108,7 +108,7 @@ export function runFakeNode(
     }
     if (pod.spec.nodeName && pod.spec.nodeName !== nodeName) return;
     if (!pod.spec.nodeName) {
-      if (options.binds !== false && !scheduledSteps.has(uid)) {
+      if (options.bindsPods !== false && !scheduledSteps.has(uid)) {
         scheduledSteps.add(uid);
         later(0, () => client.bind({ namespace, name, uid }, nodeName));
       }

@@ -13,7 +13,7 @@ import { runServiceAccountController } from "./access/service_account.ts";
 import { type IssueSecretToken, runTokenSecretController } from "./access/token_secrets.ts";
 import { runTrustBundlePublisher } from "./access/trust_bundle_publisher.ts";
 import { runAutoscalerController } from "./autoscaling/horizontal_pod_autoscaler.ts";
-import type { ReadExtension } from "./autoscaling/metrics.ts";
+import type { ExtensionApiReader } from "./autoscaling/metrics.ts";
 import type { ControlContext, DeletionHooks } from "./context.ts";
 import { runDisruptionController } from "./disruption/disruption.ts";
 import { runStaleDisruptionController } from "./disruption/stale_disruption.ts";
@@ -30,7 +30,7 @@ import { runPodGarbageCollector } from "./nodes/pod_gc.ts";
 import { runTaintEvictionController } from "./nodes/taint_eviction.ts";
 import { runGarbageCollector } from "./objects/garbage_collector.ts";
 import { runNamespaceController } from "./objects/namespace.ts";
-import { runResourceClaims } from "./objects/resource_claims.ts";
+import { runResourceClaimController } from "./objects/resource_claims.ts";
 import { runResourceQuotaController } from "./objects/resource_quota.ts";
 import { runAddressLeases } from "./services/address_leases.ts";
 import { runClusterDnsController } from "./services/cluster_dns.ts";
@@ -40,7 +40,7 @@ import { runEndpointsController } from "./services/endpoints.ts";
 import { type LoadBalancerOptions, runLoadBalancerController } from "./services/load_balancer.ts";
 import { runServiceCidrController } from "./services/service_cidr.ts";
 import { runUnsupportedPortReporter } from "./services/unsupported_ports.ts";
-import { runAttachments } from "./storage/attachments.ts";
+import { runAttachDetachController } from "./storage/attachments.ts";
 import { runEphemeralVolumes } from "./storage/ephemeral_volumes.ts";
 import { runExpansionController } from "./storage/expansion.ts";
 import { runLocalPathController } from "./storage/local_path.ts";
@@ -82,7 +82,7 @@ export interface ControllersOptions {
   /** Whether the leader can reach the Wherry server process on the given control-plane node. See node_lifecycle.ts. */
   readonly isServerReachable?: (nodeName: string) => boolean | undefined;
   /** Whether a node has joined the cluster and has not been removed from it. See node_lifecycle.ts. */
-  readonly isMember?: (nodeName: string) => boolean;
+  readonly isServer?: (nodeName: string) => boolean;
   /** Whether the given agent (worker) node is connected. See node_lifecycle.ts. */
   readonly isAgentConnected?: (nodeName: string) => boolean | undefined;
   /** The name of the leader's node. See node_lifecycle.ts. */
@@ -94,7 +94,7 @@ export interface ControllersOptions {
    */
   readonly checkExtension?: ApiServiceContext["checkExtension"];
   /** Reads from an extension API server (metrics.ts). If absent, autoscalers cannot read custom or external metrics. */
-  readonly readExtension?: ReadExtension;
+  readonly readExtension?: ExtensionApiReader;
   /** Whether nodes provision volumes on their local disks. */
   readonly localStorage?: boolean;
   /** Whether nodes serve Ingresses. */
@@ -117,7 +117,7 @@ export interface ControllersOptions {
  * with several servers, only the Raft leader may run controllers. Pass a client that checks the Raft term on each
  * write, so that a former leader's writes are rejected.
  */
-export async function startControllers(options: ControllersOptions, signal: AbortSignal): Promise<void> {
+export async function runAllControllers(options: ControllersOptions, signal: AbortSignal): Promise<void> {
   const { client, clock, random, log } = options;
   const informers = new Informers({ client, clock, random, log });
   const context = { kinds: new KindRegistry(allKinds), ...options, informers };
@@ -165,10 +165,10 @@ function startClusterControllers(
     runResourceQuotaController(context, signal),
     runStorageProtectionController(context, signal),
     runVolumeGroups(context, signal),
-    runAttachments(context, signal),
+    runAttachDetachController(context, signal),
     runVolumeBinder(context, signal),
     runEphemeralVolumes(context, signal),
-    runResourceClaims(context, signal),
+    runResourceClaimController(context, signal),
     runExpansionController(context, signal),
     runPodGarbageCollector(context, signal),
     runGarbageCollector(context, signal),

@@ -13,25 +13,25 @@ import type { KubeObject } from "../kinds/kind.ts";
 export class Expectations<T extends KubeObject> {
   readonly #informer: Informer<T>;
   /** The created objects, by owner key and then by UID. */
-  readonly #created = new Map<string, Map<string, AnyObserved>>();
-  readonly #deletedUids = new Set<string>();
+  readonly #pendingCreations = new Map<string, Map<string, AnyObserved>>();
+  readonly #pendingDeletionUids = new Set<string>();
 
   constructor(informer: Informer<T>) {
     this.#informer = informer;
     informer.on({
       update: (object) => {
         const { metadata } = asAnyObserved<T>(object);
-        if (metadata.deletionTimestamp !== undefined) this.#deletedUids.delete(metadata.uid);
+        if (metadata.deletionTimestamp !== undefined) this.#pendingDeletionUids.delete(metadata.uid);
       },
-      delete: (object) => this.#deletedUids.delete(asAnyObserved<T>(object).metadata.uid),
+      delete: (object) => this.#pendingDeletionUids.delete(asAnyObserved<T>(object).metadata.uid),
     });
   }
 
   /** Records that the controller has created `object` for an owner. */
   expectCreation(ownerKey: string, object: AnyObserved): void {
-    const objects = this.#created.get(ownerKey) ?? new Map<string, AnyObserved>();
+    const objects = this.#pendingCreations.get(ownerKey) ?? new Map<string, AnyObserved>();
     objects.set(object.metadata.uid, object);
-    this.#created.set(ownerKey, objects);
+    this.#pendingCreations.set(ownerKey, objects);
   }
 
   /**
@@ -39,29 +39,29 @@ export class Expectations<T extends KubeObject> {
    * response.
    */
   expectDeletion(uid: string): void {
-    this.#deletedUids.add(uid);
+    this.#pendingDeletionUids.add(uid);
   }
 
   /** Cancels an expected deletion. Call this if the request failed or got no response. */
   cancelDeletion(uid: string): void {
-    this.#deletedUids.delete(uid);
+    this.#pendingDeletionUids.delete(uid);
   }
 
   isBeingDeleted(uid: string): boolean {
-    return this.#deletedUids.has(uid);
+    return this.#pendingDeletionUids.has(uid);
   }
 
   /** Whether the cache shows everything that was created for the owner. */
   isSatisfied(ownerKey: string): boolean {
-    const objects = this.#created.get(ownerKey);
+    const objects = this.#pendingCreations.get(ownerKey);
     if (objects === undefined) return true;
     for (const [uid, object] of objects) if (this.#informer.hasSeen(object)) objects.delete(uid);
     if (objects.size > 0) return false;
-    this.#created.delete(ownerKey);
+    this.#pendingCreations.delete(ownerKey);
     return true;
   }
 
   forget(ownerKey: string): void {
-    this.#created.delete(ownerKey);
+    this.#pendingCreations.delete(ownerKey);
   }
 }

@@ -98,8 +98,9 @@ export async function applyOwnershipPlan<Owner extends KubeObject, T extends Kub
   if (plan.adopt.length + plan.release.length === 0) return false;
   if (plan.adopt.length > 0) {
     // Safe cast: objects of every kind have metadata.
-    const fresh = (await client.get(ownerKind, owner.metadata)) as AnyObserved;
-    if (fresh.metadata.uid !== owner.metadata.uid || fresh.metadata.deletionTimestamp !== undefined) return true;
+    const liveOwner = (await client.get(ownerKind, owner.metadata)) as AnyObserved;
+    if (liveOwner.metadata.uid !== owner.metadata.uid || liveOwner.metadata.deletionTimestamp !== undefined)
+      return true;
   }
   const otherFinalizers = ({ metadata }: AnyObserved) =>
     (metadata.finalizers ?? []).filter((each) => each !== finalizer);

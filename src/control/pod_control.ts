@@ -27,7 +27,7 @@ export class PodControl {
   readonly #events: EventRecorder;
   readonly #expectations: Expectations<Pod>;
   /** Pods whose create request has an unknown outcome, by owner key. */
-  readonly #unconfirmed = new Map<string, Map<string, ObjectName>>();
+  readonly #unconfirmedCreates = new Map<string, Map<string, ObjectName>>();
 
   constructor(
     { client, random }: Pick<ControlContext, "client" | "random">,
@@ -42,7 +42,7 @@ export class PodControl {
 
   /** Whether the cache shows everything that was created for the owner. Call this before reading the cache. */
   async areExpectationsSatisfied(ownerKey: string): Promise<boolean> {
-    const unconfirmed = this.#unconfirmed.get(ownerKey);
+    const unconfirmed = this.#unconfirmedCreates.get(ownerKey);
     for (const [key, name] of unconfirmed ?? []) {
       try {
         this.#expectations.expectCreation(ownerKey, await this.#client.get(podKind, name));
@@ -51,12 +51,12 @@ export class PodControl {
       }
       unconfirmed?.delete(key);
     }
-    this.#unconfirmed.delete(ownerKey);
+    this.#unconfirmedCreates.delete(ownerKey);
     return this.#expectations.isSatisfied(ownerKey);
   }
 
   forget(ownerKey: string): void {
-    this.#unconfirmed.delete(ownerKey);
+    this.#unconfirmedCreates.delete(ownerKey);
     this.#expectations.forget(ownerKey);
   }
 
@@ -69,9 +69,9 @@ export class PodControl {
     pods: readonly Pod[],
   ): Promise<{ readonly created: number; readonly error?: unknown }> {
     let created = 0;
-    for (let batch = 1, next = 0; next < pods.length; next += batch, batch *= 2) {
+    for (let batchSize = 1, next = 0; next < pods.length; next += batchSize, batchSize *= 2) {
       const results = await Promise.allSettled(
-        pods.slice(next, next + batch).map((pod) => this.#createOne(owner, pod)),
+        pods.slice(next, next + batchSize).map((pod) => this.#createOne(owner, pod)),
       );
       created += results.filter(({ status }) => status === "fulfilled").length;
       const failed = results.find((result) => result.status === "rejected");
@@ -89,8 +89,8 @@ export class PodControl {
       this.#events.report(owner, "Normal", "SuccessfulCreate", `Created pod: ${name}`);
     } catch (error) {
       if (!(error instanceof StatusError && error.code < 500)) {
-        const unconfirmed = this.#unconfirmed.get(keyOf(owner)) ?? new Map<string, ObjectName>();
-        this.#unconfirmed.set(keyOf(owner), unconfirmed.set(name, { namespace: pod.metadata?.namespace, name }));
+        const unconfirmed = this.#unconfirmedCreates.get(keyOf(owner)) ?? new Map<string, ObjectName>();
+        this.#unconfirmedCreates.set(keyOf(owner), unconfirmed.set(name, { namespace: pod.metadata?.namespace, name }));
       }
       this.#events.report(owner, "Warning", "FailedCreate", `Error creating: ${describeError(error)}`);
       throw error;

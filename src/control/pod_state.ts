@@ -27,7 +27,7 @@ export function isPodActive(pod: ObservedPod): boolean {
  * Milliseconds until the pod has been ready for `minReadySeconds`. Returns 0 if the pod is already available, and
  * undefined if it is not ready.
  */
-export function untilAvailableMs(pod: ObservedPod, minReadySeconds: number, nowMs: number): number | undefined {
+export function msUntilAvailable(pod: ObservedPod, minReadySeconds: number, nowMs: number): number | undefined {
   const ready = podCondition(pod, "Ready");
   if (ready?.status !== "True") return undefined;
   if (minReadySeconds === 0) return 0;

@@ -277,10 +277,10 @@ test("terminated and terminating pods are replaced, and do not count as replicas
 });
 
 test("a persistent ReplicaFailure condition keeps its first message", () => {
-  const createFailure = (name: string) => ({ reason: "FailedCreate" as const, message: `pods "${name}" is forbidden` });
-  const first = replicaSetStatus(replicaSet("rs"), [], createFailure("rs-abcde"), nowMs);
+  const failedCreate = (name: string) => ({ reason: "FailedCreate" as const, message: `pods "${name}" is forbidden` });
+  const first = replicaSetStatus(replicaSet("rs"), [], failedCreate("rs-abcde"), nowMs);
   const set = replicaSet("rs");
-  const second = replicaSetStatus({ ...set, status: first }, [], createFailure("rs-fghij"), nowMs + 60_000);
+  const second = replicaSetStatus({ ...set, status: first }, [], failedCreate("rs-fghij"), nowMs + 60_000);
   expect(second.conditions).toEqual(first.conditions ?? []);
 });
 
@@ -301,7 +301,7 @@ test("an owner adopts matching orphans, releases pods that no longer match, and 
 /** As in Kubernetes' garbage collector, a "solid" owner exists, and a "waiting" owner is in foreground deletion. */
 const collectionCases: readonly [
   states: Record<string, OwnerState>,
-  dependents: boolean,
+  hasDependents: boolean,
   finalizers: string[],
   want: unknown,
 ][] = [
@@ -314,11 +314,11 @@ const collectionCases: readonly [
   [{ a: "absent" }, true, ["orphan"], { action: "delete", policy: "Orphan" }],
   [{ a: "absent" }, true, ["foregroundDeletion"], { action: "delete", policy: "Foreground" }],
 ];
-for (const [states, dependents, finalizers, expected] of collectionCases) {
-  test(`garbage collection of an object with owners ${JSON.stringify(states)}${dependents ? " and dependents" : ""} and finalizers [${finalizers}]`, () => {
+for (const [states, hasDependents, finalizers, expected] of collectionCases) {
+  test(`garbage collection of an object with owners ${JSON.stringify(states)}${hasDependents ? " and dependents" : ""} and finalizers [${finalizers}]`, () => {
     const base = pod("p");
     const object = { ...base, metadata: { ...base.metadata, finalizers } };
-    expect(planCollection(object, new Map(Object.entries(states)), dependents)).toEqual(
+    expect(planCollection(object, new Map(Object.entries(states)), hasDependents)).toEqual(
       expected as ReturnType<typeof planCollection>,
     );
   });

@@ -135,9 +135,10 @@ export class ClusterZone {
   }
 
   #answerServiceName(name: string, labels: readonly string[], type: number): ZoneAnswer {
-    const addressesOf = (all: Iterable<string>) => [...new Set(all)].map((address) => addressRecord(name, address));
+    const addressRecordsOf = (all: Iterable<string>) =>
+      [...new Set(all)].map((address) => addressRecord(name, address));
     const otherNameAddresses = this.#addressesByOtherName.get(labels.join("."));
-    if (otherNameAddresses !== undefined) return this.#replyWith(type, addressesOf(otherNameAddresses));
+    if (otherNameAddresses !== undefined) return this.#replyWith(type, addressRecordsOf(otherNameAddresses));
     const service = this.#services.get(labels.slice(-2).join("."));
     const prefixLabels = labels.slice(0, -2);
     if (service === undefined || prefixLabels.length > 2) return this.#nxdomain();
@@ -146,7 +147,7 @@ export class ClusterZone {
         ? this.#nxdomain()
         : { alias: { name, ttl, type: "CNAME", target: service.alias } };
     if (prefixLabels.length === 0 && service.addresses !== undefined && service.ports.length === 0)
-      return this.#replyWith(type, addressesOf(service.addresses));
+      return this.#replyWith(type, addressRecordsOf(service.addresses));
     const [port, protocol] = prefixLabels;
     const hostname = prefixLabels.length === 1 ? prefixLabels[0] : undefined;
     const isRequested = (one: DnsPort) =>

@@ -150,7 +150,7 @@ function describeReply(reply: Uint8Array): string {
   return ["rcode" in head ? head.rcode : "", ...records].join("; ");
 }
 
-function resolverOf(records: StaticRecords) {
+function createResolver(records: StaticRecords) {
   const clock = new VirtualClock();
   const queriedServers: string[] = [];
   const exchange = async (server: string, query: Uint8Array) => {
@@ -172,7 +172,7 @@ function resolverOf(records: StaticRecords) {
 
 describe("Wherry", () => {
   const records = parseServerBlocks(corefile(53, "192.0.2.54"));
-  const { resolveName } = resolverOf(records);
+  const { resolveName } = createResolver(records);
 
   test("accepts every rule", () => {
     expect([...records.ignored, ...new CustomRules(records.rules).rejected]).toEqual([]);
@@ -242,7 +242,7 @@ describe.skipIf(!existsSync(coredns))("CoreDNS (needs coredns at the path in COR
 });
 
 test("a query that is rewritten to a Service is answered under its original name, even without an `answer` option", async () => {
-  const { resolveName, queriedServers } = resolverOf(
+  const { resolveName, queriedServers } = createResolver(
     parseOverrideDirectives(String.raw`rewrite name regex .*\.lan web.default.svc.cluster.local`),
   );
   expect(await resolveName("shop.lan")).toBe("NOERROR; shop.lan 5 A 10.43.0.5");
@@ -251,7 +251,7 @@ test("a query that is rewritten to a Service is answered under its original name
 });
 
 test("a rewritten query is forwarded to the upstream servers of the block that rewrote it", async () => {
-  const { resolveName, queriedServers } = resolverOf(
+  const { resolveName, queriedServers } = createResolver(
     parseServerBlocks(`a.example {
       rewrite name suffix a.example up.example
       forward . 192.0.2.1
@@ -267,8 +267,8 @@ test("a rewritten query is forwarded to the upstream servers of the block that r
   expect(queriedServers).toEqual(["192.0.2.1:53", "192.0.2.53:53"]);
 });
 
-test("a name defined by a template never gets NXDOMAIN in a zone without `forward`", async () => {
-  const { resolveName } = resolverOf(
+test("in a zone without `forward`, only names that match no template get NXDOMAIN", async () => {
+  const { resolveName } = createResolver(
     parseServerBlocks(`lan {
       template IN A {
         match ^ip(?P<hex>..)[.]
@@ -286,14 +286,14 @@ test("a name defined by a template never gets NXDOMAIN in a zone without `forwar
 });
 
 test("a template's CNAME to itself fails instead of looping", async () => {
-  const { resolveName } = resolverOf(
+  const { resolveName } = createResolver(
     parseOverrideDirectives('template IN A lan {\nanswer "{{ .Name }} 60 IN CNAME a.lan"\n}'),
   );
   expect(await resolveName("b.lan")).toBe("SERVFAIL");
 });
 
-test("a pattern with catastrophic backtracking is matched quickly", async () => {
-  const { resolveName } = resolverOf(parseOverrideDirectives("rewrite name regex ^(([a.]+)+)+b$ a.up.example"));
+test("a pattern that would cause catastrophic backtracking is evaluated quickly", async () => {
+  const { resolveName } = createResolver(parseOverrideDirectives("rewrite name regex ^(([a.]+)+)+b$ a.up.example"));
   expect(await resolveName(new Array(4).fill("a".repeat(60)).join("."))).toBe("NXDOMAIN");
 });
 
@@ -319,7 +319,7 @@ test.each([
 ])("%j is rejected with its reason, and other rules still apply", async (text, reason) => {
   const records = parseOverrideDirectives(`${text}\nrewrite name suffix .lan .up.example`);
   expect(new CustomRules(records.rules).rejected.map((one) => one.reason)).toEqual([expect.stringContaining(reason)]);
-  expect(await resolverOf(records).resolveName("a.lan")).toBe("NOERROR; a.lan 30 A 192.0.2.12");
+  expect(await createResolver(records).resolveName("a.lan")).toBe("NOERROR; a.lan 30 A 192.0.2.12");
 });
 
 test("the server responds even with a corrupted configuration", async () => {
@@ -332,7 +332,7 @@ test("the server responds even with a corrupted configuration", async () => {
         (all, [at, deletedCount, insertion]) => all.slice(0, at) + insertion + all.slice(at + deletedCount),
         valid,
       );
-      const { resolveName } = resolverOf(parseServerBlocks(text));
+      const { resolveName } = createResolver(parseServerBlocks(text));
       for (const [name, type] of cases) expect(await resolveName(name, type)).toMatch(/^[A-Z]+(;|$)/);
     }),
     { seed: 21, numRuns: 40 },

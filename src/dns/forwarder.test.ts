@@ -47,11 +47,11 @@ describe("Forwarder", () => {
    * - "code 2 after 20": the response had error code 2.
    * - "code undefined after 3000": there was no response.
    */
-  async function resolveName(name = "a.example", clients = 1): Promise<string> {
+  async function resolveName(name = "a.example", clientCount = 1): Promise<string> {
     const query = readQuery(queryOf(name, "A"));
     if (query === undefined || "code" in query) throw new Error("the query cannot be read");
     const startMs = clock.monotonicMs();
-    const pending = Array.from({ length: clients }, () => forwarder.forward(name, query, servers));
+    const pending = Array.from({ length: clientCount }, () => forwarder.forward(name, query, servers));
     const [reply] = await clock.complete(Promise.all(pending), 10_000);
     const [answer] = reply === undefined ? [] : (decode(Buffer.from(reply.bytes)).answers ?? []);
     const source = answer !== undefined && "data" in answer ? String(answer.data).slice(8) : `code ${reply?.code}`;

@@ -2,11 +2,11 @@ import type { Clock, Timer } from "../env/clock.ts";
 import type { Random } from "../env/random.ts";
 import { type Query, responseCode, uint16 } from "./message.ts";
 import {
+  buildUpstreamQuery,
   hasTruncatedBit,
   mayLackEdns,
   readUpstreamReply,
   type UpstreamReply,
-  upstreamQuery,
 } from "./upstream_reply.ts";
 
 /** An upstream server's IP address and port, such as "192.0.2.53:53". */
@@ -86,7 +86,7 @@ export class Forwarder {
     const { clock, random } = this.#options;
     const responsive = servers.filter((server) => !this.#isUnresponsive(server));
     const startedMs = clock.monotonicMs();
-    const order = [...responsive, ...servers.filter((server) => this.#isUnresponsive(server))];
+    const orderedServers = [...responsive, ...servers.filter((server) => this.#isUnresponsive(server))];
     const [high = 0, low = 0] = random.bytes(2);
     const id = (high << 8) | low;
     const done = new AbortController();
@@ -104,7 +104,7 @@ export class Forwarder {
       resolve(reply);
     };
     const tryNext = () => {
-      const server = order[attempts++ % order.length];
+      const server = orderedServers[attempts++ % orderedServers.length];
       if (server === undefined) return finish(undefined);
       pendingAttempts++;
       this.#queryServer(server, query, id, done.signal).then((reply) => {
@@ -119,13 +119,13 @@ export class Forwarder {
           errorReply = reply;
         }
         // Try the next server. When all have failed, return the last error response.
-        if (attempts < order.length) tryNext();
+        if (attempts < orderedServers.length) tryNext();
         else if (pendingAttempts === 0) finish(errorReply);
       });
     };
     const scheduleRetry = (pauseMs: number) => {
       retry = clock.schedule(pauseMs, () => {
-        for (const server of order.slice(0, attempts))
+        for (const server of orderedServers.slice(0, attempts))
           if (!responded.has(server))
             this.#unresponsiveUntilMs.set(server, clock.monotonicMs() + unresponsivePenaltyMs);
         tryNext();
@@ -137,7 +137,7 @@ export class Forwarder {
       finish(errorReply);
     });
     const offlineTimer = this.#isOffline ? clock.schedule(offlineTimeoutMs, () => resolve(errorReply)) : undefined;
-    for (let count = this.#isOffline ? order.length : 1; count > 0; count--) tryNext();
+    for (let count = this.#isOffline ? orderedServers.length : 1; count > 0; count--) tryNext();
     if (!done.signal.aborted) scheduleRetry(retryDelayMs);
     return promise;
   }
@@ -150,10 +150,10 @@ export class Forwarder {
   ): Promise<UpstreamReply | undefined> {
     const { exchange } = this.#options;
     try {
-      let message = upstreamQuery(query, id);
+      let message = buildUpstreamQuery(query, id);
       let datagram = await exchange(server, message, "udp", signal);
       if (mayLackEdns(datagram)) {
-        message = upstreamQuery(query, id, /* withEdns */ false);
+        message = buildUpstreamQuery(query, id, /* withEdns */ false);
         datagram = await exchange(server, message, "udp", signal);
       }
       if (!hasTruncatedBit(datagram)) return readUpstreamReply(datagram);

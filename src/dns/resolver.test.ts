@@ -144,9 +144,9 @@ describe("the resolver", () => {
   async function resolveName(
     name: string,
     type: RecordType = "A",
-    { over = "udp", ...query }: { over?: "udp" | "tcp"; udpBytes?: number; id?: number } = {},
+    { over: transport = "udp", ...query }: { over?: "udp" | "tcp"; udpBytes?: number; id?: number } = {},
   ): Promise<Uint8Array> {
-    const reply = await resolver.answer(queryOf(name, type, query), over);
+    const reply = await resolver.answer(queryOf(name, type, query), transport);
     if (reply === undefined) throw new Error("there is no answer");
     return reply.slice();
   }

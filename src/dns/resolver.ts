@@ -214,7 +214,7 @@ export class Resolver {
       return andThen(this.#followCname(query, ruleResult.reply, depth), ruleResult.restoreReply);
     // As in CoreDNS, a rewritten query goes to the upstream servers of the Corefile block that rewrote it.
     const servers =
-      this.#staticZone?.zoneOf(name) === "." ? [] : this.#upstreams(this.#staticZone?.serversOf(name) ?? []);
+      this.#staticZone?.forwardedZoneOf(name) === "." ? [] : this.#upstreams(this.#staticZone?.serversOf(name) ?? []);
     return andThen(
       this.#resolveRecords(query, ruleResult.name, servers.length > 0 ? servers : undefined, depth),
       ruleResult.restoreReply,

@@ -36,7 +36,7 @@ export class StaticZone {
   }
 
   /** Returns the most specific forwarded zone that contains the name. */
-  zoneOf(name: string): string | undefined {
+  forwardedZoneOf(name: string): string | undefined {
     return this.#forwards.find((forward) => isInZone(name, forward.zone))?.zone;
   }
 
@@ -45,7 +45,7 @@ export class StaticZone {
    * contains the name.
    */
   serversOf(name: string): readonly ServerAddress[] | undefined {
-    const zone = this.zoneOf(name);
+    const zone = this.forwardedZoneOf(name);
     return zone === undefined
       ? undefined
       : this.#forwards.filter((forward) => forward.zone === zone).flatMap(({ servers }) => servers);

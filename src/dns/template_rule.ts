@@ -42,7 +42,7 @@ export function parseTemplate(
   }
   const valuesOf = (option: string) => block.flatMap(({ words }) => (words[0] === option ? words.slice(1) : []));
   const zones = zoneWords.length > 0 ? zoneWords.map(zoneOf) : serverZones;
-  const fallthrough = block.flatMap(({ words: [option, ...fallthroughZones] }) =>
+  const allFallthroughZones = block.flatMap(({ words: [option, ...fallthroughZones] }) =>
     option !== "fallthrough" ? [] : fallthroughZones.length === 0 ? ["."] : fallthroughZones.map(zoneOf),
   );
   const [codeName = "NOERROR", ...extraCodes] = valuesOf("rcode");
@@ -50,9 +50,9 @@ export function parseTemplate(
   if (code === undefined || extraCodes.length > 0)
     throw new DirectiveError(`"rcode" takes one of ${[...responseCodes.keys()].join(", ")}`);
   const patterns = valuesOf("match").map((source) => compiler.compile(source));
-  const sample = { name: "a.example.", zone: "example.", type: typeName, pattern: undefined, groups: [] };
+  const sampleValues = { name: "a.example.", zone: "example.", type: typeName, pattern: undefined, groups: [] };
   const [answers = [], authority = [], additional = []] = ["answer", "authority", "additional"].map((section) =>
-    valuesOf(section).map((text) => parseRecordTemplate(text, patterns, sample)),
+    valuesOf(section).map((text) => parseRecordTemplate(text, patterns, sampleValues)),
   );
   return {
     respond(name, type) {
@@ -61,7 +61,7 @@ export function parseTemplate(
       if (zone === undefined) return undefined;
       const match = firstMatch(patterns, name);
       if (match === undefined)
-        return closestZone(name, fallthrough) === undefined ? { code: responseCode.SERVFAIL } : undefined;
+        return closestZone(name, allFallthroughZones) === undefined ? { code: responseCode.SERVFAIL } : undefined;
       const typeText = type === anyType ? typeName : (typeNames.get(type) ?? `TYPE${type}`);
       const values = { ...match, name: toFqdn(name), zone: toFqdn(zone), type: typeText };
       const render = (records: readonly RecordTemplate[]) => records.map((record) => record(values));

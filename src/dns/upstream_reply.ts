@@ -72,11 +72,11 @@ export function readUpstreamReply(bytes: Uint8Array): UpstreamReply | undefined 
     } else if (uint16(bytes, fieldsOffset) === recordType.SOA)
       negativeTtlSeconds = Math.min(ttl, ttlAt(bytes, end - 4), maxNegativeTtlSeconds);
   }
-  const isAnswer = code === responseCode.NOERROR && answerCount > 0;
-  const isNegative = !isAnswer && (code === responseCode.NOERROR || code === responseCode.NXDOMAIN);
+  const isPositive = code === responseCode.NOERROR && answerCount > 0;
+  const isNegative = !isPositive && (code === responseCode.NOERROR || code === responseCode.NXDOMAIN);
   // If the response has an SOA record, the negative TTL limits caching. This also applies to a response with answer
   // records: those form a CNAME chain whose last name has no record of the requested type.
-  const limitSeconds = negativeTtlSeconds ?? (isAnswer ? ttlSeconds : defaultNegativeTtlSeconds);
+  const limitSeconds = negativeTtlSeconds ?? (isPositive ? ttlSeconds : defaultNegativeTtlSeconds);
   const trimmed = new Uint8Array(bytes.subarray(0, end));
   const authorityCount = ttlOffsets.length - answerEnds.length;
   trimmed.set([answerEnds.length >> 8, answerEnds.length & 255, authorityCount >> 8, authorityCount & 255, 0, 0], 6);
@@ -86,7 +86,7 @@ export function readUpstreamReply(bytes: Uint8Array): UpstreamReply | undefined 
     questionEnd,
     answerEnds,
     ttlOffsets,
-    ttlSeconds: isAnswer || isNegative ? Math.min(ttlSeconds, limitSeconds) : 0,
+    ttlSeconds: isPositive || isNegative ? Math.min(ttlSeconds, limitSeconds) : 0,
     isTruncated,
   };
 }
@@ -183,7 +183,7 @@ export function decodeUpstreamReply(reply: UpstreamReply, ageSeconds: number): R
 }
 
 /** Builds the upstream query, which has only the question and an optional OPT record. `id` must be unpredictable. */
-export function upstreamQuery({ bytes, questionEnd, dnssecOk }: Query, id: number, withEdns = true): Uint8Array {
+export function buildUpstreamQuery({ bytes, questionEnd, dnssecOk }: Query, id: number, withEdns = true): Uint8Array {
   const opt = withEdns ? optRecord(0, dnssecOk) : new Uint8Array();
   const message = new Uint8Array(questionEnd + opt.length);
   message.set(bytes.subarray(0, questionEnd));

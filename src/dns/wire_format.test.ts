@@ -12,12 +12,12 @@ import { ReplyCache } from "./reply_cache.ts";
 import { Resolver } from "./resolver.ts";
 import { frameMessage, MessageReader } from "./tcp_framing.ts";
 import {
+  buildUpstreamQuery,
   decodeUpstreamReply,
   encodeForwardedReply,
   isReplyTo,
   readUpstreamReply,
   type UpstreamReply,
-  upstreamQuery,
 } from "./upstream_reply.ts";
 
 const seed = 21;
@@ -223,7 +223,7 @@ describe("upstream servers", () => {
   });
 
   test("a response for a different record type does not match the query", () => {
-    const query = upstreamQuery(parseQuery(queryOf("x.a", "UNKNOWN_65" as "A")), 4711, false);
+    const query = buildUpstreamQuery(parseQuery(queryOf("x.a", "UNKNOWN_65" as "A")), 4711, false);
     expect(isReplyTo(query, responseTo(query, []))).toBe(true);
     expect(isReplyTo(query, responseTo(queryOf("x.a", "UNKNOWN_97" as "A"), []))).toBe(false);
   });

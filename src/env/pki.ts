@@ -7,7 +7,7 @@ export interface KeyPair {
 }
 
 /** The contents of a certificate to issue. */
-export interface CertificateRequest {
+export interface CertificateTemplate {
   readonly commonName: string;
   /** The subject's organisations, which Kubernetes treats as the user's groups. */
   readonly organizations?: readonly string[];
@@ -67,13 +67,13 @@ export interface Pki {
    * set back.
    */
   createCa(commonName: string, validDays: number): Promise<KeyPair>;
-  issue(ca: KeyPair, request: CertificateRequest): Promise<KeyPair>;
+  issue(ca: KeyPair, request: CertificateTemplate): Promise<KeyPair>;
   /** A new private key, PEM. */
   createKey(): Promise<string>;
   /** The subject public key info of a private key, PEM. */
   publicKeyOf(privateKeyPem: string): Promise<string>;
   /** Issues a PEM certificate for an existing public key. Throws if the key cannot be parsed. */
-  issueForKey(ca: KeyPair, publicKeyPem: string, request: CertificateRequest): Promise<string>;
+  issueForKey(ca: KeyPair, publicKeyPem: string, request: CertificateTemplate): Promise<string>;
   /**
    * Creates the key and certificate that identify a cluster member to its peers. The certificate is self-signed and
    * valid from 1970 to 9999, so clocks do not matter.

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { consoleBackend, consoleIngress } from "../additions/wherry_api/networking/console_ingress.ts";
+import { consoleBackend, consoleIngressRef } from "../additions/wherry_api/networking/console_ingress.ts";
 import { hostIngress } from "../additions/wherry_api/networking/host_ingress.ts";
 import { certificateSpecs } from "../control/ingress/certificate_plan.ts";
 import type { ConfigMap } from "../kinds/core/config_map.ts";
@@ -16,8 +16,8 @@ import { HostOwners } from "./owners/host_owners.ts";
 const host = "console.example.com";
 const nginx = "nginx.ingress.kubernetes.io";
 
-function consoleIngressIn(namespace: string = consoleIngress.namespace, annotations = {}): Observed<Ingress> {
-  const { metadata, spec } = hostIngress(consoleIngress.name, host, { resource: consoleBackend }, "auto");
+function consoleIngressIn(namespace: string = consoleIngressRef.namespace, annotations = {}): Observed<Ingress> {
+  const { metadata, spec } = hostIngress(consoleIngressRef.name, host, { resource: consoleBackend }, "auto");
   return stored<Ingress>({
     metadata: { ...metadata, namespace, annotations: { ...metadata.annotations, ...annotations } },
     spec,

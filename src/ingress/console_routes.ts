@@ -46,14 +46,14 @@ export function apiServerBackend({ objects, report }: Pick<AnnotationContext, "o
 export function withConsoleHosts(
   hosts: readonly HttpHost[],
   reservedHosts: readonly string[],
-  consoleTables: readonly HttpHost[],
+  consoleHostEntries: readonly HttpHost[],
 ): readonly HttpHost[] {
   if (reservedHosts.length === 0) return hosts;
   return [
     ...hosts.filter((host) => !reservedHosts.includes(host.name)),
     ...reservedHosts.map((host) => ({
       name: host,
-      routes: consoleTables.find((candidate) => candidate.name === host)?.routes ?? [],
+      routes: consoleHostEntries.find((candidate) => candidate.name === host)?.routes ?? [],
     })),
   ];
 }

@@ -35,7 +35,7 @@ function compareRegexes({ path: a }: HttpRoute, { path: b }: HttpRoute): number 
  * copy of the matching wildcard rules and host-less rules. If a namespace owns the host, rules from other namespaces
  * are copied only if the owner allows it. `fallbacks`, such as default backends, come after all rules.
  */
-export function ingressHosts(
+export function buildHostRouteTables(
   rules: readonly HostRoute[],
   fallbacks: readonly HostRoute[],
   owners: HostOwners,

@@ -12,7 +12,7 @@ import type { Report } from "./report.ts";
 export class HostCertificates {
   readonly offers: OfferedCertificate[] = [];
   /** The namespaces that offer a certificate, by host. */
-  readonly #byHost = new Map<string, Set<string>>();
+  readonly #namespacesByHost = new Map<string, Set<string>>();
   /** The hosts that an Ingress lists under `tls`, with or without a Secret. */
   readonly #tlsHosts = new Set<string>();
   readonly #nowMs: number;
@@ -67,7 +67,7 @@ export class HostCertificates {
             "TLSHostMismatch",
             `the certificate in ${secretLabel} is for ${parsedCertificate.names.join(", ") || "no name"}, not for ${host}, so browsers reject it`,
           );
-        this.#byHost.set(host, (this.#byHost.get(host) ?? new Set<string>()).add(namespace));
+        this.#namespacesByHost.set(host, (this.#namespacesByHost.get(host) ?? new Set<string>()).add(namespace));
       }
     }
   }
@@ -79,7 +79,7 @@ export class HostCertificates {
    */
   hasCertificateFor(host: string): boolean {
     const [exactNamespaces = [], wildcardNamespaces = []] = [host, host.replace(/^[^.]+/, "*")].map((name) => [
-      ...(this.#byHost.get(name) ?? []),
+      ...(this.#namespacesByHost.get(name) ?? []),
     ]);
     if (wildcardNamespaces.length > 0 && this.#tlsHosts.has(host)) return true;
     return [...exactNamespaces, ...wildcardNamespaces].some((namespace) =>

@@ -24,10 +24,10 @@ export function ingressHostsOf({ served, owners, reservedHosts, certificates }: 
     for (const { host = "", http } of ingress.spec.rules ?? []) {
       // Do not count ACME HTTP-01 solver rules, which need only port 80. Otherwise, renewing a certificate would mark
       // the host as HTTPS and interrupt its TLS passthrough route.
-      const hasPaths = http?.paths.some(({ path = "" }) => !isChallengePath(path)) === true;
-      const isServed = hasPaths || ingress.spec.defaultBackend !== undefined;
+      const hasNonChallengePaths = http?.paths.some(({ path = "" }) => !isChallengePath(path)) === true;
+      const servesAppTraffic = hasNonChallengePaths || ingress.spec.defaultBackend !== undefined;
       const hasCertificate = certificateHosts.has(host) || certificateHosts.has(host.replace(/^[^.]+/, "*"));
-      addHost(host, isServed && (tls.length > 0 || hasCertificate));
+      addHost(host, servesAppTraffic && (tls.length > 0 || hasCertificate));
     }
   }
   return { all: [...all], withTls };

@@ -29,8 +29,8 @@ function expectResponses(ingresses: readonly Observed<Ingress>[], responses: Rea
   expect(Object.fromEntries(found)).toEqual(responses);
 }
 
-const findingMessages = (specs: TestIngressOptions, objects?: Parameters<typeof clusterOf>[1], atMs = nowMs) =>
-  ingressRoutes(clusterOf([ingressOf("web", specs)], objects), atMs).findings.map(
+const eventMessages = (ingressOptions: TestIngressOptions, objects?: Parameters<typeof clusterOf>[1], atMs = nowMs) =>
+  ingressRoutes(clusterOf([ingressOf("web", ingressOptions)], objects), atMs).findings.map(
     ({ reason, message }) => `${reason}: ${message}`,
   );
 
@@ -104,14 +104,14 @@ test("the older Ingress wins a path conflict on a shared host, and the newer one
 test("a backend port is found by number or name, and a missing Service or port causes a 503 and an event", () => {
   const [web, named, missing] = ["web", "web:http", "no-service"].map((to) => ({ path: `/${to}`, to }));
   if (!web || !named || !missing) throw new Error("three paths");
-  const specs = { paths: [web, named, missing, { path: "/port", to: "web:81" }] };
-  expectResponses([ingressOf("web", specs)], {
+  const ingressOptions = { paths: [web, named, missing, { path: "/port", to: "web:81" }] };
+  expectResponses([ingressOf("web", ingressOptions)], {
     "x /web": "web",
     "x /web:http": "web",
     "x /no-service": "503",
     "x /port": "503",
   });
-  expect(findingMessages(specs)).toEqual([
+  expect(eventMessages(ingressOptions)).toEqual([
     'BackendMissing: there is no Service "no-service" in namespace "shop"',
     'BackendMissing: Service "web" has no TCP port 81: it has 80 (http)',
   ]);
@@ -132,7 +132,7 @@ test("the IngressClasses determine which Ingresses Wherry serves", () => {
   expect(servedWith(customClass)).toEqual(["none", "wherry", "mine", "nginx", "traefik"]);
   expect(servedWith(classOf("nginx", "k8s.io/ingress-nginx"))).toEqual(["none", "wherry", "traefik"]);
   expect(servedWith(classOf("other", "example.com/other", true))).toEqual(["wherry", "nginx", "traefik"]);
-  expect(findingMessages({ defaultBackend: "web", className: "nginx" })).toEqual([
+  expect(eventMessages({ defaultBackend: "web", className: "nginx" })).toEqual([
     'ServedByWherry: there is no IngressClass "nginx", so Wherry serves this Ingress',
   ]);
 });
@@ -157,20 +157,20 @@ test("certificates are served by host, exact names first, and their problems are
   );
   expect(certificates.map(({ hosts }) => hosts)).toEqual([[host], ["*.example.com"]]);
   expect(certificates[0]?.certificate).toStartWith("-----BEGIN CERTIFICATE-----");
-  const findingsText = (specs: TestIngressOptions, atMs?: number) =>
-    findingMessages(specs, { secrets }, atMs).join("; ");
-  expect(findingsText(withTls("none"))).toStartWith('TLSSecretMissing: Secret "none" does not exist');
-  expect(findingsText(withTls("mixed"))).toStartWith(
+  const eventsText = (ingressOptions: TestIngressOptions, atMs?: number) =>
+    eventMessages(ingressOptions, { secrets }, atMs).join("; ");
+  expect(eventsText(withTls("none"))).toStartWith('TLSSecretMissing: Secret "none" does not exist');
+  expect(eventsText(withTls("mixed"))).toStartWith(
     'TLSSecretUnusable: Secret "mixed" has a tls.key that does not match',
   );
-  expect(findingsText(withTls("shop"), 4_000_000_000_000)).toContain('the certificate in Secret "shop" expired on 20');
-  expect(findingsText(withTls("shop", ["other.example.com"]))).toContain(`is for ${host}, not for other.example.com`);
+  expect(eventsText(withTls("shop"), 4_000_000_000_000)).toContain('the certificate in Secret "shop" expired on 20');
+  expect(eventsText(withTls("shop", ["other.example.com"]))).toContain(`is for ${host}, not for other.example.com`);
 });
 
 test("plain HTTP is redirected to HTTPS only for Ingresses written for ingress-nginx", () => {
   const secrets = [certificateSecret("tls", host)];
-  const httpResponse = (specs: TestIngressOptions, path = "/") => {
-    const ingress = ingressOf("web", { tls: [{ secretName: "tls", hosts: [host] }], ...specs });
+  const httpResponse = (ingressOptions: TestIngressOptions, path = "/") => {
+    const ingress = ingressOf("web", { tls: [{ secretName: "tls", hosts: [host] }], ...ingressOptions });
     const { httpHosts, httpsHosts } = ingressRoutes(clusterOf([ingress], { secrets }), nowMs);
     expect(responseFor(httpsHosts, host, path)).toBe("web");
     return responseFor(httpHosts, host, path);
@@ -199,7 +199,7 @@ test("a rewrite can use the groups of a regular expression", () => {
   ]);
 });
 
-test("use-regex also applies to the host's other ingress-nginx Ingresses", () => {
+test("the use-regex annotation of one Ingress also applies to other ingress-nginx Ingresses with the same host", () => {
   const annotations = { "nginx.ingress.kubernetes.io/use-regex": "true" };
   const ingresses = [
     ingressOf("regex", { annotations, paths: [{ host, path: "/v[0-9]", to: "regex" }] }),

@@ -163,13 +163,13 @@ function withoutDisallowedHosts(
   report: Report,
 ) {
   const { namespace = "" } = ingress.metadata;
-  const { allowed, rejectedRules, rejectedCertificates } = allowedIngress(ingress, owners);
+  const { allowed, rejectedRuleHosts, rejectedTlsHosts } = allowedIngress(ingress, owners);
   const hostsToReport = (hosts: readonly string[]) =>
     hosts.filter((host) => !reservedHosts.includes(host)).slice(0, maxReportedHosts);
   const isAcmeSolver = ingress.spec.rules?.every(({ http }) =>
     http?.paths.every(({ path = "" }) => isChallengePath(path)),
   );
-  for (const host of hostsToReport(rejectedRules))
+  for (const host of hostsToReport(rejectedRuleHosts))
     report(hostTakenReason, owners.rejectionMessage(namespace, host) + (isAcmeSolver ? solverAdvice : ""));
   const internalTlsHosts = tlsModeOf(ingress) === "internal" ? tlsOf(ingress).flatMap(({ hosts = [] }) => hosts) : [];
   for (const wildcard of hostsToReport(internalTlsHosts.filter((host) => host.startsWith("*.")))) {
@@ -180,7 +180,7 @@ function withoutDisallowedHosts(
         `${wildcard} would cover a host of namespace "${owners.ownerOf(foreignHost)}", so new certificates list this namespace's hosts instead. For a wildcard, ask that namespace to add "${namespace}" to its annotation ${shareHostsAnnotation}`,
       );
   }
-  for (const host of hostsToReport(rejectedCertificates))
+  for (const host of hostsToReport(rejectedTlsHosts))
     report("TLSHostTaken", `a certificate is neither served nor issued: ${owners.rejectionMessage(namespace, host)}`);
   return allowed;
 }

@@ -57,8 +57,8 @@ export interface TestIngressOptions {
 export const nginxAnnotations = (values: Readonly<Record<string, string>>): Record<string, string> =>
   Object.fromEntries(Object.entries(values).map(([key, value]) => [`nginx.ingress.kubernetes.io/${key}`, value]));
 
-export function ingressOf(name: string, specs: TestIngressOptions): Observed<Ingress> {
-  const { paths = [], defaultBackend, className, annotations, tls } = specs;
+export function ingressOf(name: string, options: TestIngressOptions): Observed<Ingress> {
+  const { paths = [], defaultBackend, className, annotations, tls } = options;
   return stored<Ingress>({
     metadata: { name, ...(annotations ? { annotations: { ...annotations } } : {}) },
     spec: {
@@ -107,11 +107,11 @@ export function clusterOf(
 export function routeFor(hosts: readonly HttpHost[], host: string, path: string): HttpRoute | undefined {
   const matchesWildcard = (name: string, labels: HttpHost["wildcardLabels"]) =>
     name.startsWith("*.") && (labels === "many" ? host.endsWith(name.slice(1)) : matchesHost([name], host));
-  const table =
+  const matchedHost =
     hosts.find(({ name }) => name === host) ??
     hosts.find(({ name, wildcardLabels }) => matchesWildcard(name, wildcardLabels)) ??
     hosts.find(({ name }) => name === "");
-  return table?.routes.find(({ path: { type, value, ...extra } }) => {
+  return matchedHost?.routes.find(({ path: { type, value, ...extra } }) => {
     if (type === "exact") return path === value;
     if (type === "textPrefix") return path.startsWith(value);
     if (type === "prefix") return value === "/" || path === value || path.startsWith(`${value}/`);

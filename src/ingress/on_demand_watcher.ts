@@ -19,7 +19,7 @@ interface ObjectWatch<T extends KubeObject> {
   readonly informer: Informer<T>;
   readonly abort: AbortController;
   /** True if `get` has requested the object since the last call of `unwatchUnused`. */
-  isWanted: boolean;
+  wasRequested: boolean;
 }
 
 /**
@@ -49,7 +49,7 @@ export class OnDemandWatcher<T extends KubeObject> {
     if (dnsLabelProblems(namespace).length > 0 || dnsSubdomainProblems(name).length > 0) return undefined;
     const key = `${namespace}/${name}`;
     const watched = this.#watched.get(key) ?? this.#watch(key, namespace, name);
-    watched.isWanted = true;
+    watched.wasRequested = true;
     return watched.informer.get(namespace, name);
   }
 
@@ -60,11 +60,11 @@ export class OnDemandWatcher<T extends KubeObject> {
   /** Stops watching the objects that were not requested since the last call. */
   unwatchUnused(): void {
     for (const [key, watched] of this.#watched) {
-      if (!watched.isWanted) {
+      if (!watched.wasRequested) {
         watched.abort.abort();
         this.#watched.delete(key);
       }
-      watched.isWanted = false;
+      watched.wasRequested = false;
     }
   }
 
@@ -78,7 +78,7 @@ export class OnDemandWatcher<T extends KubeObject> {
     const informer = new Informer(this.#kind, { ...this.#options, select });
     const onChange = () => this.#onChange();
     informer.on({ add: onChange, update: onChange, delete: onChange });
-    const watched = { informer, abort: childAbortController(this.#signal), isWanted: true };
+    const watched = { informer, abort: childAbortController(this.#signal), wasRequested: true };
     this.#watched.set(key, watched);
     informer.run(watched.abort.signal).catch(() => undefined);
     return watched;

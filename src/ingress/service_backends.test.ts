@@ -38,7 +38,7 @@ function cluster(extraServices: Record<string, Spec> = {}, clusterDomain?: strin
   };
 }
 
-function destination(found: ReturnType<typeof findBackendForHost>): string {
+function describeDestination(found: ReturnType<typeof findBackendForHost>): string {
   if ("problem" in found) return found.problem;
   const { dnsName, endpoints } = found.target;
   return dnsName
@@ -50,7 +50,7 @@ const webPods = "10.42.0.5:8080,10.42.0.6:8080";
 
 describe("an ExternalName backend", () => {
   const resolve = (spec: Spec, port: string | number = 80, extraServices = {}, domain?: string) =>
-    destination(findServicePort(cluster({ "shop/far": spec, ...extraServices }, domain), "shop", "far", port));
+    describeDestination(findServicePort(cluster({ "shop/far": spec, ...extraServices }, domain), "shop", "far", port));
 
   test.each([
     ["web.blog.svc.cluster.local", webPods],

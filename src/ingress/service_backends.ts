@@ -22,9 +22,9 @@ export interface ServiceObjects {
 export type BackendTarget = Pick<HttpBackend, "endpoints" | "dnsName"> & Partial<Pick<HttpBackend, "protocol">>;
 
 /** The resolved target, or a `problem` to report in an event. */
-export type FoundTarget = { readonly target: BackendTarget } | { readonly problem: string };
+export type TargetLookupResult = { readonly target: BackendTarget } | { readonly problem: string };
 
-export type FoundPort =
+export type PortLookupResult =
   | {
       /** The Service that the route refers to. For an ExternalName Service, this is the alias, not its target. */
       readonly service: Observed<Service>;
@@ -46,7 +46,7 @@ export function findServicePort(
   name: string,
   portNameOrNumber: string | number,
   protocol = "TCP",
-): FoundPort {
+): PortLookupResult {
   const service = objects.service(namespace, name);
   if (service === undefined) return { problem: noSuchService(namespace, name) };
   const declaredPort = findDeclaredPort(service, portNameOrNumber, protocol);
@@ -71,7 +71,7 @@ export function findServicePort(
  * Finds where requests for `host` go. The name or cluster IP of a Service becomes that Service's endpoints, so that
  * NetworkPolicies apply to them. Any other name is left for the proxy to resolve.
  */
-export function findBackendForHost(objects: ServiceObjects, host: string, port: number): FoundTarget {
+export function findBackendForHost(objects: ServiceObjects, host: string, port: number): TargetLookupResult {
   return resolveHost(objects, host, port, []);
 }
 
@@ -80,7 +80,7 @@ function resolveHost(
   host: string,
   port: number,
   visitedAliases: readonly Observed<Service>[],
-): FoundTarget {
+): TargetLookupResult {
   const parsed = parseBackendHost(host, objects.clusterDomain);
   switch (parsed.type) {
     case "rejected":
@@ -112,7 +112,7 @@ function resolveService(
   service: Observed<Service>,
   port: number,
   visitedAliases: readonly Observed<Service>[],
-): FoundTarget {
+): TargetLookupResult {
   const { type, externalName = "", clusterIP } = service.spec;
   if (type === "ExternalName") {
     const chain = [...visitedAliases, service].map(({ metadata }) => `${metadata.namespace}/${metadata.name}`);

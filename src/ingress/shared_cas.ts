@@ -9,12 +9,12 @@ import type { HttpFilter, HttpRoute, HttpState } from "./http_state.ts";
 /** PEM texts up to this size stay inline in their filters. Larger ones are replaced by their digest. */
 const maxInlineBytes = 2048;
 
-export const isSharedPem = (pem: string): boolean => pem.length > maxInlineBytes;
+export const isTooLargeToInline = (pem: string): boolean => pem.length > maxInlineBytes;
 
 export function withSharedCas(state: HttpState): HttpState {
   const digests = new Map<string, string>();
   const pemOrDigest = (pem: string): string => {
-    if (!isSharedPem(pem)) return pem;
+    if (!isTooLargeToInline(pem)) return pem;
     const digest = digests.get(pem) ?? `sha256:${createHash("sha256").update(pem).digest("hex")}`;
     digests.set(pem, digest);
     return digest;

@@ -1,14 +1,14 @@
 import { expect, test } from "bun:test";
-import { formatBytes, formatCapacity, formatFileSize, megabytes, wholeMebibytes } from "./byte_size.ts";
+import { formatBytes, formatCapacity, formatFileSize, formatMegabytes, wholeMebibytes } from "./byte_size.ts";
 
 test("formatBytes chooses a decimal unit, up to terabytes", () => {
   const sizes = [0, 999, 1000, 1500, 37.4e6, 2e9, 5e15];
   expect(sizes.map(formatBytes)).toEqual(["0 B", "999 B", "1.0 kB", "1.5 kB", "37 MB", "2.0 GB", "5000 TB"]);
 });
 
-test("formatFileSize() shows at least 0.1 MB, while megabytes() can round to 0.0", () => {
+test("formatFileSize() shows at least 0.1 MB, while formatMegabytes() can round to 0.0", () => {
   expect([1, 12.34e6, 2e9].map(formatFileSize)).toEqual(["0.1 MB", "12.3 MB", "2000.0 MB"]);
-  expect([1, 12.34e6].map(megabytes)).toEqual(["0.0", "12.3"]);
+  expect([1, 12.34e6].map(formatMegabytes)).toEqual(["0.0", "12.3"]);
 });
 
 test("formatCapacity switches to gigabytes at 100 MB", () => {

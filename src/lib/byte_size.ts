@@ -13,13 +13,13 @@ export function formatBytes(bytes: number): string {
 }
 
 /** Megabytes with one decimal and no unit, for texts such as "1.5 of 30.0 MB". */
-export function megabytes(bytes: number): string {
+export function formatMegabytes(bytes: number): string {
   return (bytes / 1e6).toFixed(1);
 }
 
 /** A file's size: "12.3 MB". It is at least "0.1 MB", so that a small file does not look empty. */
 export function formatFileSize(bytes: number): string {
-  return `${megabytes(Math.max(1e5, bytes))} MB`;
+  return `${formatMegabytes(Math.max(1e5, bytes))} MB`;
 }
 
 /** An amount of disk space or memory: whole megabytes below 100 MB, and otherwise gigabytes with one decimal. */

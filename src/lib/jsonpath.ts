@@ -100,7 +100,7 @@ class Parser {
     while (/\s/.test(this.#text[this.#at] ?? "")) this.#at++;
   }
 
-  #eat(token: string): boolean {
+  #consumeIf(token: string): boolean {
     if (!this.#text.startsWith(token, this.#at)) return false;
     this.#at += token.length;
     return true;
@@ -130,7 +130,7 @@ class Parser {
         nodes.push({ type: "range", steps, body: this.parseTemplate(true) });
         continue;
       }
-      while (!this.#eat("}")) {
+      while (!this.#consumeIf("}")) {
         if (this.#at >= this.#text.length) this.#fail("has an unclosed {");
         const [quote, start] = [this.#text[this.#at], this.#at];
         if (quote === '"' || quote === "'") nodes.push({ type: "text", text: this.#quoted() });
@@ -147,7 +147,7 @@ class Parser {
 
   #closeBrace(): void {
     this.#skipSpaces();
-    if (!this.#eat("}")) this.#fail("needs a }");
+    if (!this.#consumeIf("}")) this.#fail("needs a }");
   }
 
   #quoted(): string {
@@ -167,21 +167,21 @@ class Parser {
   }
 
   #path(): { root: "@" | "$"; steps: Step[] } {
-    const root = this.#eat("@") ? "@" : "$";
-    if (root === "$") this.#eat("$");
+    const root = this.#consumeIf("@") ? "@" : "$";
+    if (root === "$") this.#consumeIf("$");
     const steps: Step[] = [];
     // The first field name may omit its dot, as in {metadata.name}.
     if (/[\w-]/.test(this.#text[this.#at] ?? "")) steps.push({ type: "field", names: [this.#name()] });
     for (;;) {
-      if (this.#eat("..")) {
+      if (this.#consumeIf("..")) {
         steps.push({ type: "descend" });
-        if (this.#eat("*")) steps.push({ type: "all" });
+        if (this.#consumeIf("*")) steps.push({ type: "all" });
         else if (this.#text[this.#at] !== "[") steps.push({ type: "field", names: [this.#name()] });
-      } else if (this.#eat(".")) {
-        if (this.#eat("*")) steps.push({ type: "all" });
+      } else if (this.#consumeIf(".")) {
+        if (this.#consumeIf("*")) steps.push({ type: "all" });
         else if (this.#text[this.#at] !== "[" && !this.#isAtPathEnd())
           steps.push({ type: "field", names: [this.#name()] });
-      } else if (this.#eat("[")) steps.push(this.#bracket());
+      } else if (this.#consumeIf("[")) steps.push(this.#bracket());
       else break;
     }
     if (steps.length === 0 && this.#text[this.#at] !== "}" && !this.#isAtPathEnd()) this.#fail("needs a path");
@@ -211,14 +211,14 @@ class Parser {
 
   #bracket(): Step {
     this.#skipSpaces();
-    if (this.#eat("?(")) {
+    if (this.#consumeIf("?(")) {
       const filter = this.#filter();
       this.#skipSpaces();
-      if (!this.#eat(")")) this.#fail("needs a ) after the filter");
+      if (!this.#consumeIf(")")) this.#fail("needs a ) after the filter");
       this.#closeBracket();
       return filter;
     }
-    if (this.#eat("*")) {
+    if (this.#consumeIf("*")) {
       this.#closeBracket();
       return { type: "all" };
     }
@@ -226,7 +226,7 @@ class Parser {
     if (quote === '"' || quote === "'") {
       const names = [this.#quoted()];
       this.#skipSpaces();
-      while (this.#eat(",")) {
+      while (this.#consumeIf(",")) {
         this.#skipSpaces();
         names.push(this.#quoted());
         this.#skipSpaces();
@@ -248,13 +248,13 @@ class Parser {
 
   #closeBracket(): void {
     this.#skipSpaces();
-    if (!this.#eat("]")) this.#fail("needs a ]");
+    if (!this.#consumeIf("]")) this.#fail("needs a ]");
   }
 
   #filter(): Step {
     const left = this.#operand();
     this.#skipSpaces();
-    const operator = ["==", "!=", "<=", ">=", "<", ">"].find((token) => this.#eat(token));
+    const operator = ["==", "!=", "<=", ">=", "<", ">"].find((token) => this.#consumeIf(token));
     if (operator === undefined) return { type: "filter", left, operator: "exists", right: undefined };
     return { type: "filter", left, operator, right: this.#operand() };
   }

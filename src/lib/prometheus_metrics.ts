@@ -32,7 +32,7 @@ export class Counter {
 }
 
 /** The default buckets of Kubernetes' histograms. */
-const commonBuckets: readonly number[] = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10];
+const defaultBuckets: readonly number[] = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10];
 
 export class Histogram {
   readonly #descriptor: Descriptor;
@@ -40,7 +40,7 @@ export class Histogram {
   readonly #series = new Map<string, { readonly labels: Labels; readonly counts: number[]; sum: number }>();
 
   /** `buckets` are the upper bounds in seconds, in ascending order. */
-  constructor(name: string, help: string, buckets: readonly number[] = commonBuckets) {
+  constructor(name: string, help: string, buckets: readonly number[] = defaultBuckets) {
     this.#descriptor = { name, help };
     this.#buckets = buckets;
   }

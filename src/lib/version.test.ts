@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { isOlderRelease, versionInKubelet, versionMetadata } from "./version.ts";
+import { isOlderRelease, versionMetadata, wherryVersionFromKubeletVersion } from "./version.ts";
 
 test("compares versions numerically, ignoring development suffixes", () => {
   expect(isOlderRelease("0.9.0+g1a2b3c4d", "0.10.0")).toBe(true);
@@ -12,6 +12,6 @@ test.each(["0.1.0", "0.2.0+g1a2b3c4d", "0.2.0-dev.20261226163500+g1a2b3c4d.src.0
   (version) => {
     const kubeletVersion = `v1.35.0+${versionMetadata(version)}`;
     expect(kubeletVersion).toMatch(/^v1\.35\.0\+[0-9A-Za-z-]+(\.[0-9A-Za-z-]+)*$/);
-    expect(versionInKubelet(kubeletVersion)).toBe(version);
+    expect(wherryVersionFromKubeletVersion(kubeletVersion)).toBe(version);
   },
 );

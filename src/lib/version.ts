@@ -21,5 +21,5 @@ export function isOlderRelease(version: string, other: string): boolean {
 export const versionMetadata = (version: string): string => `wherry.${version.replace("+", ".")}`;
 
 /** Extracts the Wherry version from a Node's kubeletVersion. Returns undefined if the node does not run Wherry. */
-export const versionInKubelet = (kubeletVersion: string | undefined): string | undefined =>
+export const wherryVersionFromKubeletVersion = (kubeletVersion: string | undefined): string | undefined =>
   /\+wherry\.(.+)$/.exec(kubeletVersion ?? "")?.[1]?.replace(/\.(?=(g|src\.)[0-9a-f]{8}\b)/, "+");

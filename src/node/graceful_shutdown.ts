@@ -29,7 +29,7 @@ export interface ShutdownOptions {
   /** Terminates the pod, and marks it as failed. */
   failPod(uid: string, failure: PodFailure): void;
   /** Called when `GracefulShutdown.notReadyReason` has changed, which affects the node's readiness. */
-  onProblemChanged(): void;
+  onReadinessChanged(): void;
 }
 
 /** The minimum priority of a critical pod (system-cluster-critical and system-node-critical). */
@@ -77,7 +77,7 @@ export class GracefulShutdown {
 
   #setShuttingDown(isShuttingDown: boolean): void {
     this.#isShuttingDown = isShuttingDown;
-    this.#options.onProblemChanged();
+    this.#options.onReadinessChanged();
   }
 
   /**

@@ -48,7 +48,7 @@ describe("a pod that is bound to the node", () => {
       "Normal Created: Container created",
       "Normal Started: Container started",
     ]);
-    expect(node.network.attached.get(node.pod("web")?.metadata.uid ?? "")).toBe("10.42.0.2/24");
+    expect(node.network.addressByPodUid.get(node.pod("web")?.metadata.uid ?? "")).toBe("10.42.0.2/24");
   });
 
   test("gets an /etc/hosts with its name and IP, and the node's current resolv.conf", async () => {
@@ -85,32 +85,32 @@ describe("a pod that is bound to the node", () => {
     expect(readyCondition).toMatchObject({ status: "True", lastTransitionTime: transition });
   });
 
-  test("gets its network attached after a kubelet crash, before its containers restart", async () => {
+  test("gets its network before its containers restart, if the kubelet crashed before attaching it", async () => {
     await startNode();
     await node.createPod("web", { containers: [web] });
     await node.until(() => node.isReady("web"), "a ready pod");
-    const attached = [...node.network.attached];
+    const attached = [...node.network.addressByPodUid];
     expect(attached.length).toBe(1);
     // Simulate a kubelet that was killed after starting the sandbox and before attaching its network.
     await node.stop();
-    node.network.attached.clear();
+    node.network.addressByPodUid.clear();
     node.docker.kill(node.runningContainerId("web"));
     node.start();
     await node.until(() => node.containers().includes("web/1 running"), "a second instance");
-    expect([...node.network.attached]).toEqual(attached);
+    expect([...node.network.addressByPodUid]).toEqual(attached);
   });
 
   test("keeps running and has its missing veth re-created after a kubelet restart", async () => {
     await startNode();
     await node.createPod("web", { containers: [web] });
     await node.until(() => node.isReady("web"), "a ready pod");
-    const attached = [...node.network.attached];
+    const attached = [...node.network.addressByPodUid];
     // Simulate a deleted bridge.
     await node.stop();
-    node.network.attached.clear();
+    node.network.addressByPodUid.clear();
     node.start();
-    await node.until(() => node.network.attached.size === 1, "the re-created veth");
-    expect([...node.network.attached]).toEqual(attached);
+    await node.until(() => node.network.addressByPodUid.size === 1, "the re-created veth");
+    expect([...node.network.addressByPodUid]).toEqual(attached);
     expect(node.containers()).toEqual(["web/0 running"]);
   });
 
@@ -191,7 +191,7 @@ describe("a pod that is bound to the node", () => {
     await node.until(() => node.pod("once")?.status.phase === "Succeeded", "success");
     await node.until(() => node.pod("fails")?.status.phase === "Failed", "failure");
     await node.clock.advance(5000);
-    expect(node.network.attached.size).toBe(0);
+    expect(node.network.addressByPodUid.size).toBe(0);
     expect(node.pod("once")?.status.conditions?.find(({ type }) => type === "Ready")).toMatchObject({
       status: "False",
       reason: "PodCompleted",

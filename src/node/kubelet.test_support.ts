@@ -119,7 +119,7 @@ export class TestNode {
       clusterDomain: "cluster.local",
       settings: this.settings,
       shutdownInhibitor: this.shutdownInhibitor,
-      apiClientMetrics: () => [],
+      extraMetrics: () => [],
       kubeletPort: 10250,
       kubeletVersion: "v1.35.0+wherry.0.1.0",
     });

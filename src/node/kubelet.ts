@@ -11,12 +11,12 @@ import { aborted } from "../lib/abort.ts";
 import { LogLinks, removeBrokenLogLinks } from "./container/log_links.ts";
 import { createCsi } from "./csi/csi.ts";
 import { NodeDevices } from "./devices/node_devices.ts";
-import { Eviction } from "./eviction/eviction.ts";
+import { EvictionManager } from "./eviction/eviction.ts";
 import { ImageGc } from "./eviction/image_gc.ts";
 import type { PressureCondition } from "./eviction/pressure.ts";
 import { GracefulShutdown } from "./graceful_shutdown.ts";
 import { ImageExchange } from "./images/exchange.ts";
-import { keptImagesReader } from "./images/kept_images.ts";
+import { createKeptImagesReader } from "./images/kept_images.ts";
 import { ImageOrigins } from "./images/origins.ts";
 import { noImagePeers } from "./images/peers.ts";
 import type { KubeletOptions } from "./kubelet_options.ts";
@@ -49,7 +49,7 @@ export interface Kubelet {
   /** Resolves when the Node is ready in the API. */
   readonly ready: Promise<void>;
   /** Deletes the usage history of a namespace that no longer exists. */
-  readonly forgetUsage: (namespace: string) => void;
+  readonly forgetNamespaceUsage: (namespace: string) => void;
 }
 
 /**
@@ -87,10 +87,16 @@ export function createKubelet(options: KubeletOptions): Kubelet {
     onReachabilityChanged: setRuntimeAvailability,
   });
   const logLinks = new LogLinks(files, () => stats.dockerRootDir(), log);
-  const origins = options.imageOrigins ?? new ImageOrigins(files, options.dataDir, runtime);
-  const keptImages = keptImagesReader(options.serverClient ?? client, clock);
+  const imageOrigins = options.imageOrigins ?? new ImageOrigins(files, options.dataDir, runtime);
+  const listRollbackImages = createKeptImagesReader(options.adminClient ?? client, clock);
   const peers = options.imagePeers ?? noImagePeers;
-  const imageExchange = new ImageExchange({ runtime, clock, architecture: hostInfo.architecture, origins, peers });
+  const imageExchange = new ImageExchange({
+    runtime,
+    clock,
+    architecture: hostInfo.architecture,
+    origins: imageOrigins,
+    peers,
+  });
 
   // Devices, storage and the network
   const devices = new NodeDevices({
@@ -118,10 +124,10 @@ export function createKubelet(options: KubeletOptions): Kubelet {
     log,
     pods,
     failPod,
-    onProblemChanged: triggerNodeStatusUpdate,
+    onReadinessChanged: triggerNodeStatusUpdate,
   });
   const context = createWorkerContext(options, {
-    ...{ runtime, runtimeCache, imageExchange, origins, storage, devices, policies },
+    ...{ runtime, runtimeCache, imageExchange, origins: imageOrigins, storage, devices, policies },
     ...{ metrics, events, log, kubeletRoot, pressures, assignedPods },
     isShuttingDown: () => shutdown.notReadyReason !== undefined,
     networkReady: () => network.ready,
@@ -139,7 +145,7 @@ export function createKubelet(options: KubeletOptions): Kubelet {
     podsDir: kubeletRoot.podsDir,
     pods,
   });
-  const eviction = new Eviction({
+  const eviction = new EvictionManager({
     ...options,
     ...{
       log,
@@ -156,20 +162,27 @@ export function createKubelet(options: KubeletOptions): Kubelet {
     files: options.kernelFiles,
     cgroups: stats.usage.cgroups,
     podDiskUsage: stats.podDisks,
-    imageGc: new ImageGc({ runtime, origins, settings: settings.eviction.images, keptImages, clock, log }),
+    imageGc: new ImageGc({
+      runtime,
+      origins: imageOrigins,
+      settings: settings.eviction.images,
+      listRollbackImages,
+      clock,
+      log,
+    }),
   });
   const registration = new NodeRegistration({
     ...options,
     ...{ events, runtime, log, pressures },
-    serverClient: options.serverClient,
+    adminClient: options.adminClient,
     problems: () =>
       [runtimeProblem, network.problem, shutdown.notReadyReason].filter((problem) => problem !== undefined),
     networkProblems: () => networkRepair.problems,
-    devices: (capacity) => devices.counts(capacity),
+    devices: (capacity) => devices.refreshDeviceCounts(capacity),
     onReady: () => ready.resolve(),
   });
   const requestHandler = new KubeletRequestHandler({
-    ...{ stats, runtime, origins, runtimeCache, clock, pods },
+    ...{ stats, runtime, origins: imageOrigins, runtimeCache, clock, pods },
     config: options,
     dialer: options.dialer,
     attachGate: context.attachGate,
@@ -230,6 +243,6 @@ export function createKubelet(options: KubeletOptions): Kubelet {
     requestHandler,
     imageExchange,
     ready: ready.promise,
-    forgetUsage: (namespace) => stats.usage.forgetNamespace(namespace),
+    forgetNamespaceUsage: (namespace) => stats.usage.forgetNamespace(namespace),
   };
 }

@@ -117,7 +117,7 @@ describe("after a failure on the host, the kubelet", () => {
     await node.clock.advance(60_000);
     expect(node.isReady("web")).toBe(true);
     const running = [...node.docker.sandboxes.values()].filter(({ state }) => state === "running");
-    expect(running.map(({ config }) => config.podAddress)).toEqual([...node.network.attached.values()]);
+    expect(running.map(({ config }) => config.podAddress)).toEqual([...node.network.addressByPodUid.values()]);
     expect(node.pod("web")?.status.podIP).toBe(running[0]?.config.podAddress?.split("/")[0]);
     expect([...node.docker.sandboxes.values()].filter(({ state }) => state === "created")).toEqual([]);
   });
@@ -173,7 +173,7 @@ describe("after a failure on the host, the kubelet", () => {
     node.docker.setFailureRate("list", 0);
     await node.until(() => node.isReady("web"), "a ready pod");
     await node.clock.advance(60_000);
-    expect([...node.network.attached.values()]).toEqual([`${node.pod("web")?.status.podIP}/24`]);
+    expect([...node.network.addressByPodUid.values()]).toEqual([`${node.pod("web")?.status.podIP}/24`]);
   });
 
   test("reports NotReady with a reason while Docker is unreachable, and recovers afterwards", async () => {

@@ -52,10 +52,10 @@ describe("the node", () => {
     const callCountBefore = node.api.calls.length;
     await node.clock.advance(600_000);
     const writes = node.api.calls.slice(callCountBefore).filter((call) => !/^(get|list) /.test(call));
-    const leases = writes.filter((call) => call.includes("leases"));
-    expect(leases.length).toBeGreaterThanOrEqual(59);
-    expect(leases.length).toBeLessThanOrEqual(61);
-    expect(writes.length - leases.length).toBeLessThanOrEqual(3);
+    const leaseWrites = writes.filter((call) => call.includes("leases"));
+    expect(leaseWrites.length).toBeGreaterThanOrEqual(59);
+    expect(leaseWrites.length).toBeLessThanOrEqual(61);
+    expect(writes.length - leaseWrites.length).toBeLessThanOrEqual(3);
   });
 
   test("is Ready in its first status, and stays Ready across a kubelet restart", async () => {
@@ -63,14 +63,14 @@ describe("the node", () => {
       node.nodeObject()?.status.conditions?.find(({ type, status }) => type === "Ready" && status === "True")
         ?.lastTransitionTime;
     await startNode();
-    const first = readySince();
-    expect(first).toBeDefined();
+    const readySinceBeforeRestart = readySince();
+    expect(readySinceBeforeRestart).toBeDefined();
     expect(node.api.calls.filter((call) => !/^(get|list|watch) /.test(call) && call.includes("nodes"))).toHaveLength(1);
     await node.stop();
     node.start();
     await node.clock.complete(kubeletReady(), 5000);
     await node.clock.advance(20_000);
-    expect(readySince()).toBe(first);
+    expect(readySince()).toBe(readySinceBeforeRestart);
   });
 
   test("resolves the `kubelet.ready` promise when the not-ready taint is removed, or after a short timeout", async () => {

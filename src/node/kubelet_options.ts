@@ -39,7 +39,7 @@ export interface KubeletOptions {
    * An admin client, which is allowed to set the Node's role and any label or taint. Set only on a server (control
    * plane) node.
    */
-  readonly serverClient?: Client | undefined;
+  readonly adminClient?: Client | undefined;
   /** An informer for this node's pods. The caller must run it. */
   readonly pods: Informer<Pod>;
   readonly runtime: ContainerRuntime;
@@ -97,7 +97,7 @@ export interface KubeletOptions {
   readonly settings: NodeSettings;
   readonly shutdownInhibitor: ShutdownInhibitor;
   /** Additional metrics for the kubelet to serve: those of its API clients and of the ingress proxy. */
-  readonly apiClientMetrics: () => readonly MetricFamily[] | Promise<readonly MetricFamily[]>;
+  readonly extraMetrics: () => readonly MetricFamily[] | Promise<readonly MetricFamily[]>;
   /** Statistics of the connections between this node's pods. Absent if they are not collected. */
   readonly traffic?: TrafficStatsReader;
   /** The port that serves the kubelet's metrics. */

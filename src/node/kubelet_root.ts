@@ -47,13 +47,13 @@ export class KubeletRoot {
     await files.makeDirectory(this.podsDir, 0o700);
     for (const directory of [this.pluginsDir, this.pluginRegistryDir, this.devicePluginsDir, this.podResourcesDir])
       await files.makeDirectory(directory, 0o750);
-    const sharingMounts = files.shareMounts(this.path);
+    const shareMountsResult = files.shareMounts(this.path);
     // If `shareMounts` fails, mount the tmpfs anyway and throw the error afterwards. The failure affects only CSI
     // drivers, and the tmpfs is still needed to keep Secrets off the disk.
-    await sharingMounts.catch(() => undefined);
+    await shareMountsResult.catch(() => undefined);
     await files.makeDirectory(this.#tmpfsDir, 0o700);
     await files.mountTmpfs(this.#tmpfsDir, undefined);
-    await sharingMounts;
+    await shareMountsResult;
   }
 
   tmpfsDirectoryOf(podUid: string): string {

@@ -37,7 +37,7 @@ describe("pod termination", () => {
     await node.clock.advance(1000);
     expect(node.containers()).toEqual([]);
     expect(node.docker.sandboxes.size).toBe(0);
-    expect(node.network.attached.size).toBe(0);
+    expect(node.network.addressByPodUid.size).toBe(0);
     expect(await node.files.list("/data/kubelet/pods")).toEqual([]);
     expect(node.events("web")).toContain("Normal Killing: Stopping container web");
   });

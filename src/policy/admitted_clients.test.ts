@@ -43,8 +43,10 @@ test("0.0.0.0/0 also admits IPv6 clients, unless the policy lists IPv6 CIDRs", (
   expect(admittedCidrs(allowFrom({ ipBlock: { cidr: "::/0" } }))).toEqual(["::/0"]);
   expect(admittedCidrs(allowFrom(allIpv4, { ipBlock: { cidr: "::/0" } }))).toBeUndefined();
   expect(admittedCidrs(allowFrom(allIpv4, office))).toEqual(["0.0.0.0/0", "2001:db8:8000::/33"]);
-  const controller = { namespaceSelector: { matchLabels: { "kubernetes.io/metadata.name": "ingress-nginx" } } };
-  expect(admittedCidrs(allowFrom(controller, office))).toBeUndefined();
+  const ingressControllerPeer = {
+    namespaceSelector: { matchLabels: { "kubernetes.io/metadata.name": "ingress-nginx" } },
+  };
+  expect(admittedCidrs(allowFrom(ingressControllerPeer, office))).toBeUndefined();
 });
 
 test("the pod's port is matched by number, range or name", () => {

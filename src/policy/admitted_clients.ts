@@ -10,18 +10,18 @@ import type { DeepReadonly } from "../kinds/schema.ts";
 import { formatIp, type IpFamily, parseIp } from "../lib/ip.ts";
 import { enforcedPolicies } from "./generated_policies.ts";
 import { selectedControllers, selectsPod } from "./ingress_proxy.ts";
-import { type PolicyInputs, type PolicyPod, restricts, rulesOf } from "./policy_plan.ts";
+import { type PolicyInputs, type PolicyPod, restrictsDirection, rulesOf } from "./policy_plan.ts";
 import { mergeRanges, type Range } from "./ranges.ts";
 import { addressBits, blockRanges } from "./rule_text.ts";
 
 /** Returns the IPv4 and IPv6 CIDRs of the clients that may reach a pod's TCP port, or undefined if all clients may. */
-export type AdmittedClients = (address: string, port: number) => readonly string[] | undefined;
+export type AdmittedClientsLookup = (address: string, port: number) => readonly string[] | undefined;
 
 type Peer = DeepReadonly<NetworkPolicyPeer>;
 type Inputs = Pick<PolicyInputs, "policies" | "pods" | "namespaces">;
 
 /** Returns a function that computes the result lazily, for one pod and port at a time. */
-export function admittedClients(inputs: Inputs): AdmittedClients {
+export function admittedClients(inputs: Inputs): AdmittedClientsLookup {
   let podsByAddress: ReadonlyMap<string, PolicyPod> | undefined;
   return (address, port) => {
     podsByAddress ??= new Map(inputs.pods.map((pod) => [pod.address, pod]));
@@ -30,7 +30,7 @@ export function admittedClients(inputs: Inputs): AdmittedClients {
     const matchingPolicies = inputs.policies.filter(
       ({ metadata, spec }) =>
         metadata?.namespace === pod.namespace &&
-        restricts(spec, "ingress") &&
+        restrictsDirection(spec, "ingress") &&
         matchesSelector(spec?.podSelector ?? {}, pod.labels),
     );
     if (matchingPolicies.length === 0) return undefined;

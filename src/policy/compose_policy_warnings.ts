@@ -8,7 +8,7 @@ import type { Pod } from "../kinds/core/pod.ts";
 import type { Observed } from "../kinds/kind.ts";
 import { matchesSelector } from "../kinds/meta/label_selector.ts";
 import { hasGeneratedAndUserPolicies, isGenerated } from "./generated_policies.ts";
-import { type PolicyInputs, restricts } from "./policy_plan.ts";
+import { type PolicyInputs, restrictsDirection } from "./policy_plan.ts";
 
 const advice = {
   ingress: "Allow other clients, including those of published ports and Ingresses, in a policy of your own",
@@ -33,7 +33,8 @@ export class ComposePolicyWarnings {
       if (!hasGeneratedAndUserPolicies(namespacePolicies)) continue;
       for (const direction of ["ingress", "egress"] as const) {
         const selectingPolicies = namespacePolicies.filter(
-          ({ spec }) => restricts(spec, direction) && matchesSelector(spec?.podSelector ?? {}, pod.metadata.labels),
+          ({ spec }) =>
+            restrictsDirection(spec, direction) && matchesSelector(spec?.podSelector ?? {}, pod.metadata.labels),
         );
         if (!hasGeneratedAndUserPolicies(selectingPolicies)) continue;
         const policyNames = (generated: boolean) =>

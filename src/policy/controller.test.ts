@@ -96,14 +96,14 @@ describe("NetworkPolicies on a node", () => {
     });
     await fixture.clock.advance(20_000);
     expect(isEnforced).toBe(false);
-    expect((await fixture.controller.restore(/* checkKernel */ false)).problems).toEqual([
+    expect((await fixture.controller.checkAndRepair(/* checkKernel */ false)).problems).toEqual([
       "NetworkPolicies are not enforced: nft says no",
     ]);
     fixture.kernel.applyError = undefined;
     await fixture.clock.advance(6000);
     await enforcement;
     expect(fixture.restrictedPodIps).toEqual(["10.42.0.2"]);
-    expect((await fixture.controller.restore(/* checkKernel */ false)).problems).toEqual([]);
+    expect((await fixture.controller.checkAndRepair(/* checkKernel */ false)).problems).toEqual([]);
     fixture.controller.releasePod(pod.metadata.uid);
     await fixture.clock.advance(1000);
     expect(fixture.restrictedPodIps).toEqual([]);

@@ -10,9 +10,9 @@ import type { Observed } from "../kinds/kind.ts";
 import { type NetworkPolicy, networkPolicyKind } from "../kinds/networking/network_policy.ts";
 import { aborted, childAbortController } from "../lib/abort.ts";
 import { backoffDelayMs } from "../lib/backoff.ts";
-import { type AdmittedClients, admittedClients } from "./admitted_clients.ts";
+import { type AdmittedClientsLookup, admittedClients } from "./admitted_clients.ts";
 import { ComposePolicyWarnings } from "./compose_policy_warnings.ts";
-import { type PolicyInputs, type PolicyPod, policyView } from "./policy_plan.ts";
+import { buildPolicyView, type PolicyInputs, type PolicyPod } from "./policy_plan.ts";
 import { policyPod } from "./policy_pod.ts";
 import type { NodeNetwork, PolicyFirewall } from "./policy_view.ts";
 import { ReferencedObjects, type ReferencedObjectsOptions } from "./referenced_objects.ts";
@@ -27,7 +27,7 @@ export interface PolicyControllerOptions extends ReferencedObjectsOptions {
    * Called once the policies have been listed, and after every change. `addresses` are the IPs of all pods with ingress
    * restrictions. `admitted` looks up the client CIDRs that may reach a given pod and port.
    */
-  readonly onRestrictedPods?: ((addresses: ReadonlySet<string>, admitted: AdmittedClients) => void) | undefined;
+  readonly onRestrictedPods?: ((addresses: ReadonlySet<string>, admitted: AdmittedClientsLookup) => void) | undefined;
   /** Changes within this many milliseconds are applied together. */
   readonly coalesceMs?: number;
 }
@@ -145,7 +145,7 @@ export class PolicyController {
    * Returns the current enforcement problems. If `checkKernel` is true, also restores rules that another process has
    * removed.
    */
-  async restore(checkKernel: boolean): Promise<RestoreResult> {
+  async checkAndRepair(checkKernel: boolean): Promise<RestoreResult> {
     const restored = checkKernel ? await this.#serialize(() => this.#options.link.restore()) : [];
     const problems = this.#problem === undefined ? [] : [`NetworkPolicies are not enforced: ${this.#problem}`];
     return { restored, problems };
@@ -169,8 +169,8 @@ export class PolicyController {
     await Promise.race([this.#referencedObjects?.synced, aborted(wait.signal)]).finally(() => wait.abort());
     if (signal.aborted) return;
     const generation = this.#observedGeneration;
-    const inputs = this.#inputs();
-    const view = inputs && policyView(inputs);
+    const inputs = this.#collectInputsOrStopWatches();
+    const view = inputs && buildPolicyView(inputs);
     const admitted = inputs === undefined ? () => undefined : admittedClients(inputs);
     this.#options.onRestrictedPods?.(new Set(view?.sets.get("ingress")?.elements.keys()), admitted);
     await this.#serialize(() => this.#options.link.apply(view));
@@ -190,7 +190,7 @@ export class PolicyController {
    * Returns the inputs for the firewall rules. If there are no policies, stops watching the referenced objects and
    * returns undefined.
    */
-  #inputs(): PolicyInputs | undefined {
+  #collectInputsOrStopWatches(): PolicyInputs | undefined {
     const policies = this.#policies.list();
     if (policies.length === 0 || this.#referencedObjects === undefined) {
       this.#referencedObjects?.stop();
@@ -198,8 +198,15 @@ export class PolicyController {
       return undefined;
     }
     const { node, clusterDns } = this.#options;
-    const { namespaces, frontends } = this.#referencedObjects;
-    return { node, clusterDns, frontends, policies, pods: this.#pods(this.#referencedObjects), namespaces };
+    const { namespaceLabels, frontends } = this.#referencedObjects;
+    return {
+      node,
+      clusterDns,
+      frontends,
+      policies,
+      pods: this.#pods(this.#referencedObjects),
+      namespaces: namespaceLabels,
+    };
   }
 
   /** Returns all pods that policies may apply to, including local pods whose IPs have not reached the API yet. */

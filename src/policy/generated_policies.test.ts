@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import type { NetworkPolicy } from "../kinds/networking/network_policy.ts";
 import { admittedClients } from "./admitted_clients.ts";
-import { policyView } from "./policy_plan.ts";
+import { buildPolicyView } from "./policy_plan.ts";
 
 const networkLabels = { "network.compose.wherry.io/back": "true", "compose.wherry.io/networks": "true" };
 const serviceLabels = { "compose.wherry.io/project": "shop", "app.kubernetes.io/name": "db" };
@@ -46,7 +46,7 @@ test.each([
     const policies = [generated, ...userPolicies.map((spec) => policy("own", spec))];
     const inputs = { policies, pods, namespaces: new Map(["shop", "other"].map((one) => [one, {}])) };
     const node = { podCidr: "10.42.0.0/24", clusterCidr: "10.42.0.0/16", bridge: "wherry0" };
-    const { sets, chains } = policyView({ ...inputs, node, clusterDns: "10.43.0.10" });
+    const { sets, chains } = buildPolicyView({ ...inputs, node, clusterDns: "10.43.0.10" });
     const rules = chains.get(sets.get("ingress")?.elements.get("10.42.0.1")?.replace("jump ", "") ?? "") ?? [];
     const sources = (rule: string) => sets.get(/@(\S+)/.exec(rule)?.[1] ?? "")?.elements.keys() ?? [rule];
     const lastOctets = (addresses?: readonly string[]) =>

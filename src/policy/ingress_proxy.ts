@@ -66,22 +66,22 @@ const knownControllers = [
  */
 export function selectsPod(
   { namespaceSelector, podSelector = {} }: Peer,
-  ownNamespace: string,
+  policyNamespace: string,
   namespaces: ProxyInputs["namespaces"],
   { namespace, labels }: { readonly namespace: string; readonly labels: Labels },
 ): boolean {
   const assumedLabels = { "kubernetes.io/metadata.name": namespace, [nameLabel]: namespace, name: namespace };
   const isInNamespace =
     namespaceSelector === undefined
-      ? namespace === ownNamespace
+      ? namespace === policyNamespace
       : matchesSelector(namespaceSelector, namespaces.get(namespace) ?? assumedLabels);
   return isInNamespace && matchesSelector(podSelector, labels);
 }
 
 /** Returns the well-known ingress controllers that the peer selects. */
-export function selectedControllers(peer: Peer, ownNamespace: string, namespaces: ProxyInputs["namespaces"]) {
+export function selectedControllers(peer: Peer, policyNamespace: string, namespaces: ProxyInputs["namespaces"]) {
   if (peer.ipBlock !== undefined) return [];
-  return knownControllers.filter((controller) => selectsPod(peer, ownNamespace, namespaces, controller));
+  return knownControllers.filter((controller) => selectsPod(peer, policyNamespace, namespaces, controller));
 }
 
 /**

@@ -111,7 +111,7 @@ export function tableDiffScript(from: PolicyView, to: PolicyView): string {
   const newChains = new Map([...to.chains].filter(([name]) => !from.chains.has(name)));
   const lines: string[] = [];
   if (newSets.size + newChains.size > 0) lines.push(`table ${table} {\n${declarations(newSets, newChains)}}`);
-  const addElementCommand = (verb: string, name: string, elements: readonly string[]) => {
+  const pushElementCommand = (verb: string, name: string, elements: readonly string[]) => {
     if (elements.length > 0) lines.push(`${verb} element ${table} ${name} { ${elements.join(", ")} }`);
   };
   for (const [name, { elements }] of to.sets) {
@@ -119,12 +119,12 @@ export function tableDiffScript(from: PolicyView, to: PolicyView): string {
     if (oldElements === undefined) continue;
     const removed = [...oldElements].filter(([key, value]) => elements.get(key) !== value);
     const added = [...elements].filter(([key, value]) => oldElements.get(key) !== value);
-    addElementCommand(
+    pushElementCommand(
       "delete",
       name,
       removed.map(([key]) => key),
     );
-    addElementCommand("add", name, added.map(elementText));
+    pushElementCommand("add", name, added.map(elementText));
   }
   const namesMissingFrom = (names: Iterable<string>, remaining: ReadonlyMap<string, unknown>) =>
     [...names].filter((name) => !remaining.has(name));

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import type { NetworkPolicySpec } from "../kinds/networking/network_policy.ts";
-import { type PolicyPod, policyView } from "./policy_plan.ts";
+import { buildPolicyView, type PolicyPod } from "./policy_plan.ts";
 
 const pod = (name: string, labels: Record<string, string>, overrides: Partial<PolicyPod> = {}): PolicyPod => ({
   namespace: "shop",
@@ -21,8 +21,8 @@ const namespaces = new Map([
   ["guests", { team: "b" }],
 ]);
 
-const view = (...specs: NetworkPolicySpec[]) =>
-  policyView({
+const viewWithPolicies = (...specs: NetworkPolicySpec[]) =>
+  buildPolicyView({
     node,
     policies: specs.map((spec, at) => ({ metadata: { name: `p${at}`, namespace: "shop" }, spec })),
     pods: [web, checkoutPod, remotePod, guest],
@@ -31,7 +31,7 @@ const view = (...specs: NetworkPolicySpec[]) =>
 
 /** The rules for the pod at `address`, with set names replaced by their elements. */
 function rules(direction: "ingress" | "egress", address: string, ...specs: NetworkPolicySpec[]): string[] | undefined {
-  const { sets, chains } = view(...specs);
+  const { sets, chains } = viewWithPolicies(...specs);
   const verdict = sets.get(direction)?.elements.get(address);
   if (verdict === undefined) return undefined;
   const expandSet = (_: string, name: string) => `[${[...(sets.get(name)?.elements.keys() ?? [])].join(" ")}]`;
@@ -121,9 +121,9 @@ describe("a pod's traffic", () => {
 
 test("pods with the same policies share a chain, and a new pod changes only set elements", () => {
   const allowNamespace = { podSelector: {}, ingress: [{ from: [{ podSelector: {} }] }] };
-  const { sets, chains } = view(allowNamespace);
+  const { sets, chains } = viewWithPolicies(allowNamespace);
   expect([...new Set(sets.get("ingress")?.elements.values())]).toHaveLength(1);
-  const viewWithNewPod = policyView({
+  const viewWithNewPod = buildPolicyView({
     node,
     policies: [{ metadata: { name: "p0", namespace: "shop" }, spec: allowNamespace }],
     pods: [web, checkoutPod, remotePod, guest, pod("10.42.0.9", {})],

@@ -10,7 +10,7 @@ import { blockedDnsProtocols } from "./dns_access.ts";
 import { enforcedPolicies } from "./generated_policies.ts";
 import { type Frontend, type ProxyInputs, proxyRuleText } from "./ingress_proxy.ts";
 import type { NodeNetwork, PolicySet, PolicyView } from "./policy_view.ts";
-import { type Direction, nftRulesFor, type PolicyRule, peerKey, type RuleSets, shortHash } from "./rule_text.ts";
+import { type Direction, type NftSetProvider, nftRulesFor, type PolicyRule, peerKey, shortHash } from "./rule_text.ts";
 
 type Labels = Readonly<Record<string, string>>;
 
@@ -50,9 +50,9 @@ export interface PolicyInputs {
 
 const directions: readonly Direction[] = ["ingress", "egress"];
 
-export function policyView({ node, clusterDns, frontends, policies, pods, namespaces }: PolicyInputs): PolicyView {
+export function buildPolicyView({ node, clusterDns, frontends, policies, pods, namespaces }: PolicyInputs): PolicyView {
   const proxy = frontends && { clusterCidr: node.clusterCidr, frontends, namespaces };
-  const ruleSets = new PodSets(pods, namespaces);
+  const podSets = new PodSets(pods, namespaces);
   const chains = new Map<string, readonly string[]>();
   const verdicts = { ingress: new Map<string, string>(), egress: new Map<string, string>() };
   const selfPairs = new Map<string, string>();
@@ -60,8 +60,8 @@ export function policyView({ node, clusterDns, frontends, policies, pods, namesp
   const byNamespace = Map.groupBy(policies.map(parsePolicy), ({ namespace }) => namespace);
   /** Chain names by direction and policy list, so that pods with the same policies share a chain. */
   const chainByPolicies = new Map<string, string>();
-  const chainOf = (direction: Direction, selectingPolicies: readonly DeepReadonly<NetworkPolicy>[]): string => {
-    const rules = new Set(selectingPolicies.flatMap((policy) => nftRulesOfPolicy(direction, policy, ruleSets, proxy)));
+  const addChain = (direction: Direction, selectingPolicies: readonly DeepReadonly<NetworkPolicy>[]): string => {
+    const rules = new Set(selectingPolicies.flatMap((policy) => nftRulesOfPolicy(direction, policy, podSets, proxy)));
     const name = `${direction}_${shortHash([...rules].sort().join("\n"))}`;
     chains.set(name, [...[...rules].sort(), "drop"]);
     return name;
@@ -73,7 +73,7 @@ export function policyView({ node, clusterDns, frontends, policies, pods, namesp
       if (applicablePolicies.length === 0) continue;
       const policiesToEnforce = enforcedPolicies(applicablePolicies.map(({ policy }) => policy));
       const key = `${direction} ${applicablePolicies.map(({ index }) => index).join()}`;
-      const chain = chainByPolicies.get(key) ?? chainOf(direction, policiesToEnforce);
+      const chain = chainByPolicies.get(key) ?? addChain(direction, policiesToEnforce);
       chainByPolicies.set(key, chain);
       verdicts[direction].set(pod.address, `jump ${chain}`);
       if (direction === "egress" && clusterDns !== undefined)
@@ -82,7 +82,7 @@ export function policyView({ node, clusterDns, frontends, policies, pods, namesp
       selfPairs.set(`${pod.address} . ${pod.address}`, "");
     }
   }
-  const sets = new Map<string, PolicySet>(ruleSets.sets);
+  const sets = new Map<string, PolicySet>(podSets.sets);
   for (const direction of directions)
     sets.set(direction, { type: "ipv4_addr : verdict", elements: verdicts[direction] });
   // The nft set "selves" lets a pod reach its own IP. The nft set "nameless" lists the pods and protocols for which DNS
@@ -99,13 +99,13 @@ function parsePolicy(policy: DeepReadonly<NetworkPolicy>, index: number) {
     index,
     namespace: metadata?.namespace ?? "",
     matches: matcherOf(spec?.podSelector),
-    ingress: restricts(spec, "ingress"),
-    egress: restricts(spec, "egress"),
+    ingress: restrictsDirection(spec, "ingress"),
+    egress: restrictsDirection(spec, "egress"),
   };
 }
 
 /** Whether the policy applies to this direction. If `policyTypes` is absent, Kubernetes' default applies. */
-export function restricts(spec: DeepReadonly<NetworkPolicySpec> = {}, direction: Direction): boolean {
+export function restrictsDirection(spec: DeepReadonly<NetworkPolicySpec> = {}, direction: Direction): boolean {
   const { policyTypes = [], egress = [] } = spec;
   if (policyTypes.length === 0) return direction === "ingress" || egress.length > 0;
   return policyTypes.includes(direction === "ingress" ? "Ingress" : "Egress");
@@ -120,7 +120,7 @@ export function rulesOf(spec: DeepReadonly<NetworkPolicySpec> = {}, direction: D
 function nftRulesOfPolicy(
   direction: Direction,
   { metadata, spec }: DeepReadonly<NetworkPolicy>,
-  sets: RuleSets,
+  sets: NftSetProvider,
   proxy: ProxyInputs | undefined,
 ): string[] {
   const namespace = metadata?.namespace ?? "";
@@ -136,7 +136,7 @@ function matcherOf(selector: DeepReadonly<LabelSelector> | undefined): (labels: 
 }
 
 /** Builds the nft sets that rules refer to, each only once. */
-class PodSets implements RuleSets {
+class PodSets implements NftSetProvider {
   readonly sets = new Map<string, PolicySet>();
   readonly #pods: ReadonlyMap<string, readonly PolicyPod[]>;
   readonly #namespaces: PolicyInputs["namespaces"];
@@ -151,8 +151,9 @@ class PodSets implements RuleSets {
     if (this.sets.has(name)) return name;
     const elements = new Map<string, string>();
     const matches = matcherOf(peer.podSelector);
-    for (const from of this.#selectedNamespaces(peer, namespace))
-      for (const { address, labels } of this.#pods.get(from) ?? []) if (matches(labels)) elements.set(address, "");
+    for (const peerNamespace of this.#selectedNamespaces(peer, namespace))
+      for (const { address, labels } of this.#pods.get(peerNamespace) ?? [])
+        if (matches(labels)) elements.set(address, "");
     this.sets.set(name, { type: "ipv4_addr", elements });
     return name;
   }

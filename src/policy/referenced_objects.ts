@@ -71,7 +71,7 @@ export class ReferencedObjects {
     ];
   }
 
-  get namespaces(): ReadonlyMap<string, Readonly<Record<string, string>>> {
+  get namespaceLabels(): ReadonlyMap<string, Readonly<Record<string, string>>> {
     return new Map(this.#namespaces.list().map(({ metadata }) => [metadata.name, metadata.labels ?? {}]));
   }
 

@@ -14,7 +14,7 @@ export interface PolicyRule {
 }
 
 /** Provides the nft sets that a rule refers to. */
-export interface RuleSets {
+export interface NftSetProvider {
   /**
    * Returns the name of the set that holds the IPs of the pods that `peer` selects. `namespace` is the policy's
    * namespace.
@@ -40,19 +40,19 @@ export function nftRulesFor(
   direction: Direction,
   { peers, ports }: PolicyRule,
   namespace: string,
-  sets: RuleSets,
+  sets: NftSetProvider,
 ): string[] {
   const addressField = direction === "ingress" ? "ip saddr" : "ip daddr";
-  const peerTexts = peers.length === 0 ? [""] : peerMatches(addressField, peers, namespace, sets);
-  const portTexts = ports.length === 0 ? [""] : portMatches(ports, sets);
+  const peerTexts = peers.length === 0 ? [""] : peerMatchExpressions(addressField, peers, namespace, sets);
+  const portTexts = ports.length === 0 ? [""] : portMatchExpressions(ports, sets);
   return peerTexts.flatMap((peer) => portTexts.map((port) => `${peer}${port}return`));
 }
 
-function peerMatches(
+function peerMatchExpressions(
   addressField: string,
   peers: readonly DeepReadonly<NetworkPolicyPeer>[],
   namespace: string,
-  sets: RuleSets,
+  sets: NftSetProvider,
 ): string[] {
   const selectorPeers = peers.filter(({ ipBlock }) => ipBlock === undefined);
   const blocks = mergeRanges(peers.flatMap(({ ipBlock }) => (ipBlock === undefined ? [] : blockRanges(ipBlock))));
@@ -84,7 +84,7 @@ export function addressText({ from, to }: Range): string {
   return from === to ? text(from) : `${text(from)}-${text(to)}`;
 }
 
-function portMatches(ports: readonly DeepReadonly<NetworkPolicyPort>[], sets: RuleSets): string[] {
+function portMatchExpressions(ports: readonly DeepReadonly<NetworkPolicyPort>[], sets: NftSetProvider): string[] {
   const matches = new Set<string>();
   const portRangesByProtocol = new Map<string, Range[]>();
   for (const { protocol = "TCP", port, endPort } of ports) {

@@ -30,18 +30,18 @@ class FakeLink implements ProxyLink {
    * and "reject" throws.
    */
   mode: "prompt" | "hold" | "reject" = "prompt";
-  #held: (() => void)[] = [];
+  #pendingAcknowledgements: (() => void)[] = [];
 
   async apply(state: ProxyState): Promise<void> {
     this.states.push(state);
     if (this.mode === "reject") throw new Error("nft failed");
-    if (this.mode === "hold") await new Promise<void>((resolve) => this.#held.push(resolve));
+    if (this.mode === "hold") await new Promise<void>((resolve) => this.#pendingAcknowledgements.push(resolve));
     this.acknowledgedGeneration = state.generation;
   }
 
   release(): void {
     this.mode = "prompt";
-    for (const resolve of this.#held.splice(0)) resolve();
+    for (const resolve of this.#pendingAcknowledgements.splice(0)) resolve();
   }
 
   get endpoints(): string[] {

@@ -17,7 +17,7 @@ import type { Observed } from "../kinds/kind.ts";
 import { backoffDelayMs } from "../lib/backoff.ts";
 import { cidrsOverlap, parseIpv4 } from "../lib/ipv4.ts";
 import { portsOfHostProcesses, type RoutedEndpoints, routedEndpoints, withUnavailablePorts } from "./gateway_ports.ts";
-import { type HostPorts, hasHostPorts, hostPorts, type RejectedHostPort } from "./host_ports.ts";
+import { computeHostPorts, type HostPorts, hasHostPorts, type RejectedHostPort } from "./host_ports.ts";
 import { type DnsOptions, ObservedDns } from "./observed_dns.ts";
 import { ObservedServices, type ServiceProblem, type ServicesView } from "./observed_services.ts";
 import { RestrictedFrontendIndex } from "./restricted_frontends.ts";
@@ -110,7 +110,7 @@ interface DrainWaiter {
   readonly address: string;
   readonly podUid: string | undefined;
   /** The value of `#changeCount` when the address stopped being a ready endpoint. Undefined while it is still ready. */
-  notReadySinceChange: number | undefined;
+  changeCountWhenNotReady: number | undefined;
   resolve(): void;
 }
 
@@ -129,9 +129,9 @@ class Controller implements ProxyController {
   readonly #waiters = new Set<DrainWaiter>();
   #markReady: () => void = () => {};
   /** The number of changes observed so far. */
-  #observedChanges = 1;
+  #changeCount = 1;
   /** The value of `#changeCount` for the last state that the proxy acknowledged. */
-  #acknowledgedChanges = 0;
+  #acknowledgedChangeCount = 0;
   #generation = 0;
   #appliedState: ProxyState | undefined;
   #appliedServices: ServicesView | undefined;
@@ -244,7 +244,7 @@ class Controller implements ProxyController {
       this.#options.hasNetworkPolicies ? this.#policiesKnown.promise : undefined,
     ]);
     while (!this.#signal.aborted) {
-      if (this.#acknowledgedChanges === this.#observedChanges) {
+      if (this.#acknowledgedChangeCount === this.#changeCount) {
         await new Promise<void>((resolve) => {
           this.#wake = resolve;
         });
@@ -292,7 +292,7 @@ class Controller implements ProxyController {
         );
         finish();
       });
-      const waiter: DrainWaiter = { address, podUid, notReadySinceChange: undefined, resolve: finish };
+      const waiter: DrainWaiter = { address, podUid, changeCountWhenNotReady: undefined, resolve: finish };
       this.#waiters.add(waiter);
       signal.addEventListener("abort", finish, { once: true });
       this.#resolveIfDrained(waiter);
@@ -309,7 +309,7 @@ class Controller implements ProxyController {
   }
 
   #onChange(): void {
-    this.#observedChanges++;
+    this.#changeCount++;
     for (const waiter of this.#waiters) this.#resolveIfDrained(waiter);
     this.#wake();
   }
@@ -317,18 +317,19 @@ class Controller implements ProxyController {
   #resolveIfDrained(waiter: DrainWaiter): void {
     if (!this.#slices.hasSynced) return;
     if (hasReadyEndpoint(this.#slices.list(), waiter.address, waiter.podUid)) {
-      waiter.notReadySinceChange = undefined;
+      waiter.changeCountWhenNotReady = undefined;
       return;
     }
-    waiter.notReadySinceChange ??= this.#observedChanges;
-    const isAcknowledged = this.#appliedState !== undefined && this.#acknowledgedChanges >= waiter.notReadySinceChange;
+    waiter.changeCountWhenNotReady ??= this.#changeCount;
+    const isAcknowledged =
+      this.#appliedState !== undefined && this.#acknowledgedChangeCount >= waiter.changeCountWhenNotReady;
     const isUnused = this.#appliedState !== undefined && !routesTo(this.#appliedState, waiter.address);
     if (isAcknowledged || (isUnused && !routesTo(this.#lastSentState, waiter.address))) waiter.resolve();
   }
 
   async #applyState(): Promise<void> {
     const { link, log, serviceCidr, clusterCidr, nodePortRange } = this.#options;
-    const observedChanges = this.#observedChanges;
+    const changeCount = this.#changeCount;
     const routes = this.#routes?.current();
     this.#setRoutedEndpoints(routedEndpoints(routes?.forwardedPorts ?? [], serviceCidr));
     const services = this.#observedServices.current();
@@ -370,7 +371,7 @@ class Controller implements ProxyController {
       this.#appliedServices = services;
       this.#appliedExtrasJson = extrasJson;
     }
-    this.#acknowledgedChanges = observedChanges;
+    this.#acknowledgedChangeCount = changeCount;
     for (const waiter of this.#waiters) this.#resolveIfDrained(waiter);
   }
 
@@ -421,7 +422,7 @@ class Controller implements ProxyController {
     const hostPortPods = pods?.list().filter(hasHostPorts) ?? [];
     const needsListeningPorts = hostPortPods.length > 0 || wildcardListeners.length > 0;
     const hostProcessPorts = needsListeningPorts ? await listeningPorts?.() : [];
-    const { rejected, ...result } = hostPorts(hostPortPods, {
+    const { rejected, ...result } = computeHostPorts(hostPortPods, {
       serviceCidr,
       serverPorts,
       reservedPorts: this.#routes && this.#observedServices.reservedPorts,

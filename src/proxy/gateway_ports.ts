@@ -96,8 +96,8 @@ export function withUnavailablePorts(
     const { port } = listener;
     const isServerPort =
       serverPorts.includes(port) || (!isIngressPort(port) && reservedPorts?.has(formatPort({ port })));
-    const unavailable = isServerPort ? `port ${port} is in use by the Wherry server` : hostProcessPorts.get(port);
-    return unavailable === undefined ? listener : { ...listener, unavailable };
+    const whyUnavailable = isServerPort ? `port ${port} is in use by the Wherry server` : hostProcessPorts.get(port);
+    return whyUnavailable === undefined ? listener : { ...listener, unavailable: whyUnavailable };
   });
   return { ...state, listeners };
 }

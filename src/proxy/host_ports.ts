@@ -57,7 +57,7 @@ export interface HostPorts {
  * - a port of a host process, such as the SSH server that an administrator needs for repairs;
  * - a Service's address, because the pod would get that traffic while the Service has no endpoints.
  */
-export function hostPorts(
+export function computeHostPorts(
   pods: Iterable<Observed<Pod>>,
   { serviceCidr, serverPorts = [], reservedPorts, listeningPorts = [], wildcardListeners = [] }: HostPortOptions,
 ): HostPorts {

@@ -14,13 +14,14 @@ export interface HttpMetrics {
   /** The total duration of all requests. */
   readonly durationMs: number;
   /**
-   * The histogram of request durations: a non-cumulative count for each of `durationBounds`, plus one overflow bucket.
+   * The histogram of request durations: a non-cumulative count for each of `durationBoundsMs`, plus one overflow
+   * bucket.
    */
   readonly durations: readonly number[];
 }
 
 /** The upper bounds of the duration buckets, in milliseconds. */
-export const durationBounds = [5, 10, 25, 50, 100, 250, 500, 1000, 2500, 5000, 10_000] as const;
+export const durationBoundsMs = [5, 10, 25, 50, 100, 250, 500, 1000, 2500, 5000, 10_000] as const;
 
 /** Converts route metrics to Prometheus metric families. */
 export function httpMetricFamilies(routes: Readonly<Record<string, HttpMetrics>>): readonly MetricFamily[] {
@@ -63,7 +64,7 @@ export function httpMetricFamilies(routes: Readonly<Record<string, HttpMetrics>>
 function durationSamples({ durations, durationMs, requests }: HttpMetrics, labels: Labels): Sample[] {
   let total = 0;
   const buckets = durations.map((count, at) => {
-    const bound = durationBounds[at];
+    const bound = durationBoundsMs[at];
     total += count;
     return {
       suffix: "_bucket",

@@ -5,7 +5,7 @@ import type { Pod } from "../kinds/core/pod.ts";
 import type { Service } from "../kinds/core/service.ts";
 import type { Endpoint, EndpointSlice } from "../kinds/discovery/endpoint_slice.ts";
 import type { Live, Observed } from "../kinds/kind.ts";
-import { hostPorts } from "./host_ports.ts";
+import { computeHostPorts } from "./host_ports.ts";
 import { serviceKeyOf } from "./observed_services.ts";
 import {
   allAddressListeners,
@@ -246,7 +246,7 @@ describe("serviceListeners", () => {
     expect(found[1]).toMatchObject({ exposure: "outside", frontend: { address: "198.51.100.7", port: 80 } });
   });
 
-  test("an external IP cannot intercept the servers' ports", () => {
+  test("an external IP cannot intercept traffic to a port on which the Wherry servers listen", () => {
     const options = { apiServer: { address: "192.0.2.7", port: 6443 }, serverPorts: [6443] };
     const interceptingService = service("web", {
       externalIPs: ["192.0.2.7", "192.0.2.8"],
@@ -256,7 +256,7 @@ describe("serviceListeners", () => {
     expect(keys).toEqual(["/TCP", "b/TCP", "b/TCP/at/192.0.2.7", "b/TCP/at/192.0.2.8"]);
   });
 
-  test("if a node port conflicts with a Gateway's port, it is forwarded only if the Service's namespace used it first", () => {
+  test("a node port that a Gateway also uses is forwarded only if the Service's namespace had the port first", () => {
     const web = service("web", { type: "NodePort", ports: [{ port: 80, nodePort: 30080 }] });
     const isForwarded = (...reservations: string[]) =>
       proxyListeners([web], [], { reservedPorts: new Set(reservations) }).some(({ key }) => key.endsWith("/node"));
@@ -436,11 +436,13 @@ test("forwards a running pod's host ports unless they conflict with a server por
     pod("on-server-port", { ports: [{ ...web, hostPort: 6443 }] }),
   ];
   const listenersFor = (...reservations: string[]) =>
-    hostPorts([pod("web", { ports: [web] })], { serviceCidr: "10.43.0.0/16", reservedPorts: new Set(reservations) })
-      .listeners;
+    computeHostPorts([pod("web", { ports: [web] })], {
+      serviceCidr: "10.43.0.0/16",
+      reservedPorts: new Set(reservations),
+    }).listeners;
   expect(listenersFor("http:80/TCP")).toHaveLength(0);
   expect(listenersFor("http:80/TCP", "http:80/TCP@default")).toHaveLength(1);
-  const { listeners, rejected } = hostPorts(pods, { serviceCidr: "10.43.0.0/16", serverPorts: [6443] });
+  const { listeners, rejected } = computeHostPorts(pods, { serviceCidr: "10.43.0.0/16", serverPorts: [6443] });
   expect({
     listeners,
     rejected: rejected.map(({ pod, port, reason }) => `${pod.metadata.name} ${port}: ${reason}`),
@@ -480,7 +482,10 @@ test("a host port is rejected if a host process listens on it, unless that proce
     };
     const listeningPorts = [{ protocol: "TCP", address, port: 22 }] as const;
     // `exemptPorts` lists the sockets of host processes that keep their traffic although a pod has the same host port.
-    const { listeners, rejected, exemptPorts } = hostPorts([pod], { serviceCidr: "10.43.0.0/16", listeningPorts });
+    const { listeners, rejected, exemptPorts } = computeHostPorts([pod], {
+      serviceCidr: "10.43.0.0/16",
+      listeningPorts,
+    });
     expect(listeners).toHaveLength(1 - rejected.length);
     return [...rejected.map(({ reason }) => reason), ...exemptPorts.map((socket) => `exempt: ${socket.address}`)];
   };
@@ -531,7 +536,7 @@ describe("a LoadBalancer Service that is exposed on all of the node's addresses"
     expect(listenersOf("192.0.2.1", ["a", "b"])).toMatchObject([{ exposure: "outside" }]);
   });
 
-  test("requires this node's IP, at least one endpoint and no source ranges", () => {
+  test("gets a wildcard listener only if it has this node's IP, at least one endpoint and no source ranges", () => {
     expect(listenersOf("192.0.2.2", ["a"])).toEqual([]);
     expect(listenersOf("192.0.2.1", [])).toEqual([]);
     expect(listenersOf("192.0.2.1", ["a"], { loadBalancerSourceRanges: ["192.0.2.0/24"] })).toEqual([]);
@@ -539,7 +544,7 @@ describe("a LoadBalancer Service that is exposed on all of the node's addresses"
 
   test("does not intercept the addresses of host processes", () => {
     const withHostProcessAt = (address: string) =>
-      hostPorts([], {
+      computeHostPorts([], {
         serviceCidr: "10.43.0.0/16",
         wildcardListeners: listenersOf("192.0.2.1", ["a"]),
         listeningPorts: [{ protocol: "TCP", address, port: 80 }],

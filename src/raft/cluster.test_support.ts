@@ -36,9 +36,9 @@ export interface InjectedBugs {
   /** The leader commits an entry of an earlier term by counting replicas (§3.6.2). */
   readonly commitsEarlierTerms?: boolean;
   /** The witness does not record the last log position that it acknowledged. */
-  readonly witnessForgetsMark?: boolean;
+  readonly witnessForgetsLogPosition?: boolean;
   /** The leader's lease never expires. */
-  readonly leaseForEver?: boolean;
+  readonly leaseNeverExpires?: boolean;
   /** Voters grant votes to other candidates while the leader's lease is still valid. */
   readonly votersIgnoreLease?: boolean;
   /** A member applies each batch of committed entries in reverse order. */
@@ -64,7 +64,7 @@ export interface ClusterOptions {
   readonly witnessKind?: "process" | "register";
   /** If true, the leader sends one entry per message, and has one message in flight at a time. */
   readonly slow?: boolean;
-  readonly mutations?: InjectedBugs;
+  readonly injectedBugs?: InjectedBugs;
 }
 
 /** The contents of a member's disk. */
@@ -134,12 +134,12 @@ export class Cluster {
   #nextRead = 1;
   readonly #options: ClusterOptions;
   readonly #random: () => number;
-  readonly #mutations: InjectedBugs;
+  readonly #injectedBugs: InjectedBugs;
 
   constructor(options: ClusterOptions) {
     this.#options = options;
     this.#random = options.random;
-    this.#mutations = options.mutations ?? {};
+    this.#injectedBugs = options.injectedBugs ?? {};
     const { conf } = options;
     for (const id of options.ids) {
       if (conf.witnesses.includes(id) || options.witnesses?.includes(id)) {
@@ -185,7 +185,7 @@ export class Cluster {
     member.raft = new Raft({
       id,
       conf: snapshot.conf,
-      hardState: this.#mutations.forgetsVotes ? { ...hardState, term: logTerm, vote: noMember } : hardState,
+      hardState: this.#injectedBugs.forgetsVotes ? { ...hardState, term: logTerm, vote: noMember } : hardState,
       snapshot,
       entries,
       maxReadyBytes: 20,
@@ -204,7 +204,7 @@ export class Cluster {
           (conf, { data }) => applyConfEntry(conf, data),
           member.raft?.conf ?? member.durable.snapshot.conf,
         ),
-      ...(this.#mutations.leaseForEver ? { leaseMarginTicks: -1000 } : {}),
+      ...(this.#injectedBugs.leaseNeverExpires ? { leaseMarginTicks: -1000 } : {}),
     });
     if (snapshot.index > 0) member.raft.recordSnapshot(snapshot);
     this.#processReady(member);
@@ -231,8 +231,8 @@ export class Cluster {
   }
 
   /** Rolls back the disk of a member that is down. */
-  rollBack(id: MemberId, image: DiskState): void {
-    Object.assign(this.#member(id).durable, image);
+  rollBack(id: MemberId, earlierDisk: DiskState): void {
+    Object.assign(this.#member(id).durable, earlierDisk);
   }
 
   /** Hangs or resumes the member's disk. */
@@ -259,7 +259,7 @@ export class Cluster {
     const context = this.#nextRead++;
     // The read must see every entry that any member has applied, because a client may already know of those entries.
     this.#reads.set(context, { minIndex: this.committed.length - 1, memberId: id });
-    if (this.#mutations.readsWithoutQuorum && member.raft.role === "leader")
+    if (this.#injectedBugs.readsWithoutQuorum && member.raft.role === "leader")
       this.#completeRead(context, member.raft.log.commit);
     else this.runOnMember(id, (raft) => raft.readIndex(context));
   }
@@ -276,7 +276,7 @@ export class Cluster {
   }
 
   #sendMessages(sender: Member, messages: readonly Message[]): void {
-    const { votesTwice, votersIgnoreLease, commitsWithoutQuorum, skipsRecovery } = this.#mutations;
+    const { votesTwice, votersIgnoreLease, commitsWithoutQuorum, skipsRecovery } = this.#injectedBugs;
     for (const message of messages) {
       if (skipsRecovery && message.type === "recovery") {
         const { context, to: from } = message;
@@ -322,7 +322,7 @@ export class Cluster {
     const ready = member.pendingWrite;
     if (ready === undefined || member.raft === undefined || member.isDiskHung) return;
     member.pendingWrite = undefined;
-    if (!this.#mutations.skipsWrites) this.#persist(member, ready);
+    if (!this.#injectedBugs.skipsWrites) this.#persist(member, ready);
     else if (ready.hardState !== undefined) member.durable.hardState = ready.hardState;
     this.#sendMessages(member, ready.messagesAfterAppend);
     member.raft.advance();
@@ -330,13 +330,13 @@ export class Cluster {
   }
 
   #witnessStep(id: MemberId, witness: Witness): void {
-    const onRegister = this.#options.witnessKind === "register";
-    const at = onRegister ? Math.floor(this.#random() * witness.pending.length) : 0;
+    const isRegister = this.#options.witnessKind === "register";
+    const at = isRegister ? Math.floor(this.#random() * witness.pending.length) : 0;
     const operation = witness.pending[at];
     if (operation === undefined) return;
     if (operation.observedRecord === undefined) {
       operation.observedRecord = witness.record;
-      if (onRegister) return;
+      if (isRegister) return;
     }
     const step = stepWitness(id, operation.observedRecord, operation.message);
     if (step.record !== operation.observedRecord) {
@@ -346,7 +346,9 @@ export class Cluster {
         return;
       }
       const { lastTerm, lastIndex } = witness.record;
-      witness.record = this.#mutations.witnessForgetsMark ? { ...step.record, lastTerm, lastIndex } : step.record;
+      witness.record = this.#injectedBugs.witnessForgetsLogPosition
+        ? { ...step.record, lastTerm, lastIndex }
+        : step.record;
       witness.writes++;
     }
     witness.pending.splice(at, 1);
@@ -367,12 +369,14 @@ export class Cluster {
   #processReady(member: Member): void {
     const { raft } = member;
     if (raft === undefined) return;
-    if (this.#mutations.commitsEarlierTerms && raft.role === "leader") commitByCounting(raft);
+    if (this.#injectedBugs.commitsEarlierTerms && raft.role === "leader") commitByCounting(raft);
     while (raft.hasReady()) {
       const ready = raft.ready();
       this.#sendMessages(member, ready.messages);
       if (ready.snapshot !== undefined) member.appliedIndex = ready.snapshot.index;
-      const entries = this.#mutations.appliesOutOfOrder ? ready.committedEntries.toReversed() : ready.committedEntries;
+      const entries = this.#injectedBugs.appliesOutOfOrder
+        ? ready.committedEntries.toReversed()
+        : ready.committedEntries;
       for (const entry of entries) this.#apply(member, raft, entry);
       for (const { context, index } of ready.readStates) this.#completeRead(context, index);
       if (ready.hardState !== undefined) {

@@ -15,7 +15,7 @@ export class Progress {
   probeSent = false;
   /** In replicate state: whether to send an empty append, to find out whether the messages in flight arrived. */
   needsEmptyAppend = false;
-  pendingSnapshot = 0;
+  pendingSnapshotIndex = 0;
   /** The last commit index sent to the follower. */
   sentCommit = 0;
   /** Whether the follower has been heard from since the last quorum check (§6.2). */
@@ -64,7 +64,7 @@ export class Progress {
     this.state = state;
     this.probeSent = false;
     this.needsEmptyAppend = false;
-    this.pendingSnapshot = 0;
+    this.pendingSnapshotIndex = 0;
     this.#inflight = [];
     this.#inflightBytes = 0;
   }
@@ -72,7 +72,7 @@ export class Progress {
   /** Starts searching for the point at which the logs match (§3.5). */
   becomeProbe(): void {
     // After a snapshot, continue from the snapshot's index, even if the follower has not acknowledged that index yet.
-    const next = this.state === "snapshot" ? Math.max(this.match, this.pendingSnapshot) + 1 : this.match + 1;
+    const next = this.state === "snapshot" ? Math.max(this.match, this.pendingSnapshotIndex) + 1 : this.match + 1;
     this.#enter("probe");
     this.next = next;
     this.sentCommit = 0;
@@ -94,7 +94,7 @@ export class Progress {
   /** Pauses replication until the snapshot at `index` is delivered, because the entries needed are compacted (§5). */
   becomeSnapshot(index: number): void {
     this.#enter("snapshot");
-    this.pendingSnapshot = index;
+    this.pendingSnapshotIndex = index;
   }
 
   /**
@@ -139,7 +139,7 @@ export class Progress {
   }
 
   /** Records a heartbeat response (§6.4). Messages sent before that heartbeat have arrived by now, or are lost. */
-  heartbeatAcked(round: number): void {
+  recordHeartbeatAck(round: number): void {
     this.recordActivity();
     this.ackedRound = Math.max(this.ackedRound, round);
     if (round <= this.#sentRound) return;

@@ -108,7 +108,7 @@ export class Raft {
   /**
    * Whether there may be something to send: new entries, a new commit index, or entries that flow control now allows.
    */
-  #replicateWanted = false;
+  #replicationWanted = false;
   /**
    * The last batch sent. Followers that lack the same entries share this array, so the transport can encode it once.
    */
@@ -384,7 +384,7 @@ export class Raft {
     this.#transferee = to;
     this.#timeoutNowSent = false;
     this.#electionElapsed = 0;
-    this.#replicateWanted = true;
+    this.#replicationWanted = true;
     return true;
   }
 
@@ -424,7 +424,7 @@ export class Raft {
     this.#updateWitnessNeeded();
     this.#maybeCommit();
     this.#confirmReads();
-    this.#replicateWanted = true;
+    this.#replicationWanted = true;
   }
 
   /** Steps down once this leader's removal is committed (§4.2.2), and asks a successor to campaign immediately. */
@@ -438,7 +438,7 @@ export class Raft {
   /** Records a durable snapshot that the driver can send. Entries up to it may be compacted (§5). */
   recordSnapshot(snapshot: SnapshotMeta): void {
     this.#latestSnapshot = snapshot;
-    if (this.#snapshotWanted && this.#role === "leader") this.#replicateWanted = true;
+    if (this.#snapshotWanted && this.#role === "leader") this.#replicationWanted = true;
     this.#snapshotWanted = false;
   }
 
@@ -483,12 +483,12 @@ export class Raft {
    * Reports the outcome of a snapshot transfer (§5). `delivered` means that member `id` has passed the snapshot to
    * `step`. The driver must report every snapshot that a Ready asked it to send, because the member gets no entries
    * until then. An interrupted transfer that the driver will resume does not count as a failure (see
-   * `progressOf(id).pendingSnapshot`).
+   * `progressOf(id).pendingSnapshotIndex`).
    */
   reportSnapshot(id: MemberId, delivered: boolean): void {
     const progress = this.#progress.get(id);
     if (progress?.state !== "snapshot") return;
-    if (!delivered) progress.pendingSnapshot = 0;
+    if (!delivered) progress.pendingSnapshotIndex = 0;
     progress.becomeProbe();
     // Wait for the member's append or heartbeat response before sending more.
     progress.probeSent = true;
@@ -501,7 +501,8 @@ export class Raft {
     if (this.#readStates.length > 0 || this.#messages.length > 0) return true;
     if (mayApply && this.canApply) return true;
     if (this.#pendingWrite === undefined && (this.#mustWrite() || this.#messagesAfterAppend.length > 0)) return true;
-    if (this.#role === "leader") return this.#replicateWanted || this.#heartbeatRoundWanted || this.#shouldLeaveJoint();
+    if (this.#role === "leader")
+      return this.#replicationWanted || this.#heartbeatRoundWanted || this.#shouldLeaveJoint();
     return this.#leader !== noMember && (this.#readForwardWanted || this.#proposalsToForward.length > 0);
   }
 
@@ -555,8 +556,8 @@ export class Raft {
     }
     if (this.#shouldLeaveJoint()) this.#appendEntry("confChange", noData);
     if (this.#heartbeatRoundWanted) this.#broadcastHeartbeat();
-    if (!this.#replicateWanted) return;
-    this.#replicateWanted = false;
+    if (!this.#replicationWanted) return;
+    this.#replicationWanted = false;
     for (const [id, progress] of this.#progress) if (id !== this.id) this.#replicate(id, progress);
     this.#sendTimeoutNow();
   }
@@ -636,7 +637,7 @@ export class Raft {
     // The leader counts its own copy only once it is durable (§10.2.1).
     if (this.#progress.get(this.id)?.acknowledge(this.log.stable) !== true) return;
     this.#maybeCommit();
-    if (this.#witnessNeeded) this.#replicateWanted = true;
+    if (this.#witnessNeeded) this.#replicationWanted = true;
   }
 
   // Messages
@@ -875,7 +876,7 @@ export class Raft {
     this.#resetTimeout();
     this.#votes.clear();
     this.#progress.clear();
-    this.#replicateWanted = false;
+    this.#replicationWanted = false;
     this.#lastBatch = noBatch;
     this.#transferee = noMember;
     this.#timeoutNowSent = false;
@@ -921,14 +922,14 @@ export class Raft {
       this.#sendAfterAppend(this.id, { type: "requestVoteResponse", reject: false, ...this.#commitPoint() });
     }
     const { lastIndex, lastTerm } = this.log;
-    const log = { lastIndex, lastTerm, ...this.#commitPoint() };
+    const logPosition = { lastIndex, lastTerm, ...this.#commitPoint() };
     for (const to of votersOf(this.#conf)) {
       if (to === this.id) continue;
       if (kind === "preElection")
-        this.#messages.push({ type: "requestPreVote", from: this.id, to, term, ...log, transfer: false });
+        this.#messages.push({ type: "requestPreVote", from: this.id, to, term, ...logPosition, transfer: false });
       // Send the request only after the log is written, so that this member cannot win a vote with entries that it
       // could still lose.
-      else this.#sendAfterAppend(to, { type: "requestVote", ...log, transfer: kind === "transfer" });
+      else this.#sendAfterAppend(to, { type: "requestVote", ...logPosition, transfer: kind === "transfer" });
     }
   }
 
@@ -1059,7 +1060,7 @@ export class Raft {
     this.log.push({ index, term: this.#term, type, data });
     if (type === "confChange") this.#pendingConfIndex = index;
     this.#uncommittedBytes += data.length;
-    this.#replicateWanted = true;
+    this.#replicationWanted = true;
   }
 
   /**
@@ -1254,7 +1255,7 @@ export class Raft {
       throw new Error(
         `Member ${message.from} holds entry ${message.index} of term ${this.#term}, but the log of its leader ${this.id} ends at ${this.log.lastIndex}: the leader's log was lost`,
       );
-    this.#replicateWanted = true;
+    this.#replicationWanted = true;
     if (message.reject) {
       if (this.#isWitness(message.from)) return;
       // Skip the leader's entries whose term is later than the follower's term at the hint (§3.5).
@@ -1286,7 +1287,7 @@ export class Raft {
     if (index <= this.log.commit || this.log.term(index) !== this.#term) return;
     this.#uncommittedBytes -= this.log.bytesBetween(this.log.commit, index);
     this.log.commit = index;
-    this.#replicateWanted = true;
+    this.#replicationWanted = true;
     if (this.#readsAwaitingFirstCommit.length === 0) return;
     for (const { from, context } of this.#readsAwaitingFirstCommit.splice(0)) this.#leaderRead(from, context);
   }
@@ -1297,7 +1298,7 @@ export class Raft {
   #updateWitnessNeeded(): void {
     const needed = needsWitness(this.#conf, (id) => this.#progress.get(id)?.inSync === true);
     if (needed && !this.#witnessNeeded) {
-      this.#replicateWanted = true;
+      this.#replicationWanted = true;
       // Pending reads now need a heartbeat response from the witness too.
       this.#heartbeatRoundWanted = true;
     }
@@ -1357,10 +1358,10 @@ export class Raft {
   #onHeartbeatResponse(message: MessageOf<"heartbeatResponse">): void {
     const progress = this.#progress.get(message.from);
     if (progress === undefined) return;
-    progress.heartbeatAcked(message.context);
+    progress.recordHeartbeatAck(message.context);
     // The timeoutNow message may have been lost.
     if (message.from === this.#transferee) this.#timeoutNowSent = false;
-    this.#replicateWanted = true;
+    this.#replicationWanted = true;
     this.#confirmReads();
   }
 

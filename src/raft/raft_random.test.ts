@@ -131,7 +131,7 @@ describe("A healthy cluster", () => {
   ];
   for (const loss of cases)
     test(
-      `survives the loss of any ${loss.lost} of ${loss.members} members${loss.witness ? ` and a witness (${loss.witness})` : ""}: ${loss.failureMode}`,
+      `survives the loss of any ${loss.lost} of ${loss.members} members${loss.witness ? ` (the cluster also has a ${loss.witness} witness, which may be among the lost)` : ""}: ${loss.failureMode}`,
       () => expect(meanOverSeeds((seed) => ticksToRecoverFromLoss({ ...loss, seed }))).toBeLessThan(60),
       timeoutMs,
     );
@@ -155,10 +155,10 @@ describe("A cluster with one rolled-back disk", () => {
       );
 
   test("fails the checks if startup recovery is skipped", () => {
-    const mutations = { skipsRecovery: true };
+    const injectedBugs = { skipsRecovery: true };
     for (const powerCut of [false, true])
       expect(() =>
-        meanOverSeeds((seed) => ticksToRecoverFromRollback({ members: 3, powerCut, seed, mutations })),
+        meanOverSeeds((seed) => ticksToRecoverFromRollback({ members: 3, powerCut, seed, injectedBugs })),
       ).toThrow(/log was lost|[Tt]wo leaders|applied before/);
   });
 });
@@ -179,12 +179,12 @@ describe("The invariant checks", () => {
 
   /** Returns the error of the first seed that exposes the bug. */
   const firstFailure = (
-    mutations: InjectedBugs,
+    injectedBugs: InjectedBugs,
     trial: Omit<RandomRunOptions, "seed" | "steps"> = { members: 3 },
   ): string => {
     for (let seed = 1; seed <= 500; seed++) {
       try {
-        runWithRandomFaults({ ...trial, seed, steps: stepCountOf(trial), mutations });
+        runWithRandomFaults({ ...trial, seed, steps: stepCountOf(trial), injectedBugs });
       } catch (error) {
         return String(error);
       }
@@ -205,8 +205,8 @@ describe("The invariant checks", () => {
 
   // Disable startup recovery, in which a restarted member queries its peers, because it would usually mask this bug.
   test("catch a member that does not persist its vote", () => {
-    const mutations = { forgetsVotes: true, skipsRecovery: true };
-    expect(firstFailure(mutations, { members: 3, partitionKind: "member", ...frequentCrashes })).toContain(
+    const injectedBugs = { forgetsVotes: true, skipsRecovery: true };
+    expect(firstFailure(injectedBugs, { members: 3, partitionKind: "member", ...frequentCrashes })).toContain(
       "Two leaders of term",
     );
   }, 120_000);
@@ -224,11 +224,15 @@ describe("The invariant checks", () => {
   }, 120_000);
 
   test("catch a witness that forgets its last acknowledged entry", () => {
-    expect(firstFailure({ witnessForgetsMark: true }, { members: 2, witness: "process" })).toMatch(divergencePattern);
+    expect(firstFailure({ witnessForgetsLogPosition: true }, { members: 2, witness: "process" })).toMatch(
+      divergencePattern,
+    );
   }, 120_000);
 
   test("catch a lease that never expires", () => {
-    expect(firstFailure({ leaseForEver: true }, { members: 3, lease: true })).toContain("was applied before it began");
+    expect(firstFailure({ leaseNeverExpires: true }, { members: 3, lease: true })).toContain(
+      "was applied before it began",
+    );
   }, 120_000);
 
   test("catch voters that ignore the leader's lease", () => {

@@ -99,12 +99,12 @@ function parseChange(args: readonly string[]): ConfChange {
 
 class Script {
   #cluster = new Cluster({ ids: [], conf: noConf, random: () => 0.5 });
-  readonly #mutations: InjectedBugs;
+  readonly #injectedBugs: InjectedBugs;
   /** The partitioned members ("1") and links ("1-2"). */
   readonly #partitions = new Set<string>();
 
-  constructor(mutations: InjectedBugs) {
-    this.#mutations = mutations;
+  constructor(injectedBugs: InjectedBugs) {
+    this.#injectedBugs = injectedBugs;
   }
 
   #isPartitioned({ from, to }: Message): boolean {
@@ -146,7 +146,14 @@ class Script {
         const ids = [...conf.voters, ...conf.learners, ...parseIdList(args, "also")];
         const reads = args.includes("reads=lease") ? "lease" : "readIndex";
         const witnesses = parseIdList(args, "later-witness");
-        this.#cluster = new Cluster({ ids, conf, reads, witnesses, random: () => 0.5, mutations: this.#mutations });
+        this.#cluster = new Cluster({
+          ids,
+          conf,
+          reads,
+          witnesses,
+          random: () => 0.5,
+          injectedBugs: this.#injectedBugs,
+        });
         this.#partitions.clear();
         return [];
       }
@@ -279,8 +286,8 @@ const parseIdList = (args: readonly string[], name: string): MemberId[] =>
   (args.find((arg) => arg.startsWith(`${name}=`))?.slice(name.length + 1) ?? "").split(",").filter(Boolean).map(BigInt);
 
 /** Runs a script and returns it with the actual output filled in. */
-function runScript(source: string, mutations: InjectedBugs = {}): string {
-  const script = new Script(mutations);
+function runScript(source: string, injectedBugs: InjectedBugs = {}): string {
+  const script = new Script(injectedBugs);
   const blocks = source.trimEnd().split(/\n\n+/);
   const blocksWithOutput = blocks.map((block) => {
     const [commands = ""] = block.split("\n----");
@@ -308,6 +315,6 @@ describe("The script", () => {
 
   test("witness.txt catches a witness that forgets its last acknowledged entry", () => {
     const source = readFileSync(join(directory, "witness.txt"), "utf8");
-    expect(() => runScript(source, { witnessForgetsMark: true })).toThrow("was applied before");
+    expect(() => runScript(source, { witnessForgetsLogPosition: true })).toThrow("was applied before");
   });
 });

@@ -27,7 +27,7 @@ export interface RandomRunOptions {
   readonly actionWeights?: Partial<Record<Action, number>>;
   /** Which kind of network partition to inject. Random by default. */
   readonly partitionKind?: PartitionKind;
-  readonly mutations?: InjectedBugs;
+  readonly injectedBugs?: InjectedBugs;
 }
 
 const bytes = (text: string) => new TextEncoder().encode(text);
@@ -68,7 +68,7 @@ export class DriftingClocks {
 }
 
 function createCluster(
-  { members, witness, changes, lease, slow, mutations }: RandomRunOptions,
+  { members, witness, changes, lease, slow, injectedBugs }: RandomRunOptions,
   random: RandomChoices,
 ): Cluster {
   const dataMemberIds = Array.from({ length: members }, (_, at) => BigInt(at + 1));
@@ -87,7 +87,7 @@ function createCluster(
     ...(lease ? { reads: "lease" as const } : {}),
     ...(slow ? { slow } : {}),
     ...(witness === undefined ? {} : { witnessKind: witness }),
-    ...(mutations === undefined ? {} : { mutations }),
+    ...(injectedBugs === undefined ? {} : { injectedBugs }),
   });
 }
 
@@ -139,7 +139,7 @@ export function runWithRandomFaults(runOptions: RandomRunOptions): Cluster {
   const duplicationRate = random.pick([0, 0.05]) ?? 0;
   /** The directed links that drop all messages. */
   let blockedLinks = new Set<string>();
-  let proposal = 0;
+  let proposalCount = 0;
 
   const actions: Record<Action, (id: MemberId) => void> = {
     deliver: () => {
@@ -155,7 +155,7 @@ export function runWithRandomFaults(runOptions: RandomRunOptions): Cluster {
       else cluster.runOnMember(id, (raft) => raft.tick());
     },
     write: (id) => cluster.completeWrite(id),
-    propose: (id) => cluster.runOnMember(id, (raft) => raft.propose(bytes(`p${++proposal}`))),
+    propose: (id) => cluster.runOnMember(id, (raft) => raft.propose(bytes(`p${++proposalCount}`))),
     // Prefer members in the leader role, because a deposed leader is where a stale read would happen.
     read: (id) =>
       cluster.read(random.pick(cluster.runningMembers.filter(({ raft }) => raft?.role === "leader"))?.id ?? id),
@@ -210,12 +210,12 @@ function randomBlockedLinks(
   requestedKind?: PartitionKind,
 ): Set<string> {
   const firstId = random.pick(ids);
-  const other = random.pick(ids);
+  const secondId = random.pick(ids);
   const kind = requestedKind ?? random.pick<PartitionKind>(["any", "member", "pair"]);
   const isBlocked = (from: MemberId, to: MemberId): boolean => {
     if (kind === "any") return random.chance(0.25);
     if (kind === "member") return from === firstId || to === firstId;
-    return (from === firstId && to === other) || (from === other && to === firstId);
+    return (from === firstId && to === secondId) || (from === secondId && to === firstId);
   };
   return new Set(ids.flatMap((from) => ids.filter((to) => isBlocked(from, to)).map((to) => `${from}-${to}`)));
 }
@@ -314,7 +314,7 @@ export function ticksToRecoverFromLoss({ seed, members, witness, lost, failureMo
       ((lostIds.has(from) && to === isolatedFrom) || (lostIds.has(to) && from === isolatedFrom))
     );
   };
-  let proposal = 0;
+  let proposalCount = 0;
   /** Runs pending work in random order. Many such steps fit in one tick. */
   const runSteps = (steps: number) => {
     for (let step = 0; step < steps; step++) {
@@ -323,7 +323,7 @@ export function ticksToRecoverFromLoss({ seed, members, witness, lost, failureMo
         const [message] = network.splice(Math.floor(random.fraction() * Math.min(network.length, 4)), 1);
         if (message !== undefined && !isDropped(message)) cluster.deliver(message);
       } else if (random.chance(0.9)) cluster.completeWrite(random.pick(ids) ?? 1n);
-      else cluster.runOnMember(cluster.leader?.id ?? 1n, (raft) => raft.propose(bytes(`p${++proposal}`)));
+      else cluster.runOnMember(cluster.leader?.id ?? 1n, (raft) => raft.propose(bytes(`p${++proposalCount}`)));
     }
   };
   const runTicks = (ticks: number) => {
@@ -361,7 +361,7 @@ export interface DiskRollbackScenario {
   readonly witness?: "process" | "register";
   /** If true, all members crash at the moment of the disk rollback. Otherwise, only the rolled-back member crashes. */
   readonly powerCut: boolean;
-  readonly mutations?: InjectedBugs;
+  readonly injectedBugs?: InjectedBugs;
 }
 
 /**
@@ -374,17 +374,17 @@ export function ticksToRecoverFromRollback({
   members,
   witness,
   powerCut,
-  mutations,
+  injectedBugs,
 }: DiskRollbackScenario): number {
   const random = new RandomChoices(seed);
   const runOptions = { seed, members, steps: 0, ...(witness === undefined ? {} : { witness }) };
-  const cluster = createCluster({ ...runOptions, ...(mutations === undefined ? {} : { mutations }) }, random);
+  const cluster = createCluster({ ...runOptions, ...(injectedBugs === undefined ? {} : { injectedBugs }) }, random);
   const ids = [...cluster.members.keys()];
   const idsWithWitness = [...ids, ...cluster.witnesses.keys()];
   const clocks = new DriftingClocks(ids, random);
   let partitionedId: MemberId = 0n;
   const savedImages = new Map<MemberId, DiskState>();
-  let proposal = 0;
+  let proposalCount = 0;
   const runSteps = (steps: number) => {
     for (let step = 0; step < steps; step++) {
       const { network } = cluster;
@@ -393,7 +393,7 @@ export function ticksToRecoverFromRollback({
         if (message !== undefined && message.from !== partitionedId && message.to !== partitionedId)
           cluster.deliver(message);
       } else if (random.chance(0.9)) cluster.completeWrite(random.pick(idsWithWitness) ?? 1n);
-      else cluster.runOnMember(cluster.leader?.id ?? 1n, (raft) => raft.propose(bytes(`p${++proposal}`)));
+      else cluster.runOnMember(cluster.leader?.id ?? 1n, (raft) => raft.propose(bytes(`p${++proposalCount}`)));
     }
   };
   const runTicks = (ticks: number) => {

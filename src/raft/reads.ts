@@ -60,8 +60,8 @@ export class ForwardedReads {
   }
 
   /** Removes the read with this request number and returns its context (§6.4), or undefined for a stale response. */
-  complete(number: number): number | undefined {
-    const at = this.#reads.findIndex((read) => read.requestNumber === number);
+  complete(requestNumber: number): number | undefined {
+    const at = this.#reads.findIndex((read) => read.requestNumber === requestNumber);
     return at < 0 ? undefined : this.#reads.splice(at, 1)[0]?.context;
   }
 

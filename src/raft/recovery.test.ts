@@ -77,7 +77,7 @@ test("recovery waits one election timeout for a silent member, counted from the 
   expect(raft.isRecovering).toBe(false);
 });
 
-test("a member detects data loss if a peer saw it acknowledge or campaign, but its disk has no record of that", () => {
+test("a member detects data loss if its disk lacks an acknowledgement or a campaign that a peer remembers", () => {
   const responsesProvingLoss: readonly Response[] = [
     { match: 4, matchTerm: 1 },
     { match: 3, matchTerm: 2 },
@@ -102,7 +102,7 @@ test("a member detects data loss if a peer saw it acknowledge or campaign, but i
   }
 });
 
-test("after recovery, a candidate needs every commit that peers reported, and at first also their longest log", () => {
+test("a recovered member votes only for a candidate that has all reported commits and, for four election timeouts, the longest reported log", () => {
   const raft = startMember();
   respond(raft, 1n, { lastIndex: 6, lastTerm: 3, commit: 5, commitTerm: 3 });
   respond(raft, 3n);

@@ -12,8 +12,8 @@ const logStart: LogPosition = { term: 0, index: 0 };
 const maxHeldMessages = 64;
 
 /** Whether a log that ends at `end` is at least as up to date as a log that ends at `otherEnd` (§3.6.1). */
-function isAtLeastAsUpToDate(end: LogPosition, point: LogPosition): boolean {
-  return end.term > point.term || (end.term === point.term && end.index >= point.index);
+function isAtLeastAsUpToDate(end: LogPosition, otherEnd: LogPosition): boolean {
+  return end.term > otherEnd.term || (end.term === otherEnd.term && end.index >= otherEnd.index);
 }
 
 /**
@@ -107,10 +107,10 @@ export class Recovery {
    * Completes recovery if all voters have responded, or an election timeout has passed since the first message from any
    * member (§3.8). Returns true only from the call that completes it.
    */
-  tryFinish(others: readonly MemberId[], now: number): boolean {
+  tryFinish(otherVoters: readonly MemberId[], now: number): boolean {
     if (this.isComplete) return false;
     const hasTimedOut = this.#firstMessageAt !== undefined && now - this.#firstMessageAt >= this.#electionTicks;
-    if (!hasTimedOut && !others.every((id) => this.#responded.has(id))) return false;
+    if (!hasTimedOut && !otherVoters.every((id) => this.#responded.has(id))) return false;
     this.#completedAt = now;
     return true;
   }

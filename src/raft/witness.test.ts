@@ -67,7 +67,7 @@ describe("A witness", () => {
     expect(replay(...setupMessages, voteRequest(2n, 5, 4, 1)).reply).toMatchObject({ reject: false });
   });
 
-  test("rejects a stale leader, and rejects a candidate if its term already has a leader", () => {
+  test("rejects a leader from an earlier term, and a candidate for a term that already has a leader", () => {
     expect(replay(voteRequest(1n, 4, 0, 0), append(2n, 3, 8))).toMatchObject({
       record: { lastIndex: 0 },
       reply: { reject: true, term: 4 },
@@ -106,8 +106,8 @@ describe("A witness", () => {
 });
 
 type LogPosition = Pick<WitnessRecord, "lastTerm" | "lastIndex">;
-const isAtOrBeyond = (log: LogPosition, mark: LogPosition): boolean =>
-  log.lastTerm > mark.lastTerm || (log.lastTerm === mark.lastTerm && log.lastIndex >= mark.lastIndex);
+const isAtOrBeyond = (log: LogPosition, position: LogPosition): boolean =>
+  log.lastTerm > position.lastTerm || (log.lastTerm === position.lastTerm && log.lastIndex >= position.lastIndex);
 
 /**
  * A compare-and-swap register that holds the witness's record. It completes calls in random order, sometimes fails

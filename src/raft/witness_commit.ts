@@ -56,10 +56,10 @@ export function highestMarkableIndex({
     if (entry?.type !== "confChange") continue;
     changes.push(entry);
     const conf = confAfter(changes);
-    const highestDataMatch = Math.max(
+    const highestNonWitnessMatch = Math.max(
       ...votersOf(conf).map((id) => (conf.witnesses.includes(id) ? 0 : matchIndexOf(id))),
     );
-    index = highestDataMatch < at ? at - 1 : Math.min(index, highestDataMatch);
+    index = highestNonWitnessMatch < at ? at - 1 : Math.min(index, highestNonWitnessMatch);
   }
   return index;
 }

@@ -14,12 +14,12 @@ import { parseResourcePath } from "../api/http/request_info.ts";
 import { parseListCursor } from "../api/registry/verbs/list_cursor.ts";
 import { UsageError } from "../cli/errors.ts";
 import { clusterAccess } from "../cli/kubeconfig/parse.ts";
-import { goTemplate } from "../cli/output/go_template.ts";
+import { compileGoTemplate } from "../cli/output/go_template.ts";
 import { pki } from "../env/real/real.test_support.ts";
 import { scheduleProblem } from "../kinds/batch/cron_schedule.ts";
 import { parseFieldSelector } from "../kinds/meta/field_selector.ts";
 import { SelectorError } from "../kinds/meta/label_selector.ts";
-import { readStatus } from "../kinds/meta/read_status.ts";
+import { parseStatusError } from "../kinds/meta/read_status.ts";
 import { StatusError } from "../kinds/meta/status_error.ts";
 import { JsonPathError, jsonPath } from "../lib/jsonpath.ts";
 import { DockerEvent, InspectedContainer, observedContainer } from "../node/docker/responses.ts";
@@ -131,12 +131,12 @@ const textParsers: Readonly<Record<string, Parser<string>>> = {
       '{{range $i, $x := .items}}{{if gt $x.n 1}}{{$i | printf "%03d"}}{{else}}-{{end}}{{end}}',
       "{{ len .items -}} a",
     ],
-    read: (text) => goTemplate(text)(sampleObject),
+    read: (text) => compileGoTemplate(text)(sampleObject),
     errors: [UsageError, Error],
   },
   "a Status": {
     valid: ['{"kind":"Status","message":"no","code":404}'],
-    read: (text) => readStatus(500, text),
+    read: (text) => parseStatusError(500, text),
     errors: [],
   },
   "Docker's response to a container inspection": {

@@ -1,6 +1,6 @@
 /** The tasks that run only on the leader. */
 
-import { publishKeptImages, recordInformer } from "../additions/deploy/releases/publish_images.ts";
+import { createRecordInformer, publishKeptImages } from "../additions/deploy/releases/publish_images.ts";
 import { monitorTrials } from "../additions/deploy/releases/trial_monitor.ts";
 import type { NodeRpcClient } from "../additions/rpc/operation.ts";
 import { DeletionRecorder } from "../additions/volumes/trash/deletion_recorder.ts";
@@ -8,7 +8,7 @@ import { Client } from "../client/client.ts";
 import type { ControllerMetrics } from "../client/controller_meters.ts";
 import type { CertificateAuthority } from "../control/access/certificate_signing.ts";
 import type { IssueSecretToken } from "../control/access/token_secrets.ts";
-import { startControllers } from "../control/controllers.ts";
+import { runAllControllers } from "../control/controllers.ts";
 import type { CertificateOptions } from "../control/ingress/certificates.ts";
 import { startScheduler } from "../control/scheduler/scheduler.ts";
 import { describeError } from "../env/log.ts";
@@ -62,7 +62,7 @@ export function startScheduledBackups(
   env: ServerEnv,
   lifecycle: Lifecycle,
   /** Resolves when any restore of this cluster has finished. The schedule starts only then. */
-  restoreFinished: Promise<void>,
+  backupsMayStart: Promise<void>,
 ): void {
   const { admin: client } = api;
   const log = env.log.with({ area: "backup" });
@@ -75,14 +75,23 @@ export function startScheduledBackups(
   const streamArchive = (hasVolumeData: boolean) =>
     streamBackupArchive({ ...api, ...env, config, client, store: cluster }, hasVolumeData);
   const storeClusterId = () => formatHexId(cluster.status().clusterId);
-  const volumes: NonNullable<BackupDependencies["volumes"]> = async (backup) => {
+  const prepareVolumes: NonNullable<BackupDependencies["prepareVolumes"]> = async (backup) => {
     const { prepareScheduledVolumes } = await import("./datastore/scheduled_volumes.ts");
     return prepareScheduledVolumes({ ...backup, client, nodeRpc, clock: env.clock, random: env.random });
   };
-  const options = { ...env, client, nodeRpc, streamArchive, storeClusterId, volumes, nodeName: config.nodeName, log };
+  const options = {
+    ...env,
+    client,
+    nodeRpc,
+    streamArchive,
+    storeClusterId,
+    prepareVolumes,
+    nodeName: config.nodeName,
+    log,
+  };
   lifecycle.run(
     "scheduled backups",
-    restoreFinished.then(() =>
+    backupsMayStart.then(() =>
       runWhileLeader(store, lifecycle.stopSignal, (_term, signal) => runBackupSchedule(options, signal)),
     ),
   );
@@ -130,7 +139,7 @@ export function startReleaseTasks(
   const run = async (term: number, signal: AbortSignal) => {
     const client = new Client(inProcessTransport(core, identity, "wherry", term));
     const options = { client, clock, random, log: log.with({ area: "releases" }) };
-    const records = recordInformer(options);
+    const records = createRecordInformer(options);
     await Promise.all([
       monitorTrials({ ...options, records, api: clientAs(identity, { signal }) }, signal),
       publishKeptImages(options, records, signal),
@@ -179,7 +188,7 @@ export function startControlLoops(
     await Promise.all([runControllers(term, deletions, signal), deletions.run(signal)]);
   };
   const runControllers = (term: number, deletionHooks: DeletionRecorder, signal: AbortSignal) =>
-    startControllers(
+    runAllControllers(
       {
         deletionHooks,
         client: api.leaderClient("system:kube-controller-manager", term),
@@ -194,7 +203,7 @@ export function startControlLoops(
         clusterDns: config.disable.includes("dns") ? undefined : config.clusterDns,
         clusterCaPem: api.ca.certificatePem,
         isServerReachable: (nodeName) => servers.isReachable(nodeName),
-        isMember: (nodeName) => nodeName === config.nodeName || servers.urlOf(nodeName) !== undefined,
+        isServer: (nodeName) => nodeName === config.nodeName || servers.urlOf(nodeName) !== undefined,
         isAgentConnected: (nodeName) => tunnels.isConnected(nodeName),
         leaderName: config.nodeName,
         isHostUnresponsive: (address) => isHostUnreachable(env, address, config.httpsListenPort),

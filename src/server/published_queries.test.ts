@@ -6,7 +6,7 @@ import { describe, expect, test } from "bun:test";
 import { persistentVolumeKind } from "../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../kinds/core/persistent_volume_claim.ts";
 import { podKind } from "../kinds/core/pod.ts";
-import { vethOf } from "../node/network/veth_name.ts";
+import { hostVethNameOf } from "../node/network/veth_name.ts";
 import { SimulatedNode } from "../sim/node.ts";
 import { simulate } from "../sim/simulation.ts";
 
@@ -128,7 +128,7 @@ const scrapeSimulation = simulate(21, async (sim) => {
     "/proc/meminfo": "MemTotal: 1000 kB\nMemFree: 500 kB\nInactive(file): 100 kB\n",
     "/proc/self/stat": `7 (wherry (up)) S ${"1 ".repeat(30)}`,
     "/proc/self/status": "VmRSS:\t   16 kB\n",
-    "/proc/self/net/dev": `  ${vethOf(uid)}: 1 2 3 4 0 0 0 0 5 6 7 8 0 0 0 0\n`,
+    "/proc/self/net/dev": `  ${hostVethNameOf(uid)}: 1 2 3 4 0 0 0 0 5 6 7 8 0 0 0 0\n`,
   };
   for (const [path, text] of Object.entries(kernelFileContents)) kernelFiles.texts.set(path, text);
   const token = new TextDecoder().decode(await node.disk.readFile("/var/lib/wherry/pki/admin.token")).trim();

@@ -103,7 +103,7 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
   const history = runHistory(api, datastore, rpc, config, env, lifecycle);
   // Resume an unfinished restore from a backup before the API starts listening. Otherwise, a running agent (worker
   // node) could act on the restored objects before the restore has prepared them.
-  const { restoreFinished } = await resumeClusterRestore(api, rpc.nodeRpc, config, env, lifecycle);
+  const { backupsMayStart } = await resumeClusterRestore(api, rpc.nodeRpc, config, env, lifecycle);
   const gitSources = openSources(api, datastore, rpc, env, lifecycle);
   const { port: apiPort, clientAs } = await serveApi(
     {
@@ -133,11 +133,11 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
   if (etcdPort !== undefined && datastore.cluster !== undefined) {
     const port = await serveEtcd(datastore.cluster, { ...config, etcdPort }, env, lifecycle.stopSignal);
     lifecycle.closeFirst("etcd's port", () => port.close());
-    lifecycle.run("etcd's certificates", port.renewalTask);
+    lifecycle.run("etcd's certificates", port.backgroundTasks);
   }
 
   startReencryption(api, datastore, env, lifecycle);
-  startScheduledBackups(api, datastore, rpc.nodeRpc, config, env, lifecycle, restoreFinished);
+  startScheduledBackups(api, datastore, rpc.nodeRpc, config, env, lifecycle, backupsMayStart);
   if (history !== undefined) {
     const options = { ...env, registry: agents.registry, client: api.admin, kubelets, store: datastore.store };
     const recordLogs = (_term: number, signal: AbortSignal) => recordAgentCrashLogs(options, signal);

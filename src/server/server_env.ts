@@ -37,7 +37,7 @@ export interface ServerEnv extends ApiAddressEnv, ApiPortEnv, EmbeddedDatastoreE
   /** Loads the code that runs git. */
   readonly git?: () => Promise<Git>;
   /** Loads the code that runs image builds. */
-  readonly builderHost?: () => Promise<BuilderHost>;
+  readonly loadBuilderHost?: () => Promise<BuilderHost>;
   /**
    * Triggers garbage collection during a large transfer, to limit memory use. Call it with the size of each transferred
    * chunk. Absent in the simulator.
@@ -55,9 +55,9 @@ export interface ServerEnv extends ApiAddressEnv, ApiPortEnv, EmbeddedDatastoreE
   /** The fencing process, which freezes a volume's pods when this node's lease on the volume expires. */
   readonly guard: Guard;
   /** Manages the load balancer addresses that this host announces. */
-  readonly addressLink: HostAddressManager;
+  readonly addressManager: HostAddressManager;
   /** Applies NetworkPolicies in the kernel. */
-  readonly policyLink: PolicyFirewall;
+  readonly policyFirewall: PolicyFirewall;
   readonly shutdownInhibitor: ShutdownInhibitor;
   readonly podFiles: PodFiles;
   /** Connects to CSI drivers and device plugins. */

@@ -87,7 +87,7 @@ export class VirtualClock implements Clock {
    */
   async runUntil(condition: () => boolean, limitMs: number, description = "the condition"): Promise<void> {
     const startMs = this.#elapsedMs;
-    const outcome = await this.#run(startMs + limitMs, condition, true);
+    const outcome = await this.#run(startMs + limitMs, condition, /* stopWhenIdle */ true);
     if (outcome === "met") return;
     const why = outcome === "idle" ? "no timer is pending" : `${limitMs} ms of virtual time have passed`;
     throw new Error(`Timed out waiting for ${description}: ${why} (since ${startMs} ms, now ${this.#elapsedMs} ms)`);

@@ -118,7 +118,7 @@ export async function runInProcess(
   { input = "", killAfterMs }: Omit<CommandOptions, "environment">,
 ): Promise<CommandResult> {
   const lifetime = new ProcessLifetime();
-  const exited = new AbortController();
+  const abortOnExit = new AbortController();
   const output = { stdout: "", stderr: "" };
   const writer = (stream: keyof typeof output) => async (text: string | Uint8Array) => {
     output[stream] += typeof text === "string" ? text : Buffer.from(text).toString();
@@ -138,7 +138,10 @@ export async function runInProcess(
   const { httpClient: http, clock } = io;
   const httpClient = lifetime.bind<HttpClient>({
     fetch: (url, init = {}) =>
-      http.fetch(url, { ...init, signal: AbortSignal.any([exited.signal, ...(init.signal ? [init.signal] : [])]) }),
+      http.fetch(url, {
+        ...init,
+        signal: AbortSignal.any([abortOnExit.signal, ...(init.signal ? [init.signal] : [])]),
+      }),
   });
   const env: CliEnv = {
     workingDirectory: "/root",
@@ -171,6 +174,6 @@ export async function runInProcess(
   const code = await Promise.race([runCommandLine(argv, env), lifetime.ended.then(() => 137)]);
   timer?.cancel();
   lifetime.end();
-  exited.abort();
+  abortOnExit.abort();
   return { code, ...output };
 }

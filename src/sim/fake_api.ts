@@ -272,8 +272,8 @@ export class FakeApi implements Transport {
         old.metadata.name,
         `Precondition failed: UID in precondition: ${preconditions.uid}`,
       );
-    const scheduled = old.kind === "Pod" && old.spec?.nodeName !== undefined;
-    const grace = scheduled ? (gracePeriodSeconds ?? Number(old.spec?.terminationGracePeriodSeconds ?? 30)) : 0;
+    const isScheduledPod = old.kind === "Pod" && old.spec?.nodeName !== undefined;
+    const grace = isScheduledPod ? (gracePeriodSeconds ?? Number(old.spec?.terminationGracePeriodSeconds ?? 30)) : 0;
     const finalizers = [...(old.metadata.finalizers ?? [])];
     if (propagationPolicy === "Foreground" && !finalizers.includes("foregroundDeletion"))
       finalizers.push("foregroundDeletion");

@@ -77,7 +77,7 @@ async function deployAndWaitUntilReady(sim: Simulation) {
   const address = (await complete(client.create(serviceKind, service))).spec.clusterIP ?? "";
   const listener = () => node.proxy.listener(address, 8080);
   await clock.runUntil(() => listener()?.endpoints.length === 3, 60_000, "three endpoints behind the Service");
-  const selectedEndpoints = [1, 2, 3].map(() => node.proxy.endpointOf(address, 8080));
+  const selectedEndpoints = [1, 2, 3].map(() => node.proxy.pickNextEndpoint(address, 8080));
   for (const endpoint of selectedEndpoints) expect(node.acceptsConnections(endpoint?.address ?? "")).toBe(true);
   expect(new Set(selectedEndpoints.map((endpoint) => endpoint?.address)).size).toBe(3);
   expect((await getDeployment()).status.readyReplicas).toBe(3);
@@ -102,7 +102,7 @@ test("the same seed gives the same trace for a Deployment's rollout", async () =
   expect(other.hash).not.toBe(first.hash);
 });
 
-test("containers survive a node restart, but are re-created after a Docker restart", () =>
+test("containers survive a restart of the node's Wherry process, but are re-created after a Docker restart", () =>
   simulate(42, async (sim) => {
     const { node, client, clock, complete, until, start } = await boot(sim);
     await complete(client.create(deploymentKind, deployment(3)));
@@ -129,7 +129,7 @@ test("containers survive a node restart, but are re-created after a Docker resta
     expect((await complete(client.list(podKind, { namespace: "default" }))).items).toEqual([]);
     expect(node.docker.containers.size).toBe(0);
     expect(node.docker.sandboxes.size).toBe(0);
-    expect(node.network.attached.size).toBe(0);
+    expect(node.network.addressByPodUid.size).toBe(0);
   }));
 
 test("a power cut during a rollout loses no acknowledged write and restarts no container", () =>

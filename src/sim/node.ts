@@ -22,7 +22,7 @@ import { type Server, startServer } from "../server/server.ts";
 import { version } from "../server/version.ts";
 import type { Store } from "../store/store.ts";
 import { SimBuilderHost } from "./devices/builder.ts";
-import { simDirectoryCopies } from "./devices/directory_copier.ts";
+import { simDirectoryCopier } from "./devices/directory_copier.ts";
 import { SimulatedDisk } from "./devices/disk.ts";
 import { SimDocker } from "./devices/docker.ts";
 import { SimFreezer } from "./devices/freezer.ts";
@@ -280,11 +280,11 @@ export class SimulatedNode {
         ...(git === undefined ? {} : { git: async () => lifetime.bind(git) }),
         ...(consoleApp === undefined ? {} : { consoleApp: async () => consoleApp }),
         ...(installation === undefined ? {} : { installation }),
-        builderHost: async () => this.#openBuilderHost(lifetime),
+        loadBuilderHost: async () => this.#openBuilderHost(lifetime),
         podNetwork: lifetime.bind(this.network),
         guard: lifetime.bind(this.guard),
-        addressLink: lifetime.bind(this.addresses),
-        policyLink: lifetime.bind(this.policies),
+        addressManager: lifetime.bind(this.addresses),
+        policyFirewall: lifetime.bind(this.policies),
         shutdownInhibitor: new SimShutdownInhibitor(),
         podFiles: lifetime.bind(this.files),
         plugins: lifetime.bind(this.plugins),
@@ -292,7 +292,7 @@ export class SimulatedNode {
         restic: { version: () => restic.version(), open: (...args) => lifetime.bind(restic.open(...args)) },
         restoreFiles: lifetime.bind(restoreFiles),
         freezer: lifetime.bind(this.freezer),
-        loadDirectoryCopier: async () => lifetime.bind(simDirectoryCopies(this.files)),
+        loadDirectoryCopier: async () => lifetime.bind(simDirectoryCopier(this.files)),
         storageDirectories: lifetime.bind(this.storageDirectories),
         dialer: lifetime.bind(this.#dialer),
         openEtcdStore: async () => this.externalEtcd ?? Promise.reject(new Error("There is no gRPC in the simulator")),
@@ -335,7 +335,7 @@ export class SimulatedNode {
     if (!texts.has("/proc/meminfo"))
       texts.set("/proc/meminfo", "MemTotal: 4194304 kB\nMemFree: 3145728 kB\nMemAvailable: 3145728 kB\n");
     const host = lifetime.bind(this.builder);
-    return { problem: () => host.problem(), start: async () => lifetime.bind(await host.start()) };
+    return { whyCannotBuild: () => host.whyCannotBuild(), start: async () => lifetime.bind(await host.start()) };
   }
 
   #handleFailure(error: Error): void {

@@ -40,7 +40,7 @@ export class SimulationFailure extends Error {
 
 type ScryptCallback = (error: null, key: Buffer) => void;
 
-let active = false;
+let isSimulationRunning = false;
 
 /**
  * Runs `scenario` in virtual time, with all randomness derived from `seed`. During the run, globals such as `Date.now`,
@@ -51,8 +51,8 @@ export async function simulate<T>(
   seed: number,
   scenario: (sim: Simulation) => Promise<T>,
 ): Promise<SimulationResult<T>> {
-  if (active) throw new Error("A simulation is already running in this process: await it first");
-  active = true;
+  if (isSimulationRunning) throw new Error("A simulation is already running in this process: await it first");
+  isSimulationRunning = true;
   const clock = new VirtualClock();
   const trace = new Trace(clock);
   const end = new AbortController();
@@ -76,7 +76,7 @@ export async function simulate<T>(
     // Let tasks that wait on the signal finish while the globals are still stubs.
     await clock.advance(0);
     restore();
-    active = false;
+    isSimulationRunning = false;
   }
 }
 

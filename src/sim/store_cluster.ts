@@ -320,7 +320,7 @@ export class StoreCluster {
     this.network = new SimulatedNetwork({ clock, random: random.fork(), ...(note === undefined ? {} : { note }) });
     this.options = options.store ?? {};
     this.simulatedRegisters = new SimulatedWitnessRegisters(clock, random.fork());
-    this.witnessRegisters = options.witness ?? this.simulatedRegisters.registers;
+    this.witnessRegisters = options.witness ?? this.simulatedRegisters.messageHandler;
     this.#pki = new SimulatedPki(clock);
   }
 

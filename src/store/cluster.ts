@@ -79,7 +79,7 @@ export interface ClusterStore extends Store {
    * - It has applied its own removal, and its key has not been added again under a new ID.
    * - Most other voters reject its connections. This can be temporary while those voters start.
    */
-  wasRemoved(): boolean;
+  appearsRemoved(): boolean;
   /** Whether this member has applied its own removal. Unlike `appearsRemoved`, this is final. */
   hasAppliedRemoval(): boolean;
   /** The current state of the connection to each other member. */

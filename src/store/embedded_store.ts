@@ -189,8 +189,8 @@ async function startFromDisk(options: EmbeddedStoreOptions): Promise<ClusterStor
   }
   // Load the known peers from members.json too. A joining member that stopped before receiving a snapshot has no other
   // list of its peers.
-  const knownMembers = options.slot ?? (await readMembersFile(disk, directory));
-  return EmbeddedStore.start(options, snapshot, walContents, knownMembers?.members ?? []);
+  const knownMembership = options.slot ?? (await readMembersFile(disk, directory));
+  return EmbeddedStore.start(options, snapshot, walContents, knownMembership?.members ?? []);
 }
 
 /**
@@ -427,7 +427,7 @@ class EmbeddedStore implements ClusterStore {
     return this.#isCaughtUp && members.length > 0 && !members.some(isOwn);
   }
 
-  wasRemoved(): boolean {
+  appearsRemoved(): boolean {
     // A member that was offline or disconnected never applies its own removal, so also check whether its peers reject
     // it.
     return this.hasAppliedRemoval() || this.#replica.peers?.isRejectedByPeers === true;

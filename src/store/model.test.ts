@@ -22,7 +22,7 @@ type State = ReadonlyMap<string, Entry>;
 class Model {
   readonly states: State[] = [new Map(), new Map()];
   readonly events: string[] = [];
-  compacted = 0;
+  compactRevision = 0;
 
   get revision(): number {
     return this.states.length - 1;
@@ -142,13 +142,13 @@ describe("Keys, transactions, compaction and watches", () => {
             watchFrom(model.revision + 1);
           } else if (nextAction.type === "compact") {
             const to = Math.max(1, model.revision - nextAction.back);
-            const rejected = to <= model.compacted;
+            const rejected = to <= model.compactRevision;
             const error = await store.compact(to).then(
               () => undefined,
               (thrown: unknown) => thrown,
             );
             expect(error instanceof StoreError ? error.code : error).toBe(rejected ? "Compacted" : undefined);
-            if (!rejected) model.compacted = to;
+            if (!rejected) model.compactRevision = to;
           } else if (nextAction.type === "txn") {
             const putKeys = nextAction.steps.flatMap((s) => (s.type === "put" ? [s.key] : []));
             const hasDuplicateKey =
@@ -180,10 +180,10 @@ describe("Keys, transactions, compaction and watches", () => {
               .range({ key: Uint8Array.of(0), end: Uint8Array.of(0), revision, limit: nextAction.limit })
               .catch((error: StoreError) => error);
             if (result instanceof Error) {
-              expect([result.code, revision < model.compacted]).toEqual(["Compacted", true]);
+              expect([result.code, revision < model.compactRevision]).toEqual(["Compacted", true]);
               continue;
             }
-            expect(revision).toBeGreaterThanOrEqual(model.compacted);
+            expect(revision).toBeGreaterThanOrEqual(model.compactRevision);
             const all = expectedRows(model.states[revision] ?? new Map());
             const limited = nextAction.limit > 0 ? all.slice(0, nextAction.limit) : all;
             expect(result.count).toBe(all.length);

@@ -2,7 +2,7 @@
 import { expect, test } from "bun:test";
 import { join } from "node:path";
 import { decryptBackup } from "../../src/additions/backup/encryption.ts";
-import { ownerOf } from "../../src/additions/backup/names.ts";
+import { backupOwnerOf } from "../../src/additions/backup/names.ts";
 import { prune } from "../../src/additions/backup/prune.ts";
 import { type S3Access, s3Destination } from "../../src/additions/backup/s3.ts";
 import { listBackups, saveBackup } from "../../src/additions/backup/save.ts";
@@ -45,7 +45,7 @@ test.skipIf(weed === null)(
       const encryption = { passphrase: "correct horse", workFactor: 4 };
       const atMs = Date.parse("2026-11-23T12:00:00Z");
       // The content is random so that it cannot be compressed. The second backup then needs a three-part upload.
-      const owner = ownerOf("the-uid", "1", "nightly");
+      const owner = backupOwnerOf("the-uid", "1", "nightly");
       let latest = "";
       const sizes = [1000, 40_000_000];
       for (const [minute, size] of sizes.entries()) {

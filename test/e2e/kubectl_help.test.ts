@@ -7,7 +7,11 @@ import type { CommandEntry } from "../../src/cli/command_table/entry.ts";
 import { commandTable } from "../../src/cli/command_table.ts";
 import { kustomizeOption } from "../../src/cli/flags.ts";
 import { globalOptions } from "../../src/cli/global_flags.ts";
-import { missingCommands, missingFlags, missingGlobalFlags } from "../../src/cli/kubectl_exceptions.ts";
+import {
+  unsupportedKubectlCommands,
+  unsupportedKubectlFlags,
+  unsupportedKubectlGlobalFlags,
+} from "../../src/cli/kubectl_exceptions.ts";
 import { type KubectlCommand, kubectlCommands, kubectlGlobalFlags } from "./support/kubectl_help.ts";
 
 const kubectl = stockTool("kubectl", "v35");
@@ -33,7 +37,7 @@ function lacking(flags: KubectlCommand["flags"], options: readonly Pick<Option, 
 const listed = (flags: string) => flags.split(" ").filter(Boolean).sort();
 
 test("Wherry lacks exactly the listed global flags", async () => {
-  expect(lacking(await kubectlGlobalFlags(kubectl), globalOptions)).toEqual(listed(missingGlobalFlags));
+  expect(lacking(await kubectlGlobalFlags(kubectl), globalOptions)).toEqual(listed(unsupportedKubectlGlobalFlags));
 });
 
 test("Wherry lacks exactly the listed commands and flags", async () => {
@@ -47,8 +51,8 @@ test("Wherry lacks exactly the listed commands and flags", async () => {
     else if (options !== undefined || flags.size > 0)
       flagsByCommand[path] = lacking(flags, [...(options ?? []), ...globalOptions]);
   }
-  expect(commands.sort()).toEqual([...missingCommands]);
+  expect(commands.sort()).toEqual([...unsupportedKubectlCommands]);
   expect(flagsByCommand).toEqual(
-    Object.fromEntries(Object.entries(missingFlags).map(([path, flags]) => [path, listed(flags)])),
+    Object.fromEntries(Object.entries(unsupportedKubectlFlags).map(([path, flags]) => [path, listed(flags)])),
   );
 }, 60_000);

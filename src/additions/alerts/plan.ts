@@ -17,7 +17,7 @@ export interface Message {
  * An alert is normally pending until it has lasted for `settings.for`. If a message is being sent anyway, pending
  * alerts of at least this age are included early. Younger alerts are left out, because they may be transient.
  */
-const minGroupAgeMs = 30_000;
+const minEarlyAlertAgeMs = 30_000;
 
 const isMoreSevere = (one: Severity, other: Severity) => severities.indexOf(one) < severities.indexOf(other);
 
@@ -75,11 +75,13 @@ export function messageFor(
 ): Message | undefined {
   if (elapsedMs(lastMessageAtMs[target] ?? 0, now.ms) < settings.minInterval) return undefined;
   const eligibleAlerts = alerts.filter(({ severity }) => !now.isQuiet || severity === "high");
-  const isNew = ({ sentTo, severity, resolvedAtMs }: Alert) => {
+  const isNewOrEscalated = ({ sentTo, severity, resolvedAtMs }: Alert) => {
     const lastSent = sentTo[target];
     return resolvedAtMs === undefined && (lastSent === undefined || isMoreSevere(severity, lastSent.severity));
   };
-  const firing = eligibleAlerts.filter((alert) => isNew(alert) && elapsedMs(alert.sinceMs, now.ms) >= settings.for);
+  const firing = eligibleAlerts.filter(
+    (alert) => isNewOrEscalated(alert) && elapsedMs(alert.sinceMs, now.ms) >= settings.for,
+  );
   const resolved = eligibleAlerts.filter(
     ({ sentTo, resolvedAtMs }) =>
       sentTo[target] && resolvedAtMs !== undefined && elapsedMs(resolvedAtMs, now.ms) >= settings.for,
@@ -96,7 +98,8 @@ export function messageFor(
   if (firing.length + resolved.length + reminders.length === 0) return undefined;
   // Include pending alerts early, because one fault often causes several alerts within a minute or two.
   const earlyAlerts = eligibleAlerts.filter(
-    (alert) => isNew(alert) && !firing.includes(alert) && elapsedMs(alert.sinceMs, now.ms) >= minGroupAgeMs,
+    (alert) =>
+      isNewOrEscalated(alert) && !firing.includes(alert) && elapsedMs(alert.sinceMs, now.ms) >= minEarlyAlertAgeMs,
   );
   return {
     firing: sortBySeverity([...firing, ...earlyAlerts]),

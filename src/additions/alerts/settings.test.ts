@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { nameOf, readSettings } from "./settings.ts";
+import { readSettings, targetDisplayName } from "./settings.ts";
 
 const read = (text: string) => readSettings({ "alerts.yaml": btoa(text) });
 
@@ -24,7 +24,11 @@ to:
 heartbeat: {url: https://hc-ping.com/secret, every: 10m}
 quiet: 22:00-07:00
 `);
-  expect(to.map(nameOf)).toEqual(["ntfy at ntfy.sh", "webhook at hooks.example.com", "mail to ops@example.com"]);
+  expect(to.map(targetDisplayName)).toEqual([
+    "ntfy at ntfy.sh",
+    "webhook at hooks.example.com",
+    "mail to ops@example.com",
+  ]);
   expect([heartbeat?.every, forMs, quiet]).toEqual([600_000, 180_000, "22:00-07:00"]);
   expect(read("").to).toEqual([]);
 });

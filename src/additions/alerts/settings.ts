@@ -176,7 +176,7 @@ export function readSettings(data: Readonly<Record<string, string>> | undefined)
 /**
  * A target's display name. It omits the ntfy topic and the webhook path, because anyone who knows them can post there.
  */
-export function nameOf(target: Target): string {
+export function targetDisplayName(target: Target): string {
   if ("ntfy" in target) return `ntfy at ${new URL(target.ntfy).host}`;
   if ("webhook" in target) return `webhook at ${new URL(target.webhook).host}`;
   return `mail to ${target.mail.join(", ")}`;

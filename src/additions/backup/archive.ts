@@ -57,7 +57,7 @@ export interface Backup {
 }
 
 /** The API path that returns a new archive. */
-export const archivePath = (hasVolumeData: boolean): string => `/wherry/v1/backup?hasVolumeData=${hasVolumeData}`;
+export const backupApiPath = (hasVolumeData: boolean): string => `/wherry/v1/backup?hasVolumeData=${hasVolumeData}`;
 
 const encoder = new TextEncoder();
 const checksumsPath = "SHA256SUMS";
@@ -84,7 +84,7 @@ export async function* writeArchive(
     yield* pieces;
     yield tarPadding(size);
   };
-  const decoder = new SnapshotDecoder("the cluster's state", { versions: "verifyOnly" });
+  const snapshotDecoder = new SnapshotDecoder("the cluster's state", { versions: "verifyOnly" });
   let state: SnapshotState | undefined;
   let partNumber = 0;
   let pieces: Uint8Array[] = [];
@@ -93,10 +93,10 @@ export async function* writeArchive(
     pieces = [];
   };
   for await (const piece of snapshot) {
-    decoder.push(piece);
+    snapshotDecoder.push(piece);
     pieces.push(piece);
-    if (state === undefined && decoder.state !== undefined) {
-      state = decoder.state;
+    if (state === undefined && snapshotDecoder.state !== undefined) {
+      state = snapshotDecoder.state;
       const { revision, compactRevision } = state;
       const manifest: Manifest = {
         version: formatVersion,
@@ -109,7 +109,7 @@ export async function* writeArchive(
     }
     if (state !== undefined && pieces.length >= 8) yield* flush();
   }
-  decoder.finish();
+  snapshotDecoder.finish();
   yield* flush();
   yield* entry(checksumsPath, [encoder.encode(checksums)]);
   yield tarEnd;
@@ -128,7 +128,7 @@ export async function readArchive(
   let manifest: Manifest | undefined;
   let checksums: string | undefined;
   const credentialContents: Partial<Record<CredentialFile, Uint8Array>> = {};
-  const decoder = new SnapshotDecoder(`the state in ${name}`, options);
+  const snapshotDecoder = new SnapshotDecoder(`the state in ${name}`, options);
   const actualChecksums: string[] = [];
   try {
     for await (const { path, content } of readTar(archive)) {
@@ -137,7 +137,7 @@ export async function readArchive(
       const pieces: Uint8Array[] = [];
       for await (const piece of content) {
         hash.update(piece);
-        if (isSnapshotPart) decoder.push(piece);
+        if (isSnapshotPart) snapshotDecoder.push(piece);
         else pieces.push(piece.slice());
       }
       const bytes = new Uint8Array(Buffer.concat(pieces));
@@ -168,7 +168,7 @@ export async function readArchive(
     "admin.token": token,
     "encryption.keys": encryptionKeys,
   };
-  return { manifest, credentials, snapshot: decoder.finish() };
+  return { manifest, credentials, snapshot: snapshotDecoder.finish() };
 }
 
 function readManifest(name: string, bytes: Uint8Array): Manifest {

@@ -9,7 +9,7 @@ import { silentLog } from "../../store/log.test_support.ts";
 import { type Backup, type Credentials, readArchive, writeArchive } from "./archive.ts";
 import { directoryDestination } from "./directory.ts";
 import { type Decryption, decryptBackup } from "./encryption.ts";
-import { ownerOf } from "./names.ts";
+import { backupOwnerOf } from "./names.ts";
 import { prune } from "./prune.ts";
 import { restoreBackup } from "./restore.ts";
 import { listBackups, saveBackup } from "./save.ts";
@@ -27,7 +27,7 @@ const credentials: Credentials = {
 const passphrase = "correct horse";
 /** A low scrypt work factor keeps the tests fast. */
 const encryption = { passphrase, workFactor: 4 };
-const atMs = Date.parse(info.created);
+const createdAtMs = Date.parse(info.created);
 
 const envOf = (disk: SimulatedDisk, seed = 1) => {
   const clock = new VirtualClock();
@@ -64,13 +64,13 @@ let archivePieces: readonly Uint8Array[];
 beforeAll(async () => {
   archivePieces = await createArchive();
 });
-const read = (pieces = archivePieces): Promise<Backup> => readArchive("x", streamOf(pieces));
+const readBackup = (pieces = archivePieces): Promise<Backup> => readArchive("x", streamOf(pieces));
 const errorMessageOf = (work: Promise<unknown>) => work.then(() => "no failure", describeError);
 
 describe("a restored data directory", () => {
   test("contains the state and the credentials, with one member and a new cluster ID", async () => {
     const disk = new SimulatedDisk({ random: new SeededRandom(3) });
-    const restored = await restoreBackup(await read(), { dataDir: "/b" }, envOf(disk));
+    const restored = await restoreBackup(await readBackup(), { dataDir: "/b" }, envOf(disk));
     expect(restored).toEqual({ revision: 5, keyCount: 1, nodeNames: ["n1"] });
     expect(text(await disk.readFile("/b/pki/ca.key"))).toBe("the key");
     const store = await openStore(disk, "/b/store");
@@ -78,18 +78,18 @@ describe("a restored data directory", () => {
     expect(kvs.map(({ key }) => text(key))).toEqual(["/registry/core/nodes/n1"]);
     expect(store.status().revision).toBeGreaterThan(1_000_000);
     expect(store.members()).toHaveLength(1);
-    const { snapshot } = await read();
+    const { snapshot } = await readBackup();
     expect(store.status().clusterId).not.toBe(snapshot.state.clusterId);
     await store.close();
   });
 
   test("has the state of an earlier revision if one is requested", async () => {
     const disk = new SimulatedDisk({ random: new SeededRandom(3) });
-    await restoreBackup(await read(), { dataDir: "/b", revision: 3 }, envOf(disk));
+    await restoreBackup(await readBackup(), { dataDir: "/b", revision: 3 }, envOf(disk));
     const store = await openStore(disk, "/b/store");
     expect((await store.range(allKeys)).kvs.map(({ value }) => text(value))).toEqual(["2"]);
     await store.close();
-    const restoreOfFutureRevision = restoreBackup(await read(), { dataDir: "/c", revision: 6 }, envOf(disk));
+    const restoreOfFutureRevision = restoreBackup(await readBackup(), { dataDir: "/c", revision: 6 }, envOf(disk));
     expect(await errorMessageOf(restoreOfFutureRevision)).toBe(
       "--revision 6 is not in this backup, which has revisions 1 to 5",
     );
@@ -97,16 +97,16 @@ describe("a restored data directory", () => {
 
   test("is never overwritten by a second restore, unless the first restore was interrupted", async () => {
     const disk = new SimulatedDisk({ random: new SeededRandom(3) });
-    await restoreBackup(await read(), { dataDir: "/b" }, envOf(disk));
-    const secondRestore = restoreBackup(await read(), { dataDir: "/b" }, envOf(disk));
+    await restoreBackup(await readBackup(), { dataDir: "/b" }, envOf(disk));
+    const secondRestore = restoreBackup(await readBackup(), { dataDir: "/b" }, envOf(disk));
     expect(await errorMessageOf(secondRestore)).toContain("/b already contains a cluster (store exists)");
     for (const capacityBytes of [1000, 3000, 9000, 20_000]) {
       const smallDisk = new SimulatedDisk({ random: new SeededRandom(3), capacityBytes });
-      const errorMessage = await errorMessageOf(restoreBackup(await read(), { dataDir: "/b" }, envOf(smallDisk)));
+      const errorMessage = await errorMessageOf(restoreBackup(await readBackup(), { dataDir: "/b" }, envOf(smallDisk)));
       expect(errorMessage).toContain("Cannot restore to /b: its disk is full");
       expect(await smallDisk.exists("/b/store")).toBe(false);
       smallDisk.capacityBytes = 1e9;
-      expect((await restoreBackup(await read(), { dataDir: "/b" }, envOf(smallDisk))).keyCount).toBe(1);
+      expect((await restoreBackup(await readBackup(), { dataDir: "/b" }, envOf(smallDisk))).keyCount).toBe(1);
     }
   });
 });
@@ -115,16 +115,18 @@ describe("an archive", () => {
   test("is rejected if it is truncated or corrupt", async () => {
     const archiveBytes = Buffer.concat([...archivePieces]);
     for (let end = 0; end < archiveBytes.length - 1024; end += 700)
-      expect(await errorMessageOf(read([archiveBytes.subarray(0, end)]))).toMatch(/truncated|not a Wherry backup/);
+      expect(await errorMessageOf(readBackup([archiveBytes.subarray(0, end)]))).toMatch(
+        /truncated|not a Wherry backup/,
+      );
     const corrupted = Buffer.from(archiveBytes);
     corrupted.write("THE KEY", archiveBytes.indexOf("the key"));
-    expect(await errorMessageOf(read([corrupted]))).toContain("SHA256SUMS does not match");
+    expect(await errorMessageOf(readBackup([corrupted]))).toContain("SHA256SUMS does not match");
   });
 
   test("is rejected if its format is newer, with an error that names the release that wrote the archive", async () => {
     const archiveBytes = Buffer.concat([...archivePieces]);
     archiveBytes.write('"version": 2', archiveBytes.indexOf('"version": 1'));
-    expect(await errorMessageOf(read([archiveBytes]))).toContain(
+    expect(await errorMessageOf(readBackup([archiveBytes]))).toContain(
       "was written by a newer Wherry, 0.1.0: its format is version 2",
     );
   });
@@ -133,7 +135,7 @@ describe("an archive", () => {
 describe("a backup directory", () => {
   const destinationOn = (disk: SimulatedDisk) => directoryDestination(disk, "/backups");
   const save = (disk: SimulatedDisk) =>
-    saveBackup({ archive: streamOf(archivePieces), encryption, destination: destinationOn(disk), nowMs: atMs });
+    saveBackup({ archive: streamOf(archivePieces), encryption, destination: destinationOn(disk), nowMs: createdAtMs });
   const openBackup = async (disk: SimulatedDisk, name: string, decryption: Decryption) =>
     readArchive(name, await decryptBackup(name, destinationOn(disk).read(name), decryption));
   const diskWithEmptyDirectory = async () => {
@@ -166,7 +168,7 @@ describe("a backup directory", () => {
       archive: streamOf(archivePieces),
       encryption: { recipients },
       destination: destinationOn(disk),
-      nowMs: atMs,
+      nowMs: createdAtMs,
     });
     expect((await openBackup(disk, name, { identities: [identity] })).manifest.revision).toBe(5);
     const saveWithBadRecipient = saveBackup({
@@ -181,10 +183,10 @@ describe("a backup directory", () => {
   test("keeps the newest backups and leaves no incomplete files behind", async () => {
     const disk = await diskWithEmptyDirectory();
     // The owner is part of each file name. It identifies the cluster and the schedule that wrote the backup.
-    const owner = ownerOf("the-uid", "1", "nightly");
+    const owner = backupOwnerOf("the-uid", "1", "nightly");
     let latest = "";
     for (const minute of [0, 1, 2]) {
-      const nowMs = atMs + minute * 60_000;
+      const nowMs = createdAtMs + minute * 60_000;
       latest = (
         await saveBackup({
           archive: streamOf(archivePieces),

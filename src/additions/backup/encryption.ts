@@ -91,7 +91,7 @@ export async function decryptBackup(
   } catch (cause) {
     throw decryptionError(name, decryption, describeError(cause));
   }
-  return readReportingDamage(name, streamOf(bodyChunks(plaintext)).pipeThrough(new DecompressionStream("gzip")));
+  return readOrThrowIfDamaged(name, streamOf(bodyChunks(plaintext)).pipeThrough(new DecompressionStream("gzip")));
 }
 
 function decryptionError(name: string, decryption: Decryption, reason: string): BackupError {
@@ -106,7 +106,7 @@ function decryptionError(name: string, decryption: Decryption, reason: string): 
   );
 }
 
-async function* readReportingDamage(name: string, plaintext: ReadableStream<Uint8Array>): AsyncGenerator<Uint8Array> {
+async function* readOrThrowIfDamaged(name: string, plaintext: ReadableStream<Uint8Array>): AsyncGenerator<Uint8Array> {
   try {
     yield* bodyChunks(plaintext);
   } catch (cause) {

@@ -1,11 +1,11 @@
 import { expect, test } from "bun:test";
-import { archiveOfCompanionFile, backupName, keyFileName, ownerOf, parseBackupName } from "./names.ts";
+import { archiveOfCompanionFile, backupName, backupOwnerOf, keyFileName, parseBackupName } from "./names.ts";
 
 /**
  * The file names of a manual backup and a scheduled backup. An archive can have companion files next to it, such as a
  * key file with the password for the volume data.
  */
-const archives = [backupName(0), backupName(0, ownerOf("cluster", "store-cluster-id", "schedule"))];
+const archives = [backupName(0), backupName(0, backupOwnerOf("cluster", "store-cluster-id", "schedule"))];
 
 test.each(archives)("the name of the key file for %s can be converted back to the archive's name", (archive) => {
   expect(archiveOfCompanionFile(keyFileName(archive))).toBe(archive);

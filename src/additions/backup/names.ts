@@ -27,7 +27,7 @@ const shortHash = (text: string) => createHash("sha256").update(text).digest("he
  * Returns the owner that is recorded in the file names of a schedule's backups. A restore keeps `clusterUid`, but
  * generates a new `storeClusterId`.
  */
-export function ownerOf(clusterUid: string, storeClusterId: string, scheduleId: string): Owner {
+export function backupOwnerOf(clusterUid: string, storeClusterId: string, scheduleId: string): Owner {
   return { cluster: shortHash(clusterUid), writer: shortHash(`${storeClusterId}/${scheduleId}`) };
 }
 

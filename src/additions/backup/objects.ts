@@ -26,7 +26,7 @@ export interface BackedUpNamespace {
  * Returns a namespace's objects as of `revision` (default: the newest). Throws BackupError if the namespace did not
  * exist at that revision.
  */
-export function objectsOf(
+export function readNamespaceFromBackup(
   { manifest, snapshot, credentials }: Backup,
   namespace: string,
   revision: number | undefined,

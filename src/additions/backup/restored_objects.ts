@@ -29,13 +29,13 @@ const createdFirst = ["namespaces", "serviceaccounts", "secrets", "configmaps", 
 const createdLast = ["pods", "limitranges", "resourcequotas"];
 
 const jobLabels = ["controller-uid", "job-name", "batch.kubernetes.io/controller-uid", "batch.kubernetes.io/job-name"];
-const claimAnnotations = /^(pv\.kubernetes\.io|volume\.(beta\.)?kubernetes\.io)\//;
+const volumeBindingAnnotationPattern = /^(pv\.kubernetes\.io|volume\.(beta\.)?kubernetes\.io)\//;
 
 /**
  * Whether objects of this resource may hold generated data, such as passwords. Such objects are restored even if a
  * controller owns them, because the controller would generate new passwords that do not match the restored volume data.
  */
-export const hasGeneratedData = (plural: string): boolean => plural === "secrets" || plural === "configmaps";
+export const mayHoldGeneratedData = (plural: string): boolean => plural === "secrets" || plural === "configmaps";
 
 /** Returns the objects to restore, in creation order. */
 export function restorableObjects(objects: readonly BackedUpObject[]): RestorableObject[] {
@@ -58,7 +58,7 @@ export function restorableObjects(objects: readonly BackedUpObject[]): Restorabl
       // Skip an object if its controller will re-create it. Do not skip a PersistentVolumeClaim for that reason,
       // because the new claim would be empty, unless a pod owns the claim (an ephemeral volume).
       const willBeRecreated =
-        !hasGeneratedData(plural) &&
+        !mayHoldGeneratedData(plural) &&
         owners.some(
           ({ controller, uid, kind }) =>
             controller === true && uids.has(uid) && (plural !== "persistentvolumeclaims" || kind === "Pod"),
@@ -137,7 +137,9 @@ function withoutClusterState(plural: string, object: AnyRecord): AnyRecord {
     case "pods":
       return { ...base, spec: without(spec, "nodeName") };
     case "persistentvolumeclaims": {
-      const keptAnnotations = Object.entries(asRecord(annotations)).filter(([key]) => !claimAnnotations.test(key));
+      const keptAnnotations = Object.entries(asRecord(annotations)).filter(
+        ([key]) => !volumeBindingAnnotationPattern.test(key),
+      );
       const newMetadata = { name, namespace, labels, annotations: Object.fromEntries(keptAnnotations) };
       return { ...base, metadata: newMetadata, spec: without(spec, "volumeName") };
     }

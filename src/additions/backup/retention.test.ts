@@ -1,9 +1,9 @@
 import { expect, test } from "bun:test";
-import { backupName, ownerOf, parseBackupName } from "./names.ts";
+import { backupName, backupOwnerOf, parseBackupName } from "./names.ts";
 import { planPrune } from "./prune.ts";
 import { describeRetention, retentionFields } from "./retention.ts";
 
-const owner = ownerOf("uid", "1", "schedule");
+const owner = backupOwnerOf("uid", "1", "schedule");
 const schedule = retentionFields({ last: 2, daily: 3, weekly: 2, monthly: 3 });
 
 /**

@@ -3,7 +3,7 @@ import type { HttpClient } from "../../env/http.ts";
 import { BackupError } from "./backup_error.ts";
 import type { Destination, StoredFile } from "./destination.ts";
 import { type S3Access, S3Client, S3Error } from "./s3_client.ts";
-import { elements, escapeXml, textIn } from "./s3_xml.ts";
+import { elementContents, escapeXml, firstElementText } from "./s3_xml.ts";
 
 export type { S3Access };
 
@@ -37,14 +37,14 @@ export function s3Destination(
       const { text } = await client.send({ method: "GET", query });
       if (!/<ListBucket\w*Result/.test(text))
         throw new BackupError(`${access.endpoint} did not return a bucket listing: check that it is an S3 endpoint`);
-      for (const entry of elements(text, "Contents")) {
-        const key = textIn(entry, "Key");
+      for (const entry of elementContents(text, "Contents")) {
+        const key = firstElementText(entry, "Key");
         const file = key.slice(directory.length);
         if (key.startsWith(directory) && !file.slice(namePrefix.length).includes("/"))
-          found.push({ name: file, bytes: Number(textIn(entry, "Size")) });
+          found.push({ name: file, bytes: Number(firstElementText(entry, "Size")) });
       }
-      if (textIn(text, "IsTruncated") !== "true") return found.sort((a, b) => (a.name < b.name ? -1 : 1));
-      const token = textIn(text, "NextContinuationToken");
+      if (firstElementText(text, "IsTruncated") !== "true") return found.sort((a, b) => (a.name < b.name ? -1 : 1));
+      const token = firstElementText(text, "NextContinuationToken");
       if (token === "" || token === query["continuation-token"])
         throw new BackupError(`${access.endpoint} truncated the listing of ${name} and returned no continuation token`);
       query = { ...query, "continuation-token": token };
@@ -100,7 +100,10 @@ async function uploadParts(
   key: string,
   partSources: readonly (Iterable<Part> | AsyncIterable<Part>)[],
 ): Promise<void> {
-  const uploadId = textIn((await client.send({ method: "POST", key, query: { uploads: "" } })).text, "UploadId");
+  const uploadId = firstElementText(
+    (await client.send({ method: "POST", key, query: { uploads: "" } })).text,
+    "UploadId",
+  );
   try {
     const partElements: string[] = [];
     for (const partSource of partSources)
@@ -148,9 +151,9 @@ async function remove(client: S3Client, key: string): Promise<void> {
 async function versionsOf(client: S3Client, key: string): Promise<string[]> {
   try {
     const { text } = await client.send({ method: "GET", query: { versions: "", prefix: key } });
-    const ids = [...elements(text, "Version"), ...elements(text, "DeleteMarker")]
-      .filter((entry) => textIn(entry, "Key") === key)
-      .map((entry) => textIn(entry, "VersionId"));
+    const ids = [...elementContents(text, "Version"), ...elementContents(text, "DeleteMarker")]
+      .filter((entry) => firstElementText(entry, "Key") === key)
+      .map((entry) => firstElementText(entry, "VersionId"));
     return ids.every((id) => id === "null" || id === "") ? [] : ids;
   } catch (error) {
     if (error instanceof S3Error && (error.status < 500 || error.status === 501)) return [];

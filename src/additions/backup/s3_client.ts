@@ -6,7 +6,7 @@ import { createHash } from "node:crypto";
 import { bodyChunks, type HttpClient } from "../../env/http.ts";
 import { describeError } from "../../env/log.ts";
 import { BackupError } from "./backup_error.ts";
-import { textIn } from "./s3_xml.ts";
+import { firstElementText } from "./s3_xml.ts";
 
 export interface S3Access {
   /** The store's URL without the bucket, such as "https://s3.example.com:9000". */
@@ -167,9 +167,9 @@ export class S3Client {
 
   #errorOf(request: S3Request, { status, headers }: Response, text: string): S3Error {
     const { endpoint, region } = this.#access;
-    const code = textIn(text, "Code");
-    const reason = textIn(text, "Message") || code || "no reason given";
-    const bucketRegion = headers.get("x-amz-bucket-region") ?? textIn(text, "Region");
+    const code = firstElementText(text, "Code");
+    const reason = firstElementText(text, "Message") || code || "no reason given";
+    const bucketRegion = headers.get("x-amz-bucket-region") ?? firstElementText(text, "Region");
     const hint =
       bucketRegion !== "" && bucketRegion !== region
         ? ` (the bucket is in ${bucketRegion}: check AWS_REGION and AWS_ENDPOINT_URL)`

@@ -3,14 +3,14 @@
 const namedEntities: Readonly<Record<string, string>> = { amp: "&", lt: "<", gt: ">", quot: '"', apos: "'" };
 
 /** The raw content of every element called `name`. */
-export function elements(xml: string, name: string): string[] {
+export function elementContents(xml: string, name: string): string[] {
   const pattern = new RegExp(`<${name}(?:\\s[^>]*)?>(.*?)</${name}>`, "gs");
   return [...xml.matchAll(pattern)].map(([, content = ""]) => content);
 }
 
 /** The text of the first element called `name`, with entities and character references decoded; "" if there is none. */
-export function textIn(xml: string, name: string): string {
-  const [content = ""] = elements(xml, name);
+export function firstElementText(xml: string, name: string): string {
+  const [content = ""] = elementContents(xml, name);
   return content.replace(
     /&(?:#x([\da-f]+)|#(\d+)|(\w+));/gi,
     (match, hex?: string, decimal?: string, entity?: string) => {

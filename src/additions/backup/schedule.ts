@@ -189,14 +189,14 @@ export function readSchedule(data: Readonly<Record<string, string>> | undefined)
 /** Opens the destination `to`, which is a directory or an s3:// URL. */
 export function destinationAt(
   to: string,
-  access: BackupSchedule["s3"],
+  s3Settings: BackupSchedule["s3"],
   { disk, httpClient }: { readonly disk: Disk; readonly httpClient: HttpClient },
   signal?: AbortSignal,
 ): Destination {
   if (!to.startsWith("s3://")) return directoryDestination(disk, to);
-  if (access === undefined)
+  if (s3Settings === undefined)
     throw new BackupError(
       `${to} needs AWS_ENDPOINT_URL, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in the environment`,
     );
-  return s3Destination(httpClient, to, access, signal);
+  return s3Destination(httpClient, to, s3Settings, signal);
 }

@@ -22,7 +22,7 @@ export interface ScheduleChange extends Optional<Pick<BackupSchedule, "schedule"
 }
 
 /** The settings of the last schedule that wrote to the destination. They are the defaults of a new schedule. */
-export interface RememberedSettings {
+export interface PreviousScheduleSettings {
   readonly retention?: RetentionPolicy | undefined;
   readonly volumes?: VolumeSettings | undefined;
 }
@@ -41,20 +41,20 @@ function overlay<T extends object>(base: T, change: Optional<NoInfer<T>> | undef
 export function applyChange(
   current: BackupSchedule | undefined,
   change: ScheduleChange,
-  remembered: RememberedSettings = {},
+  previousSettings: PreviousScheduleSettings = {},
 ): ScheduleSettings {
   const { schedule = current?.schedule, to = current?.to, encryption = current?.encryption } = change;
   if (schedule === undefined || to === undefined)
     throw new BackupError("the cluster has no backup schedule, so a new one needs a time and a destination");
   if (encryption === undefined) throw new BackupError("backups are encrypted, so a new schedule needs a key");
-  const policy = current === undefined ? (remembered.retention ?? defaultPolicy) : policyOf(current);
+  const policy = current === undefined ? (previousSettings.retention ?? defaultPolicy) : policyOf(current);
   return {
     schedule,
     to,
     ...retentionFields(overlay(policy, change.retention)),
-    ...changedVolumeSettings(current, change, remembered),
+    ...volumeSettingsAfterChange(current, change, previousSettings),
     encryption,
-    s3: bucketAccess(to, change.s3, current?.s3),
+    s3: s3SettingsAfterChange(to, change.s3, current?.s3),
   };
 }
 
@@ -62,16 +62,16 @@ export function applyChange(
  * Returns the volume settings after the change. While volume backups are off, their settings are kept in
  * `pausedVolumes`.
  */
-function changedVolumeSettings(
+function volumeSettingsAfterChange(
   current: BackupSchedule | undefined,
   { volumes, volumeSettings }: ScheduleChange,
-  remembered: RememberedSettings,
+  previousSettings: PreviousScheduleSettings,
 ): Pick<BackupSchedule, "volumes" | "pausedVolumes"> {
   // A new schedule backs up bind mounts by default. An existing schedule keeps its settings, even if it predates bind
   // mount backups. Its user must opt in, because bind mounts can be very large (a media library, for example).
   const settings =
     current === undefined
-      ? overlay<VolumeSettings>({ bindMounts: true }, remembered.volumes)
+      ? overlay<VolumeSettings>({ bindMounts: true }, previousSettings.volumes)
       : current.volumes || current.pausedVolumes;
   if (volumes ?? (current === undefined || Boolean(current.volumes)))
     return { volumes: overlay(settings ?? {}, volumeSettings) };
@@ -87,7 +87,11 @@ function changedVolumeSettings(
 }
 
 /** Returns the S3 settings after the change. Stored credentials are reused only if the endpoint is unchanged. */
-function bucketAccess(to: string, requested: ScheduleChange["s3"], stored: BackupSchedule["s3"]): BackupSchedule["s3"] {
+function s3SettingsAfterChange(
+  to: string,
+  requested: ScheduleChange["s3"],
+  stored: BackupSchedule["s3"],
+): BackupSchedule["s3"] {
   if (!to.startsWith("s3://")) {
     if (requested !== undefined) throw new BackupError(`${to} is a directory, so it takes no S3 settings`);
     return undefined;

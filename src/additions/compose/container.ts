@@ -4,7 +4,7 @@ import { ComposeError } from "./compose_error.ts";
 import type { ConversionContext } from "./context.ts";
 import { type Environment, escapeVariableReferences, hasCredential } from "./environment.ts";
 import { hostSettingsOf } from "./host_access.ts";
-import { hasHostIp } from "./ports.ts";
+import { hasSpecificHostIp } from "./ports.ts";
 import { namedDomainPort } from "./routes.ts";
 import type { HealthCheck, PortSpec, ServiceSpec } from "./service_spec.ts";
 import { cpuQuantity, durationSeconds, sizeQuantity } from "./units.ts";
@@ -76,12 +76,12 @@ const isNumber = (text: string | undefined): text is string => text !== undefine
  */
 export function extraContainerSettings(service: string, spec: ServiceSpec, isOnlyService: boolean): ContainerSettings {
   const { user = "", group_add: addedGroups = [], healthcheck } = spec;
-  const groups = addedGroups.filter((group) => !isOnlyService || !isNumber(group));
+  const unconvertedGroups = addedGroups.filter((group) => !isOnlyService || !isNumber(group));
   const pidsLimit = spec.deploy?.resources?.limits?.pids ?? spec.pids_limit ?? 0;
   const usesImageHealthCheck = healthcheck?.disable !== true && (healthcheck?.test ?? []).length === 0;
   return {
     ...(user === "" || numericUser(user) !== undefined ? {} : { user }),
-    ...(groups.length === 0 ? {} : { groups }),
+    ...(unconvertedGroups.length === 0 ? {} : { groups: unconvertedGroups }),
     ...(usesImageHealthCheck ? { imageHealthCheck: healthCheckTiming(service, healthcheck) } : {}),
     ...(pidsLimit > 0 ? { pidsLimit } : {}),
     ...(spec.init === true ? { init: true } : {}),
@@ -113,7 +113,7 @@ function containerPorts({ ports = [] }: ServiceSpec, hostPorts: readonly PortSpe
     ...hostPorts.map((port) => ({
       ...fieldsOf(port),
       hostPort: port.published,
-      ...(hasHostIp(port) ? { hostIP: port.host_ip } : {}),
+      ...(hasSpecificHostIp(port) ? { hostIP: port.host_ip } : {}),
     })),
   ];
 }
@@ -187,10 +187,14 @@ function healthCommand(
   if (kind !== "CMD" && kind !== "CMD-SHELL")
     throw new ComposeError(`${where} starts with "${kind}": expected CMD, CMD-SHELL or NONE`);
   const line = args.join(" ");
-  const isSecret = hasCredential(context, line);
+  const containsCredential = hasCredential(context, line);
   if (kind === "CMD-SHELL")
-    return ["/bin/sh", "-c", isSecret ? `eval "$${environment.storeInSecret(line)}"` : escapeVariableReferences(line)];
-  if (isSecret)
+    return [
+      "/bin/sh",
+      "-c",
+      containsCredential ? `eval "$${environment.storeInSecret(line)}"` : escapeVariableReferences(line),
+    ];
+  if (containsCredential)
     context.note(
       `${where} contains a password that users who can read the workload will see. Use CMD-SHELL to hide it`,
     );

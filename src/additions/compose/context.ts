@@ -98,5 +98,5 @@ export function selectorOf(context: ConversionContext, service: string): Readonl
  * If a command argument contains a credential, the container gets that argument through an environment variable that is
  * read from a Secret. The names of these variables have this prefix.
  */
-export const hiddenArgumentPrefix = "WHERRY_SECRET_";
-export const holdsSecretArgument = (variable: string): boolean => variable.startsWith(hiddenArgumentPrefix);
+export const secretArgumentPrefix = "WHERRY_SECRET_";
+export const holdsSecretArgument = (variable: string): boolean => variable.startsWith(secretArgumentPrefix);

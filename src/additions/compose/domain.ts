@@ -26,18 +26,21 @@ const commonHttpPorts = [80, 8080, 3000, 8000, 5000];
 export const likelyHttpPort = (ports: readonly number[]): number | undefined =>
   commonHttpPorts.find((port) => ports.includes(port)) ?? ports[0];
 
-export function resolveDomain(context: DomainContext, { host: setting, port, tls }: DomainOptions): Domain | undefined {
-  if (!setting) {
+export function resolveDomain(
+  context: DomainContext,
+  { host: hostOption, port, tls }: DomainOptions,
+): Domain | undefined {
+  if (!hostOption) {
     if (port !== undefined) throw new ComposeError(`the port ${port} applies only to a domain: add one with --host`);
     if (tls !== undefined)
       throw new ComposeError(`the TLS mode "${tls}" applies only to a domain: add one with --host`);
     return undefined;
   }
-  const separator = setting.indexOf("=");
-  const host = setting.slice(separator + 1).toLowerCase();
+  const separator = hostOption.indexOf("=");
+  const host = hostOption.slice(separator + 1).toLowerCase();
   if (!isHostname(host))
     throw new ComposeError(`the domain ${JSON.stringify(host)} is not a hostname: use a name such as shop.example.com`);
-  const service = separator < 0 ? webService(context.specs, host) : setting.slice(0, separator);
+  const service = separator < 0 ? guessHttpService(context.specs, host) : hostOption.slice(0, separator);
   const spec = context.specs.get(service);
   if (spec === undefined)
     throw new ComposeError(
@@ -56,7 +59,7 @@ function declaredTcpPorts({ ports = [], expose = [] }: ServiceSpec): number[] {
  * Guesses which service serves HTTP. Used if `--host` does not name a service. Throws if there are several candidates,
  * because a wrong guess could publish an admin tool or bypass the project's own proxy.
  */
-function webService(specs: DomainContext["specs"], host: string): string {
+function guessHttpService(specs: DomainContext["specs"], host: string): string {
   const databasePorts = [3306, 5432, 6379, 27017];
   const mayServeHttp = (spec: ServiceSpec) => {
     const ports = declaredTcpPorts(spec);

@@ -3,7 +3,7 @@
 import crypto from "node:crypto";
 import { composeEnvironmentLabel } from "../wherry_api/deploy/compose_label.ts";
 import { ComposeError } from "./compose_error.ts";
-import { type ConversionContext, hiddenArgumentPrefix } from "./context.ts";
+import { type ConversionContext, secretArgumentPrefix } from "./context.ts";
 import { coolifyGeneratorOf } from "./coolify.ts";
 import { parseEnvFile, parseRawEnvFile } from "./env_file.ts";
 import { lookUp, VariableResolutions } from "./interpolation.ts";
@@ -40,7 +40,7 @@ export class Environment {
   readonly #service: string;
   readonly #values = new Map<string, { readonly value: string; readonly isSecret: boolean }>();
   readonly #resolutions = new VariableResolutions();
-  #hiddenCount = 0;
+  #secretArgumentCount = 0;
 
   private constructor(context: ConversionContext, service: string) {
     this.#context = context;
@@ -97,7 +97,7 @@ export class Environment {
     for (const [name, value] of Object.entries({ ...envFileValues, ...Object.fromEntries(inlineEntries) })) {
       if (value === undefined) continue;
       const isInComposeFile = typeof spec.environment?.[name] === "string";
-      const isSubstituted = project.substituted?.has(value) || project.substituted?.has(`${name}=${value}`);
+      const isSubstituted = project.substitutedTexts?.has(value) || project.substitutedTexts?.has(`${name}=${value}`);
       environment.#values.set(name, { value, isSecret: !isInComposeFile || isSubstituted === true });
     }
     // Reject an empty variable such as SERVICE_PASSWORD_DB. Compose templates for the Coolify platform leave such
@@ -132,7 +132,7 @@ export class Environment {
 
   /** Stores `value` in the service's Secret, and returns the name of the environment variable that holds it. */
   storeInSecret(value: string): string {
-    const name = `${hiddenArgumentPrefix}${++this.#hiddenCount}`;
+    const name = `${secretArgumentPrefix}${++this.#secretArgumentCount}`;
     this.#values.set(name, { value, isSecret: true });
     return name;
   }
@@ -141,8 +141,10 @@ export class Environment {
    * Converts an argument for the container's spec. If it contains a credential, it is replaced by a reference to a
    * variable from the Secret.
    */
-  toContainerArgument(word: string): string {
-    return hasCredential(this.#context, word) ? `$(${this.storeInSecret(word)})` : escapeVariableReferences(word);
+  toContainerArgument(argument: string): string {
+    return hasCredential(this.#context, argument)
+      ? `$(${this.storeInSecret(argument)})`
+      : escapeVariableReferences(argument);
   }
 
   /**

@@ -37,14 +37,14 @@ async function convert(text: string, host: Host = {}) {
   };
   const project = await readProject([{ path: `${directory}/compose.yaml`, text }], { environment, profiles, files });
   const directories = { nodeName: async () => node, read };
-  const composed = await projectToObjects(editProject?.(project) ?? project, { files, directories });
-  const workload = composed.objects.find(({ kind }) => kind === "Deployment") ?? {};
-  return { ...composed, workload, mounts: composed.services.flatMap(({ mounts }) => mounts) };
+  const conversion = await projectToObjects(editProject?.(project) ?? project, { files, directories });
+  const workload = conversion.objects.find(({ kind }) => kind === "Deployment") ?? {};
+  return { ...conversion, workload, mounts: conversion.services.flatMap(({ mounts }) => mounts) };
 }
 
 const composeWithDbMounts = (volumes: string, rest = "") =>
   `{services: {db: {image: a, volumes: [${volumes}]}}, ${rest}}`;
-const withPod = (spec: object) => ({ spec: { template: { spec } } });
+const workloadWithPodSpec = (spec: object) => ({ spec: { template: { spec } } });
 
 test("a volume is identified by its Docker name, not by its key or its PVC name", async () => {
   const volumes = "volumes: {a: {}, b: {name: shop_c}, c_d: {external: true}, e: {external: {name: old}}}";
@@ -96,20 +96,22 @@ test("services that mount the same directory share a PVC", async () => {
 
 const composeWithBindVolume = (device: string, service = "") =>
   `{services: {db: {image: a, scale: 2, volumes: ['d:/d'], ${service}}}, volumes: {d: {driver_opts: {o: bind, device: ${device}}}}}`;
-const nodeHost = { node: "n1", oversizedPaths: { "/srv/shop/disk": "directory" } } as const;
+const hostOnNodeN1 = { node: "n1", oversizedPaths: { "/srv/shop/disk": "directory" } } as const;
 const pinnedToN1 = { nodeSelector: { "kubernetes.io/hostname": "n1" } };
 
 test("a volume with bind options requires an existing directory and pins the pod to its node", async () => {
-  const { workload } = await convert(composeWithBindVolume("./disk"), nodeHost);
+  const { workload } = await convert(composeWithBindVolume("./disk"), hostOnNodeN1);
   const volumes = [{ hostPath: { path: "/srv/shop/disk", type: "Directory" } }];
   expect(workload).toMatchObject({
     spec: { strategy: { type: "Recreate" }, template: { spec: { ...pinnedToN1, volumes } } },
   });
-  await expect(convert(composeWithBindVolume("/mnt/gone"), nodeHost)).rejects.toThrow("/mnt/gone does not exist on n1");
+  await expect(convert(composeWithBindVolume("/mnt/gone"), hostOnNodeN1)).rejects.toThrow(
+    "/mnt/gone does not exist on n1",
+  );
   await expect(convert(composeWithBindVolume("./disk"))).rejects.toThrow("is relative");
 });
 
-test("redeploying an unchanged service keeps its pod template and node if its volume has bind options", async () => {
+test("an unchanged service whose volume has bind options keeps its pod template and node when it is redeployed", async () => {
   const workloadAfterRedeploy = async (text: string, host: Host, applied: string) => {
     const { workload, mounts } = await convert(text, host);
     return alignWithRunningTemplate(workload, JSON.parse(applied), mounts);
@@ -117,16 +119,18 @@ test("redeploying an unchanged service keeps its pod template and node if its vo
   const file = composeWithBindVolume("/srv/shop/disk");
   // Simulate a workload from an older Wherry version, which used DirectoryOrCreate and no node selector.
   const earlierWorkload = JSON.stringify((await convert(file)).workload).replace('"Directory"', '"DirectoryOrCreate"');
-  expect(await workloadAfterRedeploy(file, nodeHost, earlierWorkload)).toEqual(JSON.parse(earlierWorkload));
+  expect(await workloadAfterRedeploy(file, hostOnNodeN1, earlierWorkload)).toEqual(JSON.parse(earlierWorkload));
   expect(
-    await workloadAfterRedeploy(composeWithBindVolume("/srv/shop/disk", "tty: true"), nodeHost, earlierWorkload),
-  ).toMatchObject(withPod({ ...pinnedToN1, volumes: [{ hostPath: { type: "Directory" } }] }));
+    await workloadAfterRedeploy(composeWithBindVolume("/srv/shop/disk", "tty: true"), hostOnNodeN1, earlierWorkload),
+  ).toMatchObject(workloadWithPodSpec({ ...pinnedToN1, volumes: [{ hostPath: { type: "Directory" } }] }));
   const fileWithPlacement = composeWithBindVolume(
     "/srv/shop/disk",
     "deploy: {placement: {constraints: [node.hostname==n1]}}",
   );
-  expect(await workloadAfterRedeploy(fileWithPlacement, nodeHost, earlierWorkload)).toMatchObject(withPod(pinnedToN1));
-  const current = (await convert(file, nodeHost)).workload;
+  expect(await workloadAfterRedeploy(fileWithPlacement, hostOnNodeN1, earlierWorkload)).toMatchObject(
+    workloadWithPodSpec(pinnedToN1),
+  );
+  const current = (await convert(file, hostOnNodeN1)).workload;
   expect(await workloadAfterRedeploy(file, {}, JSON.stringify(current))).toEqual(current);
 });
 

@@ -99,7 +99,7 @@ function peersIn({ name, isShared }: Network) {
  * Returns a list with the service's NetworkPolicy, or an empty list if the service uses the host's network. `selector`
  * selects the service's pods. `publishedPorts` are the container ports that any client may reach.
  */
-export function policyOf(
+export function networkPoliciesOf(
   context: ConversionContext,
   service: string,
   spec: ServiceSpec,

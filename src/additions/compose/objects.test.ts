@@ -174,7 +174,7 @@ secrets: {password: {file: ./password.txt}}
   const files = { "/app/conf/a/b.conf": "x", "/app/init.sql": "select 1", "/app/password.txt": "swordfish" };
   const sources = (pod: YamlMapping) => (pod.volumes as YamlMapping[]).map(({ name: _, ...source }) => source);
 
-  test("mounts become PVCs and copied files if the host is not a node", async () => {
+  test("mounts become PVCs and copied files if the Compose file is not on a node", async () => {
     const { pod, find, container } = await convertFile(text, { files });
     expect(sources(pod("db"))).toEqual([
       { persistentVolumeClaim: { claimName: "data" } },
@@ -204,7 +204,7 @@ secrets: {password: {file: ./password.txt}}
       readOnly: true,
     });
   });
-  test("existing directories are mounted in place if the host is a node", async () => {
+  test("bind mounts become hostPath volumes if the Compose file is on a node", async () => {
     const { pod } = await convertFile(text, { files, node: "n1" });
     expect(sources(pod("db"))[4]).toEqual({ hostPath: { path: "/app/state", type: "DirectoryOrCreate" } });
     expect(pod("db").nodeSelector).toEqual({ "kubernetes.io/hostname": "n1" });
@@ -412,7 +412,7 @@ test("a port that is listed for several addresses is published once", async () =
   expect(find("Service", "web-published").spec).toMatchObject({ ports: [{ port: 80 }] });
 });
 
-test("a health check does not block traffic if it has a long interval or calls the service by its own name", async () => {
+test("a health check does not delay traffic, even if it has a long interval or connects to its own service by name", async () => {
   const { container, find } = await convertFile(`
 services:
   my_web: {image: a, healthcheck: {test: "curl http://my_web/", interval: 5m}}
@@ -474,7 +474,7 @@ volumes: {one: {external: {name: old_data}}, two: {external: "true"}}
   );
 });
 
-test("an owner-only secret file is mounted by hostPath if the host is a node, and is otherwise copied with a warning", async () => {
+test("a secret file with mode 0600 becomes a hostPath volume on a node, and is copied with a warning on other hosts", async () => {
   const text = "services: {db: {image: a, secrets: [key]}}\nsecrets: {key: {file: key}}";
   const privateFileOptions = { files: { "/app/key": "oar" }, mode: 0o600 };
   const onNode = await convertFile(text, { ...privateFileOptions, node: "n1" });

@@ -23,7 +23,7 @@ export interface ConvertedProject {
    * The name of the project's dedicated namespace. The caller may choose another namespace, because the objects do not
    * specify one.
    */
-  readonly ownNamespace: string;
+  readonly dedicatedNamespace: string;
   /** The objects, in the order in which to apply them: a service's dependencies come first. */
   readonly objects: readonly ComposedObject[];
   readonly services: readonly ServiceInfo[];
@@ -107,10 +107,10 @@ export async function projectToObjects(
     );
   return {
     project: objectName(project.name),
-    ownNamespace: projectNamespace(project.name),
+    dedicatedNamespace: projectNamespace(project.name),
     objects: [...supportingObjects.values(), ...networkObjects, ...workloads.map(([, , { object }]) => object)],
     services: workloads.flatMap(([, , { services }]) => services),
-    declared: [...names.values(), ...Object.keys(project.inactive ?? {}).map(objectName)],
+    declared: [...names.values(), ...Object.keys(project.inactiveServices ?? {}).map(objectName)],
     notes: mergeSimilarNotes([...notes]),
     generalNotes: mergeSimilarNotes([...generalNotes]),
     builds: serviceBuilds(context),
@@ -163,8 +163,8 @@ function inDependencyOrder(specs: ReadonlyMap<string, ServiceSpec>): [string, Se
   for (const name of specs.keys()) visit(name, []);
   // Several services can share a pod. Sort each pod by whichever of its services comes last, so that the pod comes
   // after the dependencies of all its services.
-  const podServices = [...ordered.keys()].map((service) => mainServiceOf(specs, service));
+  const mainServices = [...ordered.keys()].map((service) => mainServiceOf(specs, service));
   return [...ordered]
-    .filter(([service]) => podServices.includes(service))
-    .sort(([a], [b]) => podServices.lastIndexOf(a) - podServices.lastIndexOf(b));
+    .filter(([service]) => mainServices.includes(service))
+    .sort(([a], [b]) => mainServices.lastIndexOf(a) - mainServices.lastIndexOf(b));
 }

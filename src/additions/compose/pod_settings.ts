@@ -10,7 +10,7 @@ import { dockerDnsNames, serviceNamesOf } from "./services.ts";
 import { durationSeconds } from "./units.ts";
 
 type Fields = Readonly<Record<string, unknown>>;
-type Members = readonly (readonly [string, ServiceSpec])[];
+type PodServices = readonly (readonly [string, ServiceSpec])[];
 
 /** Docker's default stop grace period. */
 const defaultGraceSeconds = 10;
@@ -23,15 +23,16 @@ const supportedNetworkModes = ["", "host", "none", "bridge", "default"];
 export function podSettings(
   context: ConversionContext,
   service: string,
-  members: Members,
+  podServices: PodServices,
 ): { readonly fields: Fields; readonly hosts: Omit<ComposeSettings, "containers"> } {
-  const specs = members.map(([, spec]) => spec);
+  const specs = podServices.map(([, spec]) => spec);
   const [spec = {}] = specs;
-  for (const [member, memberSpec] of members) checkLinuxNamespaces(context, member, memberSpec, spec);
+  for (const [member, memberSpec] of podServices) checkLinuxNamespaces(context, member, memberSpec, spec);
   const sysctls = Object.entries(Object.assign({}, ...specs.map((serviceSpec) => serviceSpec.sysctls)));
   // Use supplementalGroups only if the pod has a single service, because the field applies to every container. If
   // several services share the pod, their groups are stored in the Compose settings annotation instead.
-  const groups = members.length > 1 ? [] : (spec.group_add ?? []).filter((group) => /^\d+$/.test(group)).map(Number);
+  const groups =
+    podServices.length > 1 ? [] : (spec.group_add ?? []).filter((group) => /^\d+$/.test(group)).map(Number);
   const security = {
     seccompProfile: { type: "RuntimeDefault" },
     ...fieldIfSet(
@@ -40,7 +41,7 @@ export function podSettings(
     ),
     ...fieldIfSet("supplementalGroups", [...new Set(groups)]),
   };
-  const gracePeriods = members.map(([member, serviceSpec]) =>
+  const gracePeriods = podServices.map(([member, serviceSpec]) =>
     durationSeconds(serviceSpec.stop_grace_period, `services.${member}.stop_grace_period`),
   );
   const extraHosts = Object.entries(spec.extra_hosts ?? {});
@@ -63,9 +64,9 @@ export function podSettings(
     ? [...context.specs].flatMap(([other, serviceSpec]) => serviceNamesOf(context, other, serviceSpec))
     : [];
   const usesHostNetwork = spec.network_mode === "host";
-  const sharesProcesses = specs.some(({ pid }) => members.some(([name]) => pid === `service:${name}`));
+  const sharesProcesses = specs.some(({ pid }) => podServices.some(([name]) => pid === `service:${name}`));
   const fields = {
-    ...(usesHostNetwork ? { hostNetwork: true } : hostnameOf(context, service, spec)),
+    ...(usesHostNetwork ? { hostNetwork: true } : hostnameFieldsOf(context, service, spec)),
     ...fieldIfSet("hostAliases", aliases),
     ...fieldIfSet("dnsPolicy", hasCustomDns ? "None" : usesHostNetwork ? "ClusterFirstWithHostNet" : undefined),
     ...dnsConfigOf(spec),
@@ -145,7 +146,7 @@ function checkLinuxNamespaces(
   }
 }
 
-function hostnameOf({ note }: ConversionContext, service: string, { hostname, domainname }: ServiceSpec): Fields {
+function hostnameFieldsOf({ note }: ConversionContext, service: string, { hostname, domainname }: ServiceSpec): Fields {
   if (domainname) note(`services.${service}.domainname is used only for DNS; the container's domain name is not set`);
   if (!hostname) return {};
   const validHostname = hostname.toLowerCase().replaceAll("_", "-");

@@ -11,7 +11,7 @@ export interface Ports {
 }
 
 export const isLoopback = ({ host_ip: ip = "" }: PortSpec) => ip.startsWith("127.");
-export const hasHostIp = ({ host_ip: ip = "" }: PortSpec) => !["", "0.0.0.0", "::"].includes(ip);
+export const hasSpecificHostIp = ({ host_ip: ip = "" }: PortSpec) => !["", "0.0.0.0", "::"].includes(ip);
 
 export function portsOf(context: ConversionContext, service: string, spec: ServiceSpec): Ports {
   const { ports = [] } = spec;
@@ -28,16 +28,16 @@ export function portsOf(context: ConversionContext, service: string, spec: Servi
   }
   const publishable = ports.filter((port) => {
     const { published, target, host_ip: ip = "" } = port;
-    const isIpv6 = hasHostIp(port) && ip.includes(":");
+    const isIpv6 = hasSpecificHostIp(port) && ip.includes(":");
     if (published === undefined || published === 0)
       note(`${target} is reachable only from other services. To publish it on the servers, use "${target}:${target}"`);
     else if (isIpv6) note(`${published} is not published on ${ip}, because only IPv4 addresses are supported`);
     return Boolean(published) && !isIpv6;
   });
   // A port that is listed for both IPv4 and IPv6 is published once.
-  const keyOf = (port: PortSpec) => `${port.protocol} ${port.published} ${hasHostIp(port) ? port.host_ip : ""}`;
+  const keyOf = (port: PortSpec) => `${port.protocol} ${port.published} ${hasSpecificHostIp(port) ? port.host_ip : ""}`;
   const uniquePorts = [...new Map(publishable.map((port) => [keyOf(port), port])).values()];
-  const hostPorts = uniquePorts.filter((port) => port.mode === "host" || hasHostIp(port));
+  const hostPorts = uniquePorts.filter((port) => port.mode === "host" || hasSpecificHostIp(port));
   const loadBalancerPorts = uniquePorts.filter((port) => !hostPorts.includes(port));
   if (loadBalancerPorts.length > 0)
     note(

@@ -43,9 +43,9 @@ export interface Project {
   readonly directory: string;
   readonly services: Readonly<Record<string, YamlMapping>>;
   /** The names of all services, in the order in which the files declare them. */
-  readonly order?: readonly string[];
+  readonly serviceOrder?: readonly string[];
   /** The services of inactive profiles. */
-  readonly inactive?: Readonly<Record<string, YamlMapping>>;
+  readonly inactiveServices?: Readonly<Record<string, YamlMapping>>;
   readonly volumes: Readonly<Record<string, YamlMapping>>;
   readonly configs: Readonly<Record<string, YamlMapping>>;
   readonly secrets: Readonly<Record<string, YamlMapping>>;
@@ -55,7 +55,7 @@ export interface Project {
   /** The variables from the shell and from .env. */
   readonly environment: Readonly<Record<string, string | undefined>>;
   /** The strings in the Compose files that contained a variable, as they read after interpolation. */
-  readonly substituted?: ReadonlySet<string>;
+  readonly substitutedTexts?: ReadonlySet<string>;
   /** The values of the referenced variables whose names suggest a secret, such as DB_PASSWORD or API_KEY. */
   readonly credentials?: readonly string[];
   /** The variables that each service and config references, by a key such as "services.web". */
@@ -83,15 +83,15 @@ export async function readProject(sources: readonly Source[], options: ProjectOp
     void notes.add(`the variable ${variable} is not set, so an empty string is used`);
   const onNumberRewritten = (where: string, { source, text }: YamlNumber) =>
     void notes.add(`${where}: YAML reads ${source} as the number ${text}; quote it to keep it as written`);
-  const shell = withoutUndefined(options.environment);
+  const shellVariables = withoutUndefined(options.environment);
   const dotEnv: Record<string, string> = {};
   for (const path of options.envFiles ?? [`${directory}/.env`]) {
     const text = await options.files.readText(path);
     if (text === undefined && options.envFiles !== undefined)
       throw new ComposeError(`the environment file ${path} does not exist`);
-    Object.assign(dotEnv, parseEnvFile(text ?? "", path, shell, { earlierValues: dotEnv, onUnset }));
+    Object.assign(dotEnv, parseEnvFile(text ?? "", path, shellVariables, { earlierValues: dotEnv, onUnset }));
   }
-  const inputVariables = { ...dotEnv, ...shell };
+  const inputVariables = { ...dotEnv, ...shellVariables };
   const nameInFile = await readProjectName(sources, { values: inputVariables, onUnset });
   const name = inputVariables.COMPOSE_PROJECT_NAME || nameInFile || directory.slice(directory.lastIndexOf("/") + 1);
   const allText = sources.map(({ text }) => text).join("\n");
@@ -128,7 +128,7 @@ export async function readProject(sources: readonly Source[], options: ProjectOp
   ) as Pick<Project, (typeof sectionNames)[number]>;
   // Older Wherry versions also honoured a COMPOSE_PROJECT_NAME from the shell, so such a name has not changed. They had
   // no --env-file flag, so a project that is read with that flag has no former name either.
-  const mayHaveFormerName = !shell.COMPOSE_PROJECT_NAME && !options.envFiles?.length;
+  const mayHaveFormerName = !shellVariables.COMPOSE_PROJECT_NAME && !options.envFiles?.length;
   const services = activeServices(sections.services, profiles);
   return {
     ...sections,
@@ -140,11 +140,13 @@ export async function readProject(sources: readonly Source[], options: ProjectOp
     ),
     directory,
     services,
-    order: Object.keys(sections.services),
-    inactive: Object.fromEntries(Object.entries(sections.services).filter(([service]) => !(service in services))),
+    serviceOrder: Object.keys(sections.services),
+    inactiveServices: Object.fromEntries(
+      Object.entries(sections.services).filter(([service]) => !(service in services)),
+    ),
     isCoolify: isCoolifyTemplate(allText),
     environment,
-    substituted: substitutedTexts,
+    substitutedTexts,
     credentials: [...credentials],
     notes: [...notes],
   };
@@ -392,7 +394,7 @@ class Reader {
   ): Promise<YamlMapping> {
     const { extends: extendsValue, ...ownFields } = service;
     if (extendsValue === undefined) return service;
-    const { file: baseFile, service: base = name } = isRecord(extendsValue)
+    const { file: baseFile, service: baseServiceName = name } = isRecord(extendsValue)
       ? extendsValue
       : { file: undefined, service: extendsValue };
     const where = `services.${name}.extends`;
@@ -402,13 +404,16 @@ class Reader {
       const source = await this.#readSource(resolvePath(directory, baseFile, this.#home), `referenced by ${where}`);
       baseDirectory = directoryOf(source.path);
       tree = this.#interpolateFile((await parse(source.path, source.text)).value) as YamlMapping;
-    } else if (base === name) throw new ComposeError(`${where}: it extends itself`);
-    const baseService = isRecord(tree.services) ? tree.services[String(base)] : undefined;
-    if (!isRecord(baseService)) throw new ComposeError(`${where}: there is no service ${String(base)}`);
+    } else if (baseServiceName === name) throw new ComposeError(`${where}: it extends itself`);
+    const baseService = isRecord(tree.services) ? tree.services[String(baseServiceName)] : undefined;
+    if (!isRecord(baseService)) throw new ComposeError(`${where}: there is no service ${String(baseServiceName)}`);
     uses.addAll(this.#variablesByDefinition.get(baseService));
     const resolve = (path: string) => this.#resolve(baseDirectory, path);
-    const baseLongForm = toLongSyntax(baseService, `services.${String(base)}`, resolve);
-    return mergeTrees(await this.#resolveExtends(baseLongForm, String(base), tree, baseDirectory, uses), ownFields);
+    const baseLongForm = toLongSyntax(baseService, `services.${String(baseServiceName)}`, resolve);
+    return mergeTrees(
+      await this.#resolveExtends(baseLongForm, String(baseServiceName), tree, baseDirectory, uses),
+      ownFields,
+    );
   }
 }
 

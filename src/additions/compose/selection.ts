@@ -21,8 +21,10 @@ export function withDependencies({ services }: Pick<Project, "services">, wanted
 }
 
 /** Returns the guest services of inactive profiles. A guest is a service that runs in another service's pod. */
-export function inactiveGuests({ inactive = {} }: Project): string[] {
-  return Object.keys(inactive).filter((name) => String(inactive[name]?.network_mode).startsWith("service:"));
+export function inactiveGuests({ inactiveServices = {} }: Project): string[] {
+  return Object.keys(inactiveServices).filter((name) =>
+    String(inactiveServices[name]?.network_mode).startsWith("service:"),
+  );
 }
 
 /**
@@ -32,19 +34,24 @@ export function inactiveGuests({ inactive = {} }: Project): string[] {
 export function withRunningGuests(project: Project, runningServiceNames: readonly string[]): Project {
   const guests = inactiveGuests(project).filter((name) => runningServiceNames.includes(objectName(name)));
   if (guests.length === 0) return project;
-  return withServices(project, withDependencies({ services: { ...project.services, ...project.inactive } }, guests));
+  return withServices(
+    project,
+    withDependencies({ services: { ...project.services, ...project.inactiveServices } }, guests),
+  );
 }
 
 /** Returns the project with the named inactive services enabled. Their dependencies are not enabled. */
 export function withServices(project: Project, names: readonly string[]): Project {
-  const entries = Object.entries(project.inactive ?? {});
+  const entries = Object.entries(project.inactiveServices ?? {});
   const all = { ...project.services, ...Object.fromEntries(entries.filter(([name]) => names.includes(name))) };
   return {
     ...project,
     // Keep the services in Compose file order, because that determines the order of a pod's containers.
     services: Object.fromEntries(
-      Object.entries(all).toSorted(([a], [b]) => (project.order?.indexOf(a) ?? 0) - (project.order?.indexOf(b) ?? 0)),
+      Object.entries(all).toSorted(
+        ([a], [b]) => (project.serviceOrder?.indexOf(a) ?? 0) - (project.serviceOrder?.indexOf(b) ?? 0),
+      ),
     ),
-    inactive: Object.fromEntries(entries.filter(([name]) => !names.includes(name))),
+    inactiveServices: Object.fromEntries(entries.filter(([name]) => !names.includes(name))),
   };
 }

@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { ComposeError } from "./compose_error.ts";
 import type { YamlMapping } from "./short_syntax.ts";
-import { ignoredKeyNotes, unsupportedKeys } from "./unsupported.ts";
+import { adviceByUnsupportedKey, ignoredKeyNotes } from "./unsupported.ts";
 
 /**
  * Lenient scalar schemas. After YAML parsing and interpolation, a number or a boolean may be a string, and vice versa.
@@ -216,7 +216,7 @@ export type ServiceSpec = z.infer<typeof ServiceSpec>;
 export function readService(name: string, service: YamlMapping, warn: (text: string) => void): ServiceSpec {
   for (const key of Object.keys(service)) {
     if (key in fields || key.startsWith("x-") || service[key] === null) continue;
-    const reason = unsupportedKeys[key];
+    const reason = adviceByUnsupportedKey[key];
     if (reason === undefined)
       throw new ComposeError(`services.${name}.${key}: the Compose specification has no such key`);
     warn(`services.${name}.${key} is not supported and is ignored: ${reason}`);

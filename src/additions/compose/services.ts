@@ -9,7 +9,7 @@ import {
 import { imagePortName } from "../wherry_api/deploy/image_ports.ts";
 import { type ComposedObject, type ConversionContext, selectorOf } from "./context.ts";
 import { objectName } from "./names.ts";
-import { networkNames, policyOf } from "./networks.ts";
+import { networkNames, networkPoliciesOf } from "./networks.ts";
 import { mainServiceOf, servicesInPod } from "./pod_groups.ts";
 import { isLoopback, portsOf } from "./ports.ts";
 import { ingressesOf, namedPortServiceName, routesOf, targetsPortByName } from "./routes.ts";
@@ -108,7 +108,7 @@ export function networkObjectsOf(
     }),
   );
   return [
-    ...policyOf(context, service, spec, selector, publicPorts),
+    ...networkPoliciesOf(context, service, spec, selector, publicPorts),
     ...serviceNames.map(clusterIpService),
     ...(loadBalancerPorts.length === 0 ? [] : [publishedService]),
     ...(usesImagePort ? [imagePortServiceObject] : []),

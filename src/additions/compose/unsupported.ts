@@ -5,7 +5,7 @@ import type { Project } from "./project.ts";
 import type { YamlMapping } from "./short_syntax.ts";
 
 /** The unsupported keys of a service, with the advice for each. */
-export const unsupportedKeys: Readonly<Record<string, string>> = {
+export const adviceByUnsupportedKey: Readonly<Record<string, string>> = {
   attach: "use wherry logs -f to follow the output",
   blkio_config: "disk I/O cannot be limited",
   cgroup: "the node assigns cgroups to containers",
@@ -121,7 +121,7 @@ export function ignoredProjectKeyNotes(project: Project): string[] {
         ([name]) => `networks.${name} connects to other projects in this cluster, but not to plain Docker containers`,
       ),
     ...project.otherKeys.map(
-      (key) => `${key} is not supported and is ignored: ${unsupportedKeys[key] ?? unknownKeyAdvice}`,
+      (key) => `${key} is not supported and is ignored: ${adviceByUnsupportedKey[key] ?? unknownKeyAdvice}`,
     ),
   ];
 }

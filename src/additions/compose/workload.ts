@@ -19,7 +19,7 @@ import type { ServiceInfo } from "./mounts.ts";
 import { networkLabels } from "./networks.ts";
 import { mainServiceOf, servicesInPod } from "./pod_groups.ts";
 import { podSettings } from "./pod_settings.ts";
-import { hasHostIp, portsOf } from "./ports.ts";
+import { hasSpecificHostIp, portsOf } from "./ports.ts";
 import type { ProjectFiles } from "./project.ts";
 import { isRunToCompletionDependency, type ServiceSpec } from "./service_spec.ts";
 import { PodVolumes } from "./volumes/collected.ts";
@@ -58,7 +58,7 @@ export async function workloadOf(
   const isSidecar = members.some(([, memberSpec]) => memberSpec.depends_on?.[service]?.condition === "service_healthy");
   const containers: Fields[] = [];
   const settings: ComposeSettings["containers"] = {};
-  const configText: string[] = [];
+  const configTexts: string[] = [];
   const services: ServiceInfo[] = [];
   const replicas = spec.deploy?.replicas ?? spec.scale ?? 1;
   for (const [member, memberSpec] of members) {
@@ -92,7 +92,7 @@ export async function workloadOf(
     const text = [environment.joinedValues, ...(memberSpec.entrypoint ?? []), ...(memberSpec.command ?? [])].join("\n");
     warnIfUsesDockerDns(context, `services.${member}.environment or command`, text);
     noteRestartDifferences(context, member, memberSpec, isJob);
-    configText.push(text);
+    configTexts.push(text);
   }
   // Add a placeholder hostPath volume, so that Pod Security admission sees that the pod needs host access.
   if (Object.values(settings).some(needsHostAccess) && !podVolumes.volumes.some(({ hostPath }) => hostPath))
@@ -117,9 +117,9 @@ export async function workloadOf(
   const hasPlacement = spec.deploy?.mode === "global" || spec.deploy?.placement !== undefined;
   // A host IP in `ports` or a GPU pins the pod to the host on which the file is applied.
   const needsLocalNode =
-    hostPorts.some(hasHostIp) || Object.values(settings).some(({ deviceRequests }) => deviceRequests);
+    hostPorts.some(hasSpecificHostIp) || Object.values(settings).some(({ deviceRequests }) => deviceRequests);
   const node = podVolumes.node ?? (needsLocalNode && !hasPlacement ? await context.directories.nodeName() : undefined);
-  if (node === undefined && hostPorts.some(hasHostIp))
+  if (node === undefined && hostPorts.some(hasSpecificHostIp))
     context.note(`services.${service}.ports: a port with a host IP is published on the node that runs the pod`);
   const nodeSelector = { ...fieldIfSet("kubernetes.io/hostname", node), ...placementSelector(context, service, spec) };
   const template = {
@@ -140,7 +140,7 @@ export async function workloadOf(
   };
   const workload = (apiVersion: string, kind: string, specFields: Fields): Workload => ({
     object: { apiVersion, kind, metadata, spec: { ...specFields, template } },
-    configText: configText.join("\n"),
+    configText: configTexts.join("\n"),
     services,
   });
   if (isJob) {
@@ -154,15 +154,15 @@ export async function workloadOf(
   const selector = { matchLabels: labels };
   if (spec.deploy?.mode === "global") return workload("apps/v1", "DaemonSet", { selector });
   // The old and new pods must not run at the same time if they write to the same volume or need the same host port.
-  const isExclusive = podVolumes.needsExclusiveAccess || hostPorts.length > 0 || spec.network_mode === "host";
+  const mustNotOverlap = podVolumes.needsExclusiveAccess || hostPorts.length > 0 || spec.network_mode === "host";
   // A single-replica service defaults to stop-first, because Compose also stops a container before it starts the
   // replacement.
   const order = spec.deploy?.update_config?.order ?? (replicas > 1 ? "start-first" : "stop-first");
-  if (isExclusive && spec.deploy?.update_config?.order === "start-first")
+  if (mustNotOverlap && spec.deploy?.update_config?.order === "start-first")
     context.note(
       `services.${service}.deploy.update_config: the old pod stops first, because it has a volume or a host port`,
     );
-  const strategy = isExclusive || order === "stop-first" ? { strategy: { type: "Recreate" } } : {};
+  const strategy = mustNotOverlap || order === "stop-first" ? { strategy: { type: "Recreate" } } : {};
   return workload("apps/v1", "Deployment", { replicas, selector, ...strategy });
 }
 
@@ -180,8 +180,9 @@ function dependenciesOf(context: ConversionContext, mainService: string, members
         );
       else if (dependencyMainService === mainService && dependency !== mainService && condition === "service_healthy")
         note(`${where}: both run in the pod of ${mainService}, so they start together`);
-      const isStricter = condition !== "service_started" || !conditions.has(objectNames.get(dependencyMainService));
-      if (dependencyMainService !== mainService && isStricter)
+      const shouldSetCondition =
+        condition !== "service_started" || !conditions.has(objectNames.get(dependencyMainService));
+      if (dependencyMainService !== mainService && shouldSetCondition)
         conditions.set(objectNames.get(dependencyMainService), condition);
     }
   return conditions;

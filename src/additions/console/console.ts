@@ -18,7 +18,7 @@ import {
   stripSessionCredentials,
 } from "./requests.ts";
 import { ServedFiles, textResponse } from "./served_files.ts";
-import { fitsCookieSizeLimit, type SessionCookie, sessionCookie } from "./session_cookie.ts";
+import { createSessionCookie, fitsCookieSizeLimit, type SessionCookie } from "./session_cookie.ts";
 import { SignInCodes } from "./sign_in_codes.ts";
 
 export interface ConsoleOptions extends CookieKeyOptions {
@@ -46,7 +46,7 @@ const SignInRequest = z.union([
 
 export function withConsole(options: ConsoleOptions): HttpHandler {
   const { api } = options;
-  const cookie = sessionCookie(options);
+  const cookie = createSessionCookie(options);
   const codes = new SignInCodes(options.clock, options.random);
   const routes = new ConsoleRoutes(options, cookie, codes);
   // A browser proves its session with two values: the cookie, and the session key that it received at sign-in. If both

@@ -44,19 +44,22 @@ export class EncryptedCookie<T extends object> {
   }
 
   /** Returns the Set-Cookie value that stores `content`. */
-  create(content: T): string {
+  creationHeader(content: T): string {
     const { clock, random } = this.#options;
     const { maxAgeSeconds } = this.#spec;
     const nonce = random.bytes(nonceBytes);
     const cipher = createCipheriv("aes-256-gcm", this.#key, nonce);
     const text = JSON.stringify({ ...content, endsMs: clock.now() + maxAgeSeconds * 1000 });
     const encrypted = Buffer.concat([cipher.update(text), cipher.final()]);
-    return this.#setCookie(Buffer.concat([nonce, cipher.getAuthTag(), encrypted]).toString("base64url"), maxAgeSeconds);
+    return this.#setCookieHeader(
+      Buffer.concat([nonce, cipher.getAuthTag(), encrypted]).toString("base64url"),
+      maxAgeSeconds,
+    );
   }
 
   /** The Set-Cookie value that deletes the cookie. */
   get deletionHeader(): string {
-    return this.#setCookie("", 0);
+    return this.#setCookieHeader("", 0);
   }
 
   /** Returns the cookie's decrypted content, or undefined if the cookie is missing, invalid or expired. */
@@ -79,7 +82,7 @@ export class EncryptedCookie<T extends object> {
     }
   }
 
-  #setCookie(value: string, seconds: number): string {
+  #setCookieHeader(value: string, seconds: number): string {
     const { name, sameSite } = this.#spec;
     return `${name}=${value}; Max-Age=${seconds}; Path=/; Secure; HttpOnly; SameSite=${sameSite}`;
   }

@@ -4,10 +4,10 @@ import type { Log } from "../../env/log.ts";
 import { VirtualClock } from "../../sim/clock.ts";
 import { SeededRandom } from "../../sim/random.ts";
 import { OidcSignIn } from "./oidc_sign_in.ts";
-import { sessionCookie } from "./session_cookie.ts";
+import { createSessionCookie } from "./session_cookie.ts";
 
 const issuerUrl = "https://id.example.com";
-const tokenOf = (claims: object) => `head.${Buffer.from(JSON.stringify(claims)).toString("base64url")}.signature`;
+const idTokenWith = (claims: object) => `head.${Buffer.from(JSON.stringify(claims)).toString("base64url")}.signature`;
 const cookiesOf = (response: Response) =>
   response.headers
     .getSetCookie()
@@ -20,7 +20,7 @@ const cookiesOf = (response: Response) =>
  */
 function setUp(discovery: object = {}, client?: { readonly secret: string; readonly requiredAuth: string }) {
   const keyOptions = { caKeyPem: "key", clock: new VirtualClock(), random: new SeededRandom(1) };
-  const session = sessionCookie(keyOptions);
+  const session = createSessionCookie(keyOptions);
   const issuer = {
     claims: {} as object | undefined,
     tokenRequests: [] as URLSearchParams[],
@@ -51,7 +51,7 @@ function setUp(discovery: object = {}, client?: { readonly secret: string; reado
           if (client !== undefined && sentAuth !== client.requiredAuth)
             return Response.json({ error: "invalid_client", request: [header, init?.body] }, { status: 401 });
           if (issuer.claims === undefined) return Response.json({ error: "invalid_grant" }, { status: 400 });
-          return Response.json({ id_token: tokenOf({ nonce, ...issuer.claims }) });
+          return Response.json({ id_token: idTokenWith({ nonce, ...issuer.claims }) });
         },
       },
     },
@@ -70,11 +70,11 @@ function setUp(discovery: object = {}, client?: { readonly secret: string; reado
       new Request(issuerUrl, { headers: { cookie: cookiesOf(response) } }),
       response.headers.get("location")?.split("#key=")[1],
     );
-  return { ...keyOptions, issuer, begin, tokenIn: sessionTokenOf };
+  return { ...keyOptions, issuer, begin, sessionTokenOf };
 }
 
 test("the code is redeemed with its PKCE verifier, and the token is stored only in the cookie", async () => {
-  const { begin, issuer, tokenIn: sessionTokenOf } = setUp();
+  const { begin, issuer, sessionTokenOf } = setUp();
   const { query, finish } = await begin();
   expect(Object.fromEntries(query)).toMatchObject({
     tenant: "1",
@@ -88,7 +88,7 @@ test("the code is redeemed with its PKCE verifier, and the token is stored only 
   expect(query.get("code_challenge")).toBe(createHash("sha256").update(verifier).digest("base64url"));
   expect([response.headers.get("location"), sessionTokenOf(response)]).toEqual([
     expect.stringMatching(/^\/console\/#key=[0-9a-f]{32}$/),
-    tokenOf({ nonce: query.get("nonce") }),
+    idTokenWith({ nonce: query.get("nonce") }),
   ]);
 });
 
@@ -114,10 +114,13 @@ test.each([
   ["long", { groups: "g".repeat(3000) }],
   ["refused", undefined],
 ])("an unusable token fails the sign-in with the reason %s", async (reason, claims) => {
-  const { begin, issuer, tokenIn } = setUp();
+  const { begin, issuer, sessionTokenOf } = setUp();
   issuer.claims = claims;
   const response = await (await begin()).finish();
-  expect([response.headers.get("location"), tokenIn(response)]).toEqual([`/console/#failed=${reason}`, undefined]);
+  expect([response.headers.get("location"), sessionTokenOf(response)]).toEqual([
+    `/console/#failed=${reason}`,
+    undefined,
+  ]);
 });
 
 test.each([{ issuer: "https://other.example.com" }, { authorization_endpoint: "http://id.example.com/auth" }])(

@@ -54,7 +54,7 @@ const Discovery = z.object({
 });
 const Tokens = z.object({ id_token: z.string() });
 const Claims = z.object({ nonce: z.string() });
-const Attempt = z.object({ state: z.string(), nonce: z.string(), verifier: z.string(), redirectUri: z.string() });
+const SignInAttempt = z.object({ state: z.string(), nonce: z.string(), verifier: z.string(), redirectUri: z.string() });
 
 /**
  * The limits for requests to the issuer. The timeout is short, because a browser is waiting. `attempts` does not apply
@@ -69,13 +69,13 @@ const discoveryCacheMs = 10_000;
 
 export class OidcSignIn {
   readonly #options: OidcOptions;
-  readonly #attemptCookie: EncryptedCookie<z.infer<typeof Attempt>>;
+  readonly #attemptCookie: EncryptedCookie<z.infer<typeof SignInAttempt>>;
   #discovery: { readonly atMs: number; readonly document: Promise<z.infer<typeof Discovery> | undefined> } | undefined;
 
   constructor(options: OidcOptions) {
     this.#options = options;
     // SameSite=Lax, because the cookie must be sent when the issuer redirects the browser back.
-    const spec = { purpose: "wherry console sign-in 1", maxAgeSeconds: 600, content: Attempt };
+    const spec = { purpose: "wherry console sign-in 1", maxAgeSeconds: 600, content: SignInAttempt };
     this.#attemptCookie = new EncryptedCookie({ ...spec, name: "__Host-wherry-oidc", sameSite: "Lax" }, options);
   }
 
@@ -99,7 +99,7 @@ export class OidcSignIn {
       code_challenge_method: "S256",
     };
     for (const [name, value] of Object.entries(query)) url.searchParams.set(name, value);
-    return redirectTo(url.href, this.#attemptCookie.create(attempt));
+    return redirectTo(url.href, this.#attemptCookie.creationHeader(attempt));
   }
 
   /** Handles the issuer's redirect back to the console. */
@@ -113,14 +113,14 @@ export class OidcSignIn {
     if (code === null) return failureRedirect("denied", deletionHeader);
     const discovery = await this.#discover();
     if (discovery === undefined) return failureRedirect("unreachable", deletionHeader);
-    const tokens = await this.#redeem(discovery, {
+    const tokensOrFailure = await this.#redeem(discovery, {
       grant_type: "authorization_code",
       code,
       redirect_uri: attempt.redirectUri,
       code_verifier: attempt.verifier,
     });
-    if (typeof tokens === "string") return failureRedirect(tokens, deletionHeader);
-    const token = tokens.id_token;
+    if (typeof tokensOrFailure === "string") return failureRedirect(tokensOrFailure, deletionHeader);
+    const token = tokensOrFailure.id_token;
     if (nonceOf(token) !== attempt.nonce || !(await isValidToken(token)))
       return failureRedirect("unknown", deletionHeader);
     const { cookie, key } = session.create(token);
@@ -143,14 +143,14 @@ export class OidcSignIn {
         methods: methods.join(", "),
       });
     for (const { headers, fields } of candidates) {
-      const tokens = await this.#request(discovery.token_endpoint, Tokens, {
+      const tokensOrFailure = await this.#request(discovery.token_endpoint, Tokens, {
         method: "POST",
         headers: { "content-type": "application/x-www-form-urlencoded", ...headers },
         body: new URLSearchParams({ ...grant, ...fields }).toString(),
         // Do not follow redirects, which would send the client secret to another URL.
         ...(issuer.clientSecret === undefined ? {} : { redirect: "manual" }),
       });
-      if (tokens !== "client") return tokens;
+      if (tokensOrFailure !== "client") return tokensOrFailure;
     }
     return "client";
   }

@@ -1,4 +1,4 @@
-import { firstRequests } from "./app/model/first_requests.ts";
+import { prefetchedPaths } from "./app/model/first_requests.ts";
 import { sessionKeyHeader, sessionKeyStorageName } from "./app/model/session_key.ts";
 import { strings } from "./app/strings.ts";
 
@@ -12,7 +12,7 @@ const reloadScript = `addEventListener("error", ({ target }) => target === windo
  * An inline script that sends the API requests of the overview page early, while the app's scripts are still
  * downloading. app/early_responses.ts hands the responses to the app.
  */
-const prefetchScript = () => `globalThis.earlyRequests = new Map(${JSON.stringify(firstRequests())}.map((path) => {
+const prefetchScript = () => `globalThis.earlyRequests = new Map(${JSON.stringify(prefetchedPaths())}.map((path) => {
   const controller = new AbortController();
   const headers = { accept: "application/json", "${sessionKeyHeader}": localStorage.getItem("${sessionKeyStorageName}") ?? "" };
   const response = fetch(path, { headers, signal: controller.signal });
@@ -50,7 +50,7 @@ export const renderPage = ({ nonce, issuerHost, hasSession, chunkNames, style }:
 <link rel="icon" href="data:image/svg+xml,${encodeURIComponent(favicon)}">
 <script nonce="${nonce}">${reloadScript}</script>
 <script type="module" src="/console/app.js" nonce="${nonce}"></script>
-${chunkNames.map((part) => `<link rel="modulepreload" href="/console/${part}">`).join("\n")}
+${chunkNames.map((chunkName) => `<link rel="modulepreload" href="/console/${chunkName}">`).join("\n")}
 ${hasSession ? `<script nonce="${nonce}">${prefetchScript()}</script>` : ""}
 <style nonce="${nonce}">${style}</style>
 </head>

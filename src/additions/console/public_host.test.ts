@@ -3,8 +3,8 @@ import type { Peer } from "../../env/http.ts";
 import { VirtualClock } from "../../sim/clock.ts";
 import { SeededRandom } from "../../sim/random.ts";
 import { withConsole } from "./console.ts";
-import { withPublicHost } from "./public_host.ts";
-import { sessionCookie } from "./session_cookie.ts";
+import { withPublicHostRestrictions } from "./public_host.ts";
+import { createSessionCookie } from "./session_cookie.ts";
 
 const host = "console.example.com";
 const peer: Peer = { address: "192.0.2.12", certificate: { commonName: "proxy", organizations: ["system:masters"] } };
@@ -24,14 +24,14 @@ function createServer() {
     isValidToken: async () => true,
     publicHost: async () => host,
   });
-  const handler = withPublicHost(inner, sessionCookie(keyOptions));
+  const handler = withPublicHostRestrictions(inner, createSessionCookie(keyOptions));
   // Builds a request as the ingress proxy would forward it from the console's public hostname.
   const request = (path: string, headers: Record<string, string> = {}) =>
     new Request(`https://${host}${path}`, {
       headers: { "x-wherry-console-host": "1", "x-real-ip": "198.51.100.7", ...headers },
     });
   const status = async (...args: Parameters<typeof request>) => (await handler.fetch(request(...args), peer)).status;
-  const session = sessionCookie(keyOptions).create("ada");
+  const session = createSessionCookie(keyOptions).create("ada");
   const cookie = session.cookie.split(";")[0] ?? "";
   return {
     handler,

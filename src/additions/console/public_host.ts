@@ -18,7 +18,7 @@ const nodeRoutes = /\/wherry\/+v1\/+(join|agent)\b/;
  * Wraps the API port's HTTP handler. This wrapper must see each request before any handler that accepts cluster
  * credentials. Requests for other hostnames pass through unchanged.
  */
-export function withPublicHost(inner: HttpHandler, cookie: SessionCookie): HttpHandler {
+export function withPublicHostRestrictions(inner: HttpHandler, cookie: SessionCookie): HttpHandler {
   /** Removes the Authorization header, and returns a response if the request must not reach the API. */
   const screenRequest = (request: Request, sessionKey: string | undefined): Response | undefined => {
     request.headers.delete("authorization");

@@ -50,10 +50,10 @@ export async function textResponse(
   text: string,
   headers: Readonly<Record<string, string>>,
   requestHeaders: Headers,
-  compressed?: Uint8Array<ArrayBuffer>,
+  precompressed?: Uint8Array<ArrayBuffer>,
 ): Promise<Response> {
   if (!/\bgzip\b/.test(requestHeaders.get("accept-encoding") ?? "")) return new Response(text, { headers });
-  const body = compressed ?? new Uint8Array(await compress(text));
+  const body = precompressed ?? new Uint8Array(await compress(text));
   return new Response(body, { headers: { ...headers, "content-encoding": "gzip" } });
 }
 

@@ -25,7 +25,7 @@ export class SessionCookie {
   /** Creates a session. Returns the Set-Cookie value, and the key that the page must send with it. */
   create(token: string): { readonly cookie: string; readonly key: string } {
     const key = this.#random.bytes(16).toHex();
-    return { cookie: this.#cookie.create({ token, key }), key };
+    return { cookie: this.#cookie.creationHeader({ token, key }), key };
   }
 
   /** The value of Set-Cookie that signs out. */
@@ -51,7 +51,7 @@ export class SessionCookie {
   }
 }
 
-export const sessionCookie = (options: CookieKeyOptions): SessionCookie => new SessionCookie(options);
+export const createSessionCookie = (options: CookieKeyOptions): SessionCookie => new SessionCookie(options);
 
 /** Whether browsers accept the cookie. They silently drop one that is longer than 4096 bytes (RFC 6265, 6.1). */
 export const fitsCookieSizeLimit = (setCookie: string) => setCookie.length <= 4096;

@@ -135,7 +135,7 @@ async function checkAndExecute(
         );
   if (errors.length === 0) {
     const isComposeProject = bundle.project !== undefined;
-    const changed = [...checked.decisions].flatMap(([step, { action }]) =>
+    const changedKeys = [...checked.decisions].flatMap(([step, { action }]) =>
       step.type === "apply" && action !== "unchanged" ? keyOf(refOf(step.manifest)) : [],
     );
     // A plan can apply an object twice, so use each object's last manifest. Skip a Compose project's LoadBalancer
@@ -145,8 +145,8 @@ async function checkAndExecute(
       (one) => !(isComposeProject && isLoadBalancerService(one)),
     );
     await Promise.all([
-      isComposeProject && reportServices(context, checked),
-      reportHostAndPortConflicts(context, exposedObjects, (one) => changed.includes(keyOf(refOf(one)))),
+      isComposeProject && reportComposeServices(context, checked),
+      reportHostAndPortConflicts(context, exposedObjects, (one) => changedKeys.includes(keyOf(refOf(one)))),
     ]);
     if (isComposeProject && options.awaitsReplacement && errors.length === 0)
       await Promise.all(
@@ -195,13 +195,17 @@ async function needsRecreation(checked: CheckedPlan, { mustRecreate }: PreviewOp
  * Returns `finalPreview` with `createdNamespaces` shown as new. `finalPreview` was computed after these namespaces were
  * created, so their changes are taken from `firstPreview`.
  */
-function withCreatedNamespaces(last: Preview, first: Preview, createdNamespaces: readonly Manifest[]): Preview {
+function withCreatedNamespaces(
+  finalPreview: Preview,
+  firstPreview: Preview,
+  createdNamespaces: readonly Manifest[],
+): Preview {
   const keys = createdNamespaces.map((one) => keyOf(refOf(one)));
   const changes = [
-    ...first.changes.filter(({ object }) => keys.includes(keyOf(object))),
-    ...last.changes.filter(({ object }) => !keys.includes(keyOf(object))),
+    ...firstPreview.changes.filter(({ object }) => keys.includes(keyOf(object))),
+    ...finalPreview.changes.filter(({ object }) => !keys.includes(keyOf(object))),
   ];
-  return { ...last, changes };
+  return { ...finalPreview, changes };
 }
 
 /**
@@ -251,7 +255,7 @@ async function deleteIfEmpty({ api }: DeployContext, namespace: Manifest, uid: s
 }
 
 /** Reports the services that did not start, and those that have completed and are not run again. */
-async function reportServices(context: DeployContext, checked: CheckedPlan): Promise<void> {
+async function reportComposeServices(context: DeployContext, checked: CheckedPlan): Promise<void> {
   const unchanged = [...checked.decisions].flatMap(([step, { action }]) =>
     step.type === "apply" && action === "unchanged" && step.manifest.kind.kind === "Deployment" ? step.manifest : [],
   );

@@ -12,10 +12,10 @@ import { projectNamespace, projectNamespaceObject } from "../compose/namespace.t
 import type { ConvertedProject } from "../compose/objects.ts";
 import { findProjectNamespace } from "./compose/project_namespace.ts";
 import { DeployError } from "./context.ts";
-import { definedResources } from "./definitions.ts";
+import { apiGroupsDefinedBy } from "./definitions.ts";
 import { locationOf } from "./location.ts";
 import { keyOf, type Manifest, refOf } from "./manifest.ts";
-import type { Reader, ReadObject, ReadResult } from "./read/input.ts";
+import type { ParsedObject, Reader, ReadResult } from "./read/input.ts";
 import { withoutAppliedByAnnotation } from "./record/membership.ts";
 import type { Owner } from "./record/record.ts";
 
@@ -46,7 +46,7 @@ export interface Bundle {
   readonly overlapsVersions?: boolean | "ifNew" | "asRunning" | undefined;
   /**
    * The workloads whose running pods were found to listen on their declared port, so that a rolling update can safely
-   * probe that port (see `assumedPort` in plan/rolling_updates.ts).
+   * probe that port (see `candidateProbePort` in plan/rolling_updates.ts).
    */
   readonly listeningWorkloads?: readonly string[] | undefined;
   /**
@@ -109,7 +109,7 @@ export async function resolveBundle(
     requestedNamespace || (project === undefined ? defaultNamespace : await findProjectNamespace(api, project));
   const kinds = new KindRegistry(allKinds);
   if (objects.some(({ object }) => kinds.byKind(object.apiVersion ?? "", object.kind ?? "") === undefined)) {
-    const groups: DiscoveredGroup[] = [...(await discover(api, "/apis")), ...objects.flatMap(definedResources)];
+    const groups: DiscoveredGroup[] = [...(await discover(api, "/apis")), ...objects.flatMap(apiGroupsDefinedBy)];
     kinds.setCustom(customKinds(groups));
   }
   const manifests = objects.map((one) => resolveManifest(kinds, one, namespace));
@@ -183,7 +183,7 @@ function byPrerequisites(a: Manifest, b: Manifest): number {
   return rank(a) - rank(b);
 }
 
-function resolveManifest(kinds: KindRegistry, parsed: ReadObject, defaultNamespace: string): Manifest {
+function resolveManifest(kinds: KindRegistry, parsed: ParsedObject, defaultNamespace: string): Manifest {
   const { apiVersion = "", kind: kindName = "", metadata } = parsed.object;
   const kind = kinds.byKind(apiVersion, kindName);
   if (kind === undefined) {

@@ -23,7 +23,7 @@ const [pollMs, maxAttempts] = [200, 150];
  * If the object is a CRD, returns the API group and resources that it will add to discovery once it is applied. Returns
  * an empty list for any other object.
  */
-export function definedResources({ object }: { readonly object: AnyObject }): DiscoveredGroup[] {
+export function apiGroupsDefinedBy({ object }: { readonly object: AnyObject }): DiscoveredGroup[] {
   const { data } = Definition.safeParse(object);
   if (data === undefined) return [];
   const { group, scope, names, versions } = data.spec;

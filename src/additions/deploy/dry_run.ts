@@ -219,7 +219,7 @@ class DryRun {
 
   async #checkDelete(target: LiveObject): Promise<StepResult> {
     const { namespace, object } = target;
-    await deleteObject(this.#context.api, target, { isDry: true }).catch((error: unknown) => {
+    await deleteObject(this.#context.api, target, { isDryRun: true }).catch((error: unknown) => {
       if (!isNotFound(error)) throw error;
     });
     if (podTemplateOf(object) !== undefined) {
@@ -240,15 +240,15 @@ class DryRun {
       );
     const mustRecreate =
       isComposeWorkloadKind(manifest.kind) && (await this.#options.mustRecreate?.(manifest)) === true;
-    const isDeleted = earlierSteps.some(({ type }) => type === "delete");
-    if (live !== undefined && (isDeleted || this.#mustReplace(manifest, live, mustRecreate)))
+    const isDeletedByEarlierStep = earlierSteps.some(({ type }) => type === "delete");
+    if (live !== undefined && (isDeletedByEarlierStep || this.#mustReplace(manifest, live, mustRecreate)))
       return this.#checkReplacement(manifest, live);
     const isPrerequisite = prerequisiteKinds.includes(manifest.kind.kind);
     try {
       const options = { ...this.#dryRunOptions(manifest), live };
       const { before, object } = await applyObject(this.#context, manifest, options);
       if (before !== undefined)
-        return await this.#compare(manifest, before, object, {
+        return await this.#checkUpdate(manifest, before, object, {
           mustRestart: mustRecreate,
           mustWrite: earlierSteps.length > 0,
         });
@@ -278,7 +278,7 @@ class DryRun {
     return kind.kind === "Service" && isHeadless(live) !== isHeadless(object);
   }
 
-  async #compare(
+  async #checkUpdate(
     manifest: Manifest,
     before: AnyObject,
     after: AnyObject,
@@ -318,7 +318,7 @@ class DryRun {
   #dryRunOptions({ kind, name }: Target) {
     return {
       dryRun: "server",
-      resetsVariables: true,
+      resetsEnvSources: true,
       prunesStringData: true,
       warn: (text: string) => void this.#warnings.add(`${kind.kind} ${name}: ${text}`),
     } as const;

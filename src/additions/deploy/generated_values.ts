@@ -103,20 +103,20 @@ async function nodeAddress(api: RestClient): Promise<string | undefined> {
  * Reads the project's files. If they use generated variables, reads them again with the generated values. `namespace`
  * is the namespace that the user chose, if any.
  */
-export async function readWithGenerated(
+export async function readWithGeneratedValues(
   api: RestClient,
   random: Random,
-  read: (variables: Values) => Promise<ReadResult>,
+  readProject: (variables: Values) => Promise<ReadResult>,
   userValues: Values,
   namespace: string | undefined,
 ): Promise<{ readonly read: ReadResult; readonly generated: Values }> {
-  const firstRead = await readWithPlaceholders(read, userValues);
+  const firstRead = await readWithPlaceholders(readProject, userValues);
   const { project: name, variables } = firstRead;
   if (name === undefined || !variables.some(({ generate }) => generate !== undefined))
     return { read: firstRead, generated: {} };
   const project = { name, namespace: namespace || (await findProjectNamespace(api, name)) };
   const generated = await loadOrGenerateValues(api, project, variables, random, userValues);
-  return { read: await read(withGenerated(userValues, generated)), generated };
+  return { read: await readProject(withGenerated(userValues, generated)), generated };
 }
 
 const placeholderRandom: Random = { bytes: (length) => new Uint8Array(length), fraction: () => 0 };
@@ -126,14 +126,14 @@ const placeholderRandom: Random = { bytes: (length) => new Uint8Array(length), f
  * values cannot be used yet: they are stored under the project's name, which is known only after the files are read.
  */
 export async function readWithPlaceholders(
-  read: (variables: Values) => Promise<ReadResult>,
+  readProject: (variables: Values) => Promise<ReadResult>,
   userValues: Values,
 ): Promise<ReadResult> {
-  const first = await read(userValues);
+  const first = await readProject(userValues);
   const values = generatedValues(first.variables, placeholderRandom, { userValues, address: "192.0.2.1" });
   return first.problem === undefined || Object.keys(values).length === 0
     ? first
-    : read(withGenerated(userValues, values));
+    : readProject(withGenerated(userValues, values));
 }
 
 /**

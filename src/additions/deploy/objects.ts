@@ -25,7 +25,7 @@ export interface ApplyOptions {
    * `kubectl apply` fails in that case. If this option is set, the variable is reset to its definition in the manifest
    * instead.
    */
-  readonly resetsVariables?: boolean;
+  readonly resetsEnvSources?: boolean;
   /** Deletes a Secret key that was removed from the manifest's `stringData`. kubectl leaves such a key in place. */
   readonly prunesStringData?: boolean;
   /** Extra annotations. They are left out of the last applied configuration, so other applies do not remove them. */
@@ -82,7 +82,7 @@ export async function applyObject(
         type: "progress",
         text: `Warning: resource ${kind.plural}/${name} is missing the ${lastAppliedAnnotation} annotation which is required by wherry apply. wherry apply should only be used on resources created declaratively by wherry apply or kubectl apply. The missing annotation will be patched automatically.`,
       });
-    const base = options.resetsVariables ? withLiveEnvSources(original, before) : original;
+    const base = options.resetsEnvSources ? withLiveEnvSources(original, before) : original;
     const patch = threeWayPatch(base, modified, before, kind.schema);
     const body = options.prunesStringData ? withRemovedStringData(patch, original, modified, before) : patch;
     if (body === undefined) return { object: before, before, operation: "unchanged" };
@@ -144,7 +144,7 @@ export interface DeleteOptions {
   /** The grace period in seconds. A negative value uses the object's own grace period. */
   readonly grace?: number;
   readonly cascade?: Cascade;
-  readonly isDry?: boolean;
+  readonly isDryRun?: boolean;
   /** Delete only the object with this UID. */
   readonly uid?: string | undefined;
 }
@@ -153,14 +153,14 @@ export interface DeleteOptions {
 export async function deleteObject(
   api: RestClient,
   { kind, namespace, name }: Target,
-  { grace = -1, cascade = "background", isDry = false, uid }: DeleteOptions = {},
+  { grace = -1, cascade = "background", isDryRun = false, uid }: DeleteOptions = {},
 ): Promise<string> {
   const body = {
     propagationPolicy: propagationPolicies[cascade],
     ...(grace >= 0 ? { gracePeriodSeconds: grace } : {}),
     ...(uid === undefined ? {} : { preconditions: { uid } }),
   };
-  const [path, search] = [resourcePath(kind, namespace, name), query({ dryRun: isDry ? "All" : undefined })];
+  const [path, search] = [resourcePath(kind, namespace, name), query({ dryRun: isDryRun ? "All" : undefined })];
   const { details, metadata } = anyObject(await api.json({ method: "DELETE", path, query: search, body }));
   return String((isRecord(details) ? details.uid : metadata?.uid) ?? "");
 }

@@ -38,7 +38,7 @@ export async function applyRemoval(
     // `request.forgets` means that the removal is permanent: it also deletes the project's saved files, variables and
     // deployment record.
     const isFullyRemoved = request.forgets && !request.workloads && record === undefined && errors.length === 0;
-    if (name !== undefined && isFullyRemoved && !mayHaveData(checkedPlan))
+    if (name !== undefined && isFullyRemoved && !mayLeaveDataBehind(checkedPlan))
       await deleteGeneratedValues(lockedContext.api, { namespace, name });
     if (errors.length === 0)
       for (const id of fullyRemovedDeployments(checkedPlan, request)) await deleteReleases(lockedContext.api, id);
@@ -66,7 +66,7 @@ function fullyRemovedDeployments({ plan }: CheckedPlan, request: RemovalRequest)
  * Whether data may outlive the project, in a host directory or in the volume trash. If so, the generated variable
  * values are not deleted, because a database still needs its password.
  */
-function mayHaveData({ observed: { record } }: CheckedPlan): boolean {
+function mayLeaveDataBehind({ observed: { record } }: CheckedPlan): boolean {
   // If there is no deployment record, assume that data remains: an earlier removal deleted the record and deliberately
   // kept the generated values.
   if (record === undefined) return true;

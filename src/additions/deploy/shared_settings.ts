@@ -40,8 +40,8 @@ export async function withSettings(
   });
   if (secret === "forbidden" || !(secret || request.host || readResult.isDockerfileApp)) return bundle;
   const stored = settingsIn(secret);
-  const earlier = stored && (await withoutRolledBackSettings(api, { name, namespace }, stored));
-  const object = settingsSecret(name, settingsOf(request, readResult, earlier));
+  const previousSettings = stored && (await withoutRolledBackSettings(api, { name, namespace }, stored));
+  const object = settingsSecret(name, settingsOf(request, readResult, previousSettings));
   const { manifests } = await resolveBundle(
     api,
     { ...readResult, objects: [{ source: "settings", object }] },
@@ -53,16 +53,17 @@ export async function withSettings(
 function settingsOf(
   request: DeployedSettings,
   readResult: ReadResult,
-  earlier: SavedSettings | undefined,
+  previousSettings: SavedSettings | undefined,
 ): SavedSettings {
   const { host, port, tls, variables, profiles = [] } = request;
   const isDockerfileApp = readResult.isDockerfileApp === true;
   // Keep saved variables that the Compose files no longer use, because they may include the password for a removed
   // service's data.
-  const unused = Object.entries(earlier?.variables ?? {}).filter(
+  const unusedVariables = Object.entries(previousSettings?.variables ?? {}).filter(
     ([name]) => !isDockerfileApp && !readResult.variables.some((variable) => variable.name === name),
   );
-  const allVariables = variables === null ? [] : Object.entries({ ...Object.fromEntries(unused), ...variables });
+  const allVariables =
+    variables === null ? [] : Object.entries({ ...Object.fromEntries(unusedVariables), ...variables });
   return {
     host: host || undefined,
     hostService: readResult.domain?.service,
@@ -70,10 +71,10 @@ function settingsOf(
     tls,
     // Sort the variables, so that a repeated request leaves the Secret unchanged.
     variables: Object.fromEntries(allVariables.toSorted(([a], [b]) => (a < b ? -1 : 1))),
-    ignoresDotEnv: earlier?.ignoresDotEnv,
-    files: earlier?.isDockerfileApp === isDockerfileApp ? earlier.files : undefined,
+    ignoresDotEnv: previousSettings?.ignoresDotEnv,
+    files: previousSettings?.isDockerfileApp === isDockerfileApp ? previousSettings.files : undefined,
     profiles: profiles.length > 0 ? [...profiles] : undefined,
     isDockerfileApp,
-    directories: earlier?.directories ?? [],
+    directories: previousSettings?.directories ?? [],
   };
 }

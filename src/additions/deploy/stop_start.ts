@@ -5,7 +5,7 @@ import { waitForDependencies } from "./execute/dependencies.ts";
 import { stopHolderIdentity, withLock } from "./execute/lock.ts";
 import { reportOutcomes } from "./execute/outcome.ts";
 import { inspectThroughApi, pinnedImages } from "./execute/pinned_images.ts";
-import { runGroups } from "./execute/run_groups.ts";
+import { runStopsThenStarts } from "./execute/run_groups.ts";
 import { startWorkload, stopWorkload } from "./execute/run_steps.ts";
 import { refOf } from "./manifest.ts";
 import { hazardText } from "./plan/hazard.ts";
@@ -54,20 +54,20 @@ export function changeRunState(
   const { namespace, project: name, graceSeconds } = request;
   const isStop = request.action === "stop";
   const work = async (context: DeployContext) => {
-    const { groups, awaited, notes } = await planRunStateOrThrow(context.api, request);
+    const { groups, awaitableWorkloads, notes } = await planRunStateOrThrow(context.api, request);
     for (const text of notes) await context.report({ type: "note", text });
     if (isStop) await recordPodStates(context, { type: "compose", name, namespace });
     const workloadsToStart = groups.flat().flatMap(({ type, target }) => (type === "start" ? [target] : []));
     const images = (await imagesFor?.(workloadsToStart)) ?? new Map<string, string>();
     const run = async (step: RunStep) => {
       context.signal?.throwIfAborted();
-      if (step.type === "start") await awaitDependencies(context, step.target, awaited);
+      if (step.type === "start") await awaitDependencies(context, step.target, awaitableWorkloads);
       const perform = () =>
         step.type === "stop" ? stopWorkload(context, step, graceSeconds) : startWorkload(context, step, images);
       await wrapStep(step, perform, context.signal);
       await context.report({ type: "object", object: refOf(step.target), action: "configured" });
     };
-    await runGroups(context, groups, run);
+    await runStopsThenStarts(context, groups, run);
     return workloadsToStart;
   };
   const holder = isStop ? stopHolderIdentity : baseContext.holder;

@@ -23,7 +23,7 @@ export async function waitForObject(
     context.signal === undefined ? controller.signal : AbortSignal.any([controller.signal, context.signal]);
   const timer = Number.isFinite(timeoutMs) ? context.clock.schedule(timeoutMs, () => controller.abort()) : undefined;
   try {
-    for await (const object of statesOf(context, target, signal)) if (await isDone(object)) return true;
+    for await (const object of watchObjectStates(context, target, signal)) if (await isDone(object)) return true;
     context.signal?.throwIfAborted();
     return false;
   } finally {
@@ -36,7 +36,7 @@ export async function waitForObject(
  * Yields each state of the object until `signal` is aborted. Connection errors are retried every second, to survive a
  * restart or a failover. If the very first request cannot connect, the error is thrown instead.
  */
-async function* statesOf(
+async function* watchObjectStates(
   context: WaitContext,
   { kind, namespace, name }: Target,
   signal: AbortSignal,

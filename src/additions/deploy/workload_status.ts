@@ -27,16 +27,16 @@ export function replicaCountsOf(workload: AnyObject, kind = workload.kind): Repl
 export const isStatusCurrent = (workload: AnyObject): boolean =>
   fieldOf(workload, "status", "observedGeneration") === workload.metadata?.generation;
 
-export const hasCondition = (object: AnyObject | undefined, type: string): boolean =>
+export const isConditionTrue = (object: AnyObject | undefined, type: string): boolean =>
   listAt(object, "status", "conditions").some(
     (one) => fieldOf(one, "type") === type && fieldOf(one, "status") === "True",
   );
 
-export const hasJobFailed = (job: AnyObject | undefined): boolean => hasCondition(job, "Failed");
-export const isPodReady = (pod: AnyObject): boolean => hasCondition(pod, "Ready");
+export const hasJobFailed = (job: AnyObject | undefined): boolean => isConditionTrue(job, "Failed");
+export const isPodReady = (pod: AnyObject): boolean => isConditionTrue(pod, "Ready");
 
 /**
  * How long pods must stay ready for a deploy to count as successful. The wait is needed because a crash-looping
  * container without a probe is briefly ready between crashes.
  */
-export const stableMs = 5000;
+export const minReadyDurationMs = 5000;

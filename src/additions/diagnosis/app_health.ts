@@ -17,7 +17,7 @@ import {
   containerStatusesOf,
   hasCrashed,
   isPodFailing,
-  isRateLimit,
+  isRateLimitError,
   isReady,
   isRejected,
   isSucceededOrDeleting,
@@ -53,7 +53,7 @@ export interface Health {
   /** The subset of `pods` that are failing rather than just starting. */
   readonly failingPods: readonly Observed<Pod>[];
   /** The problems that prevent clients from reaching the pods. */
-  readonly unreachable: readonly Cause[];
+  readonly reachabilityCauses: readonly Cause[];
   /** The state of an unfinished rollout. Undefined if all pods have the current template. */
   readonly rollout?: RolloutStatus | undefined;
 }
@@ -81,7 +81,7 @@ export function appHealth(input: HealthInput): Health {
   const failingOrStartingPods = pods.filter((pod) => !isSucceededOrDeleting(pod) && isPodFailing(pod, nowMs));
   const failingPods = failingOrStartingPods.filter((pod) => !isStarting(pod, nowMs));
   const problems = reachabilityProblems({ ...input, pods });
-  const unreachable = problems.map(({ cause }) => cause);
+  const reachabilityCauses = problems.map(({ cause }) => cause);
   const healthOf = (state: HealthState, reason?: string): Health => ({
     state,
     ready,
@@ -89,7 +89,7 @@ export function appHealth(input: HealthInput): Health {
     reason,
     pods,
     failingPods,
-    unreachable,
+    reachabilityCauses,
     rollout,
   });
 
@@ -182,7 +182,7 @@ function isStarting(pod: Observed<Pod>, nowMs: number): boolean {
 
 function podProblem(pod: Observed<Pod>): string {
   if (isRejected(pod)) return `the node rejected the pod (${pod.status.reason})`;
-  if (containerStatusesOf(pod).some(({ state }) => isRateLimit(state?.waiting?.message ?? "")))
+  if (containerStatusesOf(pod).some(({ state }) => isRateLimitError(state?.waiting?.message ?? "")))
     return "the registry is rate-limiting image pulls";
   const { status } = podSummary(pod);
   return status !== "Running" ? status : isReady(pod) ? "a container restarted recently" : "running, but not ready";

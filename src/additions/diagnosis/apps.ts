@@ -78,16 +78,16 @@ const byNamespace = <T extends { readonly metadata: Metadata }>(all: readonly T[
  * Returns all apps, sorted by namespace and name. A dependent object, such as a Deployment's ReplicaSet, belongs to its
  * owner's app.
  */
-export function clusterApps(objects: ClusterObjects, nowMs: number, checks: ReachabilityEvidence = {}): ClusterApp[] {
+export function clusterApps(objects: ClusterObjects, nowMs: number, evidence: ReachabilityEvidence = {}): ClusterApp[] {
   const dependents = [...objects.replicaSets, ...objects.jobs];
-  const owners = new Map(dependents.map(({ metadata }) => [metadata.uid, controllerOf(metadata)?.uid]));
+  const ownerUidByDependent = new Map(dependents.map(({ metadata }) => [metadata.uid, controllerOf(metadata)?.uid]));
   const workloads = workloadsOf(objects);
   const workloadUids = new Set(workloads.map(({ metadata }) => metadata.uid));
   /** The uid of the app that an object belongs to. */
   const appUidOf = ({ metadata }: { readonly metadata: Metadata }) => {
     const owner = controllerOf(metadata);
     if (owner === undefined || !(workloadUids.has(owner.uid) || workloadKinds.has(owner.kind))) return metadata.uid;
-    const grandparent = owners.get(owner.uid);
+    const grandparent = ownerUidByDependent.get(owner.uid);
     return grandparent !== undefined && workloadUids.has(grandparent) ? grandparent : owner.uid;
   };
   const [podsByApp, dependentsByApp, jobsByApp] = [
@@ -112,14 +112,14 @@ export function clusterApps(objects: ClusterObjects, nowMs: number, checks: Reac
       const ingresses = ingressesRoutingTo(services, ingressesByNamespace.get(namespace) ?? []);
       const appFields = { kind, createdAt, pods, jobs, services, ingresses };
       const status = appHealth({
-        ...checks,
+        ...evidence,
         ...appFields,
         nowMs,
         replicas: metadata.deletionTimestamp === undefined ? (replicas ?? desiredNodeCount) : 0,
         rollout: object && rolloutOf(kind, object, pods, nowMs),
         workload: { name, labels },
-        closedPorts: checks.closedPorts?.filter((port) => port.namespace === namespace),
-        closedRoutes: checks.closedRoutes?.filter(
+        closedPorts: evidence.closedPorts?.filter((port) => port.namespace === namespace),
+        closedRoutes: evidence.closedRoutes?.filter(
           (route) => route.namespace === namespace && ingresses.some((one) => one.metadata.name === route.name),
         ),
       });

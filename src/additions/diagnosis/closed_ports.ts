@@ -10,7 +10,7 @@ import type { Ingress } from "../../kinds/networking/ingress.ts";
 import { imagePortsOf } from "../wherry_api/deploy/image_ports.ts";
 import type { NamedObject, PodPort } from "./observation.ts";
 import { isReady, isSucceededOrDeleting } from "./pod_view.ts";
-import { expectedPorts, selects } from "./routing.ts";
+import { expectedPorts, serviceSelects } from "./routing.ts";
 
 /** Results of port probes, so that a live view does not connect to every app at each redraw. */
 export type ProbeCache = Map<string, { readonly atMs: number; readonly isClosed: Promise<boolean> }>;
@@ -63,7 +63,10 @@ export async function probeTargetPorts(
     const isInNamespace = ({ metadata }: NamedObject) => metadata.namespace === service.metadata.namespace;
     const pod = pods.find(
       (one) =>
-        isInNamespace(one) && isReady(one) && !isSucceededOrDeleting(one) && selects(service, one.metadata.labels),
+        isInNamespace(one) &&
+        isReady(one) &&
+        !isSucceededOrDeleting(one) &&
+        serviceSelects(service, one.metadata.labels),
     );
     if (pod === undefined) return [];
     const declaredPorts = [...pod.spec.containers.flatMap(({ ports = [] }) => ports), ...imagePortsOf(pod)];

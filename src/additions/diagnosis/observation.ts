@@ -97,7 +97,7 @@ export interface Revision {
    * True if the revision may have been rolled out later than `atMs`. A rollback reuses an old revision without updating
    * its creation time, so the time of a rollback may be unknown.
    */
-  readonly isTimeUnknown?: boolean;
+  readonly isTimeLowerBound?: boolean;
   readonly template: DeepReadonly<PodSpec>;
 }
 

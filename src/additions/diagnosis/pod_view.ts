@@ -31,7 +31,7 @@ export function isRejected({ status }: Observed<Pod>): boolean {
   return status.phase === "Failed" && status.message?.startsWith("Pod was rejected") === true;
 }
 
-export const isRateLimit = (pullError: string) => /toomanyrequests|too many requests|rate limit/i.test(pullError);
+export const isRateLimitError = (pullError: string) => /toomanyrequests|too many requests|rate limit/i.test(pullError);
 
 /** True if less than `graceMs` has passed since the timestamp `since`, so the object may still be starting. */
 export function isWithinGrace(since: string | undefined, nowMs: number, graceMs = 120_000): boolean {

@@ -88,10 +88,12 @@ function statefulOrDaemonSetRollout(
     ...(metadata.managedFields ?? []).map(({ time }) => time),
     ...pods.flatMap((pod) => (pod.status.conditions ?? []).map(({ lastTransitionTime }) => lastTransitionTime)),
   ];
-  const isBusy =
+  const isStillChanging =
     pods.some((pod) => !isReady(pod) || pod.metadata.deletionTimestamp !== undefined) ||
     changeTimes.some((time) => isWithinGrace(time, nowMs, stallTimeoutMs + (spec.minReadySeconds ?? 0) * 1000));
-  return isBusy ? progressing : { state: "stalled", reason: "its rollout has stopped, and old pods still run" };
+  return isStillChanging
+    ? progressing
+    : { state: "stalled", reason: "its rollout has stopped, and old pods still run" };
 }
 
 export function rolloutCauses(rollout: RolloutStatus | undefined, workload: Subject | undefined): Cause[] {

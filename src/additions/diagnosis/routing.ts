@@ -12,7 +12,7 @@ import type { Ingress } from "../../kinds/networking/ingress.ts";
 type Labels = Readonly<Record<string, string>>;
 
 /** Whether the Service's selector matches the labels. A Service without a selector matches nothing. */
-export function selects({ spec }: Observed<Service>, labels: Labels | undefined): boolean {
+export function serviceSelects({ spec }: Observed<Service>, labels: Labels | undefined): boolean {
   const selectorEntries = Object.entries(spec.selector ?? {});
   return selectorEntries.length > 0 && selectorEntries.every(([key, value]) => labels?.[key] === value);
 }
@@ -27,8 +27,8 @@ export function servicesOfApp(
   allPods: readonly Observed<Pod>[],
 ): Observed<Service>[] {
   return services.filter((service) => {
-    const isSelected = ({ metadata }: Observed<Pod>) => selects(service, metadata.labels);
-    if (selects(service, app.labels) || app.pods.some(isSelected)) return true;
+    const isSelected = ({ metadata }: Observed<Pod>) => serviceSelects(service, metadata.labels);
+    if (serviceSelects(service, app.labels) || app.pods.some(isSelected)) return true;
     const hasSelector = Object.keys(service.spec.selector ?? {}).length > 0;
     return service.metadata.name === app.name && hasSelector && !allPods.some(isSelected);
   });

@@ -28,7 +28,7 @@ interface Segment {
  * The current day is compacted once it has more than `maxSegmentsPerDay` files. A day is never compacted if one of its
  * files has a size of `maxCompactionInputBytes` or more, because decompressing that file takes too much memory.
  */
-const [maxSegmentsPerDay, maxCompactedInputBytes] = [24, 256 * 1024];
+const [maxSegmentsPerDay, maxCompactionInputBytes] = [24, 256 * 1024];
 /** The limit on a file's decompressed size. It is far more than is ever written. */
 const maxDecompressedBytes = 64 * 1024 * 1024;
 /** When the history is trimmed, each namespace retains at least this many uncompressed bytes per day. */
@@ -135,7 +135,7 @@ export class HistoryFiles {
     const days = Map.groupBy(await this.#segments(), ({ to }) => dayOf(to));
     for (const [day, segments] of days) {
       const sizes = await Promise.all(segments.map(({ file }) => this.#size(file)));
-      const smallSegments = segments.filter((_, at) => (sizes[at] ?? 0) < maxCompactedInputBytes);
+      const smallSegments = segments.filter((_, at) => (sizes[at] ?? 0) < maxCompactionInputBytes);
       const [first, last] = [smallSegments[0], smallSegments.at(-1)];
       if (first === undefined || last === undefined || first === last) continue;
       if (day === dayOf(now) && smallSegments.length <= maxSegmentsPerDay) continue;
@@ -174,14 +174,14 @@ export class HistoryFiles {
       if (bytes <= maxBytes) return;
       if (this.#trimmedDays.has(day)) continue;
       const bytesByNamespace = new Map<string, number>();
-      const fits = (event: HistoryEvent) => {
+      const countAndCheckQuota = (event: HistoryEvent) => {
         const total = (bytesByNamespace.get(event.namespace) ?? 0) + JSON.stringify(event).length;
         bytesByNamespace.set(event.namespace, total);
         return total <= quotaBytes;
       };
       for (const segment of daySegments.toReversed()) {
         const events = await this.#load(segment);
-        const kept = events.toReversed().filter(fits).reverse();
+        const kept = events.toReversed().filter(countAndCheckQuota).reverse();
         if (kept.length === events.length) continue;
         bytes -= await this.#size(segment.file);
         await this.#save(segment, kept);

@@ -51,14 +51,14 @@ test("a node refuses to start if another program created the pods directory", as
   await expect(protectExistingEntries(await diskWithFiles("pods/web.yaml"), "/srv/d")).rejects.toThrow('"pods"');
 });
 
-async function write(disk: Awaited<ReturnType<typeof diskWithFiles>>, paths: string): Promise<void> {
+async function writeEmptyFiles(disk: Awaited<ReturnType<typeof diskWithFiles>>, paths: string): Promise<void> {
   for (const path of paths.split(" ")) await disk.writeFileAtomic(`/srv/d/${path}`, new Uint8Array());
 }
 
 test("uninstall removes the node's keys and data from directories that existed before the node's first start", async () => {
   const disk = await diskWithFiles("pki/ca.crt pki/ca.key pki/ca.srl store/.keep");
   await protectExistingEntries(disk, "/srv/d");
-  await write(disk, "cluster-uid pki/admin.token pki/peer.key pki/later.key store/snapshot store/notes");
+  await writeEmptyFiles(disk, "cluster-uid pki/admin.token pki/peer.key pki/later.key store/snapshot store/notes");
   await protectExistingEntries(disk, "/srv/d");
   expect((await removablePathsIn(disk, "/srv/d")).join(" ")).toBe(
     "store/snapshot pki/admin.token pki/peer.key cluster-uid",
@@ -68,10 +68,10 @@ test("uninstall removes the node's keys and data from directories that existed b
 test("a pre-existing file loses its protection once it is deleted, so uninstall removes a later file of the same name", async () => {
   const disk = await diskWithFiles("wireguard.key history/log");
   await protectExistingEntries(disk, "/srv/d");
-  await write(disk, "cluster-uid");
+  await writeEmptyFiles(disk, "cluster-uid");
   await disk.remove("/srv/d/wireguard.key");
   await protectExistingEntries(disk, "/srv/d");
-  await write(disk, "wireguard.key");
+  await writeEmptyFiles(disk, "wireguard.key");
   expect(await removablePathsIn(disk, "/srv/d")).toEqual(["wireguard.key", "cluster-uid"]);
 });
 

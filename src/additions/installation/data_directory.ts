@@ -61,7 +61,7 @@ const wherryFilePatterns: Readonly<Record<string, RegExp>> = {
  * The name of the keep file, which lists paths that uninstall must not remove. These paths existed before the node's
  * first start, and only happen to have names that Wherry uses. Uninstall also leaves the keep file itself.
  */
-export const keepFile = ".wherry-keep";
+export const keepListFileName = ".wherry-keep";
 
 /**
  * A directory is recognized as a data directory if it contains all paths of any one group. Names such as `store` and
@@ -127,12 +127,12 @@ async function childrenWithWherryNames(disk: DiskReader, dataDir: string, entry:
 }
 
 async function keptPathsIn(disk: DiskReader, dataDir: string): Promise<string[]> {
-  return ((await readText(disk, `${dataDir}/${keepFile}`)) ?? "").split(/\s+/).filter((path) => path !== "");
+  return ((await readText(disk, `${dataDir}/${keepListFileName}`)) ?? "").split(/\s+/).filter((path) => path !== "");
 }
 
 async function saveKeptPaths(disk: Disk, dataDir: string, paths: readonly string[]): Promise<void> {
-  if (paths.length === 0) await disk.remove(`${dataDir}/${keepFile}`);
-  else await disk.writeFileAtomic(`${dataDir}/${keepFile}`, new TextEncoder().encode(`${paths.join("\n")}\n`));
+  if (paths.length === 0) await disk.remove(`${dataDir}/${keepListFileName}`);
+  else await disk.writeFileAtomic(`${dataDir}/${keepListFileName}`, new TextEncoder().encode(`${paths.join("\n")}\n`));
 }
 
 /**
@@ -147,7 +147,7 @@ async function forgetMissingPaths(disk: Disk, dataDir: string): Promise<void> {
 }
 
 /** Returns the entries that existed before the node's first start. The node may have written to them since. */
-export async function keptEntriesIn(disk: DiskReader, dataDir: string): Promise<string[]> {
+export async function preexistingEntriesIn(disk: DiskReader, dataDir: string): Promise<string[]> {
   return (await keptPathsIn(disk, dataDir)).filter(isWherryEntryName);
 }
 
@@ -166,7 +166,7 @@ export async function removablePathsIn(disk: DiskReader, dataDir: string): Promi
 export async function describeUnrecognizedEntries(disk: DiskReader, dataDir: string): Promise<string | undefined> {
   const entries = await entriesWithWherryNames(disk, dataDir).catch(() => []);
   if (entries.length === 0 || (await isDataDirectory(disk, dataDir, entries))) return undefined;
-  const kept = await keptEntriesIn(disk, dataDir);
+  const kept = await preexistingEntriesIn(disk, dataDir);
   const unrecognized = entries.filter((name) => name !== "lock" && !kept.includes(name));
   if (unrecognized.length === 0) return undefined;
   return `${dataDir} is not recognized as a data directory, so these entries are kept: ${unrecognized.join(", ")}. If an earlier node left them, delete them, because they may contain its keys`;

@@ -78,10 +78,13 @@ export async function readService(disk: DiskReader, kind: ServiceKind): Promise<
   }
   const args = expandArguments(splitArguments(valuesOf("ExecStart")[0] ?? ""), environment);
   // The Wherry executable may not be the first argument, because ExecStart may use a wrapper such as nice.
-  const commandAt = args.indexOf(kind.command, 1);
-  const executable = args[commandAt - 1]?.replace(/^[-@:+!]+/, "");
+  const commandIndex = args.indexOf(kind.command, 1);
+  const executable = args[commandIndex - 1]?.replace(/^[-@:+!]+/, "");
   if (executable === undefined) return undefined;
-  const explicitSettings = { ...settingsInEnvironment(environment), ...settingsInArguments(args.slice(commandAt + 1)) };
+  const explicitSettings = {
+    ...settingsInEnvironment(environment),
+    ...settingsInArguments(args.slice(commandIndex + 1)),
+  };
   const settings = { ...(await settingsInFile(disk, explicitSettings.config)), ...explicitSettings };
   if (environment.DOCKER_HOST && kind === nodeService && settings["docker-host"] === undefined)
     explicitSettings["docker-host"] = settings["docker-host"] = environment.DOCKER_HOST;

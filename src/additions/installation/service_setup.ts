@@ -16,7 +16,7 @@ import {
 } from "./service.ts";
 import { formatAssignment } from "./systemd_syntax.ts";
 
-const savedHeading = "# Saved from the node's first start.";
+const savedSettingsHeading = "# Saved from the node's first start.";
 const encode = (text: string) => new TextEncoder().encode(text);
 
 /** Whether a server, an agent or a witness (a Raft member that only votes) has been set up in the directory. */
@@ -27,7 +27,7 @@ export async function containsNode(disk: DiskReader, dataDir: string): Promise<b
 }
 
 /** Whether a process belongs to the service. `cgroups` is the content of its /proc/PID/cgroup. */
-export function isInService(cgroups: string, { unit }: ServiceKind): boolean {
+export function isInSystemdService(cgroups: string, { unit }: ServiceKind): boolean {
   return cgroups.split("\n").some((line) => line.endsWith(`/${unit}`));
 }
 
@@ -36,7 +36,7 @@ export function isInService(cgroups: string, { unit }: ServiceKind): boolean {
  * error message if the service must not start. Returns undefined if `dataDir` already contains a node, or if creating a
  * cluster is safe.
  */
-export async function newClusterProblem(disk: DiskReader, dataDir: string): Promise<string | undefined> {
+export async function clusterCreationProblem(disk: DiskReader, dataDir: string): Promise<string | undefined> {
   if (await containsNode(disk, dataDir)) return undefined;
   const { pointerFile, defaultDataDir, environmentFile } = nodeService;
   const failure = `${dataDir} contains no node, and the service does not create a new cluster there`;
@@ -65,7 +65,7 @@ export async function writeDataDirPointer(disk: Disk, kind: ServiceKind, dataDir
 export async function saveSettings(disk: Disk, { environmentFile }: ServiceKind, settings: Settings): Promise<void> {
   const oldText = ((await readText(disk, environmentFile)) ?? "").replace(/(?<=[^\n])$/, "\n");
   const lines = Object.entries(settings).map(([name, value]) => formatAssignment(environmentVariableOf(name), value));
-  await disk.writeFileAtomic(environmentFile, encode(`${oldText}${savedHeading}\n${lines.join("\n")}\n`));
+  await disk.writeFileAtomic(environmentFile, encode(`${oldText}${savedSettingsHeading}\n${lines.join("\n")}\n`));
 }
 
 /**
@@ -86,7 +86,10 @@ export async function disableSettings(
   };
   const lines = oldText.split("\n");
   if (!lines.some(shouldDisable)) return "unchanged";
-  if (lines[0] === savedHeading && lines.every((line) => shouldDisable(line) || line === savedHeading || line === "")) {
+  if (
+    lines[0] === savedSettingsHeading &&
+    lines.every((line) => shouldDisable(line) || line === savedSettingsHeading || line === "")
+  ) {
     await disk.remove(environmentFile);
     return "deleted";
   }

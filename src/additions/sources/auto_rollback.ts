@@ -7,12 +7,12 @@ import { updateReleases } from "../deploy/releases/ledger.ts";
 import { appliedReleases, type Release } from "../deploy/releases/release.ts";
 import { describeNewImageWithVolume, watchedWorkloads } from "../deploy/releases/trial.ts";
 import {
-  findMigration,
+  describePossibleMigration,
   listMigrationEvidence,
   noFallback,
   type RollbackOutcome,
+  readAppliedReleases,
   rollBackTrial,
-  visibleReleases,
 } from "../deploy/releases/trial_rollback.ts";
 import type { AttemptContext } from "./load_commit.ts";
 import type { SourceStatus, Trial } from "./source.ts";
@@ -38,7 +38,7 @@ export async function nextTrial(
 ): Promise<Trial | undefined> {
   if (id === undefined) return undefined;
   const { trial, rollouts, unfinished, applied, deployment } = status;
-  const releases = await visibleReleases(attempt, id);
+  const releases = await readAppliedReleases(attempt, id);
   const applyError = applied?.error?.reason === "RolledBack" ? undefined : applied?.error;
   const isPreviousUnhealthy = (rollouts ?? unfinished ?? applyError) !== undefined;
   const workloads = watchedObjects([], changes);
@@ -48,14 +48,14 @@ export async function nextTrial(
   const interrupted = await firstResumableTrial(attempt, id, candidates, releases, trial?.workloads ?? []);
   if (hasOpenTrial && continuesTrial) {
     // Look for a data migration now, while the old pods still exist.
-    const migration = await findMigration(attempt, id, trial, releases);
+    const migration = await describePossibleMigration(attempt, id, trial, releases);
     const { startedAt, fallback } = trial;
     return { startedAt, fallback, migration, interrupted, workloads: watchedObjects(trial.workloads, changes) };
   }
   // The fallback is the latest release, provided that it succeeded and nothing was applied after it. Otherwise there is
   // no fallback, because a failed release, or an apply that was not recorded as a release, may have migrated the data.
-  const isRecorded = applied === undefined || applied.hasRelease === true;
-  const fallback = isRecorded && releases[0]?.outcome === "deployed" ? releases[0] : undefined;
+  const lastApplyHasRelease = applied === undefined || applied.hasRelease === true;
+  const fallback = lastApplyHasRelease && releases[0]?.outcome === "deployed" ? releases[0] : undefined;
   if (workloads.length === 0) return undefined;
   // If an image tag has moved, a pod may already run a newer image than the fallback release, and may have migrated its
   // data. Check this now, before the commit replaces the pods.
@@ -95,7 +95,7 @@ async function firstResumableTrial(
   for (const trial of trials) {
     if (trial === undefined || !releases.some(({ number }) => number === trial.fallback)) continue;
     const { startedAt, fallback } = trial;
-    if ((await findMigration(attempt, id, { ...trial, workloads }, releases)) === undefined)
+    if ((await describePossibleMigration(attempt, id, { ...trial, workloads }, releases)) === undefined)
       return { startedAt, fallback, workloads };
   }
   return undefined;

@@ -47,8 +47,8 @@ export function requireNoProblems({ problems, hazards }: Preview, switchHazards:
  * Throws NeedsApproval if any hazard's ID is not in `confirmedIds`. `nextStep` tells the user how to confirm the
  * hazards.
  */
-export function requireConfirmed(hazards: readonly Hazard[], allow: readonly string[], nextStep: string): void {
-  const unconfirmed = hazards.filter(({ id }) => !allow.includes(id));
+export function requireConfirmed(hazards: readonly Hazard[], confirmedIds: readonly string[], nextStep: string): void {
+  const unconfirmed = hazards.filter(({ id }) => !confirmedIds.includes(id));
   if (unconfirmed.length === 0) return;
   const more = unconfirmed.length > 5 ? [`There are ${unconfirmed.length - 5} more hazards`] : [];
   throw new NeedsApproval([...unconfirmed.slice(0, 5).map(hazardText), ...more, nextStep].join("\n"), hazards);

@@ -3,12 +3,19 @@ import { withChange } from "./definition_change.ts";
 import { defaultSettings, type SourceChange } from "./source.ts";
 
 const spec = { ...defaultSettings, url: "https://git.test/shop.git" };
-const stored = { username: "ada", token: "old" };
-const before = { version: 1 as const, namespace: "shop", user: { name: "ada", groups: [] }, spec, variables: {} };
-const credentialsAfter = (change: SourceChange) => withChange({ ...before, credentials: stored }, change).credentials;
+const storedCredentials = { username: "ada", token: "old" };
+const existingDefinition = {
+  version: 1 as const,
+  namespace: "shop",
+  user: { name: "ada", groups: [] },
+  spec,
+  variables: {},
+};
+const credentialsAfter = (change: SourceChange) =>
+  withChange({ ...existingDefinition, credentials: storedCredentials }, change).credentials;
 
 test("keeps the credentials if the new repository URL is on the same server", () => {
-  expect(credentialsAfter({ url: "https://GIT.test:443/store.git" })).toEqual(stored);
+  expect(credentialsAfter({ url: "https://GIT.test:443/store.git" })).toEqual(storedCredentials);
 });
 
 test.each(["https://other.test/shop.git", "https://git.test:8443/shop.git", "http://git.test/shop.git"])(
@@ -16,7 +23,7 @@ test.each(["https://other.test/shop.git", "https://git.test:8443/shop.git", "htt
   (url) => {
     expect(() => credentialsAfter({ url })).toThrow("--keep-credentials");
     expect(() => credentialsAfter({ url, credentials: { username: "bob" } })).toThrow("--keep-credentials");
-    expect(credentialsAfter({ url, keepCredentials: true })).toEqual(stored);
+    expect(credentialsAfter({ url, keepCredentials: true })).toEqual(storedCredentials);
     expect(credentialsAfter({ url, keepCredentials: false })).toEqual({});
     expect(credentialsAfter({ url, credentials: { token: "new" } })).toEqual({ token: "new" });
   },

@@ -32,7 +32,7 @@ test.each([
   ["a command", app({}, { command: ["sleep"] }), "/spec/template/spec/containers/0/command"],
   ["a deletion", undefined, "source sync shop"],
   ["no replicas", app({ replicas: 0 }), "scale deployment/app --replicas=1"],
-])("reports drift for a manual change that Git does not specify: %s", (_, live, command) => {
+])("reports a manual change as drift, with a command that undoes it: %s", (_, live, command) => {
   expect(drift(app(), live)).toMatchObject([{ override: { command: expect.stringContaining(command) } }]);
 });
 

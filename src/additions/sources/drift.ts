@@ -2,7 +2,7 @@
 import type { AnyObject } from "../../client/rest/object.ts";
 import { fieldOf, isRecord } from "../../lib/record.ts";
 import type { Bundle } from "../deploy/bundle.ts";
-import { stoppingField } from "../deploy/execute/stopped.ts";
+import { fieldThatStopsWorkload } from "../deploy/execute/stopped.ts";
 import { keyOf, type Manifest, objectReference, podSpecOf, refOf } from "../deploy/manifest.ts";
 import type { Change } from "../deploy/preview.ts";
 import type { LiveWorkload } from "../deploy/releases/workloads.ts";
@@ -63,7 +63,10 @@ function overrideOf(
   const removeFieldCommand = (path: string) =>
     commandFor("patch", target, "--type=json", "-p", JSON.stringify([{ op: "remove", path }]));
 
-  const stopField = stoppingField(object) === stoppingField(manifest.object) ? undefined : stoppingField(object);
+  const stopField =
+    fieldThatStopsWorkload(object) === fieldThatStopsWorkload(manifest.object)
+      ? undefined
+      : fieldThatStopsWorkload(object);
   if (stopField === "replicas") {
     const startCommand = wanted("replicas") === undefined ? commandFor("scale", target, "--replicas=1") : syncCommand;
     return { field: "spec.replicas", message: "it is stopped", command: startCommand };

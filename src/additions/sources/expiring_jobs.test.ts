@@ -8,11 +8,14 @@ test.each([
   [["Failed"], 1],
   [["Succeeded"], 1],
   [["Failed", "Running"], 0],
-])("an unfinished Job whose pods have the phases %j yields %d pending status entries", async (phases, count) => {
-  const ref = { apiVersion: "batch/v1", kind: "Job", namespace: "shop", name: "j" };
-  // Safe cast: only the pods' phases are read.
-  const health = { pods: phases.map((phase) => ({ status: { phase } })) } as unknown as LiveWorkload["health"];
-  const jobs = [{ object: ref, uid: "1" }];
-  const { rollouts } = await checkExpiringJobs(new Cluster().api, jobs, [{ ref, object: {}, health }], 0);
-  expect(rollouts).toHaveLength(count);
-});
+])(
+  "for an unfinished Job with the pod phases %j, 'result not known yet' is reported %d time(s)",
+  async (phases, count) => {
+    const ref = { apiVersion: "batch/v1", kind: "Job", namespace: "shop", name: "j" };
+    // Safe cast: only the pods' phases are read.
+    const health = { pods: phases.map((phase) => ({ status: { phase } })) } as unknown as LiveWorkload["health"];
+    const jobs = [{ object: ref, uid: "1" }];
+    const { rollouts } = await checkExpiringJobs(new Cluster().api, jobs, [{ ref, object: {}, health }], 0);
+    expect(rollouts).toHaveLength(count);
+  },
+);

@@ -8,8 +8,8 @@ test("tracks UIDs only for objects that the Git source created", () => {
   const before = [{ ...job("own"), uid: "1" }, job("adopted"), { ...job("left"), uid: "2" }];
   const actions = { own: "replace", adopted: "replace", left: "orphan", new: "create", found: "change" } as const;
   const changes = Object.entries(actions).map(([name, action]) => ({ object: job(name), action, fields: [] }));
-  const recorded = [...Object.keys(actions), "forged"].map((name) => ({ ...job(name), uid: `new ${name}` }));
-  const uids = nextInventory(before, changes, recorded).map(({ uid }) => uid);
+  const objectsAfterApply = [...Object.keys(actions), "forged"].map((name) => ({ ...job(name), uid: `new ${name}` }));
+  const uids = nextInventory(before, changes, objectsAfterApply).map(({ uid }) => uid);
   expect(uids).toEqual(["new own", undefined, "2", "new new", undefined]);
 });
 
@@ -21,7 +21,7 @@ test("keeps an object in the inventory until its deletion has succeeded", () => 
 
 test("protects pre-existing objects and objects of other sources from pruning", () => {
   const objects = [{ ...job("own"), uid: "1" }, job("found"), { ...job("shared"), uid: "2" }];
-  const other = SourceStatus.parse({ objects: [job("shared"), job("own")], removed: [job("own")] });
+  const otherSource = SourceStatus.parse({ objects: [job("shared"), job("own")], removed: [job("own")] });
   // An object that is marked as adopted is never pruned.
-  expect(toRecordedObjects(objects, [other]).map(({ isAdopted }) => isAdopted)).toEqual([undefined, true, true]);
+  expect(toRecordedObjects(objects, [otherSource]).map(({ isAdopted }) => isAdopted)).toEqual([undefined, true, true]);
 });

@@ -4,7 +4,7 @@
  */
 import type { Bundle } from "../deploy/bundle.ts";
 import { keyOf } from "../deploy/manifest.ts";
-import { recordRunning, runningProject } from "../deploy/record/adopt.ts";
+import { commonProjectName, writeRecordFromLiveObjects } from "../deploy/record/adopt.ts";
 import { isCreatedBy } from "../deploy/record/managers.ts";
 import { observeObjects } from "../deploy/record/observe.ts";
 import type { DeploymentId, RecordedObject } from "../deploy/record/record.ts";
@@ -33,7 +33,7 @@ export async function withCreatedUids({ api, manager }: AttemptContext, objects:
  * Writes the deployment record from the live objects, without reading the repository. This is needed if the source is
  * paused or its newest commit is not applied. Returns the name of the running Compose project, if any.
  */
-export async function recordWithoutCommit(
+export async function adoptLegacyProject(
   attempt: AttemptContext,
   { name, definition: { namespace, project } }: StoredSource,
   applied: readonly SourceObject[],
@@ -41,13 +41,13 @@ export async function recordWithoutCommit(
 ): Promise<string | undefined> {
   // Older releases chose between Compose and manifests for each commit, so only the live objects show which type is
   // deployed.
-  const projectName = runningProject(await observeObjects(attempt.api, applied), project);
+  const projectName = commonProjectName(await observeObjects(attempt.api, applied), project);
   const id = {
     type: projectName === undefined ? "manifests" : "compose",
     name: projectName ?? name,
     namespace,
   } as const;
-  await recordRunning(attempt, id, { type: "source", name }, previous);
+  await writeRecordFromLiveObjects(attempt, id, { type: "source", name }, previous);
   return projectName;
 }
 

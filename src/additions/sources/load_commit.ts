@@ -10,7 +10,7 @@ import { type Bundle, readInThisProcess, resolveBundle } from "../deploy/bundle.
 import { fieldManagerForUser } from "../deploy/change_author.ts";
 import { withRunningGuestsPreserved } from "../deploy/compose/running_services.ts";
 import { type DeployContext, DeployError } from "../deploy/context.ts";
-import { readWithGenerated } from "../deploy/generated_values.ts";
+import { readWithGeneratedValues } from "../deploy/generated_values.ts";
 import { withGenerated } from "../deploy/read/generated.ts";
 import { limits, type ReadResult } from "../deploy/read/input.ts";
 import { withEventLoopYield } from "../deploy/route/service.ts";
@@ -31,7 +31,7 @@ export interface LoadedCommit {
   readonly notes: readonly string[];
   readonly images: Images;
   /** True if the bundle has placeholder images. It can then be previewed, but not applied. */
-  readonly lacksImages: boolean;
+  readonly hasUnbuiltImages: boolean;
   readonly isDockerfileApp: boolean;
   readonly domain: ReadResult["domain"];
 }
@@ -140,7 +140,13 @@ async function readCommit(
   const reader = withRunningGuestsPreserved(api, context.inputReader ?? readInThisProcess, namespace);
   const readWith = (values: DraftDefinition["variables"], images?: Images) =>
     files.read(reader, { ...input, variables: values, images });
-  const { read: firstRead, generated } = await readWithGenerated(api, context.random, readWith, variables, namespace);
+  const { read: firstRead, generated } = await readWithGeneratedValues(
+    api,
+    context.random,
+    readWith,
+    variables,
+    namespace,
+  );
   files.unloadUnused(firstRead);
   const convert = async (images?: Images): Promise<LoadedCommit> => {
     const read = images === undefined ? firstRead : await readWith(withGenerated(variables, generated), images);
@@ -159,7 +165,7 @@ async function readCommit(
           : { ...bundle, generated, owner, overlapsVersions: spec.autoRollback },
       notes: [...files.notes, ...otherNamespaceNotes(bundle)],
       images: images ?? {},
-      lacksImages: images === undefined && (read.builds ?? []).length > 0,
+      hasUnbuiltImages: images === undefined && (read.builds ?? []).length > 0,
       isDockerfileApp: read.isDockerfileApp === true,
       domain: read.domain,
     };

@@ -110,7 +110,7 @@ export class Poller {
       a.revision === b.revision &&
       a.pausedBy === b.pausedBy &&
       equalJson(a.definition, b.definition) &&
-      a.isSigned(signingKey) === b.isSigned(signingKey)
+      a.hasValidSignature(signingKey) === b.hasValidSignature(signingKey)
     );
   }
 
@@ -135,26 +135,27 @@ export class Poller {
     while (!signal.aborted) {
       // Each request derives a child signal, which stays in memory until its parent is aborted. So use a separate
       // parent signal for each iteration, and abort it afterwards.
-      const poll = childAbortController(signal);
-      const seenCount = sync.trigger.count;
-      const isDue = nextPollMs <= clock.monotonicMs();
-      const attempt = isDue ? sync.poll(source, poll.signal) : sync.checkHealth(source, poll.signal);
+      const iteration = childAbortController(signal);
+      const seenTriggerCount = sync.trigger.count;
+      const isPollDue = nextPollMs <= clock.monotonicMs();
+      const attempt = isPollDue ? sync.poll(source, iteration.signal) : sync.checkHealth(source, iteration.signal);
       const error = await attempt.then(() => "", describeError);
-      poll.abort();
+      iteration.abort();
       if (error !== "" && error !== lastError && !signal.aborted)
         log.warn("cannot store the status of a Git source; retrying", { source: source.name, error });
       lastError = error;
       if (error !== "") nextPollMs = clock.monotonicMs() + storeRetryDelayMs;
-      else if (isDue)
-        nextPollMs = clock.monotonicMs() + Math.min(source.definition.spec.intervalSeconds * 1000, sync.untilRetryMs);
+      else if (isPollDue)
+        nextPollMs =
+          clock.monotonicMs() + Math.min(source.definition.spec.intervalSeconds * 1000, sync.msUntilBuildRetry);
       progressChecks = sync.isProgressing ? progressChecks + 1 : 0;
       const intervalMs = sync.hasOpenTrial ? trialCheckIntervalMs : workloadCheckIntervalMs;
       const waitMs = progressChecks === 0 ? intervalMs : Math.min(progressChecks * 200, 5000);
       const untilPollMs = nextPollMs - clock.monotonicMs();
-      await sync.trigger.sleep(clock, Math.max(0, Math.min(waitMs, untilPollMs)), seenCount, signal);
+      await sync.trigger.sleep(clock, Math.max(0, Math.min(waitMs, untilPollMs)), seenTriggerCount, signal);
       // Make the next iteration a poll if a poll was triggered, or if the loop has just slept until the poll time. In
       // the second case, `nextPollMs` may still be in the future, because a timer can fire slightly early.
-      if (untilPollMs <= waitMs || sync.trigger.count !== seenCount) nextPollMs = clock.monotonicMs();
+      if (untilPollMs <= waitMs || sync.trigger.count !== seenTriggerCount) nextPollMs = clock.monotonicMs();
     }
   }
 }

@@ -5,7 +5,11 @@
 
 import { sourceSecretPrefix as prefix } from "../wherry_api/deploy/source_secret.ts";
 
-export { secretOfSource, sourceSecrets, sourceSecretType } from "../wherry_api/deploy/source_secret.ts";
+export {
+  sourceSecretListOptions as sourceSecrets,
+  sourceSecretRef as secretOfSource,
+  sourceSecretType,
+} from "../wherry_api/deploy/source_secret.ts";
 
 export const sourceOfSecret = (secretName: string): string | undefined =>
   secretName.startsWith(prefix) ? secretName.slice(prefix.length) : undefined;

@@ -36,7 +36,7 @@ import { type Approval, defaultSettings, type NewSource, type SourceChange, type
 import { SourceError } from "./source_error.ts";
 import { secretOfSource, sourceSecretType } from "./source_secrets.ts";
 import { nameFromUrl, shortCommit } from "./source_text.ts";
-import { requireBuildPermission, requireSignature, userToRecord } from "./source_user.ts";
+import { requireBuildPermission, requireSignature, resolveUserIdentity } from "./source_user.ts";
 import {
   type Definition,
   encodeValue,
@@ -54,7 +54,7 @@ const maxSources = 200;
 const conflict = (message: string) => new StatusError(409, "Conflict", message, {});
 const invalid = (message: string) => new SourceError("Invalid", message);
 
-interface CheckRequest {
+interface DraftValidationRequest {
   readonly name: string;
   readonly draft: DraftDefinition;
   /** Undefined for a new source. */
@@ -128,7 +128,7 @@ export class SourceService {
     else if (name === "" || !this.#isAllowed("create", name)) this.#authorize("create", defaultNamespace);
     parseRepositoryUrl(url);
     if (name === "") throw invalid("the URL does not end in a usable name. Give the source a name");
-    const user = await userToRecord(this.#context, this.#caller);
+    const user = await resolveUserIdentity(this.#context, this.#caller);
     const baseDefinition = { version: 1 as const, namespace, type: request.type, user, credentials: {}, variables: {} };
     const draft = withChange({ ...baseDefinition, spec: { ...defaultSettings, url } }, request);
     return { name, draft, defaultNamespace };
@@ -196,7 +196,7 @@ export class SourceService {
 
   /** Returns the caller as the source's new user. Throws if the caller may not take the source over. */
   async #userAfterUpdate({ name, definition: before }: StoredSource, takeOver: boolean | undefined): Promise<User> {
-    const user = await userToRecord(this.#context, this.#caller);
+    const user = await resolveUserIdentity(this.#context, this.#caller);
     if (user.name === before.user.name && user.uid === before.user.uid) return user;
     const hasSecrets = Object.keys({ ...before.credentials, ...before.variables }).length > 0;
     const readSecretPermission = { verb: "get", group: "", resource: "secrets", ...secretOfSource(name) };
@@ -232,8 +232,8 @@ export class SourceService {
     return this.#modify(name, "patch", ({ revision, pausedBy, definition: { user } }) => {
       // The user named in `pausedBy` may resume the source. So if the source is already paused, only its user or an
       // administrator may overwrite that name. Otherwise, a caller could gain the right to resume by pausing again.
-      const mayReplace = this.#isAdmin() || this.#caller.name === user.name;
-      return { control: { revision, pausedBy: (mayReplace ? undefined : pausedBy) ?? this.#caller.name } };
+      const mayOverwritePausedBy = this.#isAdmin() || this.#caller.name === user.name;
+      return { control: { revision, pausedBy: (mayOverwritePausedBy ? undefined : pausedBy) ?? this.#caller.name } };
     });
   }
 
@@ -265,7 +265,7 @@ export class SourceService {
    * Validates a draft definition by fetching the newest commit and previewing it as the caller. Returns the complete
    * definition.
    */
-  async #validateDraft(check: CheckRequest, signal: AbortSignal): Promise<Definition> {
+  async #validateDraft(check: DraftValidationRequest, signal: AbortSignal): Promise<Definition> {
     const { name, draft, source, defaultNamespace, revision, allow = [] } = check;
     const attempt = createAttemptContext(this.#context, draft, signal);
     try {
@@ -281,7 +281,7 @@ export class SourceService {
       const { bundle, commit } = loaded;
       const { namespace, project } = bundle;
       this.#authorize("create", namespace);
-      if (loaded.lacksImages) requireBuildPermission(this.#context, draft.user, namespace);
+      if (loaded.hasUnbuiltImages) requireBuildPermission(this.#context, draft.user, namespace);
       if (project === undefined && Object.keys(draft.variables).length + draft.spec.profiles.length > 0)
         throw invalid("variables and profiles apply only to Compose files, but the path has manifests. Remove them");
       const others = (await listStoredSources(this.#context.client)).filter((other) => other.name !== name);

@@ -9,7 +9,7 @@ import { failuresOfDeletedWorkloads } from "../deploy/releases/workloads.ts";
 import type { BuildLog } from "./builds/build_log.ts";
 import type { Commit } from "./git/git.ts";
 import { appliedObjects } from "./inventory.ts";
-import { recordWithoutCommit, withCreatedUids } from "./legacy_project.ts";
+import { adoptLegacyProject, withCreatedUids } from "./legacy_project.ts";
 import { type AttemptContext, createAttemptContext, failureOf } from "./load_commit.ts";
 import type { Failure } from "./source.ts";
 import { SourceError } from "./source_error.ts";
@@ -17,7 +17,7 @@ import { authorizeSource } from "./source_user.ts";
 import type { StoredSource } from "./stored_source.ts";
 import { adoptCommit, applyCommit, recordInterruptedApply } from "./sync/apply_commit.ts";
 import { CommitLoader } from "./sync/commit_loader.ts";
-import { checkTrial, checkWorkloads, degradedFailure, measureDrift, withTrialFailure } from "./sync/health.ts";
+import { checkTrial, checkWorkloads, failureIfDegraded, measureDrift, withTrialFailure } from "./sync/health.ts";
 import { type SyncContext, SyncState } from "./sync/sync_state.ts";
 import { PollTrigger } from "./webhooks/poll_trigger.ts";
 
@@ -47,7 +47,7 @@ export class SourceSync {
   }
 
   /** The time until a failed build is retried. Infinity if no retry is pending. */
-  get untilRetryMs(): number {
+  get msUntilBuildRetry(): number {
     const retryAtMs = Date.parse(this.#state.status.build?.retryAt ?? "");
     return retryAtMs > this.#pollStartedAtMs ? retryAtMs - this.#state.context.clock.now() : Number.POSITIVE_INFINITY;
   }
@@ -137,12 +137,7 @@ export class SourceSync {
     if (!this.#hasLegacyObjects) return;
     this.#state.update({ objects: await withCreatedUids(attempt, this.#state.status.objects) });
     const { previous = [] } = this.#state.previewOptions(source);
-    this.#state.legacyProject = await recordWithoutCommit(
-      attempt,
-      source,
-      appliedObjects(this.#state.status),
-      previous,
-    );
+    this.#state.legacyProject = await adoptLegacyProject(attempt, source, appliedObjects(this.#state.status), previous);
     this.#hasAdoptedLegacyObjects = true;
   }
 
@@ -158,13 +153,16 @@ export class SourceSync {
     } catch (cause) {
       error = failureOf(cause, this.#state.valuesToMask(source));
       // The workloads' state is now unknown. Passing no live workloads keeps only the permanent failures.
-      const failures = failuresOfDeletedWorkloads(this.#state.status.rollouts, []);
-      this.#state.update({ rollouts: failures.length === 0 ? undefined : failures, isDriftUnknown: true });
+      const permanentFailures = failuresOfDeletedWorkloads(this.#state.status.rollouts, []);
+      this.#state.update({
+        rollouts: permanentFailures.length === 0 ? undefined : permanentFailures,
+        isDriftUnknown: true,
+      });
     }
     signal.throwIfAborted();
-    error = this.#state.failure ?? error ?? degradedFailure(this.#state, source);
+    error = this.#state.failure ?? error ?? failureIfDegraded(this.#state, source);
     error = error && withTrialFailure(this.#state, error);
-    const failureAfterRollback = error?.reason === "RolledBack" ? degradedFailure(this.#state, source) : undefined;
+    const failureAfterRollback = error?.reason === "RolledBack" ? failureIfDegraded(this.#state, source) : undefined;
     if (error !== undefined && failureAfterRollback !== undefined)
       error = {
         ...error,

@@ -28,7 +28,7 @@ async function serviceAccountUid({ client }: SourceContext, user: User): Promise
  * Returns the caller's identity in the form that a source stores. For a ServiceAccount, the UID is read from the API,
  * because an impersonated request does not include it.
  */
-export async function userToRecord(context: SourceContext, caller: User): Promise<User> {
+export async function resolveUserIdentity(context: SourceContext, caller: User): Promise<User> {
   const uid = await serviceAccountUid(context, caller);
   if (uid === null) throw new SourceError("Forbidden", `the ServiceAccount ${caller.name} does not exist`);
   const { name, groups, uid: callerUid } = caller;
@@ -37,7 +37,7 @@ export async function userToRecord(context: SourceContext, caller: User): Promis
 }
 
 export function requireSignature({ signingKey }: SourceContext, source: StoredSource): void {
-  if (!source.isSigned(signingKey))
+  if (!source.hasValidSignature(signingKey))
     throw new SourceError(
       "Forbidden",
       "the source's Secret was edited, or copied from another source or cluster. Remove the source, and add it again",

@@ -55,7 +55,7 @@ export interface StoredSource extends SyncControl {
   readonly rebuildId: string;
   readBuilds(): StoredBuilds;
   /** Whether the signature is valid for this source's name and definition. Only this cluster's servers can sign. */
-  isSigned(key: Uint8Array): boolean;
+  hasValidSignature(key: Uint8Array): boolean;
 }
 
 /**
@@ -104,7 +104,7 @@ export function readStoredSource({ metadata, type, data = {} }: Observed<Secret>
     statusReports: decodeValue(StatusReports, data.statusReports),
     rebuildId: data.rebuild ?? "",
     readBuilds: () => decodeValue(StoredBuilds, data.builds) ?? { images: [] },
-    isSigned(key) {
+    hasValidSignature(key) {
       const [actual, expected] = [
         Buffer.from(data.signature ?? "", "base64"),
         signatureOf(key, name, data.definition ?? ""),
@@ -135,7 +135,7 @@ function stateOf({ pausedBy, revision, status }: StoredSource): SourceState {
  * Converts a stored source to its API form. `checkedAt` is the time of the leader's last poll, which is not stored in
  * the Secret.
  */
-export function publicSource(stored: StoredSource, checkedAt?: string): Source {
+export function toApiSource(stored: StoredSource, checkedAt?: string): Source {
   const { name, revision, pausedBy, status, definition } = stored;
   const { namespace, project, user, spec, credentials, variables } = definition;
   return {

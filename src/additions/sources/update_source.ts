@@ -15,11 +15,11 @@ const maxAttempts = 10;
 export async function updateSource(
   client: Client,
   read: () => Promise<StoredSource>,
-  plan: (current: StoredSource) => Readonly<Record<string, string | null>>,
+  computeChanges: (current: StoredSource) => Readonly<Record<string, string | null>>,
 ): Promise<StoredSource> {
   for (let attempt = 1; ; attempt++) {
     const current = await read();
-    const data = plan(current);
+    const data = computeChanges(current);
     if (Object.keys(data).length === 0) return current;
     const patch = { metadata: { resourceVersion: current.resourceVersion }, data };
     try {

@@ -147,7 +147,7 @@ class UpgradeStep {
     const defaultArchive = this.#upgrade.archive;
     const archive = defaultArchive && { ...defaultArchive, ...node.archive };
     const retry = <T>(action: () => Promise<T>) =>
-      this.#retryUntil("cannot stage the executable", this.#timeoutMs, action);
+      this.#retryWithTimeout("cannot stage the executable", this.#timeoutMs, action);
     if (archive !== undefined && archive.node !== node.name) {
       const { sha256, size } = archive;
       for (let offset = 0; offset < size; offset += chunkBytes)
@@ -181,7 +181,7 @@ class UpgradeStep {
     if (archive === undefined) return;
     for (const node of nodes.filter(({ state }) => state === "done")) {
       this.#currentNode = node;
-      await this.#retryUntil("it stopped responding after its upgrade", this.#timeoutMs, async () => {
+      await this.#retryWithTimeout("it stopped responding after its upgrade", this.#timeoutMs, async () => {
         const status = await this.#cluster.call(node, { type: "status" });
         throwIfFailed(id, status);
         if (status.version !== node.to) throw new UpgradeFailed(`it has gone back to ${status.version}; see its log`);
@@ -195,7 +195,7 @@ class UpgradeStep {
     const { nodes } = this.#upgrade;
     const versions = nodes.flatMap(({ state, from, to }) => (state === "staged" ? [from, to] : []));
     const oldest = versions.reduce((a, b) => (isOlderRelease(b, a) ? b : a));
-    await this.#retryUntil("cannot check the stored formats", this.#timeoutMs, () =>
+    await this.#retryWithTimeout("cannot check the stored formats", this.#timeoutMs, () =>
       pinFormats(this.#cluster.client, oldest),
     );
     return { ...this.#upgrade, phase: "restarting" };
@@ -209,7 +209,7 @@ class UpgradeStep {
   async #waitForMembers(next: NodeProgress): Promise<void> {
     const cluster = this.#cluster;
     const { archive, nodes } = this.#upgrade;
-    await this.#retryUntil(`node "${next.name}" was not restarted`, this.#timeoutMs, async () => {
+    await this.#retryWithTimeout(`node "${next.name}" was not restarted`, this.#timeoutMs, async () => {
       for (const node of archive ? await cluster.nodes() : nodes.filter(({ state }) => state === "done")) {
         if (node.role === "agent") continue;
         if (!cluster.isConnected(node) || !(await cluster.call(node, { type: "status" })).isReady)
@@ -239,7 +239,7 @@ class UpgradeStep {
     const soakMs = soakMsOf(node, this.#upgrade);
     const timeoutMs = 2 * this.#timeoutMs + soakMs + shutdownAllowanceMs;
     let readySinceMs: number | undefined;
-    await this.#retryUntil("it did not come back; check that host", timeoutMs, async () => {
+    await this.#retryWithTimeout("it did not come back; check that host", timeoutMs, async () => {
       const sinceMs = readySinceMs ?? cluster.clock.monotonicMs();
       readySinceMs = undefined;
       const status = await cluster.call(node, { type: "status" });
@@ -266,7 +266,7 @@ class UpgradeStep {
    * Retries `action` until it succeeds. After `timeoutMs`, throws TimedOut with a message that starts with
    * `errorPrefix`.
    */
-  async #retryUntil<T>(errorPrefix: string, timeoutMs: number, action: () => Promise<T>): Promise<T> {
+  async #retryWithTimeout<T>(errorPrefix: string, timeoutMs: number, action: () => Promise<T>): Promise<T> {
     const { clock } = this.#cluster;
     const deadlineMs = clock.monotonicMs() + timeoutMs;
     for (;;) {

@@ -1,6 +1,6 @@
 /** Records the oldest release that may open a data directory. A directory without the record has no such limit. */
 import { z } from "zod";
-import type { Requirement } from "../../client/stored_formats.ts";
+import type { VersionRequirement } from "../../client/stored_formats.ts";
 import type { Disk } from "../../env/disk.ts";
 import { isOlderRelease, releaseOf } from "../../lib/version.ts";
 
@@ -11,7 +11,7 @@ const StoredRequirement = z.object({
 });
 const requirementPath = (dataDir: string) => `${dataDir}/minimum-version.json`;
 
-async function readRequirement(disk: Disk, dataDir: string): Promise<Requirement | "damaged" | undefined> {
+async function readRequirement(disk: Disk, dataDir: string): Promise<VersionRequirement | "damaged" | undefined> {
   if (!(await disk.exists(requirementPath(dataDir)))) return undefined;
   const text = new TextDecoder().decode(await disk.readFile(requirementPath(dataDir)));
   try {
@@ -31,7 +31,11 @@ export async function whyTooOld(disk: Disk, dataDir: string, version: string): P
 }
 
 /** Records the minimum version for the data directory, unless the recorded minimum is already at least as high. */
-export async function recordMinimumVersion(disk: Disk, dataDir: string, requirement: Requirement): Promise<void> {
+export async function recordMinimumVersion(
+  disk: Disk,
+  dataDir: string,
+  requirement: VersionRequirement,
+): Promise<void> {
   if (releaseOf(requirement.release) === undefined) return;
   const current = await readRequirement(disk, dataDir);
   if (typeof current === "object" && !isOlderRelease(current.release, requirement.release)) return;

@@ -3,7 +3,7 @@
  * a node's plan, `from` is the current version, `to` is the target version, and `origin` is the version that a later
  * rollback would restore.
  */
-import { checkVersion } from "../../client/stored_formats.ts";
+import { checkVersionSupportsFormats } from "../../client/stored_formats.ts";
 import { describeError } from "../../env/log.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { UpgradeCluster, UpgradeNode } from "./cluster.ts";
@@ -41,23 +41,23 @@ export async function planUpgrade(
 ): Promise<Plan> {
   const archiveNode = { name: archiveNodeName, role: "server" } as const;
   const archiveNodeStatus = await cluster.call(archiveNode, { type: "status" });
-  const archives = new Map<string, ArchiveInfo>();
+  const archivesByArchitecture = new Map<string, ArchiveInfo>();
   for (const { sha256, size } of uploadedArchives) {
     const inspectedArchitecture =
       archiveNodeStatus.architecture && (await cluster.call(archiveNode, { type: "inspect", sha256 })).data;
     // If the archive's architecture is unknown, assume that it is the architecture of `archiveNode`. A wrong guess is
     // detected later: the executable fails to run, so the node rejects it.
     const architecture = inspectedArchitecture ?? architectureOf(archiveNodeStatus);
-    if (archives.has(architecture))
+    if (archivesByArchitecture.has(architecture))
       throw conflictError(
         `nothing was changed, because two of the archives are for ${architecture}; specify one of them`,
       );
-    archives.set(architecture, { sha256, size });
+    archivesByArchitecture.set(architecture, { sha256, size });
   }
   const describeMissingArchive = (architecture: string) =>
-    `it needs an archive for ${architecture}, but got only ${[...archives.keys()].join(" and ")}; specify wherry-VERSION-linux-${architecture}.tar.xz`;
+    `it needs an archive for ${architecture}, but got only ${[...archivesByArchitecture.keys()].join(" and ")}; specify wherry-VERSION-linux-${architecture}.tar.xz`;
   const statusResults = await collectStatuses(cluster);
-  const archive = archives.get(architectureOf(archiveNodeStatus));
+  const archive = archivesByArchitecture.get(architectureOf(archiveNodeStatus));
   // The only way to learn the new version is to run the executable. A "stage" request makes `archiveNode` unpack the
   // executable and report its version.
   const version = archive && (await cluster.call(archiveNode, { type: "stage", archive })).staged;
@@ -77,7 +77,7 @@ export async function planUpgrade(
       nodes.push({ ...node, from, to: from, state: "unchanged", architecture, origin });
       continue;
     }
-    const nodeArchive = archives.get(architecture);
+    const nodeArchive = archivesByArchitecture.get(architecture);
     const problem =
       nodeArchive === undefined ? describeMissingArchive(architecture) : version && blockerOf(status, version);
     if (problem !== undefined) problems.push(`${node.name}: ${problem}`);
@@ -86,7 +86,7 @@ export async function planUpgrade(
   }
   if (problems.length > 0 || archive === undefined || version === undefined)
     throw blockedNodesError("upgraded", problems);
-  if (nodes.some(({ state }) => state === "pending")) await checkVersion(cluster.client, version);
+  if (nodes.some(({ state }) => state === "pending")) await checkVersionSupportsFormats(cluster.client, version);
   return { version, nodes, archive: { ...archive, node: archiveNodeName } };
 }
 
@@ -124,7 +124,7 @@ export async function planRollback(cluster: UpgradeCluster, lastUpgrade: Upgrade
     if (skipped.length > 0) throw blockedNodesError("rolled back", skipped);
     throw conflictError(`there is nothing to roll back: no node runs ${version} as a result of the last upgrade`);
   }
-  for (const target of targetVersions) await checkVersion(cluster.client, target);
+  for (const target of targetVersions) await checkVersionSupportsFormats(cluster.client, target);
   return { version, nodes };
 }
 

@@ -16,7 +16,7 @@ export interface VolumeCluster {
 }
 
 /** Returns a `VolumeCluster` that sends all requests through `api`, with the permissions of that client. */
-export function connectedCluster(api: RestClient, clock: Clock): VolumeCluster {
+export function volumeClusterFromApi(api: RestClient, clock: Clock): VolumeCluster {
   const nodeRpc = createNodeRpcClient(
     ({ nodeName, operation, body, signal }) =>
       api.stream({ method: "POST", path: nodeOperationPath(nodeName, operation), body }, signal),

@@ -40,7 +40,7 @@ export class ExpressionCheck implements AdmissionPlugin {
     if (object === undefined || (old !== undefined && equalJson(old.spec, object.spec))) return;
     const { spec } = checkObject(validatingAdmissionPolicyKind, object).object;
     if (spec === undefined) return;
-    const { typeWarnings } = await import("./policies/problems.ts");
+    const { typeCheckWarnings: typeWarnings } = await import("./policies/problems.ts");
     const expressionWarnings = typeWarnings(spec, this.#kinds);
     object.status = {
       ...Object(object.status),

@@ -4,7 +4,7 @@ import type { PodSpec } from "../../kinds/core/pod/spec.ts";
 import { Pod } from "../../kinds/core/pod.ts";
 import type { LimitRangeItem } from "../../kinds/core/quota/limit_range_spec.ts";
 import { checkMessage, checkObject } from "../../kinds/machinery/check.ts";
-import { type Quantities, quantitiesOf } from "../../kinds/machinery/quantities.ts";
+import { parseQuantities, type Quantities } from "../../kinds/machinery/quantities.ts";
 import { compareQuantities, formatQuantity, type Quantity } from "../../kinds/machinery/quantity.ts";
 import { isRecord } from "../../lib/record.ts";
 import type { WatchedObjects } from "../registry/watch/watched_objects.ts";
@@ -106,22 +106,25 @@ interface RequestsAndLimits {
 }
 
 function problemsOf(item: LimitRangeItem, request: AdmissionRequest): string[] {
-  if (isPvcWrite(request)) return item.type === "PersistentVolumeClaim" ? claimProblems(item, request) : [];
+  if (isPvcWrite(request)) return item.type === "PersistentVolumeClaim" ? pvcProblems(item, request) : [];
   const { spec } = checkMessage(Pod, request.object).object;
   if (spec === undefined) return [];
   if (item.type === "Pod")
     return amountProblems(item, { requests: podResources(spec, "requests"), limits: podResources(spec, "limits") });
   if (item.type !== "Container") return [];
   return [...spec.containers, ...(spec.initContainers ?? [])].flatMap(({ resources }) =>
-    amountProblems(item, { requests: quantitiesOf(resources?.requests), limits: quantitiesOf(resources?.limits) }),
+    amountProblems(item, {
+      requests: parseQuantities(resources?.requests),
+      limits: parseQuantities(resources?.limits),
+    }),
   );
 }
 
-function claimProblems(item: LimitRangeItem, { object }: AdmissionRequest): string[] {
+function pvcProblems(item: LimitRangeItem, { object }: AdmissionRequest): string[] {
   const resources = isRecord(object?.spec) ? object.spec.resources : undefined;
   const requests = isRecord(resources) && isRecord(resources.requests) ? resources.requests : {};
   const storage = typeof requests.storage === "string" ? { storage: requests.storage } : undefined;
-  const amounts = { requests: quantitiesOf(storage), limits: new Map<string, Quantity>() };
+  const amounts = { requests: parseQuantities(storage), limits: new Map<string, Quantity>() };
   return [...minProblems(item, amounts), ...maxProblems(item, amounts, "requests", ["requests"])];
 }
 
@@ -138,10 +141,10 @@ function amountProblems(item: LimitRangeItem, amounts: RequestsAndLimits): strin
  * Kubernetes.
  */
 function minProblems({ type, min }: LimitRangeItem, amounts: RequestsAndLimits): string[] {
-  return [...quantitiesOf(min)].flatMap(([name, bound]) => {
-    const text = `minimum ${name} usage per ${type} is ${formatQuantity(bound)}`;
+  return [...parseQuantities(min)].flatMap(([name, minimum]) => {
+    const text = `minimum ${name} usage per ${type} is ${formatQuantity(minimum)}`;
     if (!amounts.requests.has(name)) return [`${text}.  No request is specified`];
-    return describeViolations(name, bound, amounts, ["requests", "limits"], -1)
+    return describeViolations(name, minimum, amounts, ["requests", "limits"], -1)
       .map((violation) => `${text}, but ${violation}`)
       .slice(0, 1);
   });
@@ -153,7 +156,7 @@ function maxProblems(
   requiredField: keyof RequestsAndLimits,
   checkedFields: readonly (keyof RequestsAndLimits)[],
 ): string[] {
-  return [...quantitiesOf(max)].flatMap(([name, bound]) => {
+  return [...parseQuantities(max)].flatMap(([name, bound]) => {
     const text = `maximum ${name} usage per ${type} is ${formatQuantity(bound)}`;
     if (!amounts[requiredField].has(name)) return [`${text}.  No ${requiredField.slice(0, -1)} is specified`];
     return describeViolations(name, bound, amounts, checkedFields, 1)
@@ -184,7 +187,7 @@ function ratioProblems(
   { type, maxLimitRequestRatio }: LimitRangeItem,
   { requests, limits }: RequestsAndLimits,
 ): string[] {
-  return [...quantitiesOf(maxLimitRequestRatio)].flatMap(([name, bound]) => {
+  return [...parseQuantities(maxLimitRequestRatio)].flatMap(([name, bound]) => {
     const text = `${name} max limit to request ratio per ${type} is ${formatQuantity(bound)}`;
     const [request, limit] = [requests.get(name), limits.get(name)];
     if (!request?.nanos) return [`${text}, but no request is specified or request is 0`];

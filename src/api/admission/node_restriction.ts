@@ -83,7 +83,7 @@ export class NodeRestriction implements AdmissionPlugin {
       return isOwnPod ? undefined : `node ${quotedNode} can only delete pods with spec.nodeName set to itself`;
     if (operation !== "CREATE")
       return `unexpected operation "${operation}", node ${quotedNode} can only create and delete mirror pods`;
-    return newPodProblem(quotedNode, node, object as DeepReadonly<Pod>);
+    return podCreationProblem(quotedNode, node, object as DeepReadonly<Pod>);
   }
 
   /**
@@ -103,7 +103,7 @@ export class NodeRestriction implements AdmissionPlugin {
     const audiences: readonly unknown[] = Array.isArray(spec.audiences) ? spec.audiences : [];
     const [audience] = audiences;
     if (audiences.length > 1) return "node may only request 0 or 1 audiences";
-    if (typeof audience !== "string" || this.#nodeIndex.needsToken(namespace, boundRef.name, audience))
+    if (typeof audience !== "string" || this.#nodeIndex.podUsesTokenAudience(namespace, boundRef.name, audience))
       return undefined;
     const verb = "request-serviceaccounts-token-audience";
     return this.#authorizer.decide({ identity, verb, group: "", resource: audience, namespace, name }).allowed
@@ -116,7 +116,7 @@ export class NodeRestriction implements AdmissionPlugin {
  * Checks a pod that a node creates. It must be a mirror pod. It must not reference objects such as Secrets, because the
  * reference would give the node read access to them.
  */
-function newPodProblem(quotedNode: string, node: string, pod: DeepReadonly<Pod>): string | undefined {
+function podCreationProblem(quotedNode: string, node: string, pod: DeepReadonly<Pod>): string | undefined {
   const { metadata, spec } = pod;
   if (!isMirrorPod(pod))
     return `pod does not have "kubernetes.io/config.mirror" annotation, node ${quotedNode} can only create mirror pods`;

@@ -334,7 +334,7 @@ describe("expressions are checked when they are stored:", () => {
 });
 
 describe("a mutating policy", () => {
-  const applyMutation = (expression: string) => ({
+  const applyConfigurationMutation = (expression: string) => ({
     patchType: "ApplyConfiguration",
     applyConfiguration: { expression },
   });
@@ -355,24 +355,28 @@ describe("a mutating policy", () => {
   }
   const pod = { metadata: { name: "web" }, spec: { containers: [{ name: "a", image: "a" }] } };
 
-  test("merges an apply configuration, matching list items by key, and then fills in defaults", async () => {
+  test("merges an apply configuration by list key and fills in defaults, but may not change an atomic list", async () => {
     await createMutatingPolicy([
-      applyMutation(`Object{
+      applyConfigurationMutation(`Object{
         metadata: Object.metadata{labels: {'team': 'sea'}},
         spec: Object.spec{initContainers: [Object.spec.initContainers{name: 'init', image: 'init'}]}
       }`),
-      applyMutation("Object{spec: Object.spec{containers: [Object.spec.containers{name: 'a', command: ['run']}]}}"),
+      applyConfigurationMutation(
+        "Object{spec: Object.spec{containers: [Object.spec.containers{name: 'a', command: ['run']}]}}",
+      ),
     ]);
     const rejection = await cluster.create("pods", pod).catch((error) => error);
     expect(rejection.message).toContain("may not mutate atomic arrays, maps or structs: .spec.containers[0].command");
     await cluster.delete("mutatingadmissionpolicies", "test");
     await createMutatingPolicy(
       [
-        applyMutation(`Object{
+        applyConfigurationMutation(`Object{
         metadata: Object.metadata{labels: {'team': 'sea'}},
         spec: Object.spec{initContainers: [Object.spec.initContainers{name: 'init', image: 'init'}]}
       }`),
-        applyMutation("Object{spec: Object.spec{containers: [Object.spec.containers{name: 'a', workingDir: '/srv'}]}}"),
+        applyConfigurationMutation(
+          "Object{spec: Object.spec{containers: [Object.spec.containers{name: 'a', workingDir: '/srv'}]}}",
+        ),
       ],
       {},
       "right",
@@ -411,7 +415,7 @@ describe("a mutating policy", () => {
   });
 
   test("denies on an error, unless its failurePolicy is Ignore", async () => {
-    const mistypedMutation = applyMutation("Object{data: Object.spec{x: '1'}}");
+    const mistypedMutation = applyConfigurationMutation("Object{data: Object.spec{x: '1'}}");
     await createMutatingPolicy([mistypedMutation]);
     const error = await rejectionOf(createConfigMap("a"));
     expect([error.code, error.message]).toEqual([
@@ -424,7 +428,7 @@ describe("a mutating policy", () => {
   });
 
   test("must evaluate to the type that its patchType requires", async () => {
-    expect((await rejectionOf(createMutatingPolicy([applyMutation("{'a': 1}")]))).message).toContain(
+    expect((await rejectionOf(createMutatingPolicy([applyConfigurationMutation("{'a': 1}")]))).message).toContain(
       "must evaluate to Object but got map(string, int)",
     );
     expect((await rejectionOf(createMutatingPolicy([jsonPatchMutation("Object{}")]))).message).toContain(

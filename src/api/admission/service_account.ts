@@ -64,14 +64,14 @@ export class ServiceAccountAdmission implements AdmissionPlugin {
       (volume) => typeof volume.name === "string" && volume.name.startsWith(volumePrefix),
     );
     const name = existingVolume?.name ?? volumePrefix + nameSuffix(this.#random);
-    let isMounted = false;
+    let hasAddedMount = false;
     for (const container of [...recordsIn(spec.initContainers), ...recordsIn(spec.containers)]) {
       const mounts = recordsIn(container.volumeMounts);
       if (mounts.some((mount) => mount.mountPath === mountPath)) continue;
       container.volumeMounts = [...mounts, { name, readOnly: true, mountPath }];
-      isMounted = true;
+      hasAddedMount = true;
     }
-    if (isMounted && existingVolume === undefined) spec.volumes = [...volumes, tokenVolume(name)];
+    if (hasAddedMount && existingVolume === undefined) spec.volumes = [...volumes, tokenVolume(name)];
   }
 }
 

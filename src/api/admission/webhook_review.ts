@@ -1,6 +1,6 @@
 import { z } from "zod";
 import type { AnyKind } from "../../kinds/kind.ts";
-import { readStatus } from "../../kinds/meta/read_status.ts";
+import { parseStatusError } from "../../kinds/meta/read_status.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { stringifyJson } from "../../lib/json/text.ts";
 import type { AdmissionRequest } from "./admission.ts";
@@ -121,7 +121,7 @@ export function parseWebhookResponse(
 /** The error that the client gets if a webhook denies the request. */
 export function webhookDeniedError(webhook: string, status: WebhookResponse["status"]): StatusError {
   const prefix = `admission webhook ${JSON.stringify(webhook)} denied the request`;
-  const { message, reason, code, details } = readStatus(400, stringifyJson({ ...status, status: "Failure" }));
+  const { message, reason, code, details } = parseStatusError(400, stringifyJson({ ...status, status: "Failure" }));
   const text = message || reason;
   return new StatusError(
     Math.max(code, 400),

@@ -12,7 +12,7 @@ import type { KeyPair } from "../../env/pki.ts";
 import type { Random } from "../../env/random.ts";
 import type { APIService } from "../../kinds/apiregistration/api_service.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { readStatus } from "../../kinds/meta/read_status.ts";
+import { parseStatusError } from "../../kinds/meta/read_status.ts";
 import { isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
 import type { ApiCore, Identity } from "../core.ts";
 import { recordAt, stringAt } from "../http/codec/json_value.ts";
@@ -75,7 +75,7 @@ export async function fetchExtensionJson(
   return fetchFromExtension(options, apiService, path, async ({ status, body }) => {
     const text = await readBodyText(body, maxResponseBytes);
     if (status === 200) return JSON.parse(text);
-    throw readStatus(status, text);
+    throw parseStatusError(status, text);
   });
 }
 
@@ -93,7 +93,7 @@ export async function checkExtensionServer(
     message,
   });
   try {
-    await endpointOf(options, apiService);
+    await pickEndpoint(options, apiService);
   } catch (error) {
     if (!(error instanceof StatusError)) throw error;
     if (error.code === 404) return unavailableCondition("ServiceNotFound", `${serviceDescription} is not present`);
@@ -154,7 +154,7 @@ async function resolveOriginAndTls(
   apiService: Observed<APIService>,
 ): Promise<{ readonly origin: string; readonly tls: NonNullable<RelayedRequest["tls"]> }> {
   const { service, caBundle = "", insecureSkipTLSVerify = false } = apiService.spec;
-  const { address, port } = await endpointOf(options, apiService);
+  const { address, port } = await pickEndpoint(options, apiService);
   const { certificatePem, privateKeyPem } = await options.credentials();
   const tls = {
     certificatePem,
@@ -166,7 +166,7 @@ async function resolveOriginAndTls(
   return { origin: `https://${address.includes(":") ? `[${address}]` : address}:${port}`, tls };
 }
 
-async function endpointOf({ core, random }: ExtensionOptions, { spec: { service } }: Observed<APIService>) {
+async function pickEndpoint({ core, random }: ExtensionOptions, { spec: { service } }: Observed<APIService>) {
   const { namespace = "", name = "", port = 443 } = service ?? {};
   const reader = new ObjectReader(core, namespace);
   const spec = recordAt(await reader.get("", "services", name), "spec");

@@ -4,7 +4,7 @@ import { reviewProcedures } from "../reviews.ts";
 import { BearerTokens, type StaticToken, type TokenVerifier } from "./bearer_tokens.ts";
 import { BootstrapTokens } from "./bootstrap_tokens.ts";
 import { ObjectReader } from "./object_reader.ts";
-import { ServerTokens } from "./server_tokens.ts";
+import { LegacyServerTokenVerifier } from "./server_tokens.ts";
 import { ServiceAccountTokens } from "./service_account_tokens.ts";
 import { SigningKeys, type SigningKeysOptions } from "./signing_keys.ts";
 import { createTokenRequestHandler } from "./token_request.ts";
@@ -22,7 +22,7 @@ export interface AuthenticationOptions {
    * to each other with tokens. A server's token is accepted only while this function returns true for that server. If
    * the option is absent, these tokens are rejected.
    */
-  readonly runsOlderRelease?: (name: string) => Promise<boolean>;
+  readonly runsEarlierRelease?: (name: string) => Promise<boolean>;
 }
 
 /** The components of token authentication. */
@@ -40,14 +40,14 @@ export interface Authentication {
 }
 
 export function createAuthentication(
-  { issuer, staticTokens, verifiers = [], runsOlderRelease = async () => false }: AuthenticationOptions,
+  { issuer, staticTokens, verifiers = [], runsEarlierRelease = async () => false }: AuthenticationOptions,
   { storage, ...options }: SigningKeysOptions & { readonly storage: ObjectStorage },
 ): Authentication {
   const { clock, random } = options;
   const objectReader = new ObjectReader(storage);
   const keys = new SigningKeys(options);
   const serviceAccountTokens = new ServiceAccountTokens({ keys, objects: objectReader, issuer, clock, random });
-  const serverTokens = new ServerTokens(keys, clock, runsOlderRelease);
+  const serverTokens = new LegacyServerTokenVerifier(keys, clock, runsEarlierRelease);
   const audiences = [issuer];
   const tokens = new BearerTokens({
     staticTokens,

@@ -22,7 +22,7 @@ export class ObjectReader {
   async get(plural: string, namespace: string | undefined, name: string): Promise<StoredObject | undefined> {
     const key = objectKey({ group: "", plural }, namespace, name);
     try {
-      return ((await this.#storage.get(key, true)) ?? (await this.#storage.get(key)))?.object;
+      return ((await this.#storage.get(key, /* serializable */ true)) ?? (await this.#storage.get(key)))?.object;
     } catch (error) {
       if (!(error instanceof StoreError) || error.code !== "Unavailable") throw error;
       throw storeUnavailable(error);

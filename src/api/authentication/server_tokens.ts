@@ -11,15 +11,15 @@ const leewayMs = 60_000;
  * wherry:servers. It is accepted only while the server named in its `sub` claim still runs an older release, so none is
  * valid once all servers are upgraded.
  */
-export class ServerTokens implements TokenVerifier {
+export class LegacyServerTokenVerifier implements TokenVerifier {
   readonly #keys: SigningKeys;
   readonly #clock: Clock;
-  readonly #runsOlderRelease: (name: string) => Promise<boolean>;
+  readonly #runsEarlierRelease: (name: string) => Promise<boolean>;
 
-  constructor(keys: SigningKeys, clock: Clock, runsOlderRelease: (name: string) => Promise<boolean>) {
+  constructor(keys: SigningKeys, clock: Clock, runsEarlierRelease: (name: string) => Promise<boolean>) {
     this.#keys = keys;
     this.#clock = clock;
-    this.#runsOlderRelease = runsOlderRelease;
+    this.#runsEarlierRelease = runsEarlierRelease;
   }
 
   async verify(token: string): Promise<VerifiedToken | undefined> {
@@ -33,7 +33,7 @@ export class ServerTokens implements TokenVerifier {
       throw new InvalidToken("the token was not issued by a server of this cluster");
     const problem = validityPeriodError(jwt, this.#clock.now(), leewayMs);
     if (problem !== undefined) throw new InvalidToken(problem);
-    if (!(await this.#runsOlderRelease(sub)))
+    if (!(await this.#runsEarlierRelease(sub)))
       throw new InvalidToken(`"${sub}" is not a server of a release that uses such tokens`);
     return { identity: { name: `system:wherry:server:${sub}`, groups: ["system:wherry:servers"] } };
   }

@@ -10,7 +10,7 @@ import type { SigningKeys } from "./signing_keys.ts";
 
 /** Kubernetes' issuer name for legacy tokens, which are stored in Secrets and do not expire. */
 const legacyIssuer = "kubernetes/serviceaccount";
-const leewayMs = 10_000;
+const clockSkewLeewayMs = 10_000;
 /** How long tokens stay valid after the deletion timestamp of their pod or ServiceAccount, to allow for shutdown. */
 const deletionLeewayMs = 60_000;
 
@@ -133,7 +133,7 @@ export class ServiceAccountTokens implements TokenVerifier {
     const key = typeof kid === "string" ? keys.find(kid) : undefined;
     if (key === undefined || !isSignedBy(jwt, key.publicKey))
       throw new InvalidToken("the token was not signed by this cluster");
-    const problem = validityPeriodError(jwt, clock.now(), leewayMs);
+    const problem = validityPeriodError(jwt, clock.now(), clockSkewLeewayMs);
     if (problem !== undefined) throw new InvalidToken(problem);
     if (jwt.claims.iss === legacyIssuer) return this.#verifyLegacy(jwt, token);
     const tokenAudiences = audiencesOf(jwt);

@@ -96,7 +96,7 @@ const nameAndUidOf = ({ metadata: { name, uid } }: StoredObject) => ({ name, uid
 async function resolveBoundObjects(
   objects: ObjectReader,
   namespace: string,
-  account: string,
+  serviceAccountName: string,
   reference: NonNullable<TokenRequest["spec"]["boundObjectRef"]>,
 ): Promise<Pick<TokenSpec, "pod" | "secret" | "node">> {
   const { apiVersion = "", kind: boundKind = "", name = "", uid = "" } = reference;
@@ -119,9 +119,9 @@ async function resolveBoundObjects(
   const pod = await find("pods", namespace);
   const spec = typeof pod.spec === "object" && pod.spec !== null ? pod.spec : {};
   const podServiceAccount = "serviceAccountName" in spec ? spec.serviceAccountName : undefined;
-  if (podServiceAccount !== account)
+  if (podServiceAccount !== serviceAccountName)
     throw badRequest(
-      `cannot bind token for serviceaccount "${account}" to pod running with different serviceaccount name.`,
+      `cannot bind token for serviceaccount "${serviceAccountName}" to pod running with different serviceaccount name.`,
     );
   const nodeName = "nodeName" in spec && typeof spec.nodeName === "string" ? spec.nodeName : "";
   const node = nodeName === "" ? undefined : await objects.get("nodes", undefined, nodeName);

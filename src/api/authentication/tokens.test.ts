@@ -12,7 +12,7 @@ const hourMs = 3_600_000;
 const authentication = {
   issuer: "https://kubernetes.default.svc.cluster.local",
   staticTokens: () => [],
-  runsOlderRelease: async (name: string) => name === "boat",
+  runsEarlierRelease: async (name: string) => name === "boat",
 };
 
 async function startCluster(): Promise<TestCluster> {
@@ -193,7 +193,7 @@ test("a bootstrap token authenticates as a bootstrapper only if it is enabled fo
   expect(await tokens.identityOf("abcdef.0123456789abcdef")).toBeUndefined();
 });
 
-test("a server-to-server token is valid only until it expires or the server that issued it is upgraded", async () => {
+test("a server-to-server token is rejected if it has expired, or if its server no longer runs an older release", async () => {
   const cluster = await startCluster();
   const { tokens, keys } = cluster.core.authentication;
   const token = await serverToken(cluster, "boat");

@@ -98,7 +98,7 @@ function keyDefaults(item: Message, keys: readonly string[]): Fields {
   return defaults;
 }
 
-type Items = Extract<Shape, { type: "keyedList" }>;
+type KeyedListShape = Extract<Shape, { type: "keyedList" }>;
 
 /** Thrown if a list item has no valid key. The message matches Kubernetes'. */
 export class KeyError extends Error {
@@ -109,7 +109,7 @@ export class KeyError extends Error {
  * Returns a list item's "step" (its path element in FieldsV1), such as `k:{"name":"web"}`. Throws KeyError if the item
  * has no valid key.
  */
-export function itemStep(shape: Items, item: unknown): string {
+export function itemStep(shape: KeyedListShape, item: unknown): string {
   if (!isRecord(item)) throw new KeyError("associative list with keys may not have non-map elements");
   const keys: Fields = {};
   for (const key of shape.keys) {
@@ -137,7 +137,9 @@ export function fieldStep(name: string): string {
  */
 export function resolveShape(shape: Shape, ...values: readonly unknown[]): Shape {
   if (shape.type !== "unknown") return shape;
-  return values.every((value) => value === undefined || value === null || isRecord(value)) ? unknownMap : atomicShape;
+  return values.every((value) => value === undefined || value === null || isRecord(value))
+    ? schemalessMapShape
+    : atomicShape;
 }
 
-const unknownMap: Shape = { type: "map", value: () => unknownShape };
+const schemalessMapShape: Shape = { type: "map", value: () => unknownShape };

@@ -25,13 +25,13 @@ function createFlowControl(options = {}) {
 
 /** A client that keeps `concurrency` requests of 100 ms each in flight. Records how long each request waited. */
 function startClient(clock: VirtualClock, flowControl: FlowControl, name: string, concurrency: number) {
-  const waits: number[] = [];
+  const waitTimesMs: number[] = [];
   const counts = { served: 0, rejected: 0 };
   const requestLoop = async (): Promise<void> => {
-    const from = clock.monotonicMs();
+    const requestedAtMs = clock.monotonicMs();
     try {
       const { release } = await flowControl.admit(request(name), { isStream: false });
-      waits.push(clock.monotonicMs() - from);
+      waitTimesMs.push(clock.monotonicMs() - requestedAtMs);
       await new Promise<void>((resolve) => clock.schedule(100, resolve));
       counts.served++;
       release();
@@ -42,7 +42,7 @@ function startClient(clock: VirtualClock, flowControl: FlowControl, name: string
     return requestLoop();
   };
   for (let at = 0; at < concurrency; at++) void requestLoop();
-  return { waits, counts };
+  return { waits: waitTimesMs, counts };
 }
 
 test("a client with many requests does not starve a client with few", async () => {
@@ -110,9 +110,9 @@ test("a custom FlowSchema assigns a client's requests to another priority level"
     seats: 1,
   });
   expect(await flowControl.admit(request("reporter"), { isStream: false })).toMatchObject({
-    flowSchema: "uid-reports",
-    priorityLevel: "uid-narrow",
+    flowSchemaUid: "uid-reports",
+    priorityLevelUid: "uid-narrow",
   });
   expect(() => flowControl.admit(request("reporter"), { isStream: false })).toThrow(/too many requests/);
-  expect(await flowControl.admit(request("ann"), { isStream: false })).toMatchObject({ flowSchema: "" });
+  expect(await flowControl.admit(request("ann"), { isStream: false })).toMatchObject({ flowSchemaUid: "" });
 });

@@ -26,8 +26,8 @@ export interface FlowControlOptions {
 /** An admitted request. */
 export interface AdmissionTicket {
   /** The UIDs of the FlowSchema and its priority level, for the response headers. */
-  readonly flowSchema: string;
-  readonly priorityLevel: string;
+  readonly flowSchemaUid: string;
+  readonly priorityLevelUid: string;
   /** Call this when the request has finished. */
   release(): void;
 }
@@ -82,9 +82,9 @@ export class FlowControl {
     this.#schemas ??= this.#loadSchemas();
     const schema = this.#schemas.find(({ object }) => matchesFlowSchema(object, attributes));
     // This happens only if the catch-all FlowSchema was changed.
-    if (schema === undefined) return { flowSchema: "", priorityLevel: "", release: () => undefined };
+    if (schema === undefined) return { flowSchemaUid: "", priorityLevelUid: "", release: () => undefined };
     const { object, level } = schema;
-    const uids = { flowSchema: object.metadata?.uid ?? "", priorityLevel: level.uid };
+    const uids = { flowSchemaUid: object.metadata?.uid ?? "", priorityLevelUid: level.uid };
     const { queue } = level;
     if (queue === undefined) return { ...uids, release: () => undefined };
     const flow = `${object.metadata?.name}/${distinguisher(object, attributes)}`;

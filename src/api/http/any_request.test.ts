@@ -94,10 +94,10 @@ const oddValues = fc.constantFrom<unknown>(
  */
 function withEdits(
   object: unknown,
-  edits: readonly { readonly at: number; readonly how: number; readonly value: unknown }[],
+  edits: readonly { readonly fieldIndex: number; readonly editType: number; readonly value: unknown }[],
 ) {
   const copy: unknown = structuredClone(object);
-  for (const { at, how, value } of edits) {
+  for (const { fieldIndex, editType, value } of edits) {
     const locations: { readonly parent: Fields | unknown[]; readonly key: string }[] = [];
     const walk = (parent: unknown) => {
       if (typeof parent !== "object" || parent === null) return;
@@ -108,23 +108,23 @@ function withEdits(
       }
     };
     walk(copy);
-    const location = locations[at % Math.max(locations.length, 1)];
+    const location = locations[fieldIndex % Math.max(locations.length, 1)];
     if (location === undefined) continue;
     const fields = location.parent as Fields;
-    if (how === 0) delete fields[location.key];
-    else if (how === 1) fields[location.key] = [fields[location.key], fields[location.key]];
-    else if (how === 2) fields[`${location.key}x`] = fields[location.key];
+    if (editType === 0) delete fields[location.key];
+    else if (editType === 1) fields[location.key] = [fields[location.key], fields[location.key]];
+    else if (editType === 2) fields[`${location.key}x`] = fields[location.key];
     else fields[location.key] = structuredClone(value);
   }
   return copy;
 }
 
-const edits = fc.array(fc.record({ at: fc.nat(), how: fc.nat(8), value: oddValues }), { maxLength: 3 });
+const edits = fc.array(fc.record({ fieldIndex: fc.nat(), editType: fc.nat(8), value: oddValues }), { maxLength: 3 });
 /**
  * Generates the valid value most of the time, because a request that fails an early check never reaches the later
  * checks.
  */
-const mostly = <T>(valid: T, other: fc.Arbitrary<T>) =>
+const mostlyValid = <T>(valid: T, other: fc.Arbitrary<T>) =>
   fc.oneof({ weight: 6, arbitrary: fc.constant(valid) }, { weight: 1, arbitrary: other });
 const segments = fc.constantFrom(
   ..."namespaces default watch status scale log exec proxy eviction binding token approval finalize ephemeralcontainers pods nodes x .. %2F %00 %zz a:b:c v1 apps".split(
@@ -182,16 +182,16 @@ const request = fc.constantFrom("GET", "POST", "PUT", "PUT", "PATCH", "PATCH", "
   fc.record({
     method: fc.constant(method),
     example: fc.constantFrom(...examples),
-    includesName: mostly(method !== "POST", fc.boolean()),
-    extraSegments: mostly<string[]>([], fc.array(segments, { maxLength: 2 })),
-    query: mostly<[string, string][]>([], query),
+    includesName: mostlyValid(method !== "POST", fc.boolean()),
+    extraSegments: mostlyValid<string[]>([], fc.array(segments, { maxLength: 2 })),
+    query: mostlyValid<[string, string][]>([], query),
     type: fc
       .constantFrom(...(bodyTypes[method] ?? ["json"]).map((type) => `application/${type}`))
-      .chain((type) => mostly(type, contentTypes)),
-    accept: mostly(json, accept),
+      .chain((type) => mostlyValid(type, contentTypes)),
+    accept: mostlyValid(json, accept),
     edits,
     newName: fc.constantFrom("a", "b", "c", "d"),
-    truncatedPrefixLength: mostly(0, fc.nat(9)),
+    leadingCharsToDrop: mostlyValid(0, fc.nat(9)),
   }),
 );
 
@@ -206,7 +206,7 @@ test("no request causes an internal error", async () => {
   await fc.assert(
     fc.asyncProperty(
       request,
-      async ({ example, includesName, extraSegments, method, type, newName, truncatedPrefixLength, ...rest }) => {
+      async ({ example, includesName, extraSegments, method, type, newName, leadingCharsToDrop, ...rest }) => {
         const path = [example.path, ...(includesName ? [example.name] : []), ...extraSegments].join("/");
         const search = new URLSearchParams(rest.query.map(([name, value]) => [name, value]));
         // Delete only as a dry run, so that the objects still exist for later requests.
@@ -218,7 +218,7 @@ test("no request causes an internal error", async () => {
           type.includes("json-patch") ? jsonPatchOf(object, rest.edits[0]?.value ?? {}) : object,
         );
         const headers = { "content-type": type, accept: rest.accept };
-        const options = { method, headers, body: method === "DELETE" ? "{}" : body.slice(truncatedPrefixLength) };
+        const options = { method, headers, body: method === "DELETE" ? "{}" : body.slice(leadingCharsToDrop) };
         const response = await server.fetch(`${path}?${search}`, method === "GET" ? { headers } : options);
         statuses.add(response.status);
         if (response.status < 500) return void (await response.body?.cancel());

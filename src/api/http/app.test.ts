@@ -60,7 +60,7 @@ describe("verbs", () => {
     });
   });
 
-  test("a patch passes its type, query and user agent to the core", async () => {
+  test("a patch request's patch type, query and user agent reach the API core", async () => {
     const server = testServer();
     await server.fetch(`${podsPath}/a?dryRun=All&fieldManager=me`, {
       method: "PATCH",
@@ -223,7 +223,7 @@ describe("responses", () => {
     expect(await response.text()).not.toContain("secret");
   });
 
-  test("the core's code and warnings are passed on", async () => {
+  test("the response has the status code and the warnings that the API core returned", async () => {
     const server = testServer();
     server.core.respond = () => ({ code: 201, object: pod("a"), warnings: ['unknown field "x"', "second\nline"] });
     const response = await server.fetch(podsPath, { method: "POST", body: "{}", headers: jsonHeaders });
@@ -233,7 +233,7 @@ describe("responses", () => {
 
   test("every JSON response is one line, or indented with pretty=true", async () => {
     const list = { kind: "PodList", apiVersion: "v1", metadata: { resourceVersion: "9" }, items: [pod("a")] };
-    for (const server of [testServer(), testServer({ jsonBytes: createCachingJsonSerializer() })]) {
+    for (const server of [testServer(), testServer({ serializeJson: createCachingJsonSerializer() })]) {
       server.core.respond = ({ verb, name }) => {
         if (name === "none") throw new StatusError(404, "NotFound", "gone");
         return { code: 200, object: verb === "list" ? list : pod("a"), warnings: [] };

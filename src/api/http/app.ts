@@ -125,7 +125,7 @@ export function createHttpHandler(httpOptions: HttpOptions): ApiHandler {
   );
   get("/.well-known/openid-configuration", (context) => openidConfigResponse(options, context.env.url.host));
   get("/openid/v1/jwks", () => jwksResponse(options));
-  const accept = (context: Context<HonoEnv>) => context.req.header("accept") ?? null;
+  const acceptHeaderOf = (context: Context<HonoEnv>) => context.req.header("accept") ?? null;
   /**
    * Finishes a discovery response. Aggregated discovery gets an ETag, because clients request it before almost every
    * command.
@@ -137,11 +137,11 @@ export function createHttpHandler(httpOptions: HttpOptions): ApiHandler {
         : prettyPrint(context, resolved),
     );
   getWithFreshKinds("/api", (context) =>
-    discoveryResponse(context, discovery.core(accept(context), context.env.url.host)),
+    discoveryResponse(context, discovery.core(acceptHeaderOf(context), context.env.url.host)),
   );
   const { aggregator } = options;
   getWithFreshKinds("/apis", (context) => {
-    const local = discovery.groups(accept(context));
+    const local = discovery.groups(acceptHeaderOf(context));
     return discoveryResponse(context, aggregator?.withGroups(local) ?? local);
   });
   getWithFreshKinds("/apis/:group", (context) => {
@@ -171,7 +171,7 @@ export function createHttpHandler(httpOptions: HttpOptions): ApiHandler {
     const { env, req } = context;
     let resource = resolveResourceRequest(options, req.raw, env, identity);
     if (!resource) {
-      authorizeUnknown(options, req.raw, env, identity);
+      authorizeUnknownResource(options, req.raw, env, identity);
       await refreshKinds(options);
       resource = resolveResourceRequest(options, req.raw, env, identity);
     }
@@ -197,7 +197,7 @@ export function createHttpHandler(httpOptions: HttpOptions): ApiHandler {
         if ("rejection" in effective) throw effective.rejection;
         const resource = resolveResourceRequest(options, request, ctx, identity);
         if (!resource) {
-          authorizeUnknown(options, request, ctx, identity);
+          authorizeUnknownResource(options, request, ctx, identity);
           return forwardToAggregator(options, request, ctx, identity);
         }
         ctx.servedPath = resource.path;
@@ -273,7 +273,12 @@ function resolveResourceRequest(
 }
 
 /** Authorizes a request for an unknown resource, so that only authorized clients learn that it does not exist. */
-function authorizeUnknown(options: HttpOptions, { method }: Request, ctx: RequestContext, identity: Identity): void {
+function authorizeUnknownResource(
+  options: HttpOptions,
+  { method }: Request,
+  ctx: RequestContext,
+  identity: Identity,
+): void {
   authorize(options.authorizer, requestAttributes(method, ctx, identity));
 }
 

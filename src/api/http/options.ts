@@ -88,7 +88,7 @@ export interface HttpOptions {
   /** More lines for /metrics, in Prometheus' text format. */
   readonly metrics?: () => string | Promise<string>;
   /** A serializer that caches the JSON of shared objects. By default, each response is serialized separately. */
-  readonly jsonBytes?: JsonSerializer;
+  readonly serializeJson?: JsonSerializer;
 }
 
 /** The options, and the state that all requests share. */

@@ -9,15 +9,15 @@ export interface RequestContext {
   /** The ID in the Audit-ID response header, the audit log and the server log. */
   readonly id: string;
   /** When the request was received, in monotonic milliseconds. */
-  readonly receivedMs: number;
+  readonly receivedAtMs: number;
   /** The user that an in-process request runs as. Such a request has no credentials and skips authentication. */
   inProcessIdentity?: Identity;
   /** When authentication finished. */
-  authenticatedMs?: number;
+  authenticatedAtMs?: number;
   /** When flow control admitted the request. Absent if the request was exempt. */
-  admittedMs?: number;
+  admittedAtMs?: number;
   /** The UIDs of the FlowSchema and the priority level that admitted the request. */
-  flowControlUids?: { readonly flowSchema: string; readonly priorityLevel: string };
+  flowControlUids?: { readonly flowSchemaUid: string; readonly priorityLevelUid: string };
   /** The effective user, after impersonation. */
   identity?: Identity;
   /** The parsed path, if it has the form of a resource path. */

@@ -20,7 +20,7 @@ type UpgradeResult = WebSocketAccept | ProtocolSwitch | Response;
 /** The default of kube-apiserver's --request-timeout. */
 const maxTimeoutMs = 60_000;
 /** A request that takes at least this long is logged as slow. */
-const slowMs = 1000;
+const slowRequestMs = 1000;
 const streamingSubresources = new Set(["attach", "exec", "log", "portforward", "proxy"]);
 
 export class RequestControl {
@@ -52,7 +52,7 @@ export class RequestControl {
     const url = new URL(request.url);
     const parsedPath = url.pathname.startsWith("/api") ? parseResourcePath(url.pathname) : undefined;
     const isStream = isLongRunning(request.method, url, parsedPath);
-    return { peer, url, id, parsedPath, isStream, receivedMs: this.#options.clock.monotonicMs() };
+    return { peer, url, id, parsedPath, isStream, receivedAtMs: this.#options.clock.monotonicMs() };
   }
 
   /** Flow control and process metrics for /metrics. */
@@ -84,7 +84,7 @@ export class RequestControl {
         ctx.isTimedOut = true;
         resolve(this.finish(ctx, request, errorResponse(timeoutError())));
       };
-      const deadline = ctx.isStream ? undefined : this.#deadlines.add(ctx.receivedMs + timeoutOf(ctx), onTimeout);
+      const deadline = ctx.isStream ? undefined : this.#deadlines.add(ctx.receivedAtMs + timeoutOf(ctx), onTimeout);
       Promise.resolve(pending).then((response) => {
         if (ctx.isTimedOut) return void response.body?.cancel();
         deadline?.cancel();
@@ -106,7 +106,7 @@ export class RequestControl {
   ): Response | Promise<Response> {
     const { flowControl, audit } = this.#options;
     ctx.identity = identity;
-    ctx.authenticatedMs = this.#options.clock.monotonicMs();
+    ctx.authenticatedAtMs = this.#options.clock.monotonicMs();
     validateTimeout(ctx);
     // Members of system:masters are always exempt from flow control, so that they can repair broken FlowSchemas.
     const isExempt = flowControl === undefined || isMaster(identity);
@@ -137,7 +137,7 @@ export class RequestControl {
     if (flowControl) {
       const admission = flowControl.admit(attributes, { isStream });
       ticket = admission instanceof Promise ? await admission : admission;
-      ctx.admittedMs = this.#options.clock.monotonicMs();
+      ctx.admittedAtMs = this.#options.clock.monotonicMs();
       ctx.flowControlUids = ticket;
     }
     const auditRecord = audit?.begin(ctx, request, attributes, realIdentity);
@@ -208,8 +208,8 @@ export class RequestControl {
     if (!isUpgrade) {
       response.headers.set("audit-id", ctx.id);
       if (ctx.flowControlUids) {
-        response.headers.set("x-kubernetes-pf-flowschema-uid", ctx.flowControlUids.flowSchema);
-        response.headers.set("x-kubernetes-pf-prioritylevel-uid", ctx.flowControlUids.priorityLevel);
+        response.headers.set("x-kubernetes-pf-flowschema-uid", ctx.flowControlUids.flowSchemaUid);
+        response.headers.set("x-kubernetes-pf-prioritylevel-uid", ctx.flowControlUids.priorityLevelUid);
       }
     }
     const code = isUpgrade ? 101 : response.status;
@@ -219,12 +219,12 @@ export class RequestControl {
       const attributes = requestAttributes(request.method, ctx, anonymous);
       this.#options.audit.begin(ctx, request, attributes, anonymous)?.recordFailure(unauthorizedError());
     }
-    const { servedPath, url, receivedMs } = ctx;
+    const { servedPath, url, receivedAtMs } = ctx;
     const isStream = isUpgrade || ctx.isStream;
-    const tookMs = clock.monotonicMs() - receivedMs;
+    const tookMs = clock.monotonicMs() - receivedAtMs;
     this.metrics.recordFinish(request.method, servedPath, isStream, code, tookMs);
     log.debug("request", { method: request.method, path: url.pathname, code });
-    if (tookMs < slowMs || isStream) return response;
+    if (tookMs < slowRequestMs || isStream) return response;
     log.info("a request was slow", {
       method: request.method,
       path: url.pathname,
@@ -232,7 +232,7 @@ export class RequestControl {
       id: ctx.id,
       user: ctx.identity?.name,
       tookMs: Math.round(tookMs),
-      ...stepDurations(ctx, receivedMs + tookMs),
+      ...stepDurations(ctx, receivedAtMs + tookMs),
     });
     return response;
   }
@@ -240,15 +240,15 @@ export class RequestControl {
 
 /** The duration of each step, in milliseconds. */
 function stepDurations(
-  { receivedMs, authenticatedMs, admittedMs }: RequestContext,
-  respondedMs: number,
+  { receivedAtMs, authenticatedAtMs, admittedAtMs }: RequestContext,
+  respondedAtMs: number,
 ): Record<string, number> {
-  const authEndMs = authenticatedMs ?? respondedMs;
-  const startedMs = admittedMs ?? authEndMs;
+  const authEndMs = authenticatedAtMs ?? respondedAtMs;
+  const handlerStartMs = admittedAtMs ?? authEndMs;
   return {
-    authenticationMs: Math.round(authEndMs - receivedMs),
-    waitForSeatMs: Math.round(startedMs - authEndMs),
-    workMs: Math.round(respondedMs - startedMs),
+    authenticationMs: Math.round(authEndMs - receivedAtMs),
+    waitForSeatMs: Math.round(handlerStartMs - authEndMs),
+    workMs: Math.round(respondedAtMs - handlerStartMs),
   };
 }
 

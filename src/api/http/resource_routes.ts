@@ -12,7 +12,7 @@ import { compressResponse } from "./codec/compression.ts";
 import { negotiate, notAcceptable, protobufType, type Representation } from "./codec/negotiate.ts";
 import { prettyPrinted } from "./codec/pretty_json.ts";
 import { encodeWatchFrame } from "./codec/protobuf_encoder.ts";
-import { parseIncludeObject, toPartial, toTable } from "./codec/table.ts";
+import { parseIncludeObject, toPartialObjectMetadata, toTable } from "./codec/table.ts";
 import type { HttpContext, HttpOptions } from "./options.ts";
 import type { ResourcePath } from "./request_info.ts";
 import { buildResponse, methodNotAllowed, objectResponse, protobufResponse, streamResponse } from "./respond.ts";
@@ -75,7 +75,7 @@ export async function serveResource(options: HttpContext, resource: ResourceRequ
 
   const { subresource, namespace, name } = path;
   const { format, as } = representation;
-  const canUseCachedJson = format === "json" && as === "object" && options.jsonBytes !== undefined;
+  const canUseCachedJson = format === "json" && as === "object" && options.serializeJson !== undefined;
   const result = await options.core.call({
     identity,
     verb,
@@ -88,7 +88,7 @@ export async function serveResource(options: HttpContext, resource: ResourceRequ
     userAgent: request.headers.get("user-agent")?.split("/")[0],
     ...(await bodyOf(options, resource, verb, query)),
   });
-  if (canUseCachedJson && options.jsonBytes) {
+  if (canUseCachedJson && options.serializeJson) {
     const { object, remainingPages } = result;
     const listOptions = { includesTypeMeta: kind.custom !== undefined };
     if (isLongList(object, remainingPages !== undefined))
@@ -96,12 +96,12 @@ export async function serveResource(options: HttpContext, resource: ResourceRequ
         request,
         await prettyPrinted(
           url,
-          streamResponse(listStream(object, options.jsonBytes, listOptions, remainingPages), result.warnings),
+          streamResponse(listStream(object, options.serializeJson, listOptions, remainingPages), result.warnings),
         ),
       );
     const bytes = isItemList(object)
-      ? encodeList(object, options.jsonBytes, listOptions)
-      : concatBytes([options.jsonBytes(object), lineEnd]);
+      ? encodeList(object, options.serializeJson, listOptions)
+      : concatBytes([options.serializeJson(object), lineEnd]);
     const response = buildResponse({
       code: result.code,
       contentType: "application/json",
@@ -166,12 +166,12 @@ function toRepresentation(
   { as, metaVersion }: Representation,
 ): unknown {
   if (as === "object") return kind.custom === undefined && isItemList(object) ? withoutItemTypeMeta(object) : object;
-  if (as === "partial") return toPartial(object, metaVersion);
+  if (as === "partial") return toPartialObjectMetadata(object, metaVersion);
   return toTable(object, path.subresource === "scale" ? scaleColumns : kind.columns, {
     includeObject: parseIncludeObject(query.includeObject),
     metaVersion,
     nowMs: options.clock.now(),
-    columnDefinitions: true,
+    includeColumnDefinitions: true,
   });
 }
 
@@ -201,13 +201,18 @@ function serveWatch(
   const frame = (type: string, object: unknown) => encodeWatchFrame(options.kinds, type, object);
   const encode = (event: CoreEvent): Uint8Array => {
     if (format === "protobuf")
-      return frame(event.type, as === "partial" ? toPartial(event.object, metaVersion) : event.object);
-    if (as === "object" && options.jsonBytes) return encodeEventLine(event, options.jsonBytes);
+      return frame(event.type, as === "partial" ? toPartialObjectMetadata(event.object, metaVersion) : event.object);
+    if (as === "object" && options.serializeJson) return encodeEventLine(event, options.serializeJson);
     let object = event.object;
-    if (as === "partial") object = toPartial(object, metaVersion);
+    if (as === "partial") object = toPartialObjectMetadata(object, metaVersion);
     if (as === "table") {
       const nowMs = options.clock.now();
-      object = toTable(object, kind.columns, { includeObject, metaVersion, nowMs, columnDefinitions: isFirstEvent });
+      object = toTable(object, kind.columns, {
+        includeObject,
+        metaVersion,
+        nowMs,
+        includeColumnDefinitions: isFirstEvent,
+      });
       isFirstEvent = false;
     }
     return encoder.encode(`${stringifyJson({ type: event.type, object })}\n`);

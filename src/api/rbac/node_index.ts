@@ -159,7 +159,7 @@ export class NodeIndex implements ObjectView {
    * Whether the pod needs a token for `audience`, either for a projected volume or for the CSI driver of one of its
    * volumes.
    */
-  needsToken(namespace: string, pod: string, audience: string): boolean {
+  podUsesTokenAudience(namespace: string, pod: string, audience: string): boolean {
     const references = this.#pods.get(`${namespace}/${pod}`)?.references;
     if (references === undefined) return false;
     if (references.audiences.has(audience)) return true;

@@ -56,7 +56,7 @@ describe("a permission", () => {
     expect((await rejectionOf(list({ namespace: "shop" }))).code).toBe(403);
   });
 
-  test("to patch is not enough to create an object through server-side apply", async () => {
+  test("with only the patch verb does not allow server-side apply to create an object", async () => {
     const cluster = await startCluster();
     const scope = { namespace: "shop" };
     const createRoleWithVerbs = (...verbs: string[]) =>
@@ -115,7 +115,7 @@ describe("a permission", () => {
     ).toBe(403);
   });
 
-  test("with resourceNames allows a list request only if its field selector selects a permitted name", async () => {
+  test("that is limited by resourceNames allows only list requests that select a permitted name", async () => {
     const cluster = await startCluster();
     const rule = { verbs: ["get", "list", "watch"], apiGroups: [""], resources: ["configmaps"], resourceNames: ["a"] };
     await cluster.create("roles", role("one", rule));

@@ -113,13 +113,13 @@ export function createApiCore(options: ApiCoreOptions): RunningApiCore {
   const httpClient = options.httpClient ?? noHttpClient;
   const webhooks = new WebhookClient({ httpClient, clock, services: new ServiceResolver(storage) });
   const roles = watchRoles({ storage, hub, clock, log });
-  const nodes = startNodeIndex({ storage, hub, clock, log });
-  const loaded = Promise.all([roles.loaded, nodes.loaded]).then(() => undefined);
-  const extraNodeAccess = options.createNodeAccessControl?.(nodes.index);
+  const watchedNodes = startNodeIndex({ storage, hub, clock, log });
+  const loaded = Promise.all([roles.loaded, watchedNodes.loaded]).then(() => undefined);
+  const extraNodeAccess = options.createNodeAccessControl?.(watchedNodes.index);
   const authorizer = anyOf(
     [
       mastersAuthorizer,
-      new NodeAuthorizer(nodes.index),
+      new NodeAuthorizer(watchedNodes.index),
       ...(extraNodeAccess ? [extraNodeAccess.authorizer] : []),
       roles.index,
     ],
@@ -138,7 +138,7 @@ export function createApiCore(options: ApiCoreOptions): RunningApiCore {
       ...(options.admission ?? []),
       new RoleEscalation(authorizer, roles.index),
       new CertificateAdmission(authorizer),
-      new NodeRestriction(nodes.index, authorizer),
+      new NodeRestriction(watchedNodes.index, authorizer),
       new PodCertificateRestriction(storage, authorizer),
       ...(extraNodeAccess ? [extraNodeAccess.admission] : []),
     ]),
@@ -159,7 +159,7 @@ export function createApiCore(options: ApiCoreOptions): RunningApiCore {
   };
   return new Core(registry, authentication, () => {
     roles.stop();
-    nodes.stop();
+    watchedNodes.stop();
   });
 }
 

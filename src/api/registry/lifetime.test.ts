@@ -63,7 +63,7 @@ describe("a node's lease", () => {
     expect(cluster.store.writes).toBe(writes + 2);
   });
 
-  test("is renewed in memory only in kube-node-lease, because Leases in other namespaces may be locks", async () => {
+  test("is persisted on every renewal if it is outside kube-node-lease, because such a Lease may be a lock", async () => {
     const cluster = await clusterWithLease();
     await cluster.create("leases", lease(0));
     const { writes } = cluster.store;
@@ -80,7 +80,7 @@ describe("events", () => {
     type: "Normal",
   });
 
-  test("that are created within five minutes of each other share an etcd-style lease, and expire with it", async () => {
+  test("created within five minutes of each other share a store lease (as in etcd), and expire with that lease", async () => {
     const cluster = await TestCluster.started();
     await cluster.create("events", event("a"));
     await cluster.create("events", event("b"));

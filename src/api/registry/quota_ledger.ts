@@ -5,8 +5,8 @@ import { type ResourceQuota, resourceQuotaKind } from "../../kinds/core/resource
 import type { AnyKind } from "../../kinds/kind.ts";
 import { checkMessage, checkObject } from "../../kinds/machinery/check.ts";
 import {
+  parseQuantities,
   type Quantities,
-  quantitiesOf,
   subtractResourceLists,
   zeroQuantity,
 } from "../../kinds/machinery/quantities.ts";
@@ -161,10 +161,10 @@ export class QuotaLedger {
     const resourcesWithoutUsage = limitedResources.filter((each) => used[each] === undefined);
     if (resourcesWithoutUsage.length > 0)
       throw forbidden(`status unknown for quota: ${name}, resources: ${resourcesWithoutUsage.join(",")}`);
-    const limits = quantitiesOf(hard);
+    const limits = parseQuantities(hard);
     const exceededResources = limitedResources.filter((each) => {
       const increase = delta.get(each) ?? zeroQuantity;
-      const total = addQuantities(quantitiesOf(used).get(each) ?? zeroQuantity, increase);
+      const total = addQuantities(parseQuantities(used).get(each) ?? zeroQuantity, increase);
       return increase.nanos > 0n && compareQuantities(total, limits.get(each) ?? zeroQuantity) > 0;
     });
     if (exceededResources.length === 0) return;
@@ -231,7 +231,7 @@ function isPastDeletionTimestamp(kind: AnyKind, { metadata }: StoredObject, nowM
 
 function addToUsage(text: string, delta: Quantity | undefined): string {
   if (delta === undefined) return text;
-  const total = addQuantities(quantitiesOf({ text }).get("text") ?? zeroQuantity, delta);
+  const total = addQuantities(parseQuantities({ text }).get("text") ?? zeroQuantity, delta);
   return formatQuantity(total.nanos < 0n ? zeroQuantity : total);
 }
 

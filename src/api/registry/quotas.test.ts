@@ -88,7 +88,7 @@ describe("a quota", () => {
     expect(await quotaUsage(cluster)).toEqual({ pods: "0", "count/pods": "0" });
   });
 
-  test("charges a ResourceClaim for the maximum number of devices that it could be allocated from each device class", async () => {
+  test("charges a ResourceClaim for the most devices that it could receive from each device class", async () => {
     const deviceQuotaKey = (name: string) => `${name}.deviceclass.resource.k8s.io/devices`;
     const cluster = await clusterWithQuota({ [deviceQuotaKey("gpu")]: "40", [deviceQuotaKey("disk")]: "9" });
     const createClaim = (name: string, ...requests: object[]) =>

@@ -30,15 +30,15 @@ export async function readResourceUsage(
 ): Promise<object> {
   const { kind, namespace } = scope;
   const { name, query } = request;
-  const isPods = kind.plural === podKind.plural;
-  const podOrNodeScope = { ...scope, kind: isPods ? podKind : nodeKind };
+  const isPodMetrics = kind.plural === podKind.plural;
+  const podOrNodeScope = { ...scope, kind: isPodMetrics ? podKind : nodeKind };
   const { labelSelector = "", fieldSelector = "" } = query;
   const objects =
     name === undefined
       ? (await listObjects(registry, podOrNodeScope, { labelSelector, fieldSelector })).items
       : [await getObject(registry, podOrNodeScope, name, {})];
   // Safe cast: the store holds objects of the requested kind.
-  const metrics = isPods
+  const metrics = isPodMetrics
     ? await podUsage(registry, objects as readonly Observed<Pod>[])
     : await nodeUsage(registry, objects as readonly Observed<Node>[]);
   const items = metrics.map((item) => ({ kind: kind.kind, apiVersion: kind.apiVersion, ...item }));

@@ -111,14 +111,14 @@ test("validates a Binding's node name and labels, and the length of a device hea
   );
 });
 
-test('table output shows "(default)" for every default IngressClass, but only for the default StorageClass that takes effect', () => {
+test('if several classes are annotated as the default, tables show "(default)" for all such IngressClasses but for only one StorageClass', () => {
   const nameCells = (plural: string, annotation: string) => {
     const items = ["2026-01-02", "2026-01-01", "2026-01-02"].map((day, index) => ({
       metadata: { name: `c${index}`, creationTimestamp: `${day}T00:00:00Z`, annotations: { [annotation]: "true" } },
       spec: {},
     }));
     const columns = new TestCluster().kinds.byName(plural)?.columns.slice(0, 1) ?? [];
-    const options = { includeObject: "None", metaVersion: "v1", nowMs: 0, columnDefinitions: false } as const;
+    const options = { includeObject: "None", metaVersion: "v1", nowMs: 0, includeColumnDefinitions: false } as const;
     const table = toTable({ kind: "List", items }, columns, options);
     return items.map((_, index) => valueAt(table, `rows.${index}.cells.0`));
   };

@@ -108,7 +108,7 @@ describe("a validation rule that is newer than stored objects", () => {
     );
   });
 
-  test("is skipped for pods that a controller creates; older rules are enforced even in a restore", async () => {
+  test("is not applied to pods that a controller creates, whereas an older rule applies even to a restore", async () => {
     const cluster = await TestCluster.started();
     const ownerReferences = [{ apiVersion: "apps/v1", kind: "ReplicaSet", name: "a", uid: "u", controller: true }];
     await cluster.create("pods", { metadata: { ...metadata, ownerReferences }, spec: cases[3][1] });

@@ -103,7 +103,7 @@ describe("an autoscaler served in two versions", () => {
     conditions: [{ type: "AbleToScale", status: "True", lastTransitionTime: "2026-11-23T21:00:00Z" }],
   };
 
-  test("keeps its status and metrics when a v1 client omits the round-trip annotations", async () => {
+  test("if a v1 client omits the round-trip annotations, a status update keeps the metrics and a spec update keeps the status", async () => {
     const cluster = await startVersionedCluster();
     const spec = { scaleTargetRef, maxReplicas: 5, metrics };
     const created = await cluster.create(plural, { metadata: { name: "web" }, spec }, viaVersion("v2"));
@@ -142,7 +142,7 @@ describe("an autoscaler served in two versions", () => {
   });
 });
 
-test("an apply through one version conflicts with the same field applied through another version", async () => {
+test("server-side apply detects a conflict between managers that set the same field through different API versions", async () => {
   const cluster = await startVersionedCluster();
   const plural = "horizontalpodautoscalers";
   const scaleTargetRef = { apiVersion: "apps/v1", kind: "Deployment", name: "web" };

@@ -64,7 +64,7 @@ const formats: Readonly<Record<string, NameCheck>> = {
 const formatValues = new Map(Object.entries(formats).map(([name, check]) => [name, new FormatValue(name, check)]));
 
 /** The cost of matching a format's regex. It assumes 128 characters, an upper bound on the regex's length. */
-const patternCost = 128 * costs.pattern;
+const patternCost = 128 * costs.perPatternCharacter;
 const validateCost: CostRule = {
   estimate: ([, textSize = unknownSize]) => ({
     cost: scaled(scaled(textSize, costs.perCharacter), patternCost),

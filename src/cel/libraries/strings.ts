@@ -139,7 +139,7 @@ function sizeAfterReplace(
 
 const searchCost: CostRule = traversalCost(0);
 
-export const textLibrary = new Library()
+export const stringsLibrary = new Library()
   .add("string.charAt(int) -> string", (text: string, index: bigint, meter: WorkCounter) => {
     const characters = codePoints(text, meter);
     return index < 0n || index > characters.length ? outOfRange(index) : (characters[Number(index)] ?? "");

@@ -19,7 +19,7 @@ export interface Reconciliation {
   /** The write that is needed. A binding with a different roleRef needs "recreate", because roleRef is immutable. */
   readonly operation: "none" | "create" | "update" | "recreate";
   /** The existing object has the annotation autoupdate: "false", so it must not be changed. */
-  readonly isProtected: boolean;
+  readonly isAutoupdateDisabled: boolean;
   /** The lines to print about the rules or subjects that were added and removed. */
   readonly notes: readonly string[];
 }
@@ -41,7 +41,7 @@ export function reconcile(desired: AnyObject, existing: AnyObject | undefined, r
   return {
     object,
     operation,
-    isProtected: existing?.metadata?.annotations?.[autoupdateAnnotation] === "false",
+    isAutoupdateDisabled: existing?.metadata?.annotations?.[autoupdateAnnotation] === "false",
     notes: [...section(`missing ${noun} added`, missing), ...section(`extra ${noun} removed`, extra)],
   };
 }

@@ -30,18 +30,18 @@ export function ruleRows({
       for (const resource of resources)
         for (const names of resourceNames.length === 0 ? [[]] : resourceNames.map((name) => [name])) {
           const key = JSON.stringify([group, resource, names]);
-          const access = byResource.get(key) ?? { verbs: [], resource, group, names, urls: [] };
-          byResource.set(key, access);
-          access.verbs.push(...verbs.filter((verb) => !access.verbs.includes(verb)));
+          const row = byResource.get(key) ?? { verbs: [], resource, group, names, urls: [] };
+          byResource.set(key, row);
+          row.verbs.push(...verbs.filter((verb) => !row.verbs.includes(verb)));
         }
-  const paths = nonResourceRules.flatMap(({ nonResourceURLs = [], verbs }) =>
+  const urlRows = nonResourceRules.flatMap(({ nonResourceURLs = [], verbs }) =>
     nonResourceURLs.map(
       (url): PermissionRow => ({ verbs: [...verbs], resource: "", group: "", names: [], urls: [url] }),
     ),
   );
   const sortKey = ({ verbs, group, resource, names, urls }: PermissionRow) =>
     [verbs.join(" "), group, resource, names.join(" "), urls.join(" ")].map((part) => `[${part}]`).join(",");
-  return [...byResource.values(), ...paths]
+  return [...byResource.values(), ...urlRows]
     .map((access) => ({ access, key: sortKey(access) }))
     .sort((a, b) => (a.key < b.key ? -1 : a.key > b.key ? 1 : 0))
     .map(({ access: { resource, group, names, urls, verbs } }) =>

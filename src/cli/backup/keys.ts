@@ -45,7 +45,7 @@ export async function readEncryptionKey(cli: Cli, { passphraseFile, recipient }:
  * Lowers the work factor of the passphrase key derivation if the host has little memory, and warns about it. The
  * default work factor needs 256 MiB, which would cause pod evictions on such a host.
  */
-export async function adaptEncryptionToMemory(
+export async function lowerWorkFactorOnSmallHost(
   encryption: Encryption,
   memoryBytes: number | undefined,
   warn: (line: string) => Promise<void>,

@@ -5,7 +5,7 @@
 
 import type { Backup } from "../../additions/backup/archive.ts";
 import { BackupError } from "../../additions/backup/backup_error.ts";
-import { namesIn, objectsOf } from "../../additions/backup/objects.ts";
+import { namesIn, readNamespaceFromBackup } from "../../additions/backup/objects.ts";
 import { restoreBackup } from "../../additions/backup/restore.ts";
 import { restoredSettingsFile } from "../../additions/backup/restored_settings.ts";
 import { protectExistingEntries } from "../../additions/installation/data_directory.ts";
@@ -28,7 +28,7 @@ import {
 import { BackupContents, imageUsagePredicate } from "../../additions/volumes/restore/contents.ts";
 import type { RestoreSource } from "../../additions/volumes/restore/context.ts";
 import { mappedNode, parseNodeMap } from "../../additions/volumes/restore/node_map.ts";
-import { placeholderNames } from "../../additions/volumes/restore/paths/host_path_restorer.ts";
+import { nonDataFileNames } from "../../additions/volumes/restore/paths/host_path_restorer.ts";
 import { displayName } from "../../additions/volumes/restore/placement.ts";
 import { savedInventoryInput } from "../../additions/volumes/restore/saved_inventory.ts";
 import { spaceNeeded } from "../../additions/volumes/restore/space.ts";
@@ -129,7 +129,9 @@ function rethrowWithNoVolumesHint(error: unknown): never {
 }
 
 function allObjects({ env }: Cli, backup: Backup, revision: number | undefined): unknown {
-  return namesIn(backup, "namespaces", revision).map((name) => objectsOf(backup, name, revision, env.random).objects);
+  return namesIn(backup, "namespaces", revision).map(
+    (name) => readNamespaceFromBackup(backup, name, revision, env.random).objects,
+  );
 }
 
 async function withSizes<Pending extends PendingVolume | PendingPath>(
@@ -159,7 +161,7 @@ async function hasData({ env }: Cli, path: string): Promise<boolean> {
   const target = (await files?.resolve(path)) ?? path;
   const kind = await files?.kindOf(target);
   if (kind !== "directory") return kind !== undefined;
-  return (await files?.list(target))?.some((name) => !placeholderNames.includes(name)) === true;
+  return (await files?.list(target))?.some((name) => !nonDataFileNames.includes(name)) === true;
 }
 
 /**

@@ -3,7 +3,7 @@ import type { RestoreContext } from "../../additions/volumes/restore/context.ts"
 import { describeProgress } from "../../additions/volumes/restore/progress.ts";
 import type { Cli } from "../cli.ts";
 import { formatError } from "../errors.ts";
-import { volumeCluster } from "../volumes/volume_cluster.ts";
+import { connectVolumeCluster } from "../volumes/volume_cluster.ts";
 
 /** How often to print a progress line if the output is not a terminal. */
 const lineIntervalMs = 10_000;
@@ -12,7 +12,7 @@ export async function createRestoreContext(cli: Cli): Promise<RestoreContext> {
   const { terminal, random } = cli.env;
   const write = (text: string) => terminal.writeError(text).catch(() => undefined);
   return {
-    ...(await volumeCluster(cli)),
+    ...(await connectVolumeCluster(cli)),
     random,
     print: cli.print,
     warn: cli.warn,

@@ -4,7 +4,7 @@
  */
 import { z } from "zod";
 import type { Backup } from "../../additions/backup/archive.ts";
-import { agentsIn, objectsOf } from "../../additions/backup/objects.ts";
+import { agentsIn, readNamespaceFromBackup } from "../../additions/backup/objects.ts";
 import {
   bootstrapTokenNamespace,
   bootstrapTokenType,
@@ -21,7 +21,7 @@ export function describeCredentials(
   revision: number | undefined,
   { clock, random }: Pick<Env, "random"> & { readonly clock: Pick<Env["clock"], "now"> },
 ): string[] {
-  const tokens = kubeSystemObjects(backup, revision, random).flatMap(({ plural, object }) => {
+  const joinTokenIds = kubeSystemObjects(backup, revision, random).flatMap(({ plural, object }) => {
     const parsed = TokenSecret.safeParse(object);
     if (plural !== "secrets" || !parsed.success) return [];
     const secret = { metadata: {}, ...parsed.data };
@@ -33,7 +33,7 @@ export function describeCredentials(
   return [
     ...describeAccepted(
       "join tokens",
-      tokens,
+      joinTokenIds,
       "If you revoked one after the backup, repeat that: wherry token revoke ID",
     ),
     ...describeAccepted(
@@ -47,7 +47,7 @@ export function describeCredentials(
 
 function kubeSystemObjects(backup: Backup, revision: number | undefined, random: Env["random"]) {
   try {
-    return objectsOf(backup, bootstrapTokenNamespace, revision, random).objects;
+    return readNamespaceFromBackup(backup, bootstrapTokenNamespace, revision, random).objects;
   } catch {
     // One unreadable object must not prevent the restore of a cluster.
     return [];

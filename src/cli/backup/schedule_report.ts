@@ -15,8 +15,8 @@ export async function printSettings(cli: Cli, schedule: BackupSchedule): Promise
   const { volumes, encryption } = schedule;
   await cli.print(`"${schedule.schedule}" to ${schedule.to}, ${describeRetention(schedule)} are kept`);
   const contents = !volumes ? "only objects" : `volume data, ${volumes.bindMounts ? "with" : "without"} bind mounts`;
-  const key = "passphrase" in encryption ? "with a passphrase" : `to ${encryption.recipients.join(", ")}`;
-  await cli.print(`saves ${contents}; encrypted ${key}`);
+  const encryptionText = "passphrase" in encryption ? "with a passphrase" : `to ${encryption.recipients.join(", ")}`;
+  await cli.print(`saves ${contents}; encrypted ${encryptionText}`);
   const { memoryLimitBytes, commandLimitMs, dumpLimitBytes } = volumes || {};
   const limits = [
     ...(memoryLimitBytes === undefined ? [] : [`${sizeText(memoryLimitBytes)} of memory`]),

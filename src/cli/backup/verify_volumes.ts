@@ -35,11 +35,11 @@ export async function verifyVolumes(
   if (hasVolumeData === false)
     return reportNoVolumeData(cli, "note: this backup has only the cluster's objects, and no volume data");
   const path = resolveLocation(cli, file);
-  const [to, backupName] = [directoryOf(path), baseName(path)];
-  const destination = await openDestination(cli, to);
+  const [backupDirectory, backupName] = [directoryOf(path), baseName(path)];
+  const destination = await openDestination(cli, backupDirectory);
   const missingFileError = (name: string, advice: string) =>
     new BackupError(
-      `this backup has volume data, but ${to}/${name} is missing: it was lost, or the backup was interrupted. ${advice}`,
+      `this backup has volume data, but ${backupDirectory}/${name} is missing: it was lost, or the backup was interrupted. ${advice}`,
     );
   const password = await readKeyFile(destination, backupName, decryption);
   if (password === undefined) {
@@ -56,7 +56,12 @@ export async function verifyVolumes(
     throw missingFileError(manifestFileName(backupName), "The backup may be incomplete, so prefer another one");
   if (volumeManifest?.items.every(({ snapshot }) => snapshot === undefined))
     return checkManifestItems(volumeManifest.items, []);
-  const access = { to, s3: isBucket(to) ? await s3AccessOf(cli) : undefined, password, memoryLimitBytes };
+  const access = {
+    to: backupDirectory,
+    s3: isBucket(backupDirectory) ? await s3AccessOf(cli) : undefined,
+    password,
+    memoryLimitBytes,
+  };
   const location = repositoryLocation(access);
   if (!(await hasRepository(destination, repositoryName(password))))
     throw new BackupError(

@@ -11,7 +11,7 @@ import { readInventoryInput } from "../../additions/volumes/groups/read_inventor
 import type { Client } from "../../client/client.ts";
 import { formatBytes } from "../../lib/byte_size.ts";
 import { ageOf } from "../../lib/duration.ts";
-import { alignTabs, describeTabStops } from "../output/tab_writer.ts";
+import { alignTabs, kubectlDescribeTabStops } from "../output/tab_writer.ts";
 import { printable } from "../output/table.ts";
 
 function nameOf({ volume, title }: Item): string {
@@ -21,7 +21,7 @@ function nameOf({ volume, title }: Item): string {
 }
 
 /** Builds the table. Returns undefined if the cluster has no volumes. */
-export async function volumeAgeTable(client: Client, nowMs: number): Promise<string | undefined> {
+export async function backupAgeTable(client: Client, nowMs: number): Promise<string | undefined> {
   const statuses = await readItemStatuses(client);
   // Leave out system directories, sockets and devices, because they are never backed up.
   const items = takeInventory(await readInventoryInput(client)).filter(({ coverage }) => coverage.action !== "system");
@@ -42,6 +42,6 @@ export async function volumeAgeTable(client: Client, nowMs: number): Promise<str
   if (rows.length === 0) return undefined;
   return alignTabs(
     ["VOLUME\tLAST GOOD BACKUP\tSIZE\tDESTINATION\tLAST ATTEMPT", ...rows.sort()].join("\n"),
-    describeTabStops,
+    kubectlDescribeTabStops,
   );
 }

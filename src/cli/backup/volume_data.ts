@@ -18,7 +18,7 @@ import { integerValue, tryParseQuantity } from "../../kinds/machinery/quantity.t
 import { durationMs } from "../../kinds/meta/timestamp.ts";
 import type { Cli } from "../cli.ts";
 import { printable } from "../output/table.ts";
-import { volumeCluster } from "../volumes/volume_cluster.ts";
+import { connectVolumeCluster } from "../volumes/volume_cluster.ts";
 
 const minMemoryBytes = 128 * 1024 ** 2;
 
@@ -52,12 +52,12 @@ export const commandLimitOption = new Option(
  * Prepares the backup of volume data. Call this before creating the archive, and call the returned `save` after storing
  * the archive. If the backup fails, `save` prints the error and returns "failed" instead of throwing.
  */
-export async function prepareVolumeData(
+export async function prepareVolumeDataBackup(
   cli: Cli,
   options: Pick<VolumeBackupOptions, "target" | "destination" | "encryption" | "settings">,
 ): Promise<{ readonly hasVolumeData: boolean; save(backupName: string): Promise<OverallResult> }> {
   const output = new ProgressOutput(cli);
-  const cluster = await volumeCluster(cli);
+  const cluster = await connectVolumeCluster(cli);
   const preparation = prepareVolumeBackup({
     ...cluster,
     ...options,

@@ -79,8 +79,9 @@ function parseSecret({ env }: Cli, text: string): BuildSecret {
   const { id, type, src, source = src, env: variable, ...unknown } = Object.fromEntries(text.split(",").map(splitPair));
   if (id === undefined || Object.keys(unknown).length > 0 || ![undefined, "file", "env"].includes(type))
     throw new UsageError("invalid --secret: use id=NAME,src=FILE or id=NAME,env=VARIABLE");
-  const isVariable = type === undefined ? source === undefined && id in env.environment : type === "env";
-  if (variable === undefined && !isVariable) return { id, file: absolutePath(env.workingDirectory, source ?? id) };
+  const isFromEnvironment = type === undefined ? source === undefined && id in env.environment : type === "env";
+  if (variable === undefined && !isFromEnvironment)
+    return { id, file: absolutePath(env.workingDirectory, source ?? id) };
   const name = variable ?? source ?? id;
   const value = env.environment[name];
   if (value === undefined) throw new UsageError(`the variable ${name} for the secret "${id}" is not set`);

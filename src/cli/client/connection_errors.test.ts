@@ -6,7 +6,7 @@ import { formatError } from "../errors.ts";
 import { connectionFailure } from "./connection_errors.ts";
 
 const root = join(import.meta.dirname, "..", "..", "..");
-const program = join(import.meta.dirname, "testdata", "connection_outcomes.ts");
+const scriptPath = join(import.meta.dirname, "testdata", "connection_outcomes.ts");
 const deno = join(root, "node_modules", "@deno", `linux-${process.arch}-glibc`, "deno");
 /**
  * The expected message for each scenario in connection_outcomes.ts. "reached" means that the request got through to the
@@ -28,8 +28,8 @@ const expected = {
 };
 
 test.each([
-  ["Bun", process.execPath, [program]],
-  ["Deno", deno, ["run", "--allow-all", "--config", join(root, "deno.json"), program]],
+  ["Bun", process.execPath, [scriptPath]],
+  ["Deno", deno, ["run", "--allow-all", "--config", join(root, "deno.json"), scriptPath]],
 ])(
   "on %s, every transport reports each kind of connection error with a specific message",
   async (_, runtime, args) => {

@@ -11,7 +11,7 @@ import {
   type WebSocketClient,
   WebSocketRejected,
 } from "../../env/http.ts";
-import { readStatus } from "../../kinds/meta/read_status.ts";
+import { parseStatusError } from "../../kinds/meta/read_status.ts";
 import { parseJson, stringifyJson } from "../../lib/json/text.ts";
 import type { Impersonation } from "../cli.ts";
 import type { ClusterAccess } from "../kubeconfig/parse.ts";
@@ -85,7 +85,7 @@ export function httpConnection({
   const errorFromResponse = (path: string, status: number, body: string): Error =>
     /^\s*<(!doctype|html)/i.test(body) && status < 500 && !path.includes("/proxy")
       ? notAnApiServerError(access, `it responded with a web page and HTTP status ${status}`)
-      : readStatus(status, body);
+      : parseStatusError(status, body);
 
   /** Combines a request's signal with the timeout. `mapError` returns RequestTimedOut if the timeout fired first. */
   const withTimeout = (signal: AbortSignal | undefined) => {

@@ -17,7 +17,7 @@ import { listContainers, specOf } from "./containers.ts";
 import { type ComposeDeployment, checkDataNotInUseOnHost, manifestFilter, replanDeployment } from "./deployment.ts";
 import { checkPreview, reportAllowedHazards, unconfirmedHazards, withAllowFlagHints } from "./hazards.ts";
 import { workloadNameOf } from "./lifecycle.ts";
-import { outdatedContainers, reachableDockerHosts } from "./node_images.ts";
+import { dockerHostsIfAllReachable, outdatedContainers } from "./node_images.ts";
 import { releasePortReservations } from "./port_reservations.ts";
 import { readNamespace } from "./target.ts";
 
@@ -94,7 +94,7 @@ export async function applyProject(
     const shouldCheckAllImages = startsPods && (await cli.env.runningNodeDataDir()) !== undefined;
     // After a build, find the outdated containers by comparing their images with the nodes' images. The push result is
     // not enough: an image built by the node's own Docker is never pushed.
-    const hosts = shouldCheckAllImages || builtImages.size > 0 ? await reachableDockerHosts(cli) : [];
+    const hosts = shouldCheckAllImages || builtImages.size > 0 ? await dockerHostsIfAllReachable(cli) : [];
     const containers = hosts.length === 0 ? [] : await listContainers(cli, target);
     const containersToCheck = containers.filter(
       (container) => shouldCheckAllImages || builtImages.has(specOf(container)?.image ?? ""),
@@ -151,8 +151,9 @@ function isRebuilt(built: ReadonlyMap<string, PushResult>, manifest: Manifest): 
  * Throws if the namespace does not exist and the files do not define it. Like kubectl, `apply` does not create it
  * implicitly.
  */
-async function checkNamespace(cli: Cli, namespace: string, others: readonly Manifest[]): Promise<void> {
-  if (namespace === "default" || others.some(({ kind, name }) => kind === namespaceKind && name === namespace)) return;
+async function checkNamespace(cli: Cli, namespace: string, plainManifests: readonly Manifest[]): Promise<void> {
+  if (namespace === "default" || plainManifests.some(({ kind, name }) => kind === namespaceKind && name === namespace))
+    return;
   if ((await readNamespace(cli, namespace)) === undefined)
     throw new Error(
       `the namespace ${namespace} does not exist, so nothing was changed. Create it with: wherry create namespace ${namespace}`,

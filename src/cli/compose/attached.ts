@@ -49,7 +49,7 @@ export async function runAttached(
   );
   printer.ignore(previouslyStoppedIds);
   const exitCodes = new Map<string, number>();
-  let abortingContainer: Container | undefined;
+  let containerThatCausedAbort: Container | undefined;
   let isStarted = false;
   const shouldStop = async (containers: readonly Container[]) => {
     const exited = containers.filter(
@@ -58,10 +58,10 @@ export async function runAttached(
     for (const { name, exitCode = 0 } of exited.filter(({ pod }) => !pod.metadata.deletionTimestamp))
       exitCodes.set(name, exitCode);
     if (abortOn !== undefined)
-      abortingContainer = exited.find(
+      containerThatCausedAbort = exited.find(
         ({ pod, exitCode }) => !pod.metadata.deletionTimestamp && (abortOn === "exit" || exitCode !== 0),
       );
-    if (interrupt.signal.aborted || abortingContainer !== undefined) return true;
+    if (interrupt.signal.aborted || containerThatCausedAbort !== undefined) return true;
     return isStarted && selected.size > 0 && haveAllExited(cli, target, selected, containers);
   };
   const starting = start(AbortSignal.any([interrupt.signal, cancellation.signal])).then(() => {
@@ -78,16 +78,16 @@ export async function runAttached(
   }
   // Wait for `start` to finish before stopping the services. Otherwise it could start a service after the stop.
   await starting.catch(() => undefined);
-  if (!interrupt.signal.aborted && abortingContainer === undefined) return;
+  if (!interrupt.signal.aborted && containerThatCausedAbort === undefined) return;
   await cli.warn(
-    abortingContainer
+    containerThatCausedAbort
       ? "Aborting on container exit..."
       : "Gracefully stopping... press Ctrl+C again to exit without waiting",
   );
   const { workloads } = await findServices(cli, target, []);
   const workloadsToStop = workloads.filter(({ name }) => services.includes(name));
   await stopOrStartServices(cli, target, { action: "stop", workloads: workloadsToStop });
-  if (abortingContainer === undefined) throw new ExitError(sigintExitCode);
+  if (containerThatCausedAbort === undefined) throw new ExitError(sigintExitCode);
   // If the service did not exit by itself, report 143, the exit code for SIGTERM.
-  throw new ExitError(exitCodes.get(exitCodeFrom ?? abortingContainer.name) ?? 143);
+  throw new ExitError(exitCodes.get(exitCodeFrom ?? containerThatCausedAbort.name) ?? 143);
 }

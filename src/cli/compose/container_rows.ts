@@ -20,7 +20,7 @@ export interface RowContext {
   readonly kubernetesServices: readonly Observed<Service>[];
   readonly nowMs: number;
   /** Whether to truncate commands and container IDs. */
-  readonly isShortened: boolean;
+  readonly shouldTruncate: boolean;
 }
 
 export type Row = ReturnType<typeof containerRow>;
@@ -47,51 +47,51 @@ function statusOf({ state, exitCode, sinceMs, reason }: Container, health: strin
 }
 
 export function portMappingsOf({ kubernetesServices }: Pick<RowContext, "kubernetesServices">, container: Container) {
-  const publisher = (URL: string, TargetPort: number, PublishedPort: number, protocol = "TCP") => ({
+  const portMapping = (URL: string, TargetPort: number, PublishedPort: number, protocol = "TCP") => ({
     URL,
     TargetPort,
     PublishedPort,
     Protocol: protocol.toLowerCase(),
   });
-  const portNumberOf = (target: unknown) =>
-    container.pod.spec.containers.flatMap(({ ports = [] }) => ports).find(({ name }) => name === target)
-      ?.containerPort ?? Number(target);
+  const portNumberOf = (targetPort: unknown) =>
+    container.pod.spec.containers.flatMap(({ ports = [] }) => ports).find(({ name }) => name === targetPort)
+      ?.containerPort ?? Number(targetPort);
   // Index 0 marks a one-off container of `compose run`, which no Service routes to.
   const loadBalancerPorts = (container.index === 0 ? [] : kubernetesServices)
     .filter(({ spec }) => spec.type === "LoadBalancer" && spec.selector?.[composeServiceLabel] === container.name)
     .flatMap(publishedPortsOf)
     .filter(({ targetPort }) => targetPort !== closedTargetPort)
-    .map(({ port, targetPort, protocol }) => publisher("0.0.0.0", portNumberOf(targetPort), port, protocol));
+    .map(({ port, targetPort, protocol }) => portMapping("0.0.0.0", portNumberOf(targetPort), port, protocol));
   const hostPorts = (specOf(container)?.ports ?? []).flatMap(({ hostIP, hostPort, containerPort, protocol }) =>
-    hostPort ? [publisher(hostIP || "0.0.0.0", containerPort, hostPort, protocol)] : [],
+    hostPort ? [portMapping(hostIP || "0.0.0.0", containerPort, hostPort, protocol)] : [],
   );
   return container.state === "running" ? [...loadBalancerPorts, ...hostPorts] : [];
 }
 
 export function containerRow(context: RowContext, container: Container) {
-  const { target, services, nowMs, isShortened } = context;
+  const { target, services, nowMs, shouldTruncate } = context;
   const { pod, name, id, state } = container;
   const spec = specOf(container);
   const command = [...(spec?.command ?? []), ...(spec?.args ?? [])].join(" ").replaceAll(/\s/g, " ");
   const health = healthOf(container, nowMs, startPeriodMs(target, name));
-  const publishers = portMappingsOf(context, container);
+  const portMappings = portMappingsOf(context, container);
   const createdAt = pod.metadata.creationTimestamp ?? "";
   return {
-    Command: JSON.stringify(isShortened && command.length > 20 ? `${command.slice(0, 19)}…` : command),
+    Command: JSON.stringify(shouldTruncate && command.length > 20 ? `${command.slice(0, 19)}…` : command),
     CreatedAt: createdAt.replace("T", " ").replace("Z", " +0000 UTC"),
     ExitCode: state === "running" ? 0 : (container.exitCode ?? 0),
     Health: health,
-    ID: isShortened ? id.slice(0, 12) : id,
+    ID: shouldTruncate ? id.slice(0, 12) : id,
     Image: spec?.image ?? "",
     Name: pod.metadata.name,
     Names: pod.metadata.name,
     Namespace: target.namespace,
     Node: pod.spec.nodeName ?? "",
-    Ports: publishers
+    Ports: portMappings
       .map((entry) => `${entry.URL}:${entry.PublishedPort}->${entry.TargetPort}/${entry.Protocol}`)
       .join(", "),
     Project: target.name,
-    Publishers: publishers,
+    Publishers: portMappings,
     RunningFor: `${dockerDuration(nowMs - Date.parse(createdAt))} ago`,
     Service: services.composeNameOf(name),
     State: state,

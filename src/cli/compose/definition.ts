@@ -38,7 +38,7 @@ export interface ProjectDefinition {
    * Returns the project for the given built images. Set only for an app with just a Dockerfile, because such an app
    * gets its port from the image.
    */
-  readonly projectWith?: (images: BuiltImages) => Project;
+  readonly projectForImages?: (images: BuiltImages) => Project;
 }
 
 type DefinitionOptions = Omit<ProjectOptions, "files"> & Pick<ProjectDefinition, "settings">;
@@ -77,14 +77,14 @@ export async function findSources(cli: Cli, flags: ProjectFlags): Promise<Projec
   const directory = flags.projectDirectory === undefined ? undefined : absolute(flags.projectDirectory);
   const searchDirectory = directory ?? workingDirectory;
   // Read the env files before the project directory is known, because they may set COMPOSE_FILE.
-  const earlyVariables: Record<string, string> = {};
+  const envFileVariables: Record<string, string> = {};
   if (flags.file === undefined)
     for (const path of envFiles ?? [`${searchDirectory}/.env`])
       Object.assign(
-        earlyVariables,
-        parseEnvFile((await files.readText(path)) ?? "", path, shell, { earlierValues: earlyVariables }),
+        envFileVariables,
+        parseEnvFile((await files.readText(path)) ?? "", path, shell, { earlierValues: envFileVariables }),
       );
-  const { COMPOSE_FILE: composeFileList, COMPOSE_PATH_SEPARATOR: separator } = { ...earlyVariables, ...shell };
+  const { COMPOSE_FILE: composeFileList, COMPOSE_PATH_SEPARATOR: separator } = { ...envFileVariables, ...shell };
   const paths =
     flags.file ??
     (composeFileList ? composeFileList.split(separator || ":") : await searchUpwards(cli, searchDirectory));
@@ -94,7 +94,7 @@ export async function findSources(cli: Cli, flags: ProjectFlags): Promise<Projec
   const isInOtherDirectory = (directory ?? directoryOf(sources[0].path)) !== searchDirectory;
   // --profile replaces COMPOSE_PROFILES.
   const environment = {
-    ...(isInOtherDirectory ? earlyVariables : {}),
+    ...(isInOtherDirectory ? envFileVariables : {}),
     ...shell,
     ...(flags.profile ? { COMPOSE_PROFILES: "" } : {}),
   };

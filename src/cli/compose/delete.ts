@@ -29,11 +29,11 @@ export interface ProjectDeleteOptions {
   readonly volumes: boolean | undefined;
   /** The IDs of the hazards (risky changes) that the user accepted with --allow. */
   readonly allow: readonly string[] | undefined;
-  readonly isDry: boolean;
+  readonly isDryRun: boolean;
   readonly graceSeconds: number | undefined;
   /** 0 for no limit. */
   readonly timeoutMs: number;
-  show(object: ObjectRef): Promise<void>;
+  printDeleted(object: ObjectRef): Promise<void>;
 }
 
 /** Deletes the project. Returns false if there was nothing to delete. */
@@ -60,12 +60,13 @@ export async function deleteProject(
   const objectsToDelete = deletedObjectsOf(preview);
   if (!volumes && claims.length > 0)
     await cli.warn(`volumes were not deleted: ${names} (use --volumes to delete them)`);
-  if (options.isDry) {
+  if (options.isDryRun) {
     await printNotes(cli, preview);
-    for (const object of objectsToDelete) await options.show(object);
+    for (const object of objectsToDelete) await options.printDeleted(object);
     return objectsToDelete.length > 0;
   }
-  const report = (event: DeployEvent) => (event.type === "object" ? options.show(event.object) : context.report(event));
+  const report = (event: DeployEvent) =>
+    event.type === "object" ? options.printDeleted(event.object) : context.report(event);
   const timeout = options.timeoutMs > 0 ? abortAfter(context.clock, options.timeoutMs) : undefined;
   try {
     await removeOneOffContainers(cli, await listOneOffContainers(cli, target));

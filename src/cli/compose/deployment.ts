@@ -71,15 +71,19 @@ export async function planDeployment(
   const { api } = await cli.session();
   // A "guest" is a service that runs as a sidecar in another service's pod. Keep the guests that are already running,
   // even if their profile is not enabled now.
-  const hasInactiveSidecars = inactiveGuests(project).length > 0;
-  const runningServiceNames = hasInactiveSidecars ? await deployedServiceNames(api, target.name, target.namespace) : [];
-  const withSidecars = withRunningGuests(project, runningServiceNames);
-  const builds = buildsOf(withSidecars);
+  const hasInactiveGuests = inactiveGuests(project).length > 0;
+  const runningServiceNames = hasInactiveGuests ? await deployedServiceNames(api, target.name, target.namespace) : [];
+  const projectWithGuests = withRunningGuests(project, runningServiceNames);
+  const builds = buildsOf(projectWithGuests);
   const images =
     options.images ?? (builds.length > 0 ? currentImages(await readBuildHistory(api, target), builds) : {});
-  const { settings, projectWith } = target.definition;
-  const domain = savedDomain(target.definition, withSidecars);
-  const composed = await convertProject(cli, projectWith?.(images) ?? withSidecars, { ...options, ...domain, images });
+  const { settings, projectForImages } = target.definition;
+  const domain = savedDomain(target.definition, projectWithGuests);
+  const composed = await convertProject(cli, projectForImages?.(images) ?? projectWithGuests, {
+    ...options,
+    ...domain,
+    images,
+  });
   const hostService = composed.domain?.service ?? settings?.hostService;
   const objects = [
     ...(settings ? [settingsSecret(target.name, { ...settings, hostService })] : []),

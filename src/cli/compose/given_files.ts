@@ -7,7 +7,7 @@ import { UsageError } from "../errors.ts";
 import { absolutePath } from "../path.ts";
 import { readDefinition } from "./definition.ts";
 import { type ComposeDeployment, convertProject, planDeployment } from "./deployment.ts";
-import { noteOverriddenVariables, resolveTargetWithSettings, withGeneratedValues } from "./target.ts";
+import { resolveTargetWithSettings, warnAboutOverriddenVariables, withGeneratedValues } from "./target.ts";
 
 export interface ComposeOptions {
   readonly profiles: readonly string[];
@@ -59,7 +59,7 @@ export async function readComposeObjects(
       return { objects, namespace };
     }
     const locatedProject = await resolveTargetWithSettings(cli, { sources, options }, namespace);
-    if (!isLenient) await noteOverriddenVariables(cli, { sources, options }, locatedProject.definition.settings);
+    if (!isLenient) await warnAboutOverriddenVariables(cli, { sources, options }, locatedProject.definition.settings);
     // Generate values such as SERVICE_PASSWORD_DB only when deploying, because other commands would not store them.
     const target = onPlanned && !isLenient ? await withGeneratedValues(cli, locatedProject) : locatedProject;
     const project = await target.definition.enabledProject();

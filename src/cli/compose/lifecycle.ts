@@ -36,12 +36,12 @@ export async function haveAllExited(
   containers: readonly Container[],
 ): Promise<boolean> {
   if (containers.some(({ state }) => state !== "exited")) return false;
-  const isDone = ({ name }: ProjectObject) =>
+  const hasCompletedPod = ({ name }: ProjectObject) =>
     containers.some(
       (candidate) =>
         workloadNameOf(candidate) === name && !candidate.pod.metadata.deletionTimestamp && hasCompleted(candidate.pod),
     );
   return (await listObjects(cli, target, workloadKinds))
     .filter(({ object }) => serviceNamesIn(object).some((name) => services.has(name)))
-    .every((workload) => isStopped(workload.object) || isFinished(workload.object) || isDone(workload));
+    .every((workload) => isStopped(workload.object) || isFinished(workload.object) || hasCompletedPod(workload));
 }

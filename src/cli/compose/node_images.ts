@@ -28,7 +28,7 @@ function withTimeout<T>(cli: Cli, result: Promise<T>, action: string, timeoutMs 
  * Returns the nodes' Docker daemons, each named after its node. If they cannot be reached, returns an empty list
  * instead of throwing, because most commands need only the API.
  */
-export async function reachableDockerHosts(cli: Cli): Promise<DockerHost[]> {
+export async function dockerHostsIfAllReachable(cli: Cli): Promise<DockerHost[]> {
   try {
     const node = await localNodeName(cli);
     const hosts =

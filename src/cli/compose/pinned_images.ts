@@ -10,13 +10,13 @@ import { deployContext } from "../deploy_context.ts";
 import { inspectImage } from "../images/docker_hosts.ts";
 import { listContainers, specOf } from "./containers.ts";
 import { workloadNameOf } from "./lifecycle.ts";
-import { reachableDockerHosts } from "./node_images.ts";
+import { dockerHostsIfAllReachable } from "./node_images.ts";
 import type { TargetProject } from "./target.ts";
 import { containersIn } from "./workload_fields.ts";
 
 export async function findImagesToPin(cli: Cli, target: TargetProject, workloads: readonly LiveObject[]) {
   if (workloads.length === 0) return new Map<string, string>();
-  const [containers, hosts] = [await listContainers(cli, target), await reachableDockerHosts(cli)];
+  const [containers, hosts] = [await listContainers(cli, target), await dockerHostsIfAllReachable(cli)];
   const context = await deployContext(cli);
   const inspect: InspectImage = async (node, reference) => {
     // Prefer the Wherry API to querying Docker directly. If the image was copied from another node, Docker does not

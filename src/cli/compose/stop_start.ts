@@ -42,7 +42,7 @@ async function checkNoDockerWriters(
 }
 
 /** Runs the checks of `stopOrStartServices` without changing anything. */
-export async function checkServiceChange(cli: Cli, target: TargetProject, request: ServiceRequest): Promise<void> {
+export async function checkCanStopOrStart(cli: Cli, target: TargetProject, request: ServiceRequest): Promise<void> {
   if (request.workloads.length === 0) return;
   await checkNoDockerWriters(cli, target, request);
   await withAllowFlagHints(planRunStateOrThrow((await cli.session()).api, toRunRequest(target, request)));

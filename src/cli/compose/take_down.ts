@@ -26,15 +26,15 @@ import { serviceNamesIn } from "./workload_fields.ts";
 export interface DownOptions {
   /** The services to remove. Empty means all. */
   readonly services: readonly string[];
-  readonly volumes?: boolean | undefined;
+  readonly removesVolumes?: boolean | undefined;
   readonly removesOrphans?: boolean | undefined;
   readonly graceSeconds?: number | undefined;
-  readonly isDry?: boolean | undefined;
+  readonly isDryRun?: boolean | undefined;
   readonly allow?: readonly string[] | undefined;
 }
 
 export async function takeDown(cli: Cli, target: TargetProject, options: DownOptions): Promise<void> {
-  const { services: requestedServices, volumes, removesOrphans, allow } = options;
+  const { services: requestedServices, removesVolumes, removesOrphans, allow } = options;
   const { name: project, namespace, definition } = target;
   const { workloads, selectedWorkloads, selected } = await findServices(cli, target, requestedServices, {
     isLimitedToFile: true,
@@ -52,11 +52,18 @@ export async function takeDown(cli: Cli, target: TargetProject, options: DownOpt
   const [problem] = gracePeriodProblems(workloadsToRemove, options.graceSeconds);
   if (problem !== undefined) throw new Error(`nothing was changed, because ${problem}`);
   const declarations =
-    volumes && definition
+    removesVolumes && definition
       ? await readDeclarations(cli, await definition.enabledProject(requestedServices), selected)
       : undefined;
   const request: RemovalRequest = {
-    ...{ namespace, project, volumes, allow, declaredMounts: declarations?.mounts, keepsBindMounts: true },
+    ...{
+      namespace,
+      project,
+      volumes: removesVolumes,
+      allow,
+      declaredMounts: declarations?.mounts,
+      keepsBindMounts: true,
+    },
     workloads:
       definition || requestedServices.length > 0
         ? [...workloadsToRemove.map(refOf), ...(declarations?.workloads ?? [])]
@@ -70,7 +77,7 @@ export async function takeDown(cli: Cli, target: TargetProject, options: DownOpt
   let preview = await withAllowFlagHints(checkRemoval(cli, request));
   if (deletedObjectsOf(preview).length + oneOffs.length === 0)
     await cli.warn(`warning: no resource found to remove for the project "${project}"`);
-  if (options.isDry) {
+  if (options.isDryRun) {
     for (const object of deletedObjectsOf(preview))
       if (isComposeWorkloadKind(object)) await reportStep(cli, "Service", object.name, "would be removed");
       else if (isClaim(object)) await reportStep(cli, "Volume", object.name, "would be removed");

@@ -3,9 +3,9 @@
 import { objectName } from "../../additions/compose/names.ts";
 import { normalisedProjectName, projectNameAnnotation, projectNamespace } from "../../additions/compose/namespace.ts";
 import {
+  findNamespaceWithRecord,
   findProjectNamespace,
   projectNameIn,
-  recordedNamespace,
 } from "../../additions/deploy/compose/project_namespace.ts";
 import { DeployError } from "../../additions/deploy/context.ts";
 import { loadOrGenerateValues } from "../../additions/deploy/generated_values.ts";
@@ -88,7 +88,7 @@ export async function findTargetFromFiles(cli: Cli, flags: ProjectFlags): Promis
   const files = await findSources(cli, flags);
   if (files === undefined) throw noFileError();
   const target = await resolveTargetWithSettings(cli, files);
-  await noteOverriddenVariables(cli, files, target.definition.settings);
+  await warnAboutOverriddenVariables(cli, files, target.definition.settings);
   return withGeneratedValues(cli, target);
 }
 
@@ -109,7 +109,11 @@ export async function resolveTargetWithSettings(
 }
 
 /** Tells the user if a saved variable takes precedence over another value in the shell or in an env file. */
-export async function noteOverriddenVariables(cli: Cli, files: ProjectSources, settings: SavedSettings | undefined) {
+export async function warnAboutOverriddenVariables(
+  cli: Cli,
+  files: ProjectSources,
+  settings: SavedSettings | undefined,
+) {
   if (settings === undefined) return;
   const options = { ...files.options, settings: { ...settings, variables: {} } };
   const { environment } = (await readForLookup(cli, { ...files, options })).fullProject;
@@ -176,7 +180,7 @@ async function findProjectLocations(
   );
   const usedNamespaces = new Set(objects.map((candidate) => candidate.namespace));
   const recorded =
-    usedNamespaces.size > 0 ? undefined : await recordedNamespace(api, name, namespace ? [namespace] : undefined);
+    usedNamespaces.size > 0 ? undefined : await findNamespaceWithRecord(api, name, namespace ? [namespace] : undefined);
   const found = (recorded === undefined ? [...usedNamespaces] : [recorded]).map(async (namespace) => ({
     name: (await projectNameIn(api, namespace, name)) ?? name,
     namespace,

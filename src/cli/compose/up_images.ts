@@ -59,7 +59,10 @@ export async function planImages(
     flags.pull === undefined || flags.pull === "policy" ? serviceSpec(project, service).pull_policy : flags.pull;
   for (const service of services) {
     const build = composed.builds.find((candidate) => candidate.service === service);
-    if (build && (flags.build ?? (policyOf(service) === "build" || (await isMissing(cli, hosts, deployment, build)))))
+    if (
+      build &&
+      (flags.build ?? (policyOf(service) === "build" || (await isBuiltImageMissing(cli, hosts, deployment, build))))
+    )
       servicesToBuild.push(service);
   }
   const builds = withBaseBuilds(composed.builds, servicesToBuild);
@@ -100,7 +103,7 @@ async function isMissingOnAllNodes(cli: Cli, image: string): Promise<boolean> {
   return nodes.length > 0;
 }
 
-async function isMissing(
+async function isBuiltImageMissing(
   cli: Cli,
   hosts: readonly DockerHost[],
   { target, project, images }: ComposeDeployment,
@@ -126,11 +129,12 @@ export async function prepareImages(
     const failed = await pullImages(cli, await nodeDockerHosts(cli), pulls, { isQuiet: flags.quietPull === true });
     if (failed.length > 0) throw new Error(`nothing was changed, because ${failed.join(", ")} cannot be pulled`);
   }
-  const pulledBuilds = deployment.composed.builds.filter(({ image }) => pulls.includes(image));
+  const buildsReplacedByPull = deployment.composed.builds.filter(({ image }) => pulls.includes(image));
   // Record that these services have no built image any more, so that they use the pulled tag.
-  if (pulledBuilds.length > 0) await recordBuilds((await cli.session()).api, deployment.target, pulledBuilds, {});
+  if (buildsReplacedByPull.length > 0)
+    await recordBuilds((await cli.session()).api, deployment.target, buildsReplacedByPull, {});
   const buildLog = builds.length > 0 ? await buildAndRecord(cli, deployment, builds, flags) : undefined;
-  return builds.length + pulledBuilds.length > 0
+  return builds.length + buildsReplacedByPull.length > 0
     ? { ...(await replanDeployment(cli, deployment)), buildLog }
     : deployment;
 }

@@ -16,18 +16,18 @@ import {
   readForLookup,
 } from "../compose/definition.ts";
 import {
-  noteOverriddenVariables,
   projectExists,
   resolveTarget,
   type TargetProject,
   type TargetWithFiles,
+  warnAboutOverriddenVariables,
   withGeneratedValues,
 } from "../compose/target.ts";
 import { UsageError } from "../errors.ts";
 import { absolutePath, baseName, directoryOf } from "../path.ts";
 import { printableLines } from "../sources/source_details.ts";
 import { type DetectedFiles, detectAppType } from "./detect.ts";
-import { type DeployRequest, mergeSettings, rejectIneffectiveFlags, reusedSettings } from "./settings.ts";
+import { type DeployRequest, describeReusedSettings, mergeSettings, rejectIneffectiveFlags } from "./settings.ts";
 
 /**
  * Returns the app's name, namespace and definition. The files are read twice. The first read finds the app's name. The
@@ -36,10 +36,10 @@ import { type DeployRequest, mergeSettings, rejectIneffectiveFlags, reusedSettin
 export async function findProject(
   cli: Cli,
   request: DeployRequest,
-  firstDetected: DetectedFiles,
+  detectedWithoutSettings: DetectedFiles,
 ): Promise<TargetWithFiles> {
   const { api } = await cli.session();
-  const target = await resolveTarget(cli, await readWithoutSettings(cli, request, firstDetected));
+  const target = await resolveTarget(cli, await readWithoutSettings(cli, request, detectedWithoutSettings));
   const saved = await readSettings(api, target);
   if (request.name === undefined && !saved?.directories.includes(request.directory))
     await checkNameIsUnambiguous(cli, target, request.directory, saved);
@@ -56,10 +56,10 @@ export async function findProject(
     ? await readDefinition(cli, projectSources.sources, projectSources.options, name)
     : await dockerfileDefinition(cli, name, request.directory, detected, settings);
   await cli.warn(`Deploying ${name} from ${definition.paths.map(baseName).join(", ")} to the namespace ${namespace}`);
-  const reused = reusedSettings(settings, request);
+  const reused = describeReusedSettings(settings, request);
   if (reused.length > 0) await cli.warn(printableLines(`Kept from the last deploy: ${reused.join(", ")}`));
   for (const note of detected.notes) await cli.warn(`note: ${note}. To deploy other files, name them with -f`);
-  if (projectSources !== undefined) await noteOverriddenVariables(cli, projectSources, settings);
+  if (projectSources !== undefined) await warnAboutOverriddenVariables(cli, projectSources, settings);
   return withGeneratedValues(cli, { name, namespace, definition });
 }
 
@@ -139,7 +139,8 @@ async function dockerfileDefinition(
   const path = absolutePath(directory, relativePath);
   const dockerfile = { path, text: new TextDecoder().decode(detected.tree.get(relativePath)?.bytes) };
   const hasEnvFile = await cli.env.disk.exists(`${directoryOf(path)}/.env`);
-  const projectWith = (images: BuiltImages) => dockerfileProject({ ...settings, name, dockerfile, hasEnvFile, images });
+  const projectForImages = (images: BuiltImages) =>
+    dockerfileProject({ ...settings, name, dockerfile, hasEnvFile, images });
   const definition: ProjectDefinition = {
     name,
     givenName: name,
@@ -148,8 +149,8 @@ async function dockerfileDefinition(
     texts: [],
     generated: {},
     settings,
-    projectWith,
-    fullProject: projectWith({}),
+    projectForImages,
+    fullProject: projectForImages({}),
     enabledProject: async () => definition.fullProject,
     renamed: (newName) => dockerfileDefinition(cli, newName, directory, detected, settings),
     withGenerated: async () => definition,

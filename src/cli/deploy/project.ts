@@ -15,7 +15,7 @@ import {
 } from "../compose/deployment.ts";
 import { warnOfDockerProject } from "../compose/import/docker_project.ts";
 import { workloadNameOf } from "../compose/lifecycle.ts";
-import { outdatedContainers, reachableDockerHosts } from "../compose/node_images.ts";
+import { dockerHostsIfAllReachable, outdatedContainers } from "../compose/node_images.ts";
 import { projectExists, type TargetWithFiles } from "../compose/target.ts";
 import { planImages, prepareImages } from "../compose/up_images.ts";
 import { printableLines } from "../sources/source_details.ts";
@@ -66,7 +66,7 @@ export async function deployProject(
 async function pullAndFindOutdated(cli: Cli, deployment: ComposeDeployment): Promise<string[]> {
   const { target, services, images } = deployment;
   const pulledServices = services.filter((service) => images[service] === undefined);
-  const hosts = pulledServices.length > 0 ? await reachableDockerHosts(cli) : [];
+  const hosts = pulledServices.length > 0 ? await dockerHostsIfAllReachable(cli) : [];
   if (hosts.length === 0) return [];
   const { pulls } = await planImages(cli, hosts, deployment, { build: true });
   await prepareImages(cli, deployment, { pulls, builds: [] }, {});

@@ -21,7 +21,7 @@ export async function printChanges(cli: Cli, { changes, notes }: Preview): Promi
 }
 
 /** Throws if the release has failed, whether or not it was rolled back. */
-export async function awaitAndReport(
+export async function awaitRolloutAndReport(
   cli: Cli,
   { name, bundle, result, variables }: AppliedApp,
   options: Pick<ConcludeOptions, "timeoutMs" | "rollsBack">,

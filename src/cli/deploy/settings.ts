@@ -56,7 +56,7 @@ export function rejectIneffectiveFlags({ host, isDockerfileApp }: SavedSettings,
 }
 
 /** Lists the settings that come from an earlier deploy, without the values of variables. */
-export function reusedSettings(settings: SavedSettings, request: DeployRequest): string[] {
+export function describeReusedSettings(settings: SavedSettings, request: DeployRequest): string[] {
   const flags = { host: "--host", port: "--port", tls: "--tls", files: "--file", profiles: "--profile" };
   const reusedFlags = (["host", "port", "tls", "files", "profiles"] as const)
     .filter((key) => request[key] === undefined)

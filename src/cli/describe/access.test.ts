@@ -9,10 +9,10 @@ const describeLines = async (
   listItemByResource: Readonly<Record<string, object>> = {},
 ) => {
   const respond: Responder = ({ path }) => {
-    const last = path.replace(/\?.*$/, "").split("/").at(-1) ?? "";
-    if (last === "crew") return { metadata: meta, status: {}, ...object };
-    const other = listItemByResource[last];
-    return { items: other === undefined ? [] : [other] };
+    const lastPathSegment = path.replace(/\?.*$/, "").split("/").at(-1) ?? "";
+    if (lastPathSegment === "crew") return { metadata: meta, status: {}, ...object };
+    const listItem = listItemByResource[lastPathSegment];
+    return { items: listItem === undefined ? [] : [listItem] };
   };
   return (await wherry(["describe", `${type}/crew`], { respond })).out.trim().split("\n");
 };

@@ -5,7 +5,7 @@ import type { Observed } from "../../kinds/kind.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { eventLines } from "./events.ts";
 import { annotationLines, controlledByLines, formatRfc1123, keyValueLines } from "./lines.ts";
-import { commandLines, imageLines, schedulingLines, settingLines, volumeLines } from "./pod_template.ts";
+import { commandAndArgsLines, imageLines, schedulingLines, settingLines, volumeLines } from "./pod_template.ts";
 import type { DescribeTarget } from "./target.ts";
 
 type ContainerStatus = NonNullable<Observed<Pod>["status"]["containerStatuses"]>[number];
@@ -75,7 +75,7 @@ function containerLines(
     return [
       `  ${container.name}:`,
       ...imageLines(container, indent, status === undefined ? [] : [status.containerID ?? "", status.imageID ?? ""]),
-      ...commandLines(container, indent),
+      ...commandAndArgsLines(container, indent),
       ...(status === undefined
         ? []
         : [

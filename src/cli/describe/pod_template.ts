@@ -28,7 +28,7 @@ function templateContainerLines(containers: readonly ReadonlyContainer[], indent
   return containers.flatMap((container) => [
     `${indent}${container.name}:`,
     ...imageLines(container, `${indent} `),
-    ...commandLines(container, `${indent} `),
+    ...commandAndArgsLines(container, `${indent} `),
     ...settingLines(container, `${indent} `),
   ]);
 }
@@ -58,7 +58,7 @@ export function imageLines(
   ];
 }
 
-export function commandLines({ command = [], args = [] }: ReadonlyContainer, indent: string): string[] {
+export function commandAndArgsLines({ command = [], args = [] }: ReadonlyContainer, indent: string): string[] {
   const block = (title: string, values: readonly string[]) =>
     values.length === 0
       ? []

@@ -46,7 +46,7 @@ export async function describeClaim({ api, namespace, name, nowMs }: DescribeTar
   );
   const { dataSource } = spec;
   const referencedVolume = spec.volumeName
-    ? await readIfAllowed(readObject(api, persistentVolumeKind, undefined, spec.volumeName))
+    ? await undefinedIfForbiddenOrMissing(readObject(api, persistentVolumeKind, undefined, spec.volumeName))
     : undefined;
   // Ignore the referenced volume unless it really belongs to this claim.
   const volume = referencedVolume && volumeOfClaim(claim, [referencedVolume]);
@@ -189,12 +189,12 @@ async function locationLines(api: ApiConnection, volume: Observed<PersistentVolu
   }
   const lines = [`Location:\t${location.path} on node ${location.nodeName}`];
   const className = storageClassOf(volume);
-  const capacities = await readIfAllowed(readList(api, csiStorageCapacityKind, "kube-system"));
+  const capacities = await undefinedIfForbiddenOrMissing(readList(api, csiStorageCapacityKind, "kube-system"));
   const storageCapacity = capacities?.find(
     ({ storageClassName, nodeTopology }) =>
       storageClassName === className && Object.values(nodeTopology?.matchLabels ?? {}).includes(location.nodeName),
   );
-  const volumes = await readIfAllowed(readList(api, persistentVolumeKind, undefined));
+  const volumes = await undefinedIfForbiddenOrMissing(readList(api, persistentVolumeKind, undefined));
   if (storageCapacity?.capacity === undefined || volumes === undefined) return lines;
   const volumesOnSameDisk = volumes.filter(
     (item) => localPathLocation(item)?.nodeName === location.nodeName && storageClassOf(item) === className,
@@ -217,7 +217,7 @@ const formatGibibytes = (quantity: string) => `${(integerValue(parseQuantity(qua
  * Returns undefined if the read is forbidden or the resource is not found, so that the other sections can still be
  * shown.
  */
-async function readIfAllowed<T>(reading: Promise<T>): Promise<T | undefined> {
+async function undefinedIfForbiddenOrMissing<T>(reading: Promise<T>): Promise<T | undefined> {
   try {
     return await reading;
   } catch (error) {

@@ -5,7 +5,7 @@
 import type { Finding } from "../../additions/diagnosis/finding.ts";
 import type { LocalAgent } from "../status/agents.ts";
 
-export function localAgentFindings({ nodeName, servers, ready }: LocalAgent): Finding[] {
+export function localAgentFindings({ nodeName, servers, ready: readyCondition }: LocalAgent): Finding[] {
   const failed = servers.filter(({ problem }) => problem !== undefined);
   const areAllUnreachable = failed.length === servers.length;
   const findings = failed.map(
@@ -21,12 +21,12 @@ export function localAgentFindings({ nodeName, servers, ready }: LocalAgent): Fi
       autoFixable: false,
     }),
   );
-  if (areAllUnreachable || ready?.status === "True") return findings;
+  if (areAllUnreachable || readyCondition?.status === "True") return findings;
   const notReady: Finding = {
     id: "NodeNotReady",
     about: nodeName,
     severity: "high",
-    finding: `the node ${nodeName} is not ready${ready?.message ? `: ${ready.message}` : ""}`,
+    finding: `the node ${nodeName} is not ready${readyCondition?.message ? `: ${readyCondition.message}` : ""}`,
     risk: "its pods are unavailable, or will be re-created on other nodes",
     command: "journalctl -u wherry -n 30",
     autoFixable: false,

@@ -11,8 +11,8 @@ import type { Cli } from "../cli.ts";
 export async function readClosedRoutes(cli: Cli, namespace?: string): Promise<ClosedRoute[]> {
   const { api } = await cli.session();
   const reader: ObjectReader = {
-    list: (kind, scope) => readList(api, kind, scope),
-    get: (kind, scope, name) => readObject(api, kind, scope, name),
+    list: (kind, objectNamespace) => readList(api, kind, objectNamespace),
+    get: (kind, objectNamespace, name) => readObject(api, kind, objectNamespace, name),
   };
   return findClosedRoutes(reader, namespace, cli.env.clock.now()).catch((error: unknown) => {
     if (error instanceof StatusError) return [];

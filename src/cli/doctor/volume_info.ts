@@ -9,13 +9,13 @@ import { listDeletions } from "../../additions/volumes/trash/deletions.ts";
 import { abortAfter } from "../../env/clock.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import type { Cli } from "../cli.ts";
-import { volumeCluster } from "../volumes/volume_cluster.ts";
+import { connectVolumeCluster } from "../volumes/volume_cluster.ts";
 
 type Volumes = NonNullable<ClusterSnapshot["volumes"]>;
 
 export async function readNodeStorage(cli: Cli, nodes: ClusterSnapshot["nodes"], volumes: Volumes) {
   const names = nodes.filter((node) => !isUnreachable(node)).map(({ metadata }) => metadata.name);
-  return readNodeHealth(await volumeCluster(cli), names, volumes);
+  return readNodeHealth(await connectVolumeCluster(cli), names, volumes);
 }
 
 const trashTimeoutMs = 3000;
@@ -25,7 +25,7 @@ const trashTimeoutMs = 3000;
  * data. Measuring sizes is slow, so sizes are requested in a second call, and only if there are such volumes.
  */
 export async function readNonExpiringTrash(cli: Cli): Promise<KeptData[]> {
-  const cluster = await volumeCluster(cli);
+  const cluster = await connectVolumeCluster(cli);
   const read = async (withSizes: boolean, timeoutMs: number) => {
     const { signal, cancel } = abortAfter(cluster.clock, timeoutMs);
     const { deletions } = await listDeletions(cluster, { withSizes, signal }).finally(cancel);
@@ -45,7 +45,7 @@ const cachedListTimeoutMs = 2000;
 
 /** Reads the volumes from the server's cache, which works without quorum. Empty if the request fails or times out. */
 export async function readLastKnownVolumes(cli: Cli): Promise<Volumes> {
-  const { client, clock } = await volumeCluster(cli);
+  const { client, clock } = await connectVolumeCluster(cli);
   const { signal, cancel } = abortAfter(clock, cachedListTimeoutMs);
   const timedOut = new Promise<Volumes>((resolve) => signal.addEventListener("abort", () => resolve([])));
   const listing = client.list(persistentVolumeKind, { resourceVersion: "0" }).then(

@@ -63,12 +63,12 @@ const taggedParagraph = (name: string, description: string) => [
 ];
 
 function commandRoffLines({ summary, subcommands, example }: Entry, path: string): string[] {
-  const commandEntry = [
+  const commandLines = [
     ...taggedParagraph(path, summary),
     ...(example === undefined ? [] : [".br", `Example: ${escapeRoff(example)}`]),
   ];
   return [
-    ...commandEntry,
+    ...commandLines,
     ...(subcommands ?? []).flatMap((subcommand) => commandRoffLines(subcommand, `${path} ${subcommand.name}`)),
   ];
 }

@@ -5,7 +5,7 @@ import {
   type ArchivedImage,
   ArchiveError,
   archivedImages,
-  unpackFailure,
+  findUnpackFailure,
 } from "../../lib/images/archive.ts";
 import type { Cli } from "../cli.ts";
 import { readOutput } from "../ssh.ts";
@@ -81,7 +81,7 @@ export async function loadArchive(
   for (const name of usesContainerdStore ? images.flatMap(({ names }) => names) : [])
     previousImageIds.set(name, (await inspectImage(host, name))?.Id);
   const output = await readOutput(host.docker(["image", "load", "--quiet"], archive), action);
-  const failure = unpackFailure(output);
+  const failure = findUnpackFailure(output);
   if (failure === undefined) return output;
   const notRestored: string[] = [];
   for (const [name, id] of previousImageIds) {

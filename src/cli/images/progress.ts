@@ -1,4 +1,4 @@
-import { megabytes } from "../../lib/byte_size.ts";
+import { formatMegabytes } from "../../lib/byte_size.ts";
 import type { Cli } from "../cli.ts";
 
 const redrawIntervalMs = 200;
@@ -37,6 +37,6 @@ export function progressText(label: string, sentBytes: number, total: number, el
   const estimate =
     rate === 0 || elapsedMs < 1000
       ? ""
-      : `, ${megabytes(rate)} MB/s, ${Math.ceil((expected - sentBytes) / rate)} s left`;
-  return `${label}: ${megabytes(sentBytes)} of ${megabytes(expected)} MB${estimate}`;
+      : `, ${formatMegabytes(rate)} MB/s, ${Math.ceil((expected - sentBytes) / rate)} s left`;
+  return `${label}: ${formatMegabytes(sentBytes)} of ${formatMegabytes(expected)} MB${estimate}`;
 }

@@ -1,6 +1,6 @@
 import { z } from "zod";
-import { megabytes } from "../../lib/byte_size.ts";
-import { type ArchiveContents, scanArchive, verifiedArchive } from "../../lib/images/archive.ts";
+import { formatMegabytes } from "../../lib/byte_size.ts";
+import { type ArchiveContents, copyAndVerifyArchive, scanArchive } from "../../lib/images/archive.ts";
 import { contentDigestOf, ImageInspection } from "../../lib/images/inspection.ts";
 import { canRun } from "../../lib/images/platform.ts";
 import type { Cli } from "../cli.ts";
@@ -10,7 +10,7 @@ import { type DockerHost, inspectImage, shellDockerHost } from "./docker_hosts.t
 import { countCommonLayers } from "./layers.ts";
 import { type Daemon, type Destination, describeDaemon, destinationsOf, loadArchive } from "./load_archive.ts";
 import { withProgress } from "./progress.ts";
-import { sameImage } from "./references.ts";
+import { isSameImage } from "./references.ts";
 
 export interface PushResult {
   /** True if the push changed which image the tag refers to on at least one node. */
@@ -26,7 +26,7 @@ export async function pushImage(cli: Cli, name: string, hosts: readonly DockerHo
   // Resolve the name to a full tag or an image ID. Given a name without a tag, `docker save` would export every tag of
   // the repository.
   const image =
-    localImage.RepoTags.find((tag) => sameImage(tag, name)) ??
+    localImage.RepoTags.find((tag) => isSameImage(tag, name)) ??
     (localImage.Id.includes(name) ? localImage.Id : undefined);
   if (image === undefined)
     throw new UsageError(
@@ -106,7 +106,7 @@ async function send(cli: Cli, destination: Destination, { image, contents, save 
     const neededPaths = layers.slice(commonLayerCount).flatMap((layer) => [layer, contents.links.get(layer)]);
     const omitted = new Set(layers.slice(0, commonLayerCount).filter((layer) => !neededPaths.includes(layer)));
     const total = [...contents.sizes].reduce((sum, [path, size]) => (omitted.has(path) ? sum : sum + size), 0);
-    const archive = withProgress(cli, host.name, total, verifiedArchive(save(), { architecture, omitted }));
+    const archive = withProgress(cli, host.name, total, copyAndVerifyArchive(save(), { architecture, omitted }));
     await loadArchive(destination, archive, `push ${image} to ${host.name}`);
     bytes += total;
   };
@@ -128,6 +128,6 @@ async function send(cli: Cli, destination: Destination, { image, contents, save 
   }
   const seconds = ((cli.env.clock.monotonicMs() - startMs) / 1000).toFixed(1);
   await cli.print(
-    `${image} is on ${host.name}: ${layers.length - commonLayerCount} of ${layers.length} layers sent, ${megabytes(bytes)} MB in ${seconds} s`,
+    `${image} is on ${host.name}: ${layers.length - commonLayerCount} of ${layers.length} layers sent, ${formatMegabytes(bytes)} MB in ${seconds} s`,
   );
 }

@@ -5,4 +5,4 @@ export function normalizeReference(image: string): string {
   return /[:@]/.test(lastSegment) ? shortName : `${shortName}:latest`;
 }
 
-export const sameImage = (first: string, second: string) => normalizeReference(first) === normalizeReference(second);
+export const isSameImage = (first: string, second: string) => normalizeReference(first) === normalizeReference(second);

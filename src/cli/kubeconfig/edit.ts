@@ -24,12 +24,12 @@ export async function saveKubeconfig(
   { path, file }: LoadedKubeconfig,
   changes: Partial<Kubeconfig>,
 ): Promise<void> {
-  const updated = sortedKubeconfig({ ...file, ...changes });
+  const updated = normalizeKubeconfig({ ...file, ...changes });
   await cli.env.disk.writeFileAtomic(path, new TextEncoder().encode(goYaml(updated)), { mode: 0o600 });
 }
 
 /** Sets apiVersion and kind, drops `preferences`, and sorts the lists by name. */
-export function sortedKubeconfig({ preferences: _, ...file }: Kubeconfig): Kubeconfig {
+export function normalizeKubeconfig({ preferences: _, ...file }: Kubeconfig): Kubeconfig {
   const byName = (a: { readonly name: string }, b: { readonly name: string }) =>
     a.name === b.name ? 0 : a.name < b.name ? -1 : 1;
   return {

@@ -21,18 +21,18 @@ type Verdict = { readonly evict: boolean; readonly error?: string; readonly warn
  */
 export function drainPlan(pods: readonly Observed<Pod>[], rules: DrainRules): DrainPlan {
   const toEvict: Observed<Pod>[] = [];
-  const errors = new Map<string, string[]>();
-  const warnings = new Map<string, string[]>();
+  const podNamesByError = new Map<string, string[]>();
+  const podNamesByWarning = new Map<string, string[]>();
   for (const pod of pods) {
     const { evict, error, warning } = verdictOn(pod, rules);
     const name = `${pod.metadata.namespace}/${pod.metadata.name}`;
     if (evict) toEvict.push(pod);
-    if (error !== undefined) errors.set(error, [...(errors.get(error) ?? []), name]);
-    if (warning !== undefined) warnings.set(warning, [...(warnings.get(warning) ?? []), name]);
+    if (error !== undefined) podNamesByError.set(error, [...(podNamesByError.get(error) ?? []), name]);
+    if (warning !== undefined) podNamesByWarning.set(warning, [...(podNamesByWarning.get(warning) ?? []), name]);
   }
   const formatMessages = (podsByMessage: ReadonlyMap<string, readonly string[]>) =>
     [...podsByMessage].map(([text, names]) => `${text}: ${names.join(", ")}`).sort();
-  return { toEvict, errors: formatMessages(errors), warnings: formatMessages(warnings) };
+  return { toEvict, errors: formatMessages(podNamesByError), warnings: formatMessages(podNamesByWarning) };
 }
 
 function verdictOn({ metadata, spec, status }: Observed<Pod>, rules: DrainRules): Verdict {

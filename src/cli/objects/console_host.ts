@@ -4,7 +4,11 @@
  */
 
 import { lastSeenMs } from "../../additions/diagnosis/pod_view.ts";
-import { consoleBackend, consoleHosts, consoleIngress } from "../../additions/wherry_api/networking/console_ingress.ts";
+import {
+  consoleBackend,
+  consoleHosts,
+  consoleIngressRef,
+} from "../../additions/wherry_api/networking/console_ingress.ts";
 import { type HostTls, hostIngress, hostnameProblem } from "../../additions/wherry_api/networking/host_ingress.ts";
 import { tlsAnnotation, tlsModes } from "../../additions/wherry_api/networking/tls_annotation.ts";
 import { type ApiConnection, query, resourcePath } from "../../client/rest/api_connection.ts";
@@ -22,7 +26,7 @@ import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
 import { trustInternalCaHint } from "./expose_host.ts";
 
-const { namespace, name } = consoleIngress;
+const { namespace, name } = consoleIngressRef;
 const managedSecretName = `${name}-tls`;
 
 /**

@@ -34,7 +34,7 @@ export async function deleteObject(
   { grace, cascade = "background", dryRun, uid }: DeletionOptions,
 ): Promise<string> {
   const { api } = await cli.session();
-  if (dryRun !== "client") return requestDeletion(api, target, { grace, cascade, uid, isDry: dryRun === "server" });
+  if (dryRun !== "client") return requestDeletion(api, target, { grace, cascade, uid, isDryRun: dryRun === "server" });
   await api.json({ method: "GET", path: resourcePath(target.kind, target.namespace, target.name) });
   return "";
 }

@@ -4,7 +4,7 @@ import type { Cli } from "../cli.ts";
  * Warns if --force-conflicts is used without --server-side. kubectl rejects this combination, but earlier Wherry
  * releases accepted it, so an error would break scripts.
  */
-export async function warnIfForceIsUnused(
+export async function warnIfForceConflictsHasNoEffect(
   cli: Cli,
   { forceConflicts, serverSide }: { readonly forceConflicts?: boolean; readonly serverSide?: boolean },
 ): Promise<void> {

@@ -60,7 +60,7 @@ export async function patchEach(
   verb: string,
   flags: ChangeFlags,
   fieldManager: string,
-  change: (object: AnyObject, kind: AnyKind) => Change | Promise<Change>,
+  changeFor: (object: AnyObject, kind: AnyKind) => Change | Promise<Change>,
 ): Promise<void> {
   let failed = false;
   // With -f, kubectl matches -l against the labels in the cluster, not against those in the files.
@@ -76,7 +76,7 @@ export async function patchEach(
       const path = resourcePath(kind, namespace, name, ...subresourcePath);
       const object = anyObject(await api.json({ method: "GET", path }));
       if (!matchesLabels(liveSelector, object.metadata?.labels ?? undefined)) continue;
-      const { patch, contentType, operation, notes = [], warnings = [] } = await change(object, kind);
+      const { patch, contentType, operation, notes = [], warnings = [] } = await changeFor(object, kind);
       const changed =
         patch === undefined
           ? object

@@ -34,7 +34,7 @@ const manifestWithoutName = JSON.stringify({
   metadata: { generateName: "web-" },
   roleRef: { apiGroup: "rbac.authorization.k8s.io", kind: "Role", name: "view" },
 });
-const numericLabel = input.replace('"app":"web"', '"app":1');
+const manifestsWithNumericLabel = input.replace('"app":"web"', '"app":1');
 
 test.each<[string[], string, string?]>([
   [["delete", "deploy", ""], "may not be empty"],
@@ -52,7 +52,7 @@ test.each<[string[], string, string?]>([
   [["delete", "-f", "-"], "may not be empty", manifestWithoutName],
   [["replace", "--force", "-f", "-"], "may not be empty", manifestWithoutName],
   [["auth", "reconcile", "-f", "-"], "may not be empty", manifestWithoutName],
-  [["delete", "-f", "-", "-l", "app!=1"], "map of strings", numericLabel],
+  [["delete", "-f", "-", "-l", "app!=1"], "map of strings", manifestsWithNumericLabel],
   [["replace", "--force", "--subresource=status", "-f", "-"], "--subresource cannot"],
   [["label", "-f", "-", "deploy/web", "tier=a"], "is not KEY=VALUE"],
   [["annotate", "-f", "-", "notes"], "is not KEY=VALUE"],
@@ -98,7 +98,7 @@ test("get -f matches -l against the labels in the cluster", async () => {
   expect(out).toBe("deployment.apps/db\n");
 });
 
-test("get -f -l fails for an object missing from the cluster only if the object's manifest matches the selector", async () => {
+test("get -f -l reports a missing object only if its manifest matches the selector", async () => {
   const codeOf = async (selector: string) => (await wherry(["get", "-f", "-", "-l", selector], { input })).code;
   expect([await codeOf("app=web"), await codeOf("app=cache")]).toEqual([1, 0]);
 });

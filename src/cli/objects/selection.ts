@@ -25,7 +25,7 @@ export interface SelectionFlags {
    * If true, an empty selector (-l "") selects all objects of the type. By default, an empty selector is treated as
    * missing.
    */
-  readonly allowsEmptySelector?: true | undefined;
+  readonly emptySelectorMatchesAll?: true | undefined;
 }
 
 /** Returns the objects that a mutating command acts on. They are selected by name, by -f, by --all or by a selector. */
@@ -54,7 +54,7 @@ export async function selectObjects(
     throw new UsageError(`--all and -l ${flags.selector} cannot be used together`);
   const selected: SelectedObject[] = [];
   const hasSelector = flags.all === true || (labelSelector ?? fieldSelector) !== undefined;
-  const selectsAll = flags.allowsEmptySelector === true && (flags.selector ?? flags.fieldSelector) !== undefined;
+  const selectsAll = flags.emptySelectorMatchesAll === true && (flags.selector ?? flags.fieldSelector) !== undefined;
   for (const { kind, names } of targets) {
     const scope = !kind.namespaced || flags.allNamespaces === true ? undefined : namespace;
     if (names.length > 0) {

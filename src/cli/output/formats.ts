@@ -7,7 +7,7 @@ import { UsageError } from "../errors.ts";
 import { absolutePath } from "../path.ts";
 import { readUserFile } from "../read_file.ts";
 import { didYouMean } from "../suggestions.ts";
-import { goTemplate } from "./go_template.ts";
+import { compileGoTemplate } from "./go_template.ts";
 import { formatGoValue } from "./go_value.ts";
 import { alignTabs, kubectlTableTabStops } from "./tab_writer.ts";
 
@@ -18,7 +18,7 @@ export type OutputFormat =
    * `render` formats a single object or a List. In a watch, `renderSubsequent` (if set) is used instead for every
    * object after the first, for example to omit the header row.
    */
-  | { readonly type: "text"; readonly text: RenderObject; readonly subsequentText?: RenderObject };
+  | { readonly type: "text"; readonly render: RenderObject; readonly renderSubsequent?: RenderObject };
 
 type RenderObject = (object: AnyObject) => Promise<string> | string;
 
@@ -53,7 +53,9 @@ export async function outputFormat(
   },
 ): Promise<OutputFormat> {
   if (output === undefined || output === "")
-    return template === undefined ? { type: "table", wide: false } : { type: "text", text: goTemplate(template) };
+    return template === undefined
+      ? { type: "table", wide: false }
+      : { type: "text", render: compileGoTemplate(template) };
   const equalsIndex = output.indexOf("=");
   const name = equalsIndex < 0 ? output : output.slice(0, equalsIndex);
   const argument = equalsIndex < 0 ? template : output.slice(equalsIndex + 1);
@@ -74,28 +76,28 @@ export async function outputFormat(
   };
   const columnsFormat = (columns: string): OutputFormat => ({
     type: "text",
-    text: customColumns(columns, headers),
-    subsequentText: customColumns(columns, false),
+    render: customColumns(columns, headers),
+    renderSubsequent: customColumns(columns, false),
   });
   switch (name) {
     case "json":
-      return { type: "text", text: (object) => `${goJson(hideManagedFields(object), "    ")}\n` };
+      return { type: "text", render: (object) => `${goJson(hideManagedFields(object), "    ")}\n` };
     case "yaml": {
-      const text = (object: AnyObject) => goYaml(hideManagedFields(object));
-      return { type: "text", text, subsequentText: (object) => `---\n${text(object)}` };
+      const render = (object: AnyObject) => goYaml(hideManagedFields(object));
+      return { type: "text", render, renderSubsequent: (object) => `---\n${render(object)}` };
     }
     case "name":
       return { type: "name" };
     case "wide":
       return { type: "table", wide: true };
     case "jsonpath":
-      return { type: "text", text: jsonPath(requiredArgument()) };
+      return { type: "text", render: jsonPath(requiredArgument()) };
     case "jsonpath-as-json": {
       const values = jsonPathList(requiredArgument());
-      return { type: "text", text: (object) => `${goJson(values(object), "    ")}\n` };
+      return { type: "text", render: (object) => `${goJson(values(object), "    ")}\n` };
     }
     case "jsonpath-file":
-      return { type: "text", text: jsonPath(await fileText()) };
+      return { type: "text", render: jsonPath(await fileText()) };
     case "custom-columns":
       return columnsFormat(requiredArgument());
     case "custom-columns-file": {
@@ -109,10 +111,10 @@ export async function outputFormat(
     }
     case "go-template":
     case "template":
-      return { type: "text", text: goTemplate(requiredArgument()) };
+      return { type: "text", render: compileGoTemplate(requiredArgument()) };
     case "go-template-file":
     case "templatefile":
-      return { type: "text", text: goTemplate(await fileText()) };
+      return { type: "text", render: compileGoTemplate(await fileText()) };
     default:
       throw new UsageError(
         `unable to match a printer suitable for the output format "${output}", allowed formats are: ${formats.join(",")}${didYouMean(name, formats)}`,
@@ -162,7 +164,7 @@ export async function printChange(
   const objectName = kindSlashName(kind ?? { singular: (object.kind ?? "").toLowerCase(), group }, name);
   const format = await outputFormat(cli, { output });
   if (format.type === "text") {
-    const text = await format.text(object);
+    const text = await format.render(object);
     return cli.env.terminal.write(text);
   }
   if (format.type === "name") return cli.print(objectName);

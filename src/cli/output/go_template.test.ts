@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { goTemplate } from "./go_template.ts";
+import { compileGoTemplate } from "./go_template.ts";
 
 const service = { spec: { clusterIP: "10.43.0.5", ports: [{ port: 80 }], selector: { b: "2", a: "1" } } };
 const pods = {
@@ -10,12 +10,12 @@ const pods = {
 };
 
 test("substitutes field paths, as kubectl's --template does", () => {
-  expect(goTemplate("{{.spec.clusterIP}}")(service)).toBe("10.43.0.5");
-  expect(goTemplate('ip={{ .spec.clusterIP }}{{"\\n"}}')(service)).toBe("ip=10.43.0.5\n");
+  expect(compileGoTemplate("{{.spec.clusterIP}}")(service)).toBe("10.43.0.5");
+  expect(compileGoTemplate('ip={{ .spec.clusterIP }}{{"\\n"}}')(service)).toBe("ip=10.43.0.5\n");
 });
 
 test("values print as Go prints them", () => {
-  expect(goTemplate("{{.spec.ports}} {{.spec.selector}} {{.spec.absent}}")(service)).toBe(
+  expect(compileGoTemplate("{{.spec.ports}} {{.spec.selector}} {{.spec.absent}}")(service)).toBe(
     "[map[port:80]] map[a:1 b:2] <no value>",
   );
 });
@@ -43,14 +43,14 @@ const examples: readonly [string, string, unknown?][] = [
   ['{{if or .absent "x"}}{{`raw }}`}}{{end}}', "raw }}"],
 ];
 for (const [template, expected, value = pods] of examples)
-  test(`${template} prints as in Go`, () => expect(goTemplate(template)(value)).toBe(expected));
+  test(`${template} prints as in Go`, () => expect(compileGoTemplate(template)(value)).toBe(expected));
 
 test("the error for an invalid template quotes the {{...}} action and gives the cause", () => {
-  expect(() => goTemplate("{{range .items}}x")).toThrow("the template has a {{range}} without {{end}}");
-  expect(() => goTemplate("{{.a | shout}}")).toThrow(
+  expect(() => compileGoTemplate("{{range .items}}x")).toThrow("the template has a {{range}} without {{end}}");
+  expect(() => compileGoTemplate("{{.a | shout}}")).toThrow(
     'cannot parse {{.a | shout}} in the template: function "shout" not defined',
   );
-  expect(() => goTemplate("{{end}}")).toThrow("there is no block to end");
-  expect(() => goTemplate("{{.a")).toThrow('an unclosed {{ at "{{.a"');
-  expect(() => goTemplate("{{$x}}")({})).toThrow('undefined variable "$x"');
+  expect(() => compileGoTemplate("{{end}}")).toThrow("there is no block to end");
+  expect(() => compileGoTemplate("{{.a")).toThrow('an unclosed {{ at "{{.a"');
+  expect(() => compileGoTemplate("{{$x}}")({})).toThrow('undefined variable "$x"');
 });

@@ -41,7 +41,7 @@ interface Scope {
   readonly variables: ReadonlyMap<string, { value: unknown }>;
 }
 
-export function goTemplate(template: string): (value: unknown) => string {
+export function compileGoTemplate(template: string): (value: unknown) => string {
   const nodes = parse(template);
   return (value) => {
     let text = "";
@@ -135,15 +135,16 @@ function tokenize(action: string): string[] {
 
 /** Parses "$a := pipeline", "$a = pipeline", "$i, $a := pipeline", or a bare pipeline. */
 function parseBinding(action: string): Binding {
-  const all = tokenize(action);
-  const operatorIndex = all.findIndex((token) => token === ":=" || token === "=");
-  const names = operatorIndex < 0 ? [] : all.slice(0, operatorIndex).filter((token) => token !== " " && token !== ",");
+  const tokens = tokenize(action);
+  const operatorIndex = tokens.findIndex((token) => token === ":=" || token === "=");
+  const names =
+    operatorIndex < 0 ? [] : tokens.slice(0, operatorIndex).filter((token) => token !== " " && token !== ",");
   if (names.length > 2 || names.some((name) => !/^\$\w+$/.test(name)))
-    throw syntaxError(action, `expected one or two variables, such as $item, before "${all[operatorIndex]}"`);
-  const remaining = all.slice(operatorIndex + 1);
+    throw syntaxError(action, `expected one or two variables, such as $item, before "${tokens[operatorIndex]}"`);
+  const remaining = tokens.slice(operatorIndex + 1);
   const pipeline = readPipeline(remaining, action);
   if (remaining.length > 0) throw syntaxError(action, `unexpected "${remaining.join("")}"`);
-  return { names: names.map((name) => name.slice(1)), pipeline, assigns: all[operatorIndex] === "=" };
+  return { names: names.map((name) => name.slice(1)), pipeline, assigns: tokens[operatorIndex] === "=" };
 }
 
 /** Parses a pipeline. Consumes tokens from the front of `remaining`, up to a ")" or the end. */

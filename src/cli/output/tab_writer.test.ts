@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { alignTabs, describeTabStops, kubectlTableTabStops } from "./tab_writer.ts";
+import { alignTabs, kubectlDescribeTabStops, kubectlTableTabStops } from "./tab_writer.ts";
 
 test("pads each column except the last to its widest cell plus three spaces", () => {
   expect(alignTabs("NAME\tREADY\tAGE\na-long-name\t1/1\t5s", kubectlTableTabStops)).toBe(
@@ -12,9 +12,9 @@ test("a column is at least six characters wide, including padding", () => {
 });
 
 test("a line without a tab ends a block, and each block is aligned separately", () => {
-  expect(alignTabs("Name:\tx\nLabels:\ta=b\n\tc=d\nIPs:\n  IP:\t1\nControlled By:\tthat", describeTabStops)).toBe(
-    "Name:    x\nLabels:  a=b\n         c=d\nIPs:\n  IP:           1\nControlled By:  that",
-  );
+  expect(
+    alignTabs("Name:\tx\nLabels:\ta=b\n\tc=d\nIPs:\n  IP:\t1\nControlled By:\tthat", kubectlDescribeTabStops),
+  ).toBe("Name:    x\nLabels:  a=b\n         c=d\nIPs:\n  IP:           1\nControlled By:  that");
 });
 
 test("measures width in characters, not bytes", () => {

@@ -7,7 +7,7 @@ export interface TabStops {
 /** The settings of kubectl's tables. */
 export const kubectlTableTabStops: TabStops = { minWidth: 6, padding: 3 };
 /** The settings of kubectl describe. */
-export const describeTabStops: TabStops = { minWidth: 0, padding: 2 };
+export const kubectlDescribeTabStops: TabStops = { minWidth: 0, padding: 2 };
 
 /**
  * Aligns tab-terminated cells, as Go's text/tabwriter does. A column spans consecutive lines that have a cell at that

@@ -1,7 +1,7 @@
 /** Wraps text at `width`, without splitting words. Every line after the first starts with `indent`. */
-export function wrapText(text: string, width: number, indent = "", start = ""): string[] {
+export function wrapText(text: string, width: number, indent = "", firstLinePrefix = ""): string[] {
   const lines: string[] = [];
-  let line = start;
+  let line = firstLinePrefix;
   let isLineEmpty = true;
   for (const word of text.split(" ")) {
     if (!isLineEmpty && [...line].length + 1 + [...word].length > width) {

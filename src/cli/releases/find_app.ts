@@ -14,11 +14,11 @@ export const appArgumentHelp = "Name of a Compose project, a Git source, or mani
 export async function findApp(cli: Cli, app: string): Promise<DeploymentRecord> {
   const { api, namespace } = await cli.session();
   // These namespaces are searched if the user may not list records in all namespaces.
-  const likelyNamespaces = /^[a-z0-9][a-z0-9_-]*$/.test(app) ? [namespace, projectNamespace(app)] : [namespace];
+  const fallbackNamespaces = /^[a-z0-9][a-z0-9_-]*$/.test(app) ? [namespace, projectNamespace(app)] : [namespace];
   const records = await listRecords(
     api,
     cli.flags.namespace,
-    cli.flags.namespace ? [] : [...new Set(likelyNamespaces)],
+    cli.flags.namespace ? [] : [...new Set(fallbackNamespaces)],
   );
   const matches = records.filter(({ id, owner }) =>
     [id.name, `${id.type}/${id.name}`, owner.type === "source" && owner.name].includes(app),

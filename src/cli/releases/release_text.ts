@@ -5,15 +5,17 @@
 import type { Release } from "../../additions/deploy/releases/release.ts";
 import { shortCommit } from "../../additions/sources/source_text.ts";
 import { ageOf } from "../../lib/duration.ts";
-import { alignTabs, describeTabStops, kubectlTableTabStops } from "../output/tab_writer.ts";
+import { alignTabs, kubectlDescribeTabStops, kubectlTableTabStops } from "../output/tab_writer.ts";
 import { printable } from "../output/table.ts";
 
 function descriptionOf({ restores, source, commit, changes, isFailedBuild }: Release): string {
   if (isFailedBuild) return commit === undefined ? "build failed" : `build failed: ${commit.subject}`;
   if (restores !== undefined) return `${source === undefined ? "rollback" : "automatic rollback"} to ${restores}`;
   if (commit !== undefined) return commit.subject;
-  const objects = changes.slice(0, 3).map(({ object }) => object);
-  return [...objects, ...(changes.length > objects.length ? ["..."] : [])].join(", ") || "no changes";
+  const firstChangedObjects = changes.slice(0, 3).map(({ object }) => object);
+  return (
+    [...firstChangedObjects, ...(changes.length > firstChangedObjects.length ? ["..."] : [])].join(", ") || "no changes"
+  );
 }
 
 export function releaseTable(releases: readonly Release[], nowMs: number): string {
@@ -26,8 +28,8 @@ export function releaseTable(releases: readonly Release[], nowMs: number): strin
     release.commit === undefined ? "<none>" : shortCommit(release.commit),
     descriptionOf(release),
   ]);
-  const head = ["RELEASE", "OUTCOME", "AGE", "USER", "VIA", "COMMIT", "DESCRIPTION"];
-  return alignTabs([head, ...rows].map((row) => row.map(printable).join("\t")).join("\n"), kubectlTableTabStops);
+  const headerRow = ["RELEASE", "OUTCOME", "AGE", "USER", "VIA", "COMMIT", "DESCRIPTION"];
+  return alignTabs([headerRow, ...rows].map((row) => row.map(printable).join("\t")).join("\n"), kubectlTableTabStops);
 }
 
 export function releaseDetails(release: Release, log: string, buildLog: string): string {
@@ -52,5 +54,5 @@ export function releaseDetails(release: Release, log: string, buildLog: string):
   const lines = rows.flatMap(([title, texts]) =>
     texts.map((text, index) => `${index === 0 ? `${title}:` : ""}\t${printable(text)}`),
   );
-  return alignTabs(lines.join("\n"), describeTabStops);
+  return alignTabs(lines.join("\n"), kubectlDescribeTabStops);
 }

@@ -6,7 +6,7 @@ import type { Cli } from "../cli.ts";
 import { printableLines } from "./source_details.ts";
 
 /** Whether the request may succeed after a new leader is elected. */
-export const mayBeFailover = (error: unknown): boolean =>
+export const mayBeCausedByFailover = (error: unknown): boolean =>
   error instanceof ConnectionFailed || (error instanceof StatusError && error.code >= 500);
 
 /** Reads the build log of a Git source (a repository that the cluster deploys from), one page at a time. */

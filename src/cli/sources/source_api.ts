@@ -10,7 +10,7 @@ import { isForbidden, isNotFound } from "../../kinds/meta/status_error.ts";
 import type { Cli } from "../cli.ts";
 import { ExitError } from "../errors.ts";
 import { parseDurationMs } from "../flags.ts";
-import { BuildLogReader, mayBeFailover } from "./build_log_reader.ts";
+import { BuildLogReader, mayBeCausedByFailover } from "./build_log_reader.ts";
 import { formatRemovedObjects, overrideLines, printableLines, rolloutLines } from "./source_details.ts";
 
 export const jsonOption = new Option("-o, --output <format>", "Output format").choices(["json"] as const);
@@ -31,7 +31,7 @@ export async function listSources(cli: Cli): Promise<Source[]> {
 }
 
 /** Lists the sources for diagnostics. Empty if the server does not support sources, or the request fails. */
-export const visibleSources = (cli: Cli): Promise<Source[]> => listSources(cli).catch(() => []);
+export const listSourcesOrEmpty = (cli: Cli): Promise<Source[]> => listSources(cli).catch(() => []);
 
 export async function callSourceApi(
   cli: Cli,
@@ -53,7 +53,7 @@ interface SyncOptions {
 }
 
 /** Whether a failed build is tried again within seconds, for example after a failover. */
-const retriesSoon = ({ state, status: { build, error } }: Source) =>
+const willRetryBuildSoon = ({ state, status: { build, error } }: Source) =>
   state === "Failed" && error?.reason === "BuildFailed" && build?.retryAt !== undefined && build.attempt < 3;
 
 /** Returns a function that prints the new lines of the build log. Builds that had already finished are skipped. */
@@ -67,7 +67,7 @@ function buildLogPrinter(cli: Cli, { name, status }: Source): (source: Source) =
       if (text !== "") await cli.warn(text);
       if (build.state !== "running") finishedBuildId = build.id;
     } catch (error) {
-      if (mayBeFailover(error)) return;
+      if (mayBeCausedByFailover(error)) return;
       if (!isForbidden(error)) throw error;
       finishedBuildId = build.id;
       await cli.warn(`building ${shortCommit(build.commit)}; you may not read the build log`);
@@ -90,7 +90,7 @@ export async function waitAndReportSync(
   let source = initialSource;
   let lastPrintedStep: string | undefined;
   const printBuildLog = buildLogPrinter(cli, initialSource);
-  while ((source.state === "Syncing" || retriesSoon(source)) && clock.monotonicMs() < deadlineMs) {
+  while ((source.state === "Syncing" || willRetryBuildSoon(source)) && clock.monotonicMs() < deadlineMs) {
     const { applying, revision } = source.status;
     const [rollout] = revision === source.revision ? rolloutLines(source) : [];
     const isBuilding = source.status.build?.state === "running";
@@ -104,7 +104,7 @@ export async function waitAndReportSync(
     await sleep(clock, 250);
     source = await callSourceApi(cli, "GET", [name]).catch((error: unknown) => {
       // Keep polling during a failover, because the next leader continues the apply.
-      if (mayBeFailover(error)) return source;
+      if (mayBeCausedByFailover(error)) return source;
       throw error;
     });
     await printBuildLog(source);

@@ -8,7 +8,7 @@ import type { Source } from "../../additions/sources/source.ts";
 import { objectText, shortCommit, stateText } from "../../additions/sources/source_text.ts";
 import { durationText } from "../../kinds/meta/timestamp.ts";
 import { ageOf } from "../../lib/duration.ts";
-import { alignTabs, describeTabStops, kubectlTableTabStops } from "../output/tab_writer.ts";
+import { alignTabs, kubectlDescribeTabStops, kubectlTableTabStops } from "../output/tab_writer.ts";
 import { printable } from "../output/table.ts";
 
 /** Removes control characters from each line, because text from a repository is untrusted. */
@@ -136,5 +136,5 @@ export function sourceDetails(source: Source, nowMs: number): string {
   const lines = rows.flatMap(([title, text]) =>
     text ? text.split("\n").map((line, index) => `${index === 0 ? `${title}:` : ""}\t${printable(line)}`) : [],
   );
-  return alignTabs(lines.join("\n"), describeTabStops);
+  return alignTabs(lines.join("\n"), kubectlDescribeTabStops);
 }

@@ -53,7 +53,7 @@ export async function settingsFromFlags(cli: Cli, flags: SettingFlags): Promise<
     new TextDecoder().decode(await readUserFile(cli.env.disk, absolutePath(cli.env.workingDirectory, file)));
   const variables = await readVariableFlags(cli, flags);
   const credentials =
-    flags.credentialsSecret === undefined ? {} : await secretCredentials(cli, flags.credentialsSecret);
+    flags.credentialsSecret === undefined ? {} : await readCredentialsFromSecret(cli, flags.credentialsSecret);
   if (flags.username !== undefined) credentials.username = flags.username;
   if (flags.tokenFile !== undefined) credentials.token = await read(flags.tokenFile);
   if (flags.caFile !== undefined) credentials.ca = await read(flags.caFile);
@@ -88,7 +88,7 @@ const secretKeys: readonly (readonly [key: string, credential: keyof Credentials
   ["known_hosts", "knownHosts"],
 ];
 
-async function secretCredentials(cli: Cli, name: string): Promise<Credentials> {
+async function readCredentialsFromSecret(cli: Cli, name: string): Promise<Credentials> {
   const { api, namespace } = await cli.session();
   const secret = await api.json({ method: "GET", path: resourcePath(secretKind, namespace, name) });
   const data = isRecord(secret) && isRecord(secret.data) ? secret.data : {};

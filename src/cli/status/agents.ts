@@ -9,7 +9,7 @@ import { agentStateFile } from "../../additions/wherry_api/cluster/agent_state.t
 import type { ApiConnection } from "../../client/rest/api_connection.ts";
 import { abortAfter } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
-import { readStatus } from "../../kinds/meta/read_status.ts";
+import { parseStatusError } from "../../kinds/meta/read_status.ts";
 import type { Cli } from "../cli.ts";
 
 const Agent = z.object({
@@ -76,7 +76,7 @@ async function inspectLocalAgent({ env }: Pick<Cli, "env">, dataDir: string): Pr
     try {
       const init = { tls: { caPem, certificatePem, privateKeyPem }, signal: timeout.signal };
       const response = await env.httpClient.fetch(`${url}/api/v1/nodes/${nodeName}`, init);
-      if (!response.ok) throw readStatus(response.status, await response.text());
+      if (!response.ok) throw parseStatusError(response.status, await response.text());
       const { conditions } = NodeStatus.parse(await response.json()).status;
       return { url, problem: undefined, ready: conditions.find(({ type }) => type === "Ready") };
     } catch (error) {

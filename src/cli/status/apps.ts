@@ -25,7 +25,7 @@ import { ingressKind } from "../../kinds/networking/ingress.ts";
 import { isRecord } from "../../lib/record.ts";
 import type { Cli } from "../cli.ts";
 import { printable } from "../output/table.ts";
-import { findClosedPorts, readIngressChecks } from "../why/route_checks.ts";
+import { findClosedPorts, readIngressEvidence } from "../why/route_checks.ts";
 
 export interface AppsReport {
   readonly apps: readonly ClusterApp[];
@@ -61,7 +61,7 @@ export async function readApps(
     ]);
     const objects = { deployments, statefulSets, daemonSets, replicaSets, jobs, cronJobs, ingresses, pods, services };
     const [ingressChecks, closedPorts] = await Promise.all([
-      readIngressChecks(api, ingresses, undefined),
+      readIngressEvidence(api, ingresses, undefined),
       findClosedPorts(cli, objects, probeCache),
     ]);
     const nowMs = cli.env.clock.now();
@@ -86,18 +86,28 @@ export async function readDiskFindings(cli: Cli): Promise<Finding[]> {
     : [];
 }
 
-const states: readonly HealthState[] = ["down", "degraded", "failed", "starting", "healthy", "completed", "stopped"];
+const stateDisplayOrder: readonly HealthState[] = [
+  "down",
+  "degraded",
+  "failed",
+  "starting",
+  "healthy",
+  "completed",
+  "stopped",
+];
 
 /** Counts apps by state, such as "1 down, 3 healthy". */
-export function appCounts(apps: readonly ClusterApp[]): string {
+export function formatAppCounts(apps: readonly ClusterApp[]): string {
   const byState = Map.groupBy(apps, ({ status }) => status.state);
   return (
-    states.flatMap((state) => (byState.has(state) ? `${byState.get(state)?.length} ${state}` : [])).join(", ") || "none"
+    stateDisplayOrder
+      .flatMap((state) => (byState.has(state) ? `${byState.get(state)?.length} ${state}` : []))
+      .join(", ") || "none"
   );
 }
 
 /** Converts an app to its `-o json` representation. */
-export const appStatus = ({ namespace, kind, name, status: { state, ready, wanted, reason } }: ClusterApp) => ({
+export const appToJson = ({ namespace, kind, name, status: { state, ready, wanted, reason } }: ClusterApp) => ({
   namespace,
   kind,
   name,

@@ -35,12 +35,13 @@ export async function readMembers(api: ApiConnection): Promise<Members> {
 /** Describes how many more server failures the cluster tolerates. Only servers that can write are counted. */
 export function faultToleranceText({ members, tolerates, hasQuorum }: Members): string {
   const voting = members.filter(({ role }) => role !== "learner");
-  const connected = voting.filter((member) => member.connected).length;
-  const connectedText = `${connected} of ${voting.length} voting ${voting.length === 1 ? "member" : "members"} connected`;
+  const connectedCount = voting.filter((member) => member.connected).length;
+  const connectedText = `${connectedCount} of ${voting.length} voting ${voting.length === 1 ? "member" : "members"} connected`;
   if (!hasQuorum) return `${connectedText}: no quorum; the API rejects writes until a majority is back`;
-  const writable = voting.filter((member) => member.connected && member.fullDisk === undefined).length;
-  const countText = writable === connected ? connectedText : `${connectedText}, ${writable} can write`;
-  if (writable <= voting.length / 2) return `${countText}: too few to accept writes; failed pods cannot be replaced`;
+  const writableCount = voting.filter((member) => member.connected && member.fullDisk === undefined).length;
+  const countText = writableCount === connectedCount ? connectedText : `${connectedText}, ${writableCount} can write`;
+  if (writableCount <= voting.length / 2)
+    return `${countText}: too few to accept writes; failed pods cannot be replaced`;
   if (voting.length === 1) return "single server: no failover";
   return tolerates === 0
     ? `${countText}: the next failure blocks writes, and freezes any pods whose volumes have automatic failover`

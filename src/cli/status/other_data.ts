@@ -7,7 +7,7 @@ import {
   isNotBackedUpFinding,
   volumeBackupFindings,
 } from "../../additions/diagnosis/storage/volume_backup_findings.ts";
-import { itemProtection, type ProtectionInput } from "../../additions/diagnosis/storage/volume_protection.ts";
+import { listItemProtections, type ProtectionInput } from "../../additions/diagnosis/storage/volume_protection.ts";
 import type { Item } from "../../additions/inventory/item.ts";
 import { printable } from "../output/table.ts";
 import { type BackupStatus, backupStatus, backupText } from "./backup_status.ts";
@@ -22,7 +22,7 @@ export interface OtherDataReport {
 }
 
 export function otherDataReport(input: ProtectionInput & { readonly nowMs: number }): OtherDataReport {
-  const otherData = itemProtection(input)
+  const otherData = listItemProtections(input)
     .filter(({ claim }) => claim === undefined)
     .map((row) => {
       const { id, kind, title, namespace, node } = row;

@@ -13,7 +13,7 @@ import { type ReplicaState, replicationParameters } from "../../kinds/storage/re
 import { humanDuration } from "../../lib/duration.ts";
 import type { Cli } from "../cli.ts";
 import { printable } from "../output/table.ts";
-import { volumeCluster } from "../volumes/volume_cluster.ts";
+import { connectVolumeCluster } from "../volumes/volume_cluster.ts";
 import { type BackupStatus, backupStatus, backupText } from "./backup_status.ts";
 
 /** A volume's status, as printed by `-o json`. Fields that do not apply or are unknown are omitted. */
@@ -50,7 +50,7 @@ export const volumeProblemsOf = (input: Input) =>
   [...volumeFindings(input), ...protectionFindings(input)].filter(({ severity }) => severity !== "low");
 
 export async function readVolumesReport(cli: Cli, input: Input): Promise<VolumesReport> {
-  const cluster = await volumeCluster(cli);
+  const cluster = await connectVolumeCluster(cli);
   const volumes = await Promise.all(
     volumeProtection(input).map(async (row) =>
       volumeStatus(row, await readReplicationLagMs(cluster, row.volume), input.nowMs),
@@ -83,7 +83,10 @@ function volumeStatus(row: VolumeProtection, copyAgeMs: number | undefined, nowM
  * Returns one line per volume, then `nonVolumeDataLines`, which describe data stored outside volumes, and finally the
  * problems.
  */
-export function volumeLines({ volumes, volumeProblems }: VolumesReport, otherData: readonly string[] = []): string[] {
+export function volumeLines(
+  { volumes, volumeProblems }: VolumesReport,
+  nonVolumeDataLines: readonly string[] = [],
+): string[] {
   const width = Math.max(0, ...volumes.map(({ namespace, claim }) => `${namespace}/${claim}`.length));
   const rows = volumes.map(({ namespace, claim, node, backup, replication }) => {
     const parts = [...(node ? [`on ${node}`] : []), backupText(backup), ...replicationText(replication)];
@@ -91,7 +94,7 @@ export function volumeLines({ volumes, volumeProblems }: VolumesReport, otherDat
   });
   return [
     ...rows.map((row, index) => `${index === 0 ? "Volumes:" : ""}\t${printable(row)}`),
-    ...otherData,
+    ...nonVolumeDataLines,
     ...volumeProblems.flatMap(({ severity, finding, command }) => [
       `${severity === "high" ? "Problem" : "Warning"}:\t${printable(finding)}`,
       `\t  ${printable(command)}`,

@@ -1,7 +1,7 @@
 import type { Query } from "../../client/rest/api_connection.ts";
 import type { WebSocketClientConnection } from "../../env/http.ts";
 import type { Terminal } from "../../env/terminal.ts";
-import { readStatus } from "../../kinds/meta/read_status.ts";
+import { parseStatusError } from "../../kinds/meta/read_status.ts";
 import { isRecord } from "../../lib/record.ts";
 
 /** Only v5 is supported, because earlier subprotocols cannot half-close standard input. */
@@ -86,7 +86,7 @@ export async function streamContainer(
 function exitCode(text: string): number {
   const status: unknown = JSON.parse(text);
   if (!isRecord(status) || status.status === "Success") return 0;
-  const error = readStatus(500, text);
+  const error = parseStatusError(500, text);
   if (error.reason !== "NonZeroExitCode") throw error;
   const cause = error.details?.causes?.find(({ reason }) => reason === "ExitCode");
   return Number(cause?.message ?? "1") || 1;

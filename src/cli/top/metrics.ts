@@ -1,12 +1,12 @@
 import { z } from "zod";
 import { type Query, query } from "../../client/rest/api_connection.ts";
-import { type Quantities, quantitiesOf, zeroQuantity } from "../../kinds/machinery/quantities.ts";
+import { parseQuantities, type Quantities, zeroQuantity } from "../../kinds/machinery/quantities.ts";
 import { compareQuantities, integerValue, milliValue } from "../../kinds/machinery/quantity.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
 import type { Cli } from "../cli.ts";
 import { alignTabs, kubectlTableTabStops } from "../output/tab_writer.ts";
 
-const Usage = z.record(z.string(), z.string()).transform((texts): Quantities => quantitiesOf(texts));
+const Usage = z.record(z.string(), z.string()).transform((texts): Quantities => parseQuantities(texts));
 
 /** The response of metrics.k8s.io/v1beta1. */
 const Metrics = z.object({
@@ -65,9 +65,13 @@ export function memoryText(usage: Quantities): string {
 }
 
 /** Formats a usage table. As in kubectl, the last column is padded too. */
-export function usageTable(titles: readonly string[], rows: readonly (readonly string[])[], headers: boolean): string {
+export function usageTable(
+  titles: readonly string[],
+  rows: readonly (readonly string[])[],
+  includeHeaderRow: boolean,
+): string {
   return alignTabs(
-    [...(headers ? [titles] : []), ...rows].map((cells) => `${cells.join("\t")}\t`).join("\n"),
+    [...(includeHeaderRow ? [titles] : []), ...rows].map((cells) => `${cells.join("\t")}\t`).join("\n"),
     kubectlTableTabStops,
   );
 }

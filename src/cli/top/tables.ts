@@ -3,7 +3,7 @@ import { Option } from "@commander-js/extra-typings";
 import { readList } from "../../client/rest/object.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { podKind } from "../../kinds/core/pod.ts";
-import { addResourceLists, type Quantities, quantitiesOf, zeroQuantity } from "../../kinds/machinery/quantities.ts";
+import { addResourceLists, parseQuantities, type Quantities, zeroQuantity } from "../../kinds/machinery/quantities.ts";
 import { milliValue } from "../../kinds/machinery/quantity.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
@@ -58,7 +58,7 @@ export async function showNodes(cli: Cli, options: TopNodesOptions): Promise<voi
   if (rows.length === 0) return cli.warn("error: metrics not available yet");
   const lines = sortByUsage(rows, sortBy).map(({ name: node, usage }) => {
     const status = nodes.find(({ metadata }) => metadata.name === node)?.status;
-    const totals = quantitiesOf(options.showCapacity === true ? status?.capacity : status?.allocatable);
+    const totals = parseQuantities(options.showCapacity === true ? status?.capacity : status?.allocatable);
     const percent = (resource: string) => {
       const total = milliValue(totals.get(resource) ?? zeroQuantity);
       return total === 0

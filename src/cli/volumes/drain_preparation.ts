@@ -29,7 +29,7 @@ import { isForbidden, isNotFound } from "../../kinds/meta/status_error.ts";
 import { replicaRecordOf } from "../../kinds/storage/replicated.ts";
 import { describeHold, holdOf } from "../../kinds/storage/volume_hold.ts";
 import type { Cli } from "../cli.ts";
-import { volumeCluster } from "./volume_cluster.ts";
+import { connectVolumeCluster } from "./volume_cluster.ts";
 
 /** How long to wait for an out-of-date standby copy to catch up. */
 const catchUpTimeoutMs = 60_000;
@@ -57,7 +57,7 @@ export async function prepareVolumeMoves(
   pods: readonly Observed<Pod>[],
   remainingMs: () => number,
 ): Promise<Preparation> {
-  const cluster = await volumeCluster(cli);
+  const cluster = await connectVolumeCluster(cli);
   const [errors, stayingVolumes]: [string[], string[]] = [[], []];
   try {
     const { items: volumes } = await cluster.client.listAll(persistentVolumeKind);
@@ -73,15 +73,17 @@ export async function prepareVolumeMoves(
     const evictedPodUids = new Set(pods.map(({ metadata }) => metadata.uid));
     for (const name of volumesOnNode) {
       const group = replicaGroupOf(inventory, name);
-      const first = group.members.find(({ record }) => record.holder === node);
+      const firstMemberOnNode = group.members.find(({ record }) => record.holder === node);
       // Handle each group only once, at its first volume on this node.
-      if (first?.name !== name || first.record.standby === undefined) continue;
+      if (firstMemberOnNode?.name !== name || firstMemberOnNode.record.standby === undefined) continue;
       if (!group.workloads.some(({ pod }) => evictedPodUids.has(pod?.metadata.uid ?? ""))) continue;
       const onProgress = (line: string) => void cli.print(line);
-      const problem = await prepareGroup(cluster, group, first, servers, { remainingMs, onProgress });
-      const claims = group.members.map((member) => `${first.volume.spec.claimRef?.namespace}/${displayNameOf(member)}`);
+      const problem = await prepareGroup(cluster, group, firstMemberOnNode, servers, { remainingMs, onProgress });
+      const claims = group.members.map(
+        (member) => `${firstMemberOnNode.volume.spec.claimRef?.namespace}/${displayNameOf(member)}`,
+      );
       if (problem === undefined) continue;
-      if (hasReplicasOnAllServers(group, input.pods ?? [], servers)) {
+      if (hasSiblingPodsOnAllServers(group, input.pods ?? [], servers)) {
         stayingVolumes.push(...group.members.map((member) => member.name));
         for (const claim of claims)
           await cli.warn(
@@ -101,18 +103,18 @@ export async function prepareVolumeMoves(
  * Whether every pod that uses the group has a sibling (a pod of the same controller) on each of `servers`, and all
  * siblings are ready.
  */
-function hasReplicasOnAllServers(
+function hasSiblingPodsOnAllServers(
   { workloads }: ReplicaGroup,
   pods: readonly Observed<Pod>[],
   servers: readonly string[],
 ): boolean {
   const ownerOf = ({ metadata }: Observed<Pod>) => metadata.ownerReferences?.find(({ controller }) => controller)?.uid;
-  const isReplicated = (pod: Observed<Pod>) => {
-    const replicas = pods.filter((other) => other !== pod && ownerOf(pod) && ownerOf(other) === ownerOf(pod));
-    const isUp = replicas.every((other) => other.metadata.deletionTimestamp === undefined && isReady(other));
-    return isUp && servers.every((server) => replicas.some(({ spec }) => spec.nodeName === server));
+  const hasSiblingsEverywhere = (pod: Observed<Pod>) => {
+    const siblings = pods.filter((other) => other !== pod && ownerOf(pod) && ownerOf(other) === ownerOf(pod));
+    const areAllReady = siblings.every((other) => other.metadata.deletionTimestamp === undefined && isReady(other));
+    return areAllReady && servers.every((server) => siblings.some(({ spec }) => spec.nodeName === server));
   };
-  return servers.length > 0 && workloads.every(({ pod }) => pod === undefined || isReplicated(pod));
+  return servers.length > 0 && workloads.every(({ pod }) => pod === undefined || hasSiblingsEverywhere(pod));
 }
 
 const isAvailableServer = ({ metadata, status }: Observed<Node>): boolean =>

@@ -8,7 +8,7 @@ import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { isForbidden, isNotFound } from "../../kinds/meta/status_error.ts";
 import { type ReplicaRecord, replicaRecordOf } from "../../kinds/storage/replicated.ts";
 import type { Cli } from "../cli.ts";
-import { volumeCluster } from "./volume_cluster.ts";
+import { connectVolumeCluster } from "./volume_cluster.ts";
 
 const pollMs = 200;
 /**
@@ -34,7 +34,7 @@ export async function waitForVolumeMoves(
   volumesToSkip: readonly string[],
   remainingMs: () => number,
 ): Promise<string[]> {
-  const { client, clock } = await volumeCluster(cli);
+  const { client, clock } = await connectVolumeCluster(cli);
   const { items } = await client.listAll(persistentVolumeKind).catch((error) => {
     // Ignore these errors, because a user does not need access to volumes to drain a node.
     if (isForbidden(error) || isNotFound(error)) return { items: [] };

@@ -46,7 +46,7 @@ test("warns that the node's host paths are lost", () => {
   expect(removalWarnings(items, "n1", []).slice(1, -1)).toEqual(["  shop (host path)  unknown size  /srv/pg"]);
 });
 
-test("warns that pods will freeze under automatic failover, and that copies are from different points in time", () => {
+test("warns that pods will freeze if automatic failover is active, and warns if a workload's volumes were copied at different times", () => {
   const record = { standby: "b", state: "Protected" } as const;
   const copy = { node: "b", volume: "pv-db", ageMs: 5000 };
   // `armed` means that automatic failover is active.

@@ -32,17 +32,17 @@ export function removalWarnings(items: readonly Item[], node: string, copies: re
   return [
     ...section(
       `Warning: the cluster loses these local volumes, because their data is only on ${node} (claim, size, path):`,
-      localItems.map(localLine),
+      localItems.map(localVolumeWarning),
       "Pods that use them cannot run on other nodes. Copy the data that you need before you run wherry uninstall there.",
     ),
     ...section(
       "Warning: these replicated volumes are affected:",
-      items.flatMap((item) => replicatedLine(item, node, copies) ?? []),
+      items.flatMap((item) => replicatedVolumeWarning(item, node, copies) ?? []),
     ),
   ];
 }
 
-function localLine({ kind, namespace, claim, volume, path }: Item): string {
+function localVolumeWarning({ kind, namespace, claim, volume, path }: Item): string {
   if (volume === undefined) return `${namespace} (${kind.replace("-", " ")})  unknown size  ${path}`;
   const claimName = claim === undefined ? `${volume.metadata.name} (no claim)` : `${namespace}/${claim.metadata.name}`;
   return `${claimName}  ${volume.spec.capacity?.storage ?? "unknown size"}  ${path}`;
@@ -52,7 +52,7 @@ function localLine({ kind, namespace, claim, volume, path }: Item): string {
  * Returns the warning for a replicated volume. Its `holder` is the node with the live data, and its `standby` has a
  * copy. `armed` means that automatic failover is active.
  */
-function replicatedLine(
+function replicatedVolumeWarning(
   { volume, claim, namespace }: Item,
   node: string,
   copies: readonly RemainingCopy[],

@@ -16,7 +16,7 @@ import { humanDuration } from "../../lib/duration.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
 import { rejectEmptyNamespace } from "../global_flags.ts";
-import { alignTabs, describeTabStops } from "../output/tab_writer.ts";
+import { alignTabs, kubectlDescribeTabStops } from "../output/tab_writer.ts";
 
 /**
  * Parses the arguments that name a deleted item. Accepts "TYPE NAME" and "TYPE/NAME" for a namespace or a PVC, and
@@ -59,7 +59,7 @@ export function trashTable(deletions: readonly Deletion[], nowMs: number): strin
   });
   return alignTabs(
     ["ID\tNAMESPACE\tNAME\tREASON\tVOLUMES\tSIZE\tNODES\tAGE\tEXPIRES", ...rows].join("\n"),
-    describeTabStops,
+    kubectlDescribeTabStops,
   );
 }
 
@@ -72,11 +72,11 @@ export async function printTrashTable(cli: Cli, deletions: readonly Deletion[]):
     const unclaimedEntry = entries.find(
       ({ volume, hostPath }) => hostPath === undefined && !volume.spec.claimRef?.name,
     );
-    const recovery = unclaimedEntry
+    const recoveryHint = unclaimedEntry
       ? `copy it from ${unclaimedEntry.path} on node ${unclaimedEntry.nodeName}`
       : `${undeleteCommand(deletion)} --replace`;
     await cli.warn(
-      `${id} is kept because ${describeKeepReason(keptBecause)}.\n  To get it back: ${recovery}\n  To delete it: wherry volume purge --id ${id}`,
+      `${id} is kept because ${describeKeepReason(keptBecause)}.\n  To get it back: ${recoveryHint}\n  To delete it: wherry volume purge --id ${id}`,
     );
   }
 }
@@ -101,7 +101,7 @@ export function trashJson({ deletions, unreachableNodes }: TrashContents): strin
   return JSON.stringify({ items, unreachableNodes: [...unreachableNodes.keys()] }, undefined, 2);
 }
 
-export async function warnOfUnreachable(cli: Cli, { unreachableNodes }: TrashContents): Promise<void> {
+export async function warnAboutUnreachableNodes(cli: Cli, { unreachableNodes }: TrashContents): Promise<void> {
   for (const [nodeName, error] of unreachableNodes)
     await cli.warn(`warning: cannot read the trash of node ${nodeName}: ${error}`);
 }

@@ -28,9 +28,9 @@ import type { Cli, Session } from "../cli.ts";
 import { readEventHistory } from "../client/event_history.ts";
 import { readClosedRoutes } from "../doctor/closed_routes.ts";
 import { selectorOf } from "../objects/pod_owner.ts";
-import { visibleSources } from "../sources/source_api.ts";
+import { listSourcesOrEmpty } from "../sources/source_api.ts";
 import { readMetrics } from "../top/metrics.ts";
-import { findClosedPorts, readIngressChecks } from "./route_checks.ts";
+import { findClosedPorts, readIngressEvidence } from "./route_checks.ts";
 import type { DiagnosisTarget } from "./target.ts";
 import { buildOwnerIndex, workloadView } from "./workload.ts";
 
@@ -46,7 +46,7 @@ export async function readDiagnosisInput(cli: Cli, { kind, object }: DiagnosisTa
   const namespace = isNode ? undefined : session.namespace;
   const [eventHistory, nodes, storageClasses, volumes, claims, services, events, allPods, ownerLists] =
     await Promise.all([
-      pastEvents(api, namespace, cli.env.clock.now()),
+      readPastEvents(api, namespace, cli.env.clock.now()),
       emptyIfForbidden(readList(api, nodeKind, undefined)),
       emptyIfForbidden(readList(api, storageClassKind, undefined)),
       emptyIfForbidden(readList(api, persistentVolumeKind, undefined)),
@@ -89,8 +89,8 @@ export async function readDiagnosisInput(cli: Cli, { kind, object }: DiagnosisTa
     findClosedPorts(cli, { pods, services: relatedServices, ingresses }),
     readMetrics(cli, { plural: "pods", namespace }).catch(() => []),
     relatedServices.length === 0 ? [] : readClosedRoutes(cli, namespace),
-    readIngressChecks(api, ingresses, namespace),
-    isNode ? [] : visibleSources(cli),
+    readIngressEvidence(api, ingresses, namespace),
+    isNode ? [] : listSourcesOrEmpty(cli),
   ]);
   return {
     nowMs: cli.env.clock.now(),
@@ -135,7 +135,7 @@ const historyPeriodMs = 7 * 86_400_000;
  * events of nodes are stored. Returns an empty list if the server runs an older Wherry version or has the history
  * disabled.
  */
-export async function pastEvents(
+export async function readPastEvents(
   api: Session["api"],
   namespace = "default",
   nowMs = 0,
@@ -190,7 +190,7 @@ async function findWorkload(
   return owner && workloadView(cli, topKind, owner, owners, pods);
 }
 
-const metadataOnly = "application/json;as=PartialObjectMetadata;v=v1;g=meta.k8s.io,application/json";
+const metadataOnlyAcceptHeader = "application/json;as=PartialObjectMetadata;v=v1;g=meta.k8s.io,application/json";
 
 /** Reads when the pods' ConfigMaps and Secrets were written. Only their metadata is requested. */
 async function readConfigTimestamps(
@@ -209,7 +209,9 @@ async function readConfigTimestamps(
     // validate its references.
     if (name === "." || name === "..") return [];
     const resource = resourcePath(kind === "Secret" ? secretKind : configMapKind, namespace, name);
-    const response = await api.json({ method: "GET", path: resource, accept: metadataOnly }).catch(() => undefined);
+    const response = await api
+      .json({ method: "GET", path: resource, accept: metadataOnlyAcceptHeader })
+      .catch(() => undefined);
     // Safe cast: the server returns a validated object.
     const metadata = (response as AnyObject | undefined)?.metadata;
     const createdMs = timeMs(metadata?.creationTimestamp);

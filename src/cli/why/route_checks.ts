@@ -23,7 +23,7 @@ import type { Cli } from "../cli.ts";
 import { isPortClosed } from "./port_probe.ts";
 
 /** Reads Ingress events and the metadata of TLS Secrets. Omits anything that the user may not read. */
-export async function readIngressChecks(
+export async function readIngressEvidence(
   api: ApiConnection,
   ingresses: readonly Observed<Ingress>[],
   namespace: string | undefined,

@@ -25,18 +25,18 @@ export function whyText(diagnosis: Diagnosis, nowMs: number, width: number): str
     const omitted = diagnosis.timeline.length - shown.length;
     text.push("", `What happened${omitted === 0 ? "" : ` (${omitted} earlier steps are in -o json)`}`);
     const age = (step: TimelineStep) => `${humanDuration(Math.max(0, nowMs - step.atMs))} ago`;
-    const column = Math.max(...shown.map((step) => age(step).length)) + 4;
+    const ageColumnWidth = Math.max(...shown.map((step) => age(step).length)) + 4;
     for (const step of shown) {
       const times = step.count > 1 ? ` (${step.count} times)` : "";
-      const start = `  ${age(step)}`.padEnd(column);
-      text.push(...wrapText(`${printable(step.text)}${times}`, width, " ".repeat(column), start));
+      const start = `  ${age(step)}`.padEnd(ageColumnWidth);
+      text.push(...wrapText(`${printable(step.text)}${times}`, width, " ".repeat(ageColumnWidth), start));
     }
   }
   // Despite its name, `diagnosis.containers` starts with a line about the pod. The other lines describe its containers.
-  const [pod, ...containers] = diagnosis.containers;
-  if (pod !== undefined) {
-    text.push("", `Pod ${pod}`);
-    for (const line of containers) text.push(...wrapText(line, width, "    ", "  "));
+  const [podLine, ...containerLines] = diagnosis.containers;
+  if (podLine !== undefined) {
+    text.push("", `Pod ${podLine}`);
+    for (const line of containerLines) text.push(...wrapText(line, width, "    ", "  "));
   }
   for (const { pod: podName, container, lines, endedMs } of diagnosis.lastLogLines)
     text.push(

@@ -75,7 +75,7 @@ export async function workloadView(
     revisions.push({
       number,
       atMs,
-      isTimeUnknown: isRollback && rolledBackMs === undefined,
+      isTimeLowerBound: isRollback && rolledBackMs === undefined,
       template: revisionTemplate.spec,
     });
   }

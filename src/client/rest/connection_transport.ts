@@ -3,7 +3,7 @@
  * impersonation and timeouts.
  */
 
-import { readStatus } from "../../kinds/meta/read_status.ts";
+import { parseStatusError } from "../../kinds/meta/read_status.ts";
 import { parseJson } from "../../lib/json/text.ts";
 import { httpMethodByVerb, pathOf } from "../http_transport.ts";
 import type { Transport, TransportEvent } from "../transport.ts";
@@ -33,7 +33,7 @@ export function connectionTransport(api: RestClient): Transport {
           for (const line of lines.filter((text) => text !== "")) {
             // Safe cast: the server sends only watch events here.
             const event = parseJson(line) as TransportEvent | { readonly type: "ERROR"; readonly object: unknown };
-            if (event.type === "ERROR") throw readStatus(500, JSON.stringify(event.object));
+            if (event.type === "ERROR") throw parseStatusError(500, JSON.stringify(event.object));
             yield event;
           }
         }

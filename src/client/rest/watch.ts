@@ -1,4 +1,4 @@
-import { readStatus } from "../../kinds/meta/read_status.ts";
+import { parseStatusError } from "../../kinds/meta/read_status.ts";
 import { parseJson } from "../../lib/json/text.ts";
 import { isRecord } from "../../lib/record.ts";
 import type { ApiRequest, RestClient } from "./api_connection.ts";
@@ -36,7 +36,7 @@ export async function* watchEvents(
     const event = parseEvent(api, line);
     if (!isRecord(event)) continue;
     const { type, object } = event;
-    if (type === "ERROR") throw readStatus(500, JSON.stringify(object));
+    if (type === "ERROR") throw parseStatusError(500, JSON.stringify(object));
     if (type === "ADDED" || type === "MODIFIED" || type === "DELETED" || type === "BOOKMARK") yield { type, object };
   }
 }

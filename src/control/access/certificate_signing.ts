@@ -60,11 +60,11 @@ export function runCertificateSigning(context: CertificateSigningContext, signal
       return { requeueAfterMs: remainingMs };
 
     const pem = atob(spec.request);
-    const names = await certificateAuthority.readRequest(pem).catch(() => undefined);
+    const identity = await certificateAuthority.readRequest(pem).catch(() => undefined);
     const problem =
-      names === undefined
+      identity === undefined
         ? "the certificate request cannot be parsed"
-        : signerProblem(signer, names, spec.usages ?? []);
+        : signerProblem(signer, identity, spec.usages ?? []);
     const updatedCsr = mutableCopy(request);
     if (hasCondition("Approved")) {
       if (problem === undefined)
@@ -72,7 +72,7 @@ export function runCertificateSigning(context: CertificateSigningContext, signal
       else updatedCsr.status.conditions?.push(conditionOf("Failed", "SignerValidationFailure", problem));
       await client.updateStatus(certificateSigningRequestKind, updatedCsr);
     } else if (problem === undefined && signer === builtInSigners.kubeletClient) {
-      const message = await autoApprovalMessage(context, request, names?.commonName ?? "");
+      const message = await autoApprovalMessage(context, request, identity?.commonName ?? "");
       if (message === undefined) return { requeueAfterMs: remainingMs };
       updatedCsr.status.conditions = [
         ...(updatedCsr.status.conditions ?? []),
@@ -110,20 +110,20 @@ function signingOptionsOf({ usages = [], expirationSeconds = maxValiditySeconds 
  * Checks a request against the signer's rules, which apply even to approved requests. Returns the reason for rejecting
  * the request, or undefined if it is valid. The rules and messages match Kubernetes.
  */
-export function signerProblem(signer: string, names: CsrIdentity, usages: readonly string[]): string | undefined {
+export function signerProblem(signer: string, identity: CsrIdentity, usages: readonly string[]): string | undefined {
   const requiredUsage = signer === builtInSigners.kubeletServing ? "server auth" : "client auth";
   const allowed = ["digital signature", "key encipherment", requiredUsage];
   if (!usages.includes(requiredUsage) || usages.some((usage) => !allowed.includes(usage)))
     return `invalid usages for ${signer}: ${requiredUsage} is required, and only these are allowed: ${allowed.join(", ")}`;
   if (signer === builtInSigners.client)
-    return names.organizations.includes("system:masters")
+    return identity.organizations.includes("system:masters")
       ? `use of ${signer} signer with system:masters group is not allowed`
       : undefined;
-  if (names.organizations.length !== 1 || names.organizations[0] !== nodesGroup)
+  if (identity.organizations.length !== 1 || identity.organizations[0] !== nodesGroup)
     return `subject organization is not ${nodesGroup}`;
-  if (!names.commonName.startsWith(nodePrefix)) return `subject common name does not begin with ${nodePrefix}`;
-  const addressCount = names.dnsNames.length + names.ipAddresses.length;
-  if (names.otherNames.length > 0) return "email and URI subjectAltNames are not allowed";
+  if (!identity.commonName.startsWith(nodePrefix)) return `subject common name does not begin with ${nodePrefix}`;
+  const addressCount = identity.dnsNames.length + identity.ipAddresses.length;
+  if (identity.otherNames.length > 0) return "email and URI subjectAltNames are not allowed";
   if (signer === builtInSigners.kubeletClient)
     return addressCount > 0 ? "DNS and IP subjectAltNames are not allowed" : undefined;
   return addressCount === 0 ? "DNS or IP subjectAltName is required" : undefined;

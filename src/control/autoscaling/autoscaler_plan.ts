@@ -60,7 +60,7 @@ export interface AutoscalerPlan {
  * Decides the replica count in the cases that need no metrics: a user has scaled the target to zero, or the count is
  * outside the range from minReplicas to maxReplicas. Returns undefined in all other cases.
  */
-export function replicasWithoutMetrics(
+export function decideWithoutMetrics(
   { spec, status }: Observed<HorizontalPodAutoscaler>,
   current: number,
 ): { readonly replicas: number; readonly reason: string } | undefined {
@@ -97,7 +97,7 @@ export function planAutoscaler(inputs: AutoscalerInputs): AutoscalerPlan {
   const events: AutoscalerEvent[] = [];
   const plan = { conditions, events, proposedReplicas: undefined, metrics: undefined };
 
-  const decisionWithoutMetrics = replicasWithoutMetrics(autoscaler, currentReplicas);
+  const decisionWithoutMetrics = decideWithoutMetrics(autoscaler, currentReplicas);
   if (decisionWithoutMetrics !== undefined) {
     const message = "scaling is disabled since the replica count of the target is zero";
     if (currentReplicas === 0 && decisionWithoutMetrics.replicas === 0)
@@ -158,7 +158,11 @@ export function isScaledToZero(conditions: DeepReadonly<HorizontalPodAutoscalerC
 }
 
 /** Sets the ScaledToZero condition to True if `replicas` is zero, and to False otherwise. */
-export function setScaledToZero(conditions: HorizontalPodAutoscalerCondition[], replicas: number, nowMs: number): void {
+export function updateScaledToZeroCondition(
+  conditions: HorizontalPodAutoscalerCondition[],
+  replicas: number,
+  nowMs: number,
+): void {
   const condition =
     replicas === 0
       ? { status: "True", reason: "ScaledToZero", message: "the HPA controller scaled the workload to zero" }

@@ -13,7 +13,7 @@ import { deploymentOf, runFakeNode, type TestCluster, testCluster } from "../clu
 import { runDeploymentController } from "../workloads/deployment/controller.ts";
 import { runReplicaSetController } from "../workloads/replica_set/controller.ts";
 import { runAutoscalerController } from "./horizontal_pod_autoscaler.ts";
-import type { ReadExtension } from "./metrics.ts";
+import type { ExtensionApiReader } from "./metrics.ts";
 
 const webRef = { namespace: "default", name: "web" };
 const scaleTargetRef = { apiVersion: "apps/v1", kind: "Deployment", name: "web" };
@@ -25,7 +25,7 @@ const cpu: MetricSpec = {
 /** Runs an autoscaler and its target Deployment on a fake node. The Deployment starts with `initialReplicas` pods. */
 async function withAutoscaler(
   spec: Partial<HorizontalPodAutoscalerSpec>,
-  readExtension: ReadExtension | undefined,
+  readExtension: ExtensionApiReader | undefined,
   check: (cluster: TestCluster, replicas: () => number | undefined) => Promise<void>,
   initialReplicas = 2,
 ): Promise<void> {
@@ -62,7 +62,7 @@ describe("an autoscaler", () => {
     let load = "20";
     const requestedPaths = new Set<string>();
     let pods: readonly string[] = [];
-    const read: ReadExtension = async (path) => {
+    const read: ExtensionApiReader = async (path) => {
       requestedPaths.add(path);
       return path.includes("v1beta2") ? undefined : valueList(pods, load);
     };
@@ -99,7 +99,9 @@ describe("an autoscaler", () => {
 
   test("scales to and from zero on an external metric, unless a user set the replicas to zero", async () => {
     let queueLength = "0";
-    const read: ReadExtension = async () => ({ items: [{ timestamp: "2026-01-01T00:00:00Z", value: queueLength }] });
+    const read: ExtensionApiReader = async () => ({
+      items: [{ timestamp: "2026-01-01T00:00:00Z", value: queueLength }],
+    });
     const external = { metric: { name: "queued" }, target: { type: "AverageValue", averageValue: "10" } };
     const spec = { minReplicas: 0, metrics: [{ type: "External", external }] };
     await withAutoscaler(spec, read, async (cluster, replicas) => {
@@ -120,7 +122,9 @@ describe("an autoscaler", () => {
 
   test("pauses if a user scales the target up from zero and then back to zero", async () => {
     let queueLength = "0";
-    const read: ReadExtension = async () => ({ items: [{ timestamp: "2026-01-01T00:00:00Z", value: queueLength }] });
+    const read: ExtensionApiReader = async () => ({
+      items: [{ timestamp: "2026-01-01T00:00:00Z", value: queueLength }],
+    });
     const external = { metric: { name: "queued" }, target: { type: "AverageValue", averageValue: "10" } };
     const spec = { minReplicas: 0, metrics: [{ type: "External", external }] };
     await withAutoscaler(spec, read, async (cluster, replicas) => {
@@ -191,7 +195,7 @@ describe("an autoscaler", () => {
       const describedObject = { apiVersion: "networking.k8s.io/v1", kind: "Ingress", name: "gate" };
       const metric = { name: "requests" };
       const metrics = [{ type: "Object", object: { describedObject, metric, target } }];
-      const read: ReadExtension = async () => valueList(["gate"], "30");
+      const read: ExtensionApiReader = async () => valueList(["gate"], "30");
       await withAutoscaler({ metrics }, read, async (cluster, replicas) => {
         await cluster.clock.runUntil(() => replicas() !== 2, 60_000, "the first scale-up");
         expect(replicas()).toBe(3);
@@ -216,7 +220,7 @@ describe("an autoscaler", () => {
       { type: "External", external: { metric: { name: "..\\neighbour\\queue|depth" }, target } },
     ];
     const requestedPaths = new Set<string>();
-    const read: ReadExtension = async (path) => {
+    const read: ExtensionApiReader = async (path) => {
       requestedPaths.add(new URL(path, "https://adapter").pathname.split("/").slice(4).join("/"));
       return { items: [] };
     };
@@ -234,7 +238,7 @@ describe("an autoscaler", () => {
   });
 
   test("uses the larger replica count if two external metrics disagree", async () => {
-    const read: ReadExtension = async (path) => ({ items: [{ value: path.includes("queue") ? "70" : "3" }] });
+    const read: ExtensionApiReader = async (path) => ({ items: [{ value: path.includes("queue") ? "70" : "3" }] });
     const external = (metric: string, target: MetricSpec["external"] & {}) => ({
       type: "External",
       external: { ...target, metric: { name: metric } },
@@ -273,7 +277,7 @@ describe("an autoscaler", () => {
     const metric = { name: "qps" };
     const unavailable = { type: "External", external: { metric, target: { type: "Value", value: "1" } } };
     const idle = { type: "External", external: { metric: { name: "idle" }, target: { type: "Value", value: "100" } } };
-    const read: ReadExtension = async (path) => {
+    const read: ExtensionApiReader = async (path) => {
       if (path.includes("idle")) return { items: [{ value: "1" }] };
       throw new StatusError(404, "NotFound", "no such metric");
     };

@@ -16,12 +16,12 @@ import { jsonEqual } from "../json_equal.ts";
 import type { ObservedPod } from "../pod_state.ts";
 import {
   type AutoscalerProblem,
+  decideWithoutMetrics,
   isScaledToZero,
   planAutoscaler,
-  replicasWithoutMetrics,
   setCondition,
-  setScaledToZero,
   toleranceOf,
+  updateScaledToZeroCondition,
 } from "./autoscaler_plan.ts";
 import { type Proposal, proposeByMetric } from "./metric_proposal.ts";
 import { MetricsClient, type MetricsContext, noMatchMessage } from "./metrics.ts";
@@ -90,7 +90,7 @@ export function runAutoscalerController(
     selectors.set(key, selector);
     const nowMs = clock.now();
     const history = histories.get(key) ?? { proposals: [{ atMs: nowMs, replicas: currentReplicas }], changes: [] };
-    const canSkipMetrics = replicasWithoutMetrics(autoscaler, currentReplicas) !== undefined;
+    const canSkipMetrics = decideWithoutMetrics(autoscaler, currentReplicas) !== undefined;
     const { targetPods, problem } = canSkipMetrics ? { targetPods: [] } : findPods(metadata.namespace ?? "", selector);
     const proposals = canSkipMetrics || problem ? [] : await proposeReplicas(autoscaler, scale, targetPods);
     const plan = planAutoscaler({ autoscaler, currentReplicas, proposals, problem, history, nowMs });
@@ -102,11 +102,11 @@ export function runAutoscalerController(
     // by setting the replicas to zero. If the condition were still True at that point, the autoscaler would assume that
     // it had scaled to zero itself, and would not pause.
     if (currentReplicas > 0 && replicas > 0 && isScaledToZero(conditions))
-      setScaledToZero(conditions, currentReplicas, nowMs);
+      updateScaledToZeroCondition(conditions, currentReplicas, nowMs);
     if (shouldRescale && replicas === 0) {
       // Write the ScaledToZero condition before scaling. A target that is at zero without this condition looks paused
       // by a user, so it would never be scaled up again.
-      setScaledToZero(conditions, 0, nowMs);
+      updateScaledToZeroCondition(conditions, 0, nowMs);
       autoscaler = await writeStatus(autoscaler, {
         ...mutableCopy(autoscaler.status),
         conditions: mutableCopy(conditions),
@@ -130,7 +130,7 @@ export function runAutoscalerController(
       }
       const message = `the HPA controller was able to update the target scale to ${replicas}`;
       setCondition(conditions, { type: "AbleToScale", status: "True", reason: "SucceededRescale", message }, nowMs);
-      setScaledToZero(conditions, replicas, nowMs);
+      updateScaledToZeroCondition(conditions, replicas, nowMs);
       events.report(autoscaler, "Normal", "SuccessfulRescale", `New size: ${replicas}; reason: ${reason}`);
     }
     histories.set(key, recordInHistory(history, nowMs, plan.proposedReplicas, replicas - currentReplicas));

@@ -14,12 +14,12 @@ import type { Reading, Readings } from "./pod_metric_replicas.ts";
  * GETs an API path that an extension API server serves. Returns undefined if no server is registered for the group and
  * version. Throws StatusError if the request fails.
  */
-export type ReadExtension = (path: string) => Promise<unknown>;
+export type ExtensionApiReader = (path: string) => Promise<unknown>;
 
 export interface MetricsContext {
   readonly client: Client;
   readonly kinds: KindRegistry;
-  readonly readExtension?: ReadExtension | undefined;
+  readonly readExtension?: ExtensionApiReader | undefined;
 }
 
 /** A client of the metrics APIs. All values are in milli-units. Error messages match Kubernetes. */

@@ -71,7 +71,7 @@ export function replicasForPodMetrics(
     return result(isWithinTolerance(target.tolerance, ratio) ? currentReplicas : Math.ceil(ratio * readyCount));
 
   for (const { metadata } of missing) {
-    if (ratio < 1) usageByPod.set(metadata.name, fullLoad(target, requests?.get(metadata.name) ?? 0));
+    if (ratio < 1) usageByPod.set(metadata.name, usageAtFullLoad(target, requests?.get(metadata.name) ?? 0));
     else if (ratio > 1) usageByPod.set(metadata.name, 0);
   }
   for (const { metadata } of podsAssumedIdle) usageByPod.set(metadata.name, 0);
@@ -145,7 +145,7 @@ function compareWithTarget(
   return { ratio: percent / average.percent, averageMilli, percent };
 }
 
-function fullLoad({ average }: PerPodMetricTarget, requested: number): number {
+function usageAtFullLoad({ average }: PerPodMetricTarget, requested: number): number {
   return "milli" in average ? average.milli : Math.trunc((requested * Math.max(100, average.percent)) / 100);
 }
 

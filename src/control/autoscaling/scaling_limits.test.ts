@@ -144,10 +144,10 @@ const cases: Case[] = [
   ],
 ];
 describe("limiting replicas to between 2 and 10", () => {
-  for (const [name, behavior, current, desired, history, replicas, reasons] of cases)
+  for (const [name, behavior, current, proposedReplicas, history, replicas, reasons] of cases)
     test(name, () => {
       const spec = { minReplicas: 2, maxReplicas: 10, scaleTargetRef, ...(behavior ? { behavior } : {}) };
-      const result = limitReplicas(spec, current, desired, history, nowMs);
+      const result = limitReplicas(spec, current, proposedReplicas, history, nowMs);
       expect([result.replicas, `${result.ableToScale.reason} ${result.scalingLimited.reason}`]).toEqual([
         replicas,
         reasons,

@@ -35,7 +35,7 @@ export async function workloadSize(
     if (owner === undefined || visited.has(owner.uid)) continue;
     visited.add(owner.uid);
     const workloadRef = (await deploymentOf(client, owner, namespace)) ?? owner;
-    const size = await sizeOf(client, kinds, workloadRef, namespace);
+    const size = await desiredReplicasOf(client, kinds, workloadRef, namespace);
     if (size === undefined) throw new Error(`found no controllers for pod ${JSON.stringify(name)}`);
     sizes.set(workloadRef.uid, size);
   }
@@ -57,7 +57,7 @@ async function deploymentOf(client: Client, owner: Owner, namespace: string | un
   }
 }
 
-async function sizeOf(
+async function desiredReplicasOf(
   client: Client,
   kinds: KindRegistry,
   { apiVersion, kind: kindName, name, uid }: Owner,

@@ -16,7 +16,7 @@ import { decideAcceptedNames } from "./custom_resource_names.ts";
 
 type Definition = Observed<CustomResourceDefinition>;
 
-const checkAgainMs = 1_000;
+const deletionPollIntervalMs = 1_000;
 
 /**
  * Runs the CRD controller. It sets each CRD's conditions and acceptedNames, which determine whether the resource is
@@ -72,7 +72,7 @@ export function runCustomResourceDefinitions(
           reason: "InstanceDeletionInProgress",
           message: `CustomResource deletion is in progress: ${items.length} remaining`,
         });
-        return { requeueAfterMs: checkAgainMs };
+        return { requeueAfterMs: deletionPollIntervalMs };
       }
     }
     const result = overlapsBuiltIn

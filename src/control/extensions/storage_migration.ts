@@ -40,7 +40,7 @@ const discoveryTimeoutMs = 60_000;
  * How long to wait before rewriting custom resources. This gives the other API servers time to see the CRD's new
  * storage version and stop writing the old version.
  */
-const settleMs = 5_000;
+const crdPropagationDelayMs = 5_000;
 const retryMs = 10_000;
 const retryTimeoutMs = 10 * 60_000;
 /**
@@ -78,9 +78,9 @@ export function runStorageMigrations(context: Context, signal: AbortSignal): Pro
 
   const clearAbandoned = async () => {
     const active = migrations.list().filter((each) => !isFinished(each));
-    const names = new Set(active.map(({ spec }) => groupResourceText(spec.resource)));
+    const migratingResources = new Set(active.map(({ spec }) => groupResourceText(spec.resource)));
     for (const definition of definitions.list())
-      if (isConditionTrue(definition, migratingCondition) && !names.has(definition.metadata.name))
+      if (isConditionTrue(definition, migratingCondition) && !migratingResources.has(definition.metadata.name))
         await setDefinitionMigrationState(
           context,
           definition,
@@ -145,7 +145,7 @@ async function migrate(
       "Running",
       `migration ${migration.metadata.name} is running`,
     );
-    await sleep(clock, settleMs, signal);
+    await sleep(clock, crdPropagationDelayMs, signal);
     if (
       kindOf(context, migration)?.versions?.storedVersion !==
       apiVersionOf(kind.group, storageVersionOf(definitionBefore))

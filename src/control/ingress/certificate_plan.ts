@@ -167,7 +167,7 @@ export interface HostProblem {
    * True if the host has no address in DNS. Clients cannot reach such a host, so it can safely be left out of the
    * certificate.
    */
-  readonly isUnreachable: boolean;
+  readonly lacksDnsRecords: boolean;
 }
 
 /**
@@ -188,10 +188,10 @@ export function hostsToOrder(
   const orderableHosts = hosts.filter((host) => !problems.some((problem) => problem.host === host));
   if (!isRenewalDue && uncoveredHosts(current, orderableHosts).length === 0) return [];
   if (current === undefined) return orderableHosts;
-  const dropsReachableHost = problems.some(
-    ({ host, isUnreachable }) => !isUnreachable && matchesHost(current.names, host),
+  const mayDropHostInUse = problems.some(
+    ({ host, lacksDnsRecords }) => !lacksDnsRecords && matchesHost(current.names, host),
   );
-  return dropsReachableHost && nowMs < partialRenewalTimeMs(current) ? [] : orderableHosts;
+  return mayDropHostInUse && nowMs < partialRenewalTimeMs(current) ? [] : orderableHosts;
 }
 
 export const isIpv6 = (address: string): boolean => address.includes(":");

@@ -230,7 +230,7 @@ test.concurrent("publishes the new internal CA after its Secret is re-created", 
   expect(certificatePem).toEndWith((await client.get(configMapKind, internalCaConfigMap)).data?.["ca.crt"] ?? "no CA");
 });
 
-test.concurrent("keeps a published bundle that contains the internal CA", async () => {
+test.concurrent("does not overwrite the published CA bundle if it already contains the internal CA", async () => {
   using cluster = new CertificateCluster();
   const { client } = cluster;
   await issueFromInternalCa(client, pki, [host]);

@@ -46,7 +46,7 @@ export class CertificateCluster implements Disposable {
    */
   readonly otherServers = new Map<string, number | "node">();
   readonly #stop = new AbortController();
-  #stopLeader = new AbortController();
+  #stopController = new AbortController();
   readonly #options = { client: this.client, clock: realClock, random: realRandom, log: silentLog };
   readonly #informers = new Informers(this.#options);
   readonly #routes = new ObservedRoutes(
@@ -92,8 +92,8 @@ export class CertificateCluster implements Disposable {
 
   /** Starts the certificate controller as a newly elected leader would, and stops the previous instance. */
   startController(settings: Pick<CertificateOptions, "directoryUrl"> & Partial<CertificateOptions>): void {
-    this.#stopLeader.abort();
-    this.#stopLeader = new AbortController();
+    this.#stopController.abort();
+    this.#stopController = new AbortController();
     const certificates: CertificateOptions = {
       pki,
       http: this.#http,
@@ -103,8 +103,8 @@ export class CertificateCluster implements Disposable {
       ...settings,
     };
     const informers = new Informers(this.#options);
-    void runCertificates({ ...this.#options, informers, certificates }, this.#stopLeader.signal);
-    informers.start(this.#stopLeader.signal);
+    void runCertificates({ ...this.#options, informers, certificates }, this.#stopController.signal);
+    informers.start(this.#stopController.signal);
   }
 
   async addIngress(name: string, hosts: readonly string[], mode = "auto"): Promise<void> {
@@ -161,7 +161,7 @@ export class CertificateCluster implements Disposable {
   }
 
   [Symbol.dispose](): void {
-    this.#stopLeader.abort();
+    this.#stopController.abort();
     this.#stop.abort();
   }
 }

@@ -45,8 +45,8 @@ export async function runCertificates(
   const enqueueAll = () => {
     // Wait for the caches to sync. Until then, a hostname that belongs to another namespace could look unclaimed.
     if (!isSynced) return;
-    const servingModeOf = createServingCheck(classes.list());
-    const servedIngresses = ingresses.list().filter((ingress) => servingModeOf(ingress) !== undefined);
+    const servingReasonOf = createServingCheck(classes.list());
+    const servedIngresses = ingresses.list().filter((ingress) => servingReasonOf(ingress) !== undefined);
     const oversized = ingressesOverRouteLimit(servedIngresses);
     specs = certificateSpecs(
       servedIngresses.filter((ingress) => !oversized.has(ingress)),

@@ -13,7 +13,7 @@ const settleMs = 5_000;
  */
 export class FindingDebouncer {
   /** When each finding is reported next. */
-  readonly #dueMs = new Map<string, number>();
+  readonly #dueMsByFinding = new Map<string, number>();
 
   /** Takes the current findings. Returns those to report now, and the time until the next finding is due. */
   update(
@@ -27,15 +27,15 @@ export class FindingDebouncer {
       const key = JSON.stringify([finding.ingress.metadata.uid, finding.reason, finding.message]);
       if (currentKeys.has(key)) continue;
       currentKeys.add(key);
-      let dueMs = this.#dueMs.get(key) ?? nowMs + settleMs;
+      let dueMs = this.#dueMsByFinding.get(key) ?? nowMs + settleMs;
       if (dueMs <= nowMs) {
         toReport.push(finding);
         dueMs = rejectionReasons.includes(finding.reason) ? nowMs + rejectionRepeatMs : Number.POSITIVE_INFINITY;
       }
-      this.#dueMs.set(key, dueMs);
+      this.#dueMsByFinding.set(key, dueMs);
       if (Number.isFinite(dueMs)) requeueAfterMs = Math.min(requeueAfterMs ?? dueMs - nowMs, dueMs - nowMs);
     }
-    for (const key of this.#dueMs.keys()) if (!currentKeys.has(key)) this.#dueMs.delete(key);
+    for (const key of this.#dueMsByFinding.keys()) if (!currentKeys.has(key)) this.#dueMsByFinding.delete(key);
     return { toReport, requeueAfterMs };
   }
 }

@@ -103,7 +103,7 @@ function gatewaySlice(
   ports: readonly GatewayPort[],
   nodes: readonly Observed<Node>[],
 ): EndpointSlice {
-  const proxyPortNames = new Set(
+  const proxiedPorts = new Set(
     ports.flatMap(({ port, proxyPort }) => (proxyPort === undefined ? [] : formatPort({ port }))),
   );
   const { namespace, name } = service.metadata;
@@ -124,7 +124,7 @@ function gatewaySlice(
     addressType: "IPv4",
     endpoints: endpoints.sort((a, b) => (a.nodeName < b.nodeName ? -1 : 1)),
     ports: (service.spec.ports ?? [])
-      .filter((entry) => proxyPortNames.has(formatPort(entry)))
+      .filter((entry) => proxiedPorts.has(formatPort(entry)))
       .map((entry) => ({
         ...(entry.name ? { name: entry.name } : {}),
         protocol: "TCP",
@@ -179,14 +179,16 @@ export function addressPoolServices(
   services: readonly Observed<Service>[],
   gateways: readonly GatewayReport[],
 ): Observed<Service>[] {
-  const uids = new Map(
+  const gatewayUidsByServiceKey = new Map(
     gateways.map(({ gateway }) => [
       `${gateway.metadata.namespace}/${gatewayServiceName(gateway)}`,
       gateway.metadata.uid,
     ]),
   );
   return services.filter(({ metadata: { namespace, name, ownerReferences } }) =>
-    ownerReferences?.some(({ uid, controller }) => controller && uid === uids.get(`${namespace}/${name}`)),
+    ownerReferences?.some(
+      ({ uid, controller }) => controller && uid === gatewayUidsByServiceKey.get(`${namespace}/${name}`),
+    ),
   );
 }
 

@@ -81,7 +81,7 @@ export class GatewayPorts {
   }
 
   /** Returns the reason why clients cannot reach the port as configured, or undefined if they can. */
-  problem(port: GatewayPort): PortProblem | undefined {
+  reachabilityProblem(port: GatewayPort): PortProblem | undefined {
     if (this.#view.hasAddressPool || !needsAddressPool(port)) return this.#portProblem(port);
     const cause = "without --load-balancer-pool, spec.addresses cannot restrict a port to some of the nodes' addresses";
     if (port.proxyPort === undefined)
@@ -168,7 +168,10 @@ export class GatewayPorts {
     // Ignore the Wherry server's reservation of port 80 or 443. If the API server listens on one of these ports, the
     // ingress proxy can still use the port on worker nodes. The control plane nodes report their own conflict.
     if (this.#reservedPorts?.has(port) && port !== "443/TCP" && port !== "80/TCP") return "the Wherry server";
-    const entries = [port, ...this.#proxyNodes.flatMap(nodeAddresses).map((address) => heldPortEntry(address, port))];
+    const conflictingPortEntries = [
+      port,
+      ...this.#proxyNodes.flatMap(nodeAddresses).map((address) => heldPortEntry(address, port)),
+    ];
     const conflictingService = this.#view.services.find((service) => {
       const { namespace, name } = service.metadata;
       if (
@@ -177,7 +180,7 @@ export class GatewayPorts {
       )
         return false;
       const heldPorts = heldPortsOf(service);
-      if (entries.some((entry) => heldPorts?.has(entry))) return true;
+      if (conflictingPortEntries.some((entry) => heldPorts?.has(entry))) return true;
       return nodePortsOf(service).includes(port) && !isReservedForHttp(this.#reservedPorts, port, namespace);
     });
     return conflictingService && `a Service in namespace "${conflictingService.metadata.namespace}"`;

@@ -28,7 +28,7 @@ type Conditions = readonly DeepReadonly<Condition>[];
  * Adds lastTransitionTime and observedGeneration to the desired conditions. Preserves existing conditions of other
  * types, which other controllers may have set.
  */
-function conditionsOf(
+function mergeConditions(
   desired: readonly GatewayCondition[],
   existing: Conditions,
   generation: number | bigint,
@@ -108,7 +108,7 @@ export function classStatus(
   ];
   return {
     ...status,
-    conditions: conditionsOf(desired, status?.conditions ?? [], metadata.generation ?? 0, nowMs),
+    conditions: mergeConditions(desired, status?.conditions ?? [], metadata.generation ?? 0, nowMs),
     supportedFeatures: features.map((name) => ({ name })),
   };
 }
@@ -135,7 +135,7 @@ function listenerStatuses(
 ) {
   return listeners.map(({ conditions: desired, ...listener }) => {
     const old = existing?.find(({ name }) => name === listener.name);
-    return { ...listener, conditions: conditionsOf(desired, old?.conditions ?? [], generation, nowMs) };
+    return { ...listener, conditions: mergeConditions(desired, old?.conditions ?? [], generation, nowMs) };
   });
 }
 
@@ -156,7 +156,7 @@ export function gatewayStatus(
     ...status,
     // The CRD allows at most 16 addresses.
     addresses: addresses.slice(0, 16).map((value) => ({ type: "IPAddress", value })),
-    conditions: conditionsOf(finalConditions, status?.conditions?.filter(stillApplies) ?? [], generation, nowMs),
+    conditions: mergeConditions(finalConditions, status?.conditions?.filter(stillApplies) ?? [], generation, nowMs),
     listeners: listenerStatuses(listeners, status?.listeners, generation, nowMs),
     // Omit attachedListenerSets if the Gateway does not use ListenerSets. If an older CRD is installed, the API server
     // prunes the field. The stored status would then never match, and the controller would rewrite it forever.
@@ -174,7 +174,7 @@ export function listenerSetStatus(
   const generation = metadata.generation ?? 0;
   return {
     ...status,
-    conditions: conditionsOf(desired, status?.conditions ?? [], generation, nowMs),
+    conditions: mergeConditions(desired, status?.conditions ?? [], generation, nowMs),
     listeners: listenerStatuses(listeners, status?.listeners, generation, nowMs),
   };
 }
@@ -192,7 +192,7 @@ export function routeStatus(
   const updated = parents.map(({ parentRef, conditions: desired }) => {
     const key = keyOf(parentRef);
     const old = existing.find((entry) => isWherryEntry(entry) && keyOf(entry.parentRef) === key);
-    const conditions = conditionsOf(desired, old?.conditions ?? [], route.metadata.generation ?? 0, nowMs);
+    const conditions = mergeConditions(desired, old?.conditions ?? [], route.metadata.generation ?? 0, nowMs);
     return { parentRef, controllerName: gatewayControllerName, conditions };
   });
   return { ...route.status, parents: [...existing.filter((entry) => !isWherryEntry(entry)), ...updated] };
@@ -213,7 +213,7 @@ export function policyStatus(
       name: metadata.name,
     };
     const old = existing.find((entry) => isWherryEntry(entry) && keyOf(entry.ancestorRef) === keyOf(ancestorRef));
-    const conditions = conditionsOf(desired, old?.conditions ?? [], policy.metadata.generation ?? 0, nowMs);
+    const conditions = mergeConditions(desired, old?.conditions ?? [], policy.metadata.generation ?? 0, nowMs);
     return { ancestorRef, controllerName: gatewayControllerName, conditions };
   });
   return { ...policy.status, ancestors: [...existing.filter((entry) => !isWherryEntry(entry)), ...updated] };

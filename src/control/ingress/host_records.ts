@@ -3,7 +3,7 @@ import {
   type HostRoles,
   hostRecordAnnotation,
   hostReleaseMinutes,
-  recordedHosts,
+  recordedHostRoles,
 } from "../../additions/wherry_api/networking/host_record.ts";
 import type { Client } from "../../client/client.ts";
 import { type HostOwners, markerNamespace } from "../../ingress/owners/host_owners.ts";
@@ -49,7 +49,7 @@ export async function writeHostRecords(
     const roles: HostRoles = records.get(name) ?? new Map();
     const text = roles.size > 0 || name === markerNamespace ? formatHostRecord(uid, roles) : undefined;
     if (text === annotations?.[hostRecordAnnotation]) return [];
-    const before = recordedHosts(namespace);
+    const before = recordedHostRoles(namespace);
     const isMarker = name === markerNamespace && before === undefined;
     const gainsHost = [...roles].some(([host, role]) => role === "owner" && before?.get(host) !== "owner");
     return { name, text, isMarker, order: isMarker ? 2 : Number(gainsHost) };

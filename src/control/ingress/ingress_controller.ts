@@ -65,9 +65,9 @@ export async function runIngressController(context: IngressContext, signal: Abor
   const queue = new WorkQueue(clock);
   const enqueue = () => queue.addAfter(singletonKey, coalesceMs);
   // Host ownership records have a separate queue, so that a failing status write does not delay them.
-  const recordQueue = new WorkQueue(clock);
+  const hostRecordQueue = new WorkQueue(clock);
   const enqueueBoth = () => {
-    recordQueue.addAfter(singletonKey, coalesceMs);
+    hostRecordQueue.addAfter(singletonKey, coalesceMs);
     enqueue();
   };
   let latestGatewayPorts: GatewayPorts | undefined;
@@ -76,7 +76,7 @@ export async function runIngressController(context: IngressContext, signal: Abor
       ...context,
       services,
       slices,
-      portProblem: (port) => latestGatewayPorts?.problem(port),
+      portProblem: (port) => latestGatewayPorts?.reachabilityProblem(port),
       outdatedNodes: () => outdatedNodes(nodes.list()),
     },
     enqueueBoth,
@@ -90,15 +90,19 @@ export async function runIngressController(context: IngressContext, signal: Abor
   let hasEnsuredClasses = false;
   let hasRoutes = false;
   queue.add(singletonKey);
-  recordQueue.add(singletonKey);
+  hostRecordQueue.add(singletonKey);
 
   services.on({
     add: enqueue,
     update: (service, old) => !jsonEqual(routingFields(service), routingFields(old)) && enqueue(),
     delete: enqueue,
   });
-  const enqueueLater = () => hasRoutes && queue.addAfter(singletonKey, endpointsDelayMs);
-  slices.on({ add: enqueueLater, update: enqueueLater, delete: enqueueLater });
+  const enqueueAfterEndpointChange = () => hasRoutes && queue.addAfter(singletonKey, endpointsDelayMs);
+  slices.on({
+    add: enqueueAfterEndpointChange,
+    update: enqueueAfterEndpointChange,
+    delete: enqueueAfterEndpointChange,
+  });
   nodes.on({
     add: enqueue,
     update: (node, old) => !jsonEqual(servingStateOf(node), servingStateOf(old)) && enqueue(),
@@ -118,15 +122,15 @@ export async function runIngressController(context: IngressContext, signal: Abor
           throw error;
         }),
       );
-    const forwardedPorts = hasAddressPool
+    const kernelForwardedPorts = hasAddressPool
       ? []
       : gateways
           .flatMap((report) => report.ports)
           .filter((port) => port.proxyPort === undefined && !needsAddressPool(port));
     const formerPoolServices = hasAddressPool ? [] : addressPoolServices(services.list(), gateways);
-    for (const { metadata } of [...formerPoolServices, ...unusedPortServices(services.list(), forwardedPorts)])
+    for (const { metadata } of [...formerPoolServices, ...unusedPortServices(services.list(), kernelForwardedPorts)])
       await failures.attempt(() => client.delete(serviceKind, metadata));
-    for (const port of forwardedPorts) await writeService(port, () => reconcilePortService(client, port));
+    for (const port of kernelForwardedPorts) await writeService(port, () => reconcilePortService(client, port));
     for (const report of hasAddressPool ? gateways : [])
       await writeService(report.ports[0], () => reconcileGatewayService(client, report, nodes.list()));
     serviceErrors = errors;
@@ -182,7 +186,7 @@ export async function runIngressController(context: IngressContext, signal: Abor
       {
         ...context,
         name: "host-owners",
-        queue: recordQueue,
+        queue: hostRecordQueue,
         synced: [routes.hosts.synced],
         reconcile: reconcileHostRecords,
       },

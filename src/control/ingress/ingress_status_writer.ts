@@ -39,7 +39,7 @@ export class IngressStatusWriter {
   readonly #events: EventRecorder;
   readonly #debouncer = new FindingDebouncer();
   /** The UIDs of the Ingresses whose addresses this controller has written. */
-  readonly #managedUids = new Set<string>();
+  readonly #uidsWithWrittenStatus = new Set<string>();
   /** The UIDs of the Ingresses for which a rejection has been reported. */
   #reportedRejections = new Set<string>();
 
@@ -70,14 +70,15 @@ export class IngressStatusWriter {
     this.#reportedRejections = this.#reportedRejections.intersection(stillRejected);
     const servedUids = new Set(served.map(({ metadata }) => metadata.uid));
     for (const ingress of served) {
-      this.#managedUids.add(ingress.metadata.uid);
+      this.#uidsWithWrittenStatus.add(ingress.metadata.uid);
       const listed = rejectedUids.has(ingress.metadata.uid) ? [] : listedAddresses(ingress, addresses);
       await failures.attempt(() => this.#write(ingress, listed));
     }
     for (const ingress of allIngresses)
-      if (this.#managedUids.has(ingress.metadata.uid) && !servedUids.has(ingress.metadata.uid))
+      if (this.#uidsWithWrittenStatus.has(ingress.metadata.uid) && !servedUids.has(ingress.metadata.uid))
         await failures.attempt(() => this.#write(ingress, []));
-    if (failures.isEmpty) for (const uid of this.#managedUids) if (!servedUids.has(uid)) this.#managedUids.delete(uid);
+    if (failures.isEmpty)
+      for (const uid of this.#uidsWithWrittenStatus) if (!servedUids.has(uid)) this.#uidsWithWrittenStatus.delete(uid);
     return requeueAfterMs;
   }
 

@@ -104,7 +104,7 @@ export function runNodeLifecycleController(
     /** Whether the leader has a connection to the named server. Returns undefined if the node is not a server. */
     readonly isServerReachable?: ((nodeName: string) => boolean | undefined) | undefined;
     /** Whether the node is one of the cluster's servers, connected or not. */
-    readonly isMember?: ((nodeName: string) => boolean) | undefined;
+    readonly isServer?: ((nodeName: string) => boolean) | undefined;
     /** Whether the named agent is connected to any server. Returns undefined if the node is not an agent. */
     readonly isAgentConnected?: ((nodeName: string) => boolean | undefined) | undefined;
     /**
@@ -169,7 +169,7 @@ export function runNodeLifecycleController(
     // A node is a removed server if it still has the label, but is no longer known as a server or an agent.
     if (
       !hasControlPlaneLabel ||
-      context.isMember?.(name) !== false ||
+      context.isServer?.(name) !== false ||
       (agentConnected ?? serverReachable) !== undefined
     )
       removedServers.delete(name);

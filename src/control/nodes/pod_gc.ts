@@ -16,17 +16,17 @@ const missingNodeGraceMs = 40_000;
  * is still pulling.
  */
 const [idlePullPodTtlMs, activePullPodTtlMs] = [40_000, 20 * 60_000];
-const maxTerminated = 12_500;
+const maxTerminatedPods = 12_500;
 const outOfServiceTaint = "node.kubernetes.io/out-of-service";
 const nodeGoneCause: DisruptionCause = { reason: "DeletionByPodGC", message: "PodGC: node no longer exists" };
 
-export interface PodGarbage {
+export interface GarbagePod {
   readonly pod: ObservedPod;
   /** True if the pod's node no longer exists. The pod then gets a DisruptionTarget condition before it is deleted. */
   readonly isNodeGone: boolean;
 }
 
-export interface NodeState {
+export interface NodeStateLookup {
   /** Whether the Node no longer exists. */
   isGone(nodeName: string): boolean;
   /** Whether the node is not ready and has the out-of-service taint, which declares that its host is shut down. */
@@ -39,10 +39,10 @@ export interface NodeState {
  */
 export function planPodGarbage(
   pods: readonly ObservedPod[],
-  nodes: NodeState,
-  maxRetained = maxTerminated,
-): PodGarbage[] {
-  const garbage = new Map<ObservedPod, PodGarbage>();
+  nodes: NodeStateLookup,
+  maxRetained = maxTerminatedPods,
+): GarbagePod[] {
+  const garbage = new Map<ObservedPod, GarbagePod>();
   for (const pod of pods) {
     const { nodeName } = pod.spec;
     const isTerminating = pod.metadata.deletionTimestamp !== undefined;
@@ -89,7 +89,7 @@ export async function runPodGarbageCollector(context: ControlContext, signal: Ab
     for (const { metadata } of nodes.list()) missingNodes.delete(metadata.name);
     for (const name of goneSince.keys()) if (!missingNodes.has(name)) goneSince.delete(name);
     for (const name of missingNodes) if (!goneSince.has(name)) goneSince.set(name, now);
-    const nodeState: NodeState = {
+    const nodeState: NodeStateLookup = {
       isGone: (name) => now - (goneSince.get(name) ?? now) >= missingNodeGraceMs,
       isOutOfService(name) {
         const { spec, status } = nodes.get(undefined, name) ?? {};

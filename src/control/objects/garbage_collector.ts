@@ -164,7 +164,8 @@ export function runGarbageCollector(
         states.set(uid, "solid");
         continue;
       }
-      const owner = location?.informer.byKey(location.key) ?? (await find(kind, object.metadata.namespace, name));
+      const owner =
+        location?.informer.byKey(location.key) ?? (await getIfExists(kind, object.metadata.namespace, name));
       const isInScope = !kind.namespaced || owner?.metadata.namespace === object.metadata.namespace;
       if (owner?.metadata.uid !== uid || !isInScope) states.set(uid, "absent");
       else states.set(uid, isDeletingDependents(owner) ? "waiting" : "solid");
@@ -172,7 +173,11 @@ export function runGarbageCollector(
     return states;
   };
 
-  const find = async (kind: AnyKind, namespace: string | undefined, name: string): Promise<AnyObserved | undefined> => {
+  const getIfExists = async (
+    kind: AnyKind,
+    namespace: string | undefined,
+    name: string,
+  ): Promise<AnyObserved | undefined> => {
     try {
       return await client.get(kind, { namespace, name });
     } catch (error) {

@@ -5,12 +5,12 @@ import { resourceClaimKind } from "../../kinds/resource/resource_claim.ts";
 import { resourceClaimTemplateKind } from "../../kinds/resource/resource_claim_template.ts";
 import { simulate } from "../../sim/simulation.ts";
 import { testCluster } from "../cluster.test_support.ts";
-import { runResourceClaims } from "./resource_claims.ts";
+import { runResourceClaimController } from "./resource_claims.ts";
 
 test("creates one ResourceClaim for a pod once the ResourceClaimTemplate exists", () =>
   simulate(1, async (sim) => {
     const { api, client, clock, run } = testCluster(sim);
-    run(runResourceClaims);
+    run(runResourceClaimController);
     const metadata = { namespace: "default", name: "p" };
     const spec = { containers: [], resourceClaims: [{ name: "gpu", resourceClaimTemplateName: "p" }] };
     const pod = await clock.complete(client.create(podKind, { metadata, spec }), 1000);

@@ -23,7 +23,7 @@ function missingClaims(pod: ObservedPod) {
  * Creates the ResourceClaims that pods request by template. The pod owns them, so they are deleted with it. Claims and
  * templates are rare, so they are read when needed instead of being watched.
  */
-export function runResourceClaims(context: ControlContext, signal: AbortSignal): Promise<void> {
+export function runResourceClaimController(context: ControlContext, signal: AbortSignal): Promise<void> {
   const { client, informers, clock } = context;
   const pods = informers.of(podKind);
   const events = eventRecorder(context, "resource_claim");

@@ -36,7 +36,7 @@ export function findFeasibleNodes(
   if (nodes.length === 0) return { rejection: { ...emptyRejection, message: "no nodes available to schedule pods" } };
   const filters = prepareFilters(pod, nodes, plugins);
   if ("rejection" in filters) {
-    const message = `${unavailablePrefix(nodes)}: ${filters.rejection}. not found`;
+    const message = `${noNodesAvailablePrefix(nodes)}: ${filters.rejection}. not found`;
     return { rejection: { ...emptyRejection, message, rejectedBy: new Set([filters.name]) } };
   }
   // The pod must fit both with and without the nominated pods. It must leave room for them, but it cannot rely on them
@@ -67,7 +67,7 @@ export function findFeasibleNodes(
   const reasons = [...filterFailures.values()].flatMap((filterFailure) => filterFailure.reasons);
   return {
     rejection: {
-      message: `${unavailablePrefix(nodes)}: ${formatReasonCounts(reasons)}.`,
+      message: `${noNodesAvailablePrefix(nodes)}: ${formatReasonCounts(reasons)}.`,
       rejectedBy: rejectingPlugins,
       filterFailures,
     },
@@ -116,7 +116,7 @@ export function runFiltersOnNode(
 }
 
 /** Returns the start of the unschedulable message, such as "0/3 nodes are available". */
-export function unavailablePrefix(nodes: readonly unknown[]): string {
+export function noNodesAvailablePrefix(nodes: readonly unknown[]): string {
   return `0/${nodes.length} nodes are available`;
 }
 

@@ -17,10 +17,10 @@ import type { PluginHost, SchedulerPlugin } from "./plugin.ts";
 export function composeImageVolumes(host: PluginHost): SchedulerPlugin {
   const volumes = host.informers.of(persistentVolumeKind);
   const namespaces = host.informers.of(namespaceKind);
-  const retry = (volume: Parameters<typeof imageVolumeOf>[0]) => {
+  const retryIfImageVolume = (volume: Parameters<typeof imageVolumeOf>[0]) => {
     if (imageVolumeOf(volume) !== undefined) host.retry();
   };
-  volumes.on({ update: retry, delete: retry });
+  volumes.on({ update: retryIfImageVolume, delete: retryIfImageVolume });
   return {
     name: "ComposeImageVolumes",
     prepare(pod, nodes) {

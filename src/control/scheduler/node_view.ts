@@ -16,7 +16,7 @@ export interface NodeView {
   /** The same pods, grouped by `equivalenceKeyOf`. Equivalent pods have the same key on every node. */
   readonly equivalentPods: ReadonlyMap<string, EquivalentPods>;
   /** The number of pods that have pod affinity or anti-affinity. */
-  readonly podsWithAffinity: number;
+  readonly affinityPodCount: number;
   readonly allocatable: Amounts;
   readonly requested: Amounts;
   /** The CPU and memory requests used for scoring, with defaults for pods that request nothing. */
@@ -30,7 +30,7 @@ export function nodeView(node: Observed<Node>, pods: readonly ObservedPod[]): No
     node,
     pods: [],
     equivalentPods: new Map(),
-    podsWithAffinity: 0,
+    affinityPodCount: 0,
     allocatable,
     requested: none,
     scoringRequests: none,
@@ -64,17 +64,17 @@ function changedView(
   const requested = new Map(view.requested);
   const scoringRequests = new Map(view.scoringRequests);
   const equivalentPods = new Map(view.equivalentPods);
-  let { podsWithAffinity } = view;
+  let { affinityPodCount } = view;
   for (const pod of changedPods) {
     addAmounts(requested, podRequests(pod), sign);
     addAmounts(scoringRequests, podScoringRequests(pod), sign);
-    if (hasPodAffinity(pod)) podsWithAffinity += sign;
+    if (hasPodAffinity(pod)) affinityPodCount += sign;
     const key = equivalenceKeyOf(pod);
     const { sample = pod, count = 0 } = equivalentPods.get(key) ?? {};
     if (count + sign === 0) equivalentPods.delete(key);
     else equivalentPods.set(key, { sample, count: count + sign });
   }
-  return { ...view, pods, equivalentPods, podsWithAffinity, requested, scoringRequests };
+  return { ...view, pods, equivalentPods, affinityPodCount, requested, scoringRequests };
 }
 
 function hasPodAffinity({ spec }: ObservedPod): boolean {

@@ -143,7 +143,7 @@ test("if a pod selects its node by name, the unschedulable message omits the tai
   );
 });
 
-test("a pod with affinity joins its peers, unless it is the first of its group", () => {
+test("a pod with affinity joins matching pods; if none exist, it is scheduled only if it matches its own term", () => {
   const follower = aPod("new", { app: "web" }, withAffinity(term("zone")));
   expect(scheduleOrExplain(follower, { c: [aPod("x", db)] })).toBe("c");
   expect(scheduleOrExplain(follower, {})).toStartWith(unavailableMessage("3 node(s) didn't match pod affinity rules"));

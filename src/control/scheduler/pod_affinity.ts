@@ -116,7 +116,7 @@ export function affinityScores(
   return scores.isEmpty ? undefined : (view) => scores.totalForNode(view);
 }
 
-const hasAffinityPods = ({ podsWithAffinity }: NodeView) => podsWithAffinity > 0;
+const hasAffinityPods = ({ affinityPodCount }: NodeView) => affinityPodCount > 0;
 
 interface PodGroup {
   readonly sample: ObservedPod;

@@ -2,7 +2,7 @@ import type { Observed } from "../../kinds/kind.ts";
 import { budgetSelectsPod } from "../../kinds/policy/disruption.ts";
 import type { PodDisruptionBudget } from "../../kinds/policy/pod_disruption_budget.ts";
 import { type ObservedPod, podCondition } from "../pod_state.ts";
-import { formatReasonCounts, runFiltersOnNode, type Unschedulable, unavailablePrefix } from "./filter.ts";
+import { formatReasonCounts, noNodesAvailablePrefix, runFiltersOnNode, type Unschedulable } from "./filter.ts";
 import { type NodeView, withoutPods, withPod } from "./node_view.ts";
 import type { SchedulerPlugin } from "./plugin.ts";
 
@@ -72,7 +72,7 @@ export function planPreemption(pod: ObservedPod, rejection: Unschedulable, conte
     undefined,
   );
   return (
-    best ?? { message: `${unavailablePrefix(nodes)}: ${formatReasonCounts(reasons)}.`, isWaitingForVictims: false }
+    best ?? { message: `${noNodesAvailablePrefix(nodes)}: ${formatReasonCounts(reasons)}.`, isWaitingForVictims: false }
   );
 }
 
@@ -105,16 +105,16 @@ function selectVictimsOnNode(
       plugins,
     );
   const removable = new Set(lowerPriority);
-  let remaining = withoutPods(view, (other) => removable.has(other));
-  const filterFailure = failureOn(remaining);
+  let simulatedNode = withoutPods(view, (other) => removable.has(other));
+  const filterFailure = failureOn(simulatedNode);
   if (filterFailure !== undefined) return { reasons: filterFailure.reasons };
   const { violating, others } = splitByBudget([...lowerPriority].sort(byImportance), budgets);
   const victims: ObservedPod[] = [];
   let budgetViolations = 0;
   for (const other of [...violating, ...others]) {
-    const withPodRestored = withPod(remaining, other);
+    const withPodRestored = withPod(simulatedNode, other);
     if (failureOn(withPodRestored) === undefined) {
-      remaining = withPodRestored;
+      simulatedNode = withPodRestored;
       continue;
     }
     victims.push(other);

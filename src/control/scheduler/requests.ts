@@ -26,7 +26,7 @@ export function podRequests(pod: ObservedPod): Amounts {
   const cached = requestsCache.get(pod);
   if (cached !== undefined) return cached;
   const { overhead, resources, containers, initContainers = [] } = pod.spec;
-  const effectiveRequestsOf = containerRequestsOf(pod);
+  const effectiveRequestsOf = createRequestsLookup(pod);
   const total = new Map<string, number>();
   for (const container of containers) addAmounts(total, effectiveRequestsOf(container));
   const sidecars = new Map<string, number>();
@@ -56,7 +56,7 @@ export function podRequests(pod: ObservedPod): Amounts {
  * allocated resources from the pod's status. If the resize is Deferred, it uses the larger of the allocated and the
  * desired resources.
  */
-function containerRequestsOf(pod: ObservedPod): (container: DeepReadonly<Container>) => Amounts {
+function createRequestsLookup(pod: ObservedPod): (container: DeepReadonly<Container>) => Amounts {
   const resizePendingReason = podCondition(pod, "PodResizePending")?.reason;
   if (resizePendingReason !== "Infeasible" && resizePendingReason !== "Deferred") return requestsOf;
   const { containerStatuses = [], initContainerStatuses = [] } = pod.status;
@@ -96,8 +96,8 @@ export function podScoringRequests(pod: ObservedPod): Amounts {
   return scoringRequests;
 }
 
-export function addAmounts(sum: Map<string, number>, amounts: Amounts, times = 1): void {
-  for (const [name, amount] of amounts) sum.set(name, (sum.get(name) ?? 0) + times * amount);
+export function addAmounts(sum: Map<string, number>, amounts: Amounts, multiplier = 1): void {
+  for (const [name, amount] of amounts) sum.set(name, (sum.get(name) ?? 0) + multiplier * amount);
 }
 
 /** Raises each amount in `target` to at least the one in `amounts`. */

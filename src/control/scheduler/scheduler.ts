@@ -17,7 +17,7 @@ import { findFeasibleNodes, type Unschedulable } from "./filter.ts";
 import { Nominations } from "./nominations.ts";
 import { schedulerName, schedulingActions } from "./outcome.ts";
 import type { ClusterChange, PluginFactory, SchedulerPlugin } from "./plugin.ts";
-import { plugins as allPlugins } from "./plugins.ts";
+import { plugins as pluginFactories } from "./plugins.ts";
 import { planPreemption, unschedulableMessage } from "./preemption.ts";
 import { SchedulingQueue } from "./queue.ts";
 import { bestNode } from "./score.ts";
@@ -70,7 +70,7 @@ export async function runScheduler(context: ControlContext, signal: AbortSignal)
     name = plugin.name;
     return plugin;
   };
-  const plugins = allPlugins.map(createPlugin);
+  const plugins = pluginFactories.map(createPlugin);
 
   const onClusterChange = (change: ClusterChange) =>
     queue.wake((key, rejectedBy) => {

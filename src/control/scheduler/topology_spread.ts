@@ -94,7 +94,7 @@ function countPodsByDomain(
 ): ReadonlyMap<string, number> {
   const { topologyKey, nodeAffinityPolicy = "Honor", nodeTaintsPolicy = "Ignore" } = constraint;
   const counts = new Map<string, number>();
-  const isMatchByKey = new Map<string, boolean>();
+  const isMatchByGroupKey = new Map<string, boolean>();
   for (const view of nodes) {
     const domain = domainOf(view, topologyKey);
     if (domain === undefined || constraints.some((each) => domainOf(view, each.topologyKey) === undefined)) continue;
@@ -102,13 +102,13 @@ function countPodsByDomain(
     if (nodeTaintsPolicy === "Honor" && !toleratesTaints(pod, view.node)) continue;
     let count = counts.get(domain) ?? 0;
     // `equivalentPods` groups the node's pods that match the same selectors, so only one sample per group is tested.
-    for (const [key, others] of view.equivalentPods) {
-      let isMatch = isMatchByKey.get(key);
+    for (const [key, podGroup] of view.equivalentPods) {
+      let isMatch = isMatchByGroupKey.get(key);
       if (isMatch === undefined) {
-        isMatch = isCounted(constraint, pod, others.sample);
-        isMatchByKey.set(key, isMatch);
+        isMatch = isCounted(constraint, pod, podGroup.sample);
+        isMatchByGroupKey.set(key, isMatch);
       }
-      if (isMatch) count += others.count;
+      if (isMatch) count += podGroup.count;
     }
     counts.set(domain, count);
   }

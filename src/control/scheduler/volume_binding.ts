@@ -42,7 +42,7 @@ export function volumeBinding(host: PluginHost): SchedulerPlugin {
   const claims = informers.of(persistentVolumeClaimKind);
   const volumes = informers.of(persistentVolumeKind);
   const classes = informers.of(storageClassKind);
-  const claimsToBind = new ClaimBindingWaiter({ claims, clock });
+  const bindingWaiter = new ClaimBindingWaiter({ claims, clock });
   const capacity = new StorageCapacity(informers, () => host.retry(usesClaims));
   /**
    * Maps each reserved volume's name to the UID of the pod that reserved it. A volume is reserved while its binding is
@@ -71,7 +71,7 @@ export function volumeBinding(host: PluginHost): SchedulerPlugin {
       // Skip the scheduling back-off when a replicated volume becomes usable after a failover to another node. Pods
       // that use the volume failed to schedule at each step of the failover, so their back-off has grown and would
       // prolong the outage.
-      host.retry(usesClaims, { skipBackoff: isReplicaUsable(volume) && !isReplicaUsable(old) });
+      host.retry(usesClaims, { skipBackoff: isMountableOnHolder(volume) && !isMountableOnHolder(old) });
     },
   });
   classes.on({ add: () => host.retry(usesClaims), update: () => host.retry(usesClaims) });
@@ -89,7 +89,7 @@ export function volumeBinding(host: PluginHost): SchedulerPlugin {
       const volume =
         selectedNode === undefined
           ? bestVolume(claim, volumes.list(), {
-              reservedNames: taken,
+              excludedVolumeNames: taken,
               isAccessible: (each) => isAccessibleFrom(each, view.node),
             })
           : undefined;
@@ -141,7 +141,7 @@ export function volumeBinding(host: PluginHost): SchedulerPlugin {
         if (volume === undefined)
           return filterFailure("node(s) unavailable due to one or more pvc(s) bound to non-existent pv(s)");
         if (isRelocating(volume)) return filterFailure("node(s) unavailable while a volume is being moved");
-        const why = whyReplicaIsUnusable(volume, view.node);
+        const why = whyReplicatedVolumeIsUnusable(volume, view.node);
         if (why !== undefined) return filterFailure(`node(s) cannot use the replicated volume, because ${why}`);
         if (!isAccessibleFrom(volume, view.node)) return filterFailure("node(s) had volume node affinity conflict");
       }
@@ -164,7 +164,7 @@ export function volumeBinding(host: PluginHost): SchedulerPlugin {
         const claimsToProvision = await Promise.all(plan.provision.map((claim) => selectNode(claim, nodeName)));
         await Promise.all(plan.bind.map(({ claim, volume }) => preBindVolume(volume, claim)));
         const plannedClaims = [...plan.bind.map(({ claim }) => claim), ...claimsToProvision];
-        await claimsToBind.waitUntilBound(plannedClaims, signal);
+        await bindingWaiter.waitUntilBound(plannedClaims, signal);
         // Check the node affinity again, because a claim may have been bound to a different volume than planned, or
         // provisioned on another node.
         await Promise.all(plannedClaims.map((claim) => checkNodeAffinity(claim, nodeName)));
@@ -208,18 +208,18 @@ export function volumeBinding(host: PluginHost): SchedulerPlugin {
  * Returns why the node cannot mount a replicated volume (a volume that Wherry copies between nodes), or undefined if it
  * can. Such a volume has no node affinity. Instead, an annotation on the volume names the node that may mount it.
  */
-function whyReplicaIsUnusable(volume: StoredVolume, node: Observed<Node>): string | undefined {
+function whyReplicatedVolumeIsUnusable(volume: StoredVolume, node: Observed<Node>): string | undefined {
   return isReplicated(volume) ? whyNotMountable(replicaRecordOf(volume), node.metadata.name) : undefined;
 }
 
 /** Whether a replicated volume can be mounted on its holder, the node that serves it. */
-function isReplicaUsable(volume: StoredVolume): boolean {
+function isMountableOnHolder(volume: StoredVolume): boolean {
   const record = replicaRecordOf(volume);
   return record !== undefined && whyNotMountable(record, record.holder) === undefined;
 }
 
 function isAccessibleFrom(volume: StoredVolume, node: Observed<Node>): boolean {
-  if (whyReplicaIsUnusable(volume, node) !== undefined) return false;
+  if (whyReplicatedVolumeIsUnusable(volume, node) !== undefined) return false;
   const terms = volume.spec.nodeAffinity?.required?.nodeSelectorTerms;
   return terms === undefined || terms.some((term) => matchesNodeTerm(term, node));
 }

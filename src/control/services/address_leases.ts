@@ -37,7 +37,7 @@ export interface AddressLeasesView {
  * announced, so that connections are refused instead of timing out.
  */
 export function planAddressLeases({ addresses, nodes, currentLeases }: AddressLeasesView): AddressLease[] {
-  const before = new Map(currentLeases.map((assignment) => [assignment.address, assignment]));
+  const currentByAddress = new Map(currentLeases.map((assignment) => [assignment.address, assignment]));
   const addressCountByNode = new Map<string, number>();
   const assignments: AddressLease[] = [];
   for (const address of [...addresses.keys()].sort()) {
@@ -54,7 +54,7 @@ export function planAddressLeases({ addresses, nodes, currentLeases }: AddressLe
       [...candidates].sort(
         (a, b) => (addressCountByNode.get(a) ?? 0) - (addressCountByNode.get(b) ?? 0) || (a < b ? -1 : 1),
       )[0];
-    const old = before.get(address);
+    const old = currentByAddress.get(address);
     const holder = choose(eligible, old?.holder, old?.standby);
     if (holder === undefined) continue;
     addressCountByNode.set(holder, (addressCountByNode.get(holder) ?? 0) + 1);
@@ -69,7 +69,7 @@ function isInNetwork(address: string, cidr: string): boolean {
   return host !== undefined && network !== undefined && isStrictSubnet(host, network);
 }
 
-const serverPollMs = 500;
+const livenessPollMs = 500;
 /**
  * How long a node may be unreachable before its addresses are reassigned. The period is long enough for a server
  * restart. It does not delay failover, because the standby node starts announcing an address without waiting for this
@@ -114,7 +114,7 @@ export async function runAddressLeases(
    * Maps each pool address to the nodes that may announce it. If Services share an address, a node must be eligible for
    * all of them.
    */
-  const assignedAddresses = () => {
+  const allowedNodesByAddress = () => {
     const found = new Map<string, ReadonlySet<string> | undefined>();
     for (const service of services.list())
       for (const address of isManagedLoadBalancer(service) ? loadBalancerIpsOf(service) : []) {
@@ -134,7 +134,7 @@ export async function runAddressLeases(
 
   const reconcile: ControllerOptions["reconcile"] = async () => {
     const existingLeases = leases.list();
-    const wanted = assignedAddresses();
+    const wanted = allowedNodesByAddress();
     if (wanted.size === 0 && existingLeases.length === 0) return undefined;
     const liveNodes = nodes.list().filter(isAlive);
     const assignments = planAddressLeases({
@@ -154,7 +154,9 @@ export async function runAddressLeases(
         const leaseTransitions = (lease?.spec.leaseTransitions ?? -1) + 1;
         copy.spec = { ...copy.spec, acquireTime: rfc3339Micro(clock.now()), leaseTransitions };
       }
-      await ignoreStaleCache(lease === undefined ? client.create(leaseKind, copy) : client.update(leaseKind, copy));
+      await ignoreStaleCacheErrors(
+        lease === undefined ? client.create(leaseKind, copy) : client.update(leaseKind, copy),
+      );
       if (before?.holder === assignment.holder) continue;
       const servicesWithAddress = services
         .list()
@@ -169,8 +171,8 @@ export async function runAddressLeases(
     }
     for (const { metadata } of existingLeases)
       if (!wanted.has(metadata.labels?.[addressLabel] ?? ""))
-        await ignoreStaleCache(client.delete(leaseKind, metadata, { preconditions: { uid: metadata.uid } }));
-    return nodes.list().length > 1 ? { requeueAfterMs: serverPollMs } : undefined;
+        await ignoreStaleCacheErrors(client.delete(leaseKind, metadata, { preconditions: { uid: metadata.uid } }));
+    return nodes.list().length > 1 ? { requeueAfterMs: livenessPollMs } : undefined;
   };
 
   const controller = { ...context, name: "address-posts", queue, synced: [...synced, leases.synced], reconcile };
@@ -178,7 +180,7 @@ export async function runAddressLeases(
 }
 
 /** Ignores errors caused by a stale cache. The pending watch event triggers another reconcile. */
-async function ignoreStaleCache(write: Promise<unknown>): Promise<void> {
+async function ignoreStaleCacheErrors(write: Promise<unknown>): Promise<void> {
   try {
     await write;
   } catch (error) {

@@ -75,10 +75,10 @@ test("a terminating pod is immediately marked not ready in the slice, but still 
       spec: { containers: [{ name: "main" }] },
     });
     await clock.runUntil(() => readyEndpointCount() === 1, 10_000);
-    const atMs = clock.monotonicMs();
+    const deletedAtMs = clock.monotonicMs();
     await client.delete(podKind, { namespace: "default", name: "one" });
     await clock.runUntil(() => readyEndpointCount() === 0, 10_000);
-    expect(clock.monotonicMs() - atMs).toBeLessThan(5);
+    expect(clock.monotonicMs() - deletedAtMs).toBeLessThan(5);
     expect(conditions()).toEqual([{ ready: false, serving: true, terminating: true }]);
     await clock.advance(5000);
     expect(slices.list().map((slice) => slice.endpoints)).toEqual([[]]);

@@ -12,7 +12,7 @@ import { Expectations } from "../expectations.ts";
 import { controllerReference } from "../ownership.ts";
 import { serviceKeyIndexer, writeSlices } from "./endpoint_slice.ts";
 import {
-  arrangeEndpoints,
+  distributeEndpointsOverSlices,
   type EndpointGroup,
   type EndpointSlicePlan,
   endpointKeyOf,
@@ -50,12 +50,12 @@ export function runEndpointSliceMirroring(context: ControlContext, signal: Abort
   const reconcile: ControllerOptions["reconcile"] = async (key) => {
     const { namespace, name } = splitKey(key);
     const service = services.get(namespace, name);
-    const source = endpoints.get(namespace, name);
+    const sourceEndpoints = endpoints.get(namespace, name);
     const isMirrored =
       service !== undefined &&
-      source !== undefined &&
-      source.metadata.deletionTimestamp === undefined &&
-      source.metadata.labels?.[skipLabel] !== "true" &&
+      sourceEndpoints !== undefined &&
+      sourceEndpoints.metadata.deletionTimestamp === undefined &&
+      sourceEndpoints.metadata.labels?.[skipLabel] !== "true" &&
       service.spec.type !== "ExternalName" &&
       !hasManagedEndpoints(service);
     const existing = slices
@@ -66,7 +66,7 @@ export function runEndpointSliceMirroring(context: ControlContext, signal: Abort
       return;
     }
     if (!expectations.isSatisfied(key)) return { requeueAfterMs: 1000 };
-    await writeSlices(client, expectations, key, planMirror(isMirrored ? source : undefined, existing));
+    await writeSlices(client, expectations, key, planMirror(isMirrored ? sourceEndpoints : undefined, existing));
     return undefined;
   };
 
@@ -75,17 +75,17 @@ export function runEndpointSliceMirroring(context: ControlContext, signal: Abort
 }
 
 function planMirror(
-  source: Observed<Endpoints> | undefined,
+  sourceEndpoints: Observed<Endpoints> | undefined,
   existing: readonly Observed<EndpointSlice>[],
 ): EndpointSlicePlan {
-  if (source === undefined) return { create: [], update: [], remove: existing };
-  const { name, namespace, labels } = source.metadata;
-  return arrangeEndpoints(groupsOf(source), existing, ({ family, ports }, endpoints) => ({
+  if (sourceEndpoints === undefined) return { create: [], update: [], remove: existing };
+  const { name, namespace, labels } = sourceEndpoints.metadata;
+  return distributeEndpointsOverSlices(groupsOf(sourceEndpoints), existing, ({ family, ports }, endpoints) => ({
     metadata: {
       generateName: `${name}-`,
       ...(namespace === undefined ? {} : { namespace }),
       labels: { ...labels, [serviceNameLabel]: name, [managedByLabel]: managedBy },
-      ownerReferences: [controllerReference(source)],
+      ownerReferences: [controllerReference(sourceEndpoints)],
     },
     addressType: family,
     endpoints,

@@ -44,14 +44,16 @@ export interface EndpointGroup {
  * different port numbers are in different slices.
  */
 export function planEndpointSlices(view: EndpointSliceView): EndpointSlicePlan {
-  return arrangeEndpoints(groupsOf(view), view.slices, (group, endpoints) => sliceOf(view.service, group, endpoints));
+  return distributeEndpointsOverSlices(groupsOf(view), view.slices, (group, endpoints) =>
+    sliceOf(view.service, group, endpoints),
+  );
 }
 
 /**
  * Distributes endpoints over slices. Existing endpoints stay in their slice, new endpoints fill slices with free
  * capacity, and slices that become empty are deleted.
  */
-export function arrangeEndpoints(
+export function distributeEndpointsOverSlices(
   groups: readonly EndpointGroup[],
   slices: readonly Observed<EndpointSlice>[],
   sliceOf: (group: EndpointGroup, endpoints: Endpoint[]) => EndpointSlice,
@@ -60,25 +62,25 @@ export function arrangeEndpoints(
   const update: EndpointSlice[] = [];
   const unusedSlices = new Set(slices);
   for (const group of groups) {
-    const missing = new Map(group.endpoints);
+    const unassignedEndpoints = new Map(group.endpoints);
     const reusedSlices: { readonly slice: Observed<EndpointSlice>; readonly endpoints: Endpoint[] }[] = [];
     for (const slice of slices) {
       if (!unusedSlices.has(slice) || slice.addressType !== group.family || !samePorts(slice.ports, group.ports))
         continue;
       const endpoints = slice.endpoints.flatMap((endpoint) => {
         const key = endpointKeyOf(endpoint);
-        const desired = missing.get(key);
-        missing.delete(key);
+        const desired = unassignedEndpoints.get(key);
+        unassignedEndpoints.delete(key);
         return desired === undefined ? [] : [desired];
       });
       reusedSlices.push({ slice, endpoints });
       unusedSlices.delete(slice);
     }
     for (const { endpoints } of reusedSlices) {
-      for (const [key, endpoint] of missing) {
+      for (const [key, endpoint] of unassignedEndpoints) {
         if (endpoints.length >= maxEndpointsPerSlice) break;
         endpoints.push(endpoint);
-        missing.delete(key);
+        unassignedEndpoints.delete(key);
       }
     }
     const hasEndpoints = reusedSlices.some(({ endpoints }) => endpoints.length > 0);
@@ -98,7 +100,7 @@ export function arrangeEndpoints(
       copy.metadata.ownerReferences = desired.metadata?.ownerReferences;
       update.push(copy);
     }
-    const unplaced = [...missing.values()];
+    const unplaced = [...unassignedEndpoints.values()];
     for (let at = 0; at < unplaced.length; at += maxEndpointsPerSlice)
       create.push(sliceOf(group, unplaced.slice(at, at + maxEndpointsPerSlice)));
     if (reusedSlices.length === 0 && group.endpoints.size === 0) create.push(sliceOf(group, []));
@@ -112,10 +114,11 @@ export function arrangeEndpoints(
  */
 function groupsOf({ service, pods, node }: EndpointSliceView): EndpointGroup[] {
   const groups: EndpointGroup[] = [];
-  const isServing = (pod: ObservedPod) => isPodReady(pod) && pod.metadata.deletionTimestamp === undefined;
+  const isReadyAndNotTerminating = (pod: ObservedPod) =>
+    isPodReady(pod) && pod.metadata.deletionTimestamp === undefined;
   // A Service can have an annotation that requests this fallback: while no pod is ready, traffic goes to the pods that
   // are running but unready.
-  const usesUnreadyPods = servesUnready(service) && !pods.some(isServing);
+  const usesUnreadyPods = servesUnready(service) && !pods.some(isReadyAndNotTerminating);
   for (const ipFamilyName of service.spec.ipFamilies ?? ["IPv4"]) {
     const family = ipFamilyName === "IPv6" ? "IPv6" : "IPv4";
     const byPorts = new Map<string, EndpointGroup>();

@@ -109,7 +109,7 @@ export function runLoadBalancerController(context: LoadBalancerContext, signal: 
   const enqueueIfHostPod = (pod: ObservedPod) => usesHostAddress(pod) && enqueue();
   pods.on({ add: enqueueIfHostPod, update: enqueueIfHostPod, delete: enqueueIfHostPod });
 
-  const report = (plan: ServicePlan) => {
+  const reportEvents = (plan: ServicePlan) => {
     const { service, addresses, problem } = plan;
     const isNew = (message: string) => !service.status.conditions?.some((condition) => condition.message === message);
     const newAddresses = addresses.filter((address) => !loadBalancerIpsOf(service).includes(address));
@@ -134,20 +134,20 @@ export function runLoadBalancerController(context: LoadBalancerContext, signal: 
       httpPorts: httpPorts?.inUse ?? [],
     });
     const failures = new ErrorCollector();
-    let isStale = false;
+    let isCacheStale = false;
     for (const plan of plans) {
       const status = desiredStatus(plan, clock.now());
       // The PortsHeld condition of default/kubernetes tells the nodes that the conditions of all other Services have
       // been written. That Service therefore comes last in `plans`, and is skipped if an earlier write failed.
-      if (status === undefined || (isKubernetesService(plan.service) && (isStale || !failures.isEmpty))) continue;
+      if (status === undefined || (isKubernetesService(plan.service) && (isCacheStale || !failures.isEmpty))) continue;
       await failures.attempt(async () => {
         try {
           await client.updateStatus(serviceKind, { ...mutableCopy(plan.service), status });
-          report(plan);
+          reportEvents(plan);
         } catch (error) {
           if (!isConflict(error)) throw error;
           // The cache is stale. The pending watch event triggers another reconcile.
-          isStale = true;
+          isCacheStale = true;
         }
       });
     }

@@ -108,7 +108,7 @@ describe("without a pool", () => {
     );
   });
 
-  test("a Service can use an Ingress port only if it already had the port", () => {
+  test("a Service cannot take a port that Ingresses use, but keeps such a port if it already holds it", () => {
     const [first, second] = [service("first", { currentIp: "192.0.2.11" }), service("second", { ports: [8080, 443] })];
     expect(plan([first, second], { httpPorts: [80, 443] })).toEqual([
       "first 192.0.2.11 192.0.2.12",

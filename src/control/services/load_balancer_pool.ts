@@ -7,7 +7,7 @@ interface AddressRange {
 }
 
 const formatAddress = (value: bigint) => formatIp({ family: "IPv4", value });
-const numberOf = (address: string) => (ipFamily(address) === "IPv4" ? parseIp(address)?.value : undefined);
+const parseIpv4Value = (address: string) => (ipFamily(address) === "IPv4" ? parseIp(address)?.value : undefined);
 
 /** Parses "192.0.2.100-192.0.2.120", "192.0.2.128/28" or a single address. Returns undefined for anything else. */
 function parseRange(part: string): AddressRange | undefined {
@@ -17,7 +17,7 @@ function parseRange(part: string): AddressRange | undefined {
     return { first: network.value, last: network.value + (1n << BigInt(32 - network.length)) - 1n };
   }
   const [from = "", to = from, ...extra] = part.split("-").map((address) => address.trim());
-  const [first, last] = [numberOf(from), numberOf(to)];
+  const [first, last] = [parseIpv4Value(from), parseIpv4Value(to)];
   return first === undefined || last === undefined || first > last || extra.length > 0 ? undefined : { first, last };
 }
 
@@ -43,7 +43,7 @@ export class AddressPool {
   }
 
   has(address: string): boolean {
-    const value = numberOf(address);
+    const value = parseIpv4Value(address);
     return value !== undefined && this.#ranges.some(({ first, last }) => value >= first && value <= last);
   }
 

@@ -244,7 +244,7 @@ test.each([4789, 51_820])(
   },
 );
 
-test("a conflict message names the port's actual user instead of a Gateway listener that requested the port", () => {
+test("a conflict message names what really occupies the port, not a Gateway listener that only requested it", () => {
   const cluster = new Cluster().put("shop", loadBalancerSpec(7000));
   cluster.plan();
   const portTakenCondition = {

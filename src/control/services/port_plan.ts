@@ -142,7 +142,8 @@ class ExternalIpPlanner {
       return [`the external IPs times the ports of a Service may not exceed ${maxExternalPorts}`];
     return addresses.flatMap((address) =>
       ports.flatMap((port) => {
-        const holder = this.#reservedFor(service, address, port) ?? this.#describeHolder(service, address, port);
+        const holder =
+          this.#describeReservation(service, address, port) ?? this.#describeHolder(service, address, port);
         if (holder === undefined) this.#owners.grantIfFree(service, address, port);
         else this.#owners.release(service, address, port);
         return holder === undefined ? [] : `port ${port} of the external IP ${address} is taken by ${holder}`;
@@ -154,7 +155,7 @@ class ExternalIpPlanner {
    * Returns what the port is reserved for, or undefined if it is not reserved. A Service loses a reserved port even if
    * it currently holds the port.
    */
-  #reservedFor(service: ObservedService, address: string, port: string): string | undefined {
+  #describeReservation(service: ObservedService, address: string, port: string): string | undefined {
     if (loadBalancerIpsOf(service).includes(address) && this.#owners.holds(service, address, port)) return undefined;
     // Reserve the server ports on every address, because they are also used on addresses that no Node object lists:
     // witnesses, joining nodes and the floating API address.
@@ -195,7 +196,9 @@ class ExternalIpPlanner {
     const pods = hostPods.filter(({ spec }) => spec.nodeName === node.metadata.name);
     const pod = pods.find((entry) => hasPortConflict(entry, service, [port]));
     if (pod !== undefined) return describeHolder("pod", pod.metadata, service);
-    const isOwnProcess = pods.some((entry) => entry.spec.hostNetwork && selectsPod(service, entry));
-    return hostReportOf(node)?.ports.includes(port) && !isOwnProcess ? `a process on ${node.metadata.name}` : undefined;
+    const hasOwnHostNetworkPod = pods.some((entry) => entry.spec.hostNetwork && selectsPod(service, entry));
+    return hostReportOf(node)?.ports.includes(port) && !hasOwnHostNetworkPod
+      ? `a process on ${node.metadata.name}`
+      : undefined;
   }
 }

@@ -3,7 +3,7 @@ import type { Node } from "../../kinds/core/node.ts";
 import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
-import { attachedVolumeName, attachmentName, attachmentOf } from "../../kinds/storage/csi_names.ts";
+import { attachedVolumeName, attachmentName, attachmentNameOfVolume } from "../../kinds/storage/csi_names.ts";
 import type { VolumeAttachment } from "../../kinds/storage/volume_attachment.ts";
 import { isPodTerminal, type ObservedPod } from "../pod_state.ts";
 
@@ -57,12 +57,12 @@ export function planAttachments(observed: NodeAttachmentState): AttachmentPlan {
    * volumes are read from that status, because their PersistentVolumes may no longer exist.
    */
   const volumeNamesByAttachment = new Map<string, string>();
-  const inUse = new Set<string>();
+  const inUseAttachmentNames = new Set<string>();
   for (const { name } of node?.status.volumesAttached ?? [])
-    volumeNamesByAttachment.set(attachmentOf(name, nodeName) ?? "", name);
+    volumeNamesByAttachment.set(attachmentNameOfVolume(name, nodeName) ?? "", name);
   for (const name of node?.status.volumesInUse ?? []) {
-    volumeNamesByAttachment.set(attachmentOf(name, nodeName) ?? "", name);
-    inUse.add(attachmentOf(name, nodeName) ?? "");
+    volumeNamesByAttachment.set(attachmentNameOfVolume(name, nodeName) ?? "", name);
+    inUseAttachmentNames.add(attachmentNameOfVolume(name, nodeName) ?? "");
   }
   const attach: DesiredVolume[] = [];
   const attachedElsewhere: AttachmentPlan["attachedElsewhere"][number][] = [];
@@ -88,7 +88,7 @@ export function planAttachments(observed: NodeAttachmentState): AttachmentPlan {
     if (attachment.metadata.deletionTimestamp !== undefined) continue;
     const name = volumeNamesByAttachment.get(attachment.metadata.name);
     if (!wantedNames.has(attachment.metadata.name)) {
-      const mayBeUsed = node === undefined || inUse.has(attachment.metadata.name);
+      const mayBeUsed = node === undefined || inUseAttachmentNames.has(attachment.metadata.name);
       const untilForceDetachMs = isHealthy
         ? Number.POSITIVE_INFINITY
         : forceDetachAfterMs - observed.unusedForMs(attachment);

@@ -10,7 +10,7 @@ import { attachedVolumeName, attachmentName } from "../../kinds/storage/csi_name
 import { volumeAttachmentKind } from "../../kinds/storage/volume_attachment.ts";
 import { simulate } from "../../sim/simulation.ts";
 import { type TestCluster, testCluster } from "../cluster.test_support.ts";
-import { runAttachments } from "./attachments.ts";
+import { runAttachDetachController } from "./attachments.ts";
 
 const driver = "boats.example.com";
 const volumeName = attachedVolumeName(driver, "handle-data");
@@ -106,7 +106,7 @@ class Fixture {
 const withFixture = (seed: number, scenario: (fixture: Fixture) => Promise<void>) =>
   simulate(seed, async (sim) => {
     const cluster = testCluster(sim);
-    cluster.run(runAttachments);
+    cluster.run(runAttachDetachController);
     await scenario(new Fixture(cluster));
   });
 

@@ -36,7 +36,7 @@ const attachTimeoutMs = 120_000;
  * kubelet: if the kubelet has just marked the volume as in use, the controller's update fails with a conflict, and the
  * volume stays attached (see node/csi/attachments.ts).
  */
-export function runAttachments(context: ControlContext, signal: AbortSignal): Promise<void> {
+export function runAttachDetachController(context: ControlContext, signal: AbortSignal): Promise<void> {
   const { client, informers, clock } = context;
   const pods = informers.of(podKind);
   const claims = informers.of(persistentVolumeClaimKind);

@@ -87,8 +87,8 @@ function planPreBound(claim: Claim, volumes: readonly StoredVolume[]): ClaimPlan
 function planUnbound(claim: Claim, { volumes, classes, waitingPods }: ClaimContext): ClaimPlan {
   const className = storageClassNameOf(claim);
   const storageClass = classes.find(({ metadata }) => metadata.name === className);
-  const isDelayed = storageClass?.volumeBindingMode === "WaitForFirstConsumer";
-  const volume = bestVolume(claim, volumes, { onlyPreBound: isDelayed });
+  const isBindingDelayed = storageClass?.volumeBindingMode === "WaitForFirstConsumer";
+  const volume = bestVolume(claim, volumes, { onlyPreBound: isBindingDelayed });
   if (volume !== undefined) return { action: "bind", volume };
   if (className === "") {
     // An explicit "" means no class, so the default class does not apply.
@@ -97,7 +97,7 @@ function planUnbound(claim: Claim, { volumes, classes, waitingPods }: ClaimConte
     const message = "no persistent volumes available for this claim and no storage class is set";
     return { action: "wait", event: normalEvent("FailedBinding", message) };
   }
-  if (isDelayed && !hasAnnotation(claim, volumeAnnotations.selectedNode))
+  if (isBindingDelayed && !hasAnnotation(claim, volumeAnnotations.selectedNode))
     return { action: "wait", event: waitingForPodEvent(waitingPods) };
   const fail = (message: string): ClaimPlan => ({
     action: "wait",

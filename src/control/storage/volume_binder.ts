@@ -45,7 +45,7 @@ export function runVolumeBinder(context: ControlContext, signal: AbortSignal): P
     claimRef === undefined ? [] : [`${claimRef.namespace}/${claimRef.name}`],
   );
 
-  const enqueuePending = () => {
+  const enqueuePendingClaims = () => {
     for (const claim of claims.list())
       if (!hasAnnotation(claim, volumeAnnotations.bindCompleted)) queue.add(keyOf(claim));
   };
@@ -53,7 +53,7 @@ export function runVolumeBinder(context: ControlContext, signal: AbortSignal): P
     queue.add(volume.metadata.name);
     const { claimRef } = volume.spec;
     if (claimRef !== undefined) queue.add(`${claimRef.namespace}/${claimRef.name}`);
-    else if (volume.status.phase === "Available") enqueuePending();
+    else if (volume.status.phase === "Available") enqueuePendingClaims();
   };
   const enqueueClaim = (claim: Claim) => {
     queue.add(keyOf(claim));
@@ -76,10 +76,10 @@ export function runVolumeBinder(context: ControlContext, signal: AbortSignal): P
       enqueueClaim(claim);
     },
   });
-  classes.on({ add: enqueuePending, update: enqueuePending });
+  classes.on({ add: enqueuePendingClaims, update: enqueuePendingClaims });
   pods.on({ add: enqueueClaimsOf });
 
-  const report = (claim: Claim, event: ClaimEvent | undefined) => {
+  const reportClaimEvent = (claim: Claim, event: ClaimEvent | undefined) => {
     if (event === undefined) return;
     const { type, reason, message } = event;
     const lastEvent = lastEvents.get(claim.metadata.uid);
@@ -175,11 +175,11 @@ export function runVolumeBinder(context: ControlContext, signal: AbortSignal): P
           copy.metadata.annotations = { ...copy.metadata.annotations, ...provisionerAnnotations };
           await client.update(persistentVolumeClaimKind, copy);
         }
-        report(claim, plan.event);
+        reportClaimEvent(claim, plan.event);
         return { requeueAfterMs: eventRepeatMs };
       }
       case "wait":
-        report(claim, plan.event);
+        reportClaimEvent(claim, plan.event);
         await setClaimStatus(claim, "Pending");
         return { requeueAfterMs: eventRepeatMs };
       case "markLost": {
@@ -192,7 +192,7 @@ export function runVolumeBinder(context: ControlContext, signal: AbortSignal): P
           await bind(claim, liveVolume);
           return undefined;
         }
-        report(claim, plan.event);
+        reportClaimEvent(claim, plan.event);
         await setClaimStatus(claim, "Lost");
         return undefined;
       }

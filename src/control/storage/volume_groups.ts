@@ -39,13 +39,13 @@ export function runVolumeGroups(context: ControlContext, signal: AbortSignal): P
 
   const reconcile = async (namespace: string) => {
     // Skip the claims of ephemeral volumes: such a claim is deleted with its pod, and no later pod uses it.
-    const persistentClaims = claims
+    const nonEphemeralClaims = claims
       .list(namespace)
       .filter(({ metadata }) => !metadata.ownerReferences?.some(({ kind }) => kind === "Pod"));
     const items = takeInventory({
       pods: pods.list(namespace).filter(isUsableForGrouping),
-      claims: persistentClaims,
-      volumes: persistentClaims.flatMap(({ spec }) => volumes.byKey(spec.volumeName ?? "") ?? []),
+      claims: nonEphemeralClaims,
+      volumes: nonEphemeralClaims.flatMap(({ spec }) => volumes.byKey(spec.volumeName ?? "") ?? []),
     });
     for (const group of groupsOf(items).filter(({ workloads }) => workloads.length > 0)) {
       const names = group.items.flatMap(({ claim }) => claim?.metadata.name ?? []).sort();

@@ -57,7 +57,7 @@ export interface VolumeSearch {
   /** Whether the volume is accessible from the node. */
   readonly isAccessible?: (volume: StoredVolume) => boolean;
   /** The names of volumes that are tentatively assigned to other claims. */
-  readonly reservedNames?: ReadonlySet<string>;
+  readonly excludedVolumeNames?: ReadonlySet<string>;
 }
 
 /**
@@ -69,11 +69,11 @@ export function bestVolume(
   volumes: readonly StoredVolume[],
   search: VolumeSearch = {},
 ): StoredVolume | undefined {
-  const { onlyPreBound = false, isAccessible = () => true, reservedNames } = search;
+  const { onlyPreBound = false, isAccessible = () => true, excludedVolumeNames } = search;
   const requested = requestedStorageOf(claim);
   const candidates = volumes.filter(
     (volume) =>
-      !reservedNames?.has(volume.metadata.name) &&
+      !excludedVolumeNames?.has(volume.metadata.name) &&
       volume.metadata.deletionTimestamp === undefined &&
       supportsAccessModes(volume, claim) &&
       hasSameVolumeMode(claim, volume) &&

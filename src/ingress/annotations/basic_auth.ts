@@ -36,15 +36,15 @@ export function basicAuthOf(annotations: Annotations, context: AnnotationContext
   const secretObject = context.objects.secret(reference.namespace, reference.name, secretUse);
   if (secretObject === undefined) return blockIngress("auth-secret", `Secret "${secretName}" does not exist`);
   const { data = {} } = secretObject;
-  const file =
+  const htpasswdText =
     secretType === "auth-map"
       ? authMapToHtpasswd(data)
       : data.auth === undefined
         ? undefined
         : decodeBase64Text(data.auth);
-  if (file === undefined)
+  if (htpasswdText === undefined)
     return blockIngress("auth-secret", `Secret "${secretName}" has no key "auth" with an htpasswd file`);
-  const users = htpasswdLines(file);
+  const users = htpasswdLines(htpasswdText);
   reportSecretProblems(users, reference, context);
   return { type: "basicAuth", realm, users };
 }

@@ -11,7 +11,7 @@ import { crossNamespaceProblem, decodeBase64Text, parseReference } from "./refer
 import { optionalProperty, parseWholeNumber } from "./values.ts";
 
 const verifyModes = ["on", "optional", "optional_no_ca", "off"] as const;
-const optionAnnotations = [
+const annotationsRequiringSecret = [
   "auth-tls-verify-depth",
   "auth-tls-match-cn",
   "auth-tls-error-page",
@@ -48,7 +48,7 @@ export function clientCertificateFilter(annotations: Annotations, context: Annot
       annotations.markUnenforceable("auth-tls-verify-client", "auth-tls-secret is missing");
     if (annotations.take("auth-tls-match-cn") !== undefined)
       annotations.markUnenforceable("auth-tls-match-cn", "client certificates are not verified");
-    for (const name of optionAnnotations) annotations.take(name);
+    for (const name of annotationsRequiringSecret) annotations.take(name);
     return isOff && secretName !== undefined ? removeCertificateHeaders : undefined;
   }
   const verify = verifyModes.find((known) => known === (mode ?? "on"));

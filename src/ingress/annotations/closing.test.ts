@@ -119,7 +119,7 @@ test("another controller's annotation is treated as its ingress-nginx equivalent
   });
 });
 
-test("an annotation that is repeated under the old prefix counts once", () => {
+test("an annotation with the same value under the nginx prefix and the legacy prefix causes no conflict", () => {
   const repeated = { [`${nginx}limit-rps`]: "5", "ingress.kubernetes.io/limit-rps": "5" };
   expect(translate(repeated)).toMatchObject({ response: "web", events: [] });
 });

@@ -14,7 +14,7 @@ const methods = ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS", "TR
 const headerNamePattern = /^[\w-]+$/;
 /** The framing and hop-by-hop headers. They cannot be configured, because the proxy sets them itself. */
 const framingHeaderPattern = /^(connection|content-length|expect|keep-alive|te|trailer|transfer-encoding|upgrade)$/;
-const authUrlOptions = [
+const annotationsRequiringAuthUrl = [
   "auth-method",
   "auth-signin-redirect-param",
   "auth-request-redirect",
@@ -39,7 +39,7 @@ export function authServiceOf(annotations: Annotations, context: AnnotationConte
     if (enableGlobalAuth !== undefined && !/^(false|f|0|off)$/i.test(enableGlobalAuth))
       annotations.markUnenforceable("enable-global-auth", reason);
     if (annotations.take("auth-signin") !== undefined) annotations.markUnenforceable("auth-signin", reason);
-    for (const name of authUrlOptions)
+    for (const name of annotationsRequiringAuthUrl)
       if (annotations.take(name) !== undefined) annotations.ignore(name, "auth-url is not set");
     return undefined;
   }
@@ -136,7 +136,7 @@ function subrequestOf(annotations: Annotations, target: string, context: Annotat
     ...optionalProperty("signInUrl", signInUrlOf(annotations, context)),
     alwaysSetCookie: annotations.flag("auth-always-set-cookie") === true,
     timeoutMs,
-    ...optionalProperty("cache", cacheOf(annotations, context)),
+    ...optionalProperty("cache", cacheSettingsOf(annotations, context)),
   };
 }
 
@@ -229,10 +229,10 @@ function signInUrlOf(annotations: Annotations, context: AnnotationContext): stri
   return `${url}?${query === "" ? "" : `${query}&`}${redirectParameter}${fragment}`;
 }
 
-function cacheOf(annotations: Annotations, context: AnnotationContext): AuthCacheSettings | undefined {
+function cacheSettingsOf(annotations: Annotations, context: AnnotationContext): AuthCacheSettings | undefined {
   const key = readTemplateOrIgnore(annotations, "auth-cache-key", context);
   const text = annotations.take("auth-cache-duration");
-  const durations = splitCommaSeparated(text ?? "200 202 401 5m").map(cacheDuration);
+  const durations = splitCommaSeparated(text ?? "200 202 401 5m").map(parseCacheDuration);
   if (durations.includes(undefined))
     annotations.ignore(
       "auth-cache-duration",
@@ -247,7 +247,7 @@ const dayMs = 86_400_000;
 const unitMs = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: dayMs, w: 7 * dayMs, M: 30 * dayMs, y: 365 * dayMs };
 
 /** Parses one cache duration, in the syntax of nginx's `proxy_cache_valid`. */
-function cacheDuration(text: string): AuthCacheSettings["durations"][number] | undefined {
+function parseCacheDuration(text: string): AuthCacheSettings["durations"][number] | undefined {
   const [, codes = "", digits, unit] = /^((?:(?:\d{3}|any) +)*)(\d{1,9})(\w+)$/.exec(text) ?? [];
   const factor = Object.entries(unitMs).find(([name]) => name === unit)?.[1];
   if (factor === undefined) return undefined;

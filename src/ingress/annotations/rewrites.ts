@@ -10,7 +10,7 @@ export interface RewriteSettings {
    * The value of rewrite-target, even if it is invalid. An invalid value still causes the Ingress's paths to be matched
    * as regular expressions.
    */
-  readonly requestedTarget: string | undefined;
+  readonly rawTarget: string | undefined;
   /** The value of rewrite-target, or undefined if it is missing or invalid. */
   readonly target: string | undefined;
   readonly forwardedPrefix: string | undefined;
@@ -24,7 +24,7 @@ export function rewriteSettings(annotations: Annotations, context: AnnotationCon
     annotations.ignore("x-forwarded-prefix", `${JSON.stringify(forwardedPrefix)} applies only with rewrite-target`);
   return {
     useRegex: annotations.flag("use-regex") === true,
-    requestedTarget: annotations.peek("rewrite-target"),
+    rawTarget: annotations.peek("rewrite-target"),
     target,
     forwardedPrefix,
     host: upstreamHost(annotations, context),
@@ -35,8 +35,8 @@ export function rewriteSettings(annotations: Annotations, context: AnnotationCon
  * Whether this rule's path must be matched as a regular expression. If so, all other paths of the same host are matched
  * that way too, as in ingress-nginx.
  */
-export function needsRegex({ useRegex, requestedTarget }: RewriteSettings, path: string): boolean {
-  return useRegex || (requestedTarget !== undefined && requestedTarget !== path);
+export function needsRegex({ useRegex, rawTarget }: RewriteSettings, path: string): boolean {
+  return useRegex || (rawTarget !== undefined && rawTarget !== path);
 }
 
 /**

@@ -5,9 +5,9 @@ import type { AnnotationContext } from "./context.ts";
 import type { Annotations } from "./reader.ts";
 
 /** The variables that are constant for one rule of an Ingress. */
-export type RuleVariables = Readonly<Record<(typeof ruleVariables)[number], string>>;
+export type RuleVariables = Readonly<Record<(typeof ruleVariableNames)[number], string>>;
 
-const ruleVariables = ["namespace", "ingress_name", "service_name", "service_port", "location_path"] as const;
+const ruleVariableNames = ["namespace", "ingress_name", "service_name", "service_port", "location_path"] as const;
 
 const requestVariables = new Map<string, RequestVariable>([
   ["uri", "uri"],
@@ -47,9 +47,9 @@ export function readTemplateAnnotation(
   if (text === undefined) return undefined;
   const paths = (ingress.spec.rules ?? []).flatMap(({ http }) => http?.paths ?? []);
   const isKnown = (variable: string) =>
-    requestVariable(variable) !== undefined ||
-    ruleVariables.some((known) => known === variable) ||
-    paths.some(({ path = "" }) => namedGroup(path, variable) !== undefined);
+    parseRequestVariable(variable) !== undefined ||
+    ruleVariableNames.some((known) => known === variable) ||
+    paths.some(({ path = "" }) => findNamedCaptureGroup(path, variable) !== undefined);
   const unknownVariable = text.split(variablePattern).find((part, at) => at % 2 === 1 && !isKnown(nameOf(part)));
   const hasControlCharacter = /[^ -~\u0080-\uffff]/.test(text);
   if (unknownVariable === undefined && !hasControlCharacter) return text;
@@ -66,14 +66,14 @@ export function parseTemplate(text: string, rule: RuleVariables): HttpTemplate {
   const parts = text.split(variablePattern).map((part, at) => {
     if (at % 2 === 0) return part;
     const name = nameOf(part);
-    const constant = ruleVariables.find((known) => known === name);
+    const constant = ruleVariableNames.find((known) => known === name);
     if (constant !== undefined) return rule[constant].replace(/[^ -~]/gu, "");
-    return namedGroup(rule.location_path, name) ?? requestVariable(name) ?? "";
+    return findNamedCaptureGroup(rule.location_path, name) ?? parseRequestVariable(name) ?? "";
   });
   return parts.filter((part) => part !== "");
 }
 
-function requestVariable(name: string): HttpVariable | undefined {
+function parseRequestVariable(name: string): HttpVariable | undefined {
   const variable = requestVariables.get(name);
   if (variable !== undefined) return { variable };
   if (/^[1-9]$/.test(name)) return { variable: "capture", group: Number(name) };
@@ -82,7 +82,7 @@ function requestVariable(name: string): HttpVariable | undefined {
   return family === "cookie" || family === "arg" ? { variable: family, name: rest } : undefined;
 }
 
-function namedGroup(path: string, name: string): HttpVariable | undefined {
+function findNamedCaptureGroup(path: string, name: string): HttpVariable | undefined {
   const plan = path.includes("(?") ? planRegex(path, "start") : undefined;
   if (plan === undefined || "problem" in plan) return undefined;
   const [, group] = [...plan.groupNames].find(([known]) => known.toLowerCase() === name) ?? [];

@@ -2,13 +2,13 @@
 import { createHash } from "node:crypto";
 import type { HttpBackend } from "../http_state.ts";
 import { classNameOf, isWrittenForTraefik, traefikPrefix } from "../ingress_classes.ts";
-import type { FoundPort } from "../service_backends.ts";
-import { closedRouteFilter, reportAndCheckClosed } from "./closing.ts";
+import type { PortLookupResult } from "../service_backends.ts";
+import { closedRouteFilter, reportUnappliedAndCheckClosed } from "./closing.ts";
 import type { AnnotationContext } from "./context.ts";
 import { Annotations } from "./reader.ts";
 import { optionalProperty, parseHttpToken, patternParser } from "./values.ts";
 
-type ResolvedPort = Exclude<FoundPort, { readonly problem: string }>;
+type ResolvedServicePort = Exclude<PortLookupResult, { readonly problem: string }>;
 type Overrides = Partial<Pick<HttpBackend, "protocol" | "affinityCookie" | "filters">>;
 
 const schemes = ["http", "https", "h2c"] as const;
@@ -19,7 +19,7 @@ const stickyAnnotation = `${traefikPrefix}service.sticky.cookie`;
  * Returns the backend settings that Traefik would derive from the Service. The Ingress's `backend-protocol` takes
  * precedence. If the Service has access control that cannot be enforced, the backend is "closed": it responds with 503.
  */
-export function traefikBackend({ service, port }: ResolvedPort, context: AnnotationContext): Overrides {
+export function traefikBackend({ service, port }: ResolvedServicePort, context: AnnotationContext): Overrides {
   const { ingress } = context;
   if (classNameOf(ingress) === "nginx") return {};
   const { namespace, name, annotations = {} } = service.metadata;
@@ -35,7 +35,7 @@ export function traefikBackend({ service, port }: ResolvedPort, context: Annotat
   return {
     ...optionalProperty("protocol", protocol),
     ...optionalProperty("affinityCookie", affinityCookie),
-    ...(reportAndCheckClosed(reader, context, name) ? { filters: [closedRouteFilter] } : {}),
+    ...(reportUnappliedAndCheckClosed(reader, context, name) ? { filters: [closedRouteFilter] } : {}),
   };
 }
 
@@ -48,7 +48,7 @@ function stickyCookie(reader: Annotations, serviceKey: string): HttpBackend["aff
   const hasOption = reader.names().some((name) => name.startsWith(`${stickyAnnotation}.`));
   if (!(reader.flag(stickyAnnotation) ?? hasOption)) return undefined;
   const option = (name: string, pattern: RegExp) => reader.read(`${stickyAnnotation}.${name}`, patternParser(pattern));
-  const sameSite = (text: string) => sameSiteValues.find((value) => value.toLowerCase() === text.toLowerCase());
+  const parseSameSite = (text: string) => sameSiteValues.find((value) => value.toLowerCase() === text.toLowerCase());
   if (reader.flag(`${stickyAnnotation}.httponly`) === false)
     reader.ignore(`${stickyAnnotation}.httponly`, "the cookie is always HttpOnly");
   const defaultName = `_${createHash("sha256").update(serviceKey).digest("hex").slice(0, 5)}`;
@@ -58,6 +58,6 @@ function stickyCookie(reader: Annotations, serviceKey: string): HttpBackend["aff
     ...optionalProperty("domain", option("domain", /^[\w.-]+$/)),
     ...optionalProperty("maxAgeSeconds", Number(option("maxage", /^\d{1,10}$/) ?? 0) || undefined),
     ...optionalProperty("secure", reader.flag(`${stickyAnnotation}.secure`)),
-    ...optionalProperty("sameSite", reader.read(`${stickyAnnotation}.samesite`, sameSite)),
+    ...optionalProperty("sameSite", reader.read(`${stickyAnnotation}.samesite`, parseSameSite)),
   };
 }

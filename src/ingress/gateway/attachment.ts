@@ -97,7 +97,7 @@ export function attachRoutes(
     ...(objects.tcpRoutes ?? []).toSorted(olderFirst).map((route) => ({ kind: "TCPRoute", route }) as const),
     ...(objects.udpRoutes ?? []).toSorted(olderFirst).map((route) => ({ kind: "UDPRoute", route }) as const),
   ];
-  const counts = new Map<string | undefined, RouteCounter>();
+  const countersByNamespace = new Map<string | undefined, RouteCounter>();
   return allRoutes.map((entry) => {
     const { metadata, spec } = entry.route;
     const parents = (spec.parentRefs ?? []).flatMap((parentRef) => {
@@ -110,9 +110,9 @@ export function attachRoutes(
         .map((rule) => ("matches" in rule && Array.isArray(rule.matches) && rule.matches.length) || 1)
         .reduce((a, b) => a + b, 0) || 1;
     const hosts = parents.flatMap((parent) => parent.listeners.flatMap((listener) => listener.hosts));
-    const count = counts.get(metadata.namespace) ?? new RouteCounter();
-    counts.set(metadata.namespace, count);
-    if (count.tryAdd(hosts.map((host) => ({ host, routes: matchCount })))) return { ...entry, parents };
+    const counter = countersByNamespace.get(metadata.namespace) ?? new RouteCounter();
+    countersByNamespace.set(metadata.namespace, counter);
+    if (counter.tryAdd(hosts.map((host) => ({ host, routes: matchCount })))) return { ...entry, parents };
     const accepted = falseCondition("Accepted", "TooManyRoutes", routeLimitMessage);
     return { ...entry, parents: parents.map(({ parentRef }) => ({ parentRef, listeners: [], accepted })) };
   });

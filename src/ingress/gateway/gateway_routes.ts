@@ -55,7 +55,7 @@ export interface GatewayRoutes {
   /** The Gateways and ListenerSets that declare the programmed listeners. */
   readonly parents: readonly { readonly kind: string; readonly parent: ResolvedListener["parent"] }[];
   /** Maps the backend list of each TLSRoute to that route's "kind/namespace/name". */
-  readonly streamSources: ReadonlyMap<readonly HttpBackend[], string>;
+  readonly routeKeyByBackends: ReadonlyMap<readonly HttpBackend[], string>;
 }
 
 /**
@@ -86,7 +86,7 @@ export function gatewayRoutes(
     classes,
     gateways: gateways.map((served) =>
       gatewayReport(served, {
-        attachedRoutes: (listener) => assignments.attachedRoutes(listener),
+        attachedRoutes: (listener) => assignments.attachedRouteCount(listener),
         portProblem: (listener) => rejected.get(listener) ?? portProblem(listener, objects),
         clientCertificateProblem: clientCertificates.problems.get(served.gateway),
       }),
@@ -96,7 +96,7 @@ export function gatewayRoutes(
     parents: [...new Map(programmedListeners.map((listener) => [listener.parent, parentKind(listener)]))].map(
       ([parent, kind]) => ({ kind, parent }),
     ),
-    streamSources: new Map(assignments.streams.map(({ backends, source }) => [backends, source])),
+    routeKeyByBackends: new Map(assignments.streams.map(({ backends, source }) => [backends, source])),
   };
 }
 

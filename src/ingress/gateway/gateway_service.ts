@@ -24,7 +24,7 @@ export function portServiceName(
 }
 
 /** Returns a function that maps a TCP port of the Gateway to the node port of the Gateway's Service. */
-export function nodePortLookup(
+export function createNodePortLookup(
   gateway: Observed<Gateway>,
   { service }: Pick<ServiceObjects, "service">,
 ): (port: number) => number | undefined {

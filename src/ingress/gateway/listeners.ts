@@ -14,7 +14,7 @@ import {
   trueCondition,
   withAppendedMessage,
 } from "./gateway_objects.ts";
-import { nodePortLookup } from "./gateway_service.ts";
+import { createNodePortLookup } from "./gateway_service.ts";
 import { resolveCaBundle, resolveCertificate } from "./tls_references.ts";
 
 type Spec = DeepReadonly<GatewayListener>;
@@ -70,7 +70,7 @@ export function listenersOf(
   objects: GatewayObjects,
   owners?: HostOwners,
 ): ResolvedListener[] {
-  const nodePortOf = nodePortLookup(gateway, objects);
+  const nodePortOf = createNodePortLookup(gateway, objects);
   const acceptedByPort = new Map<string, ResolvedListener[]>();
   const declaredListeners = [gateway, ...sets].flatMap((parent) =>
     parent.spec.listeners.map((spec) => ({ parent, spec })),
@@ -82,7 +82,7 @@ export function listenersOf(
     const hostname = (spec.hostname ?? "").toLowerCase();
     const transport = protocol === "UDP" ? "UDP" : "TCP";
     const earlierListeners = acceptedByPort.get(`${port}/${transport}`) ?? [];
-    const unsupportedProblem = unsupportedSetting(spec);
+    const unsupportedProblem = unsupportedSettingCondition(spec);
     const ownershipConflict =
       owners?.allows(namespace, hostname, id) === false
         ? falseCondition("Accepted", "HostnameConflict", owners.rejectionMessage(namespace, hostname))
@@ -142,7 +142,7 @@ export function listenersOf(
   });
 }
 
-function unsupportedSetting({ protocol, filters = [] }: Spec): GatewayCondition | undefined {
+function unsupportedSettingCondition({ protocol, filters = [] }: Spec): GatewayCondition | undefined {
   if (!routeKinds.has(protocol)) {
     const supportedProtocols = [...routeKinds.keys()].join(", ");
     return falseCondition(

@@ -17,7 +17,7 @@ export interface ListenerRoute extends RouteAssignment {
 }
 
 /** A TLSRoute, TCPRoute or UDPRoute. */
-export interface ListenerStream extends RouteAssignment {
+export interface ListenerStreamRoute extends RouteAssignment {
   readonly namespace: string;
   /** The route, as "kind/namespace/name". */
   readonly source: string;
@@ -102,7 +102,7 @@ const byPrecedence = (a: RouteAssignment, b: RouteAssignment) =>
  */
 export function tlsRoutesOf(
   listeners: readonly ResolvedListener[],
-  assignments: readonly ListenerStream[],
+  assignments: readonly ListenerStreamRoute[],
   httpsHosts: readonly string[],
   owners: HostOwners,
 ): TlsRoute[] {

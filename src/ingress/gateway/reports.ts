@@ -59,7 +59,7 @@ export function gatewayReport({ gateway, sets, listeners }: ServedGateway, sourc
   return {
     gateway,
     conditions: [
-      unsupportedSetting(gateway) ?? acceptedCondition(gatewayListeners, allListeners),
+      unsupportedSettingCondition(gateway) ?? acceptedCondition(gatewayListeners, allListeners),
       allListeners.some((item) => hasTrueCondition(item, "Programmed"))
         ? trueCondition("Programmed")
         : falseCondition(
@@ -99,7 +99,7 @@ export const insecureValidationType = "InsecureFrontendValidationMode";
 
 const isPending = ({ conditions }: ListenerReport) => conditions.some(({ reason }) => reason === "Pending");
 
-function unsupportedSetting({
+function unsupportedSettingCondition({
   spec: { infrastructure, addresses = [] },
 }: Observed<Gateway>): GatewayCondition | undefined {
   if (infrastructure?.parametersRef !== undefined)

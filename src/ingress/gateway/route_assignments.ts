@@ -8,7 +8,7 @@ import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { HttpBackend, HttpFilter, HttpRoute } from "../http_state.ts";
 import { isChallengePath } from "../managed_tls.ts";
 import type { HostOwners } from "../owners/host_owners.ts";
-import { hasLiteralFirstSegment, pathClaim } from "../owners/hostless_paths.ts";
+import { hasLiteralFirstSegment, pseudoHostForPath } from "../owners/hostless_paths.ts";
 import { sourceKeyOf } from "../owners/namespace_limits.ts";
 import { type AttachedRoute, coversHost } from "./attachment.ts";
 import { BackendTlsPolicies, type PolicyTarget } from "./backend_tls.ts";
@@ -20,7 +20,7 @@ import {
   withAppendedMessage,
 } from "./gateway_objects.ts";
 import type { ResolvedListener } from "./listeners.ts";
-import { bySpecificity, type ListenerRoute, type ListenerStream } from "./port_table.ts";
+import { bySpecificity, type ListenerRoute, type ListenerStreamRoute } from "./port_table.ts";
 import { grpcRules, httpRules, type ParsedRules, streamRules } from "./rules.ts";
 
 export interface RouteReport {
@@ -41,7 +41,7 @@ type Parent = AttachedRoute["parents"][number];
  */
 export class RouteAssignments {
   readonly routes: ListenerRoute[] = [];
-  readonly streams: ListenerStream[] = [];
+  readonly streams: ListenerStreamRoute[] = [];
   readonly policies: BackendTlsPolicies;
   readonly #routesByListener = new Map<ResolvedListener, Set<string>>();
   /** The hosts of HTTPRoutes and GRPCRoutes, as "<node port> <host>". */
@@ -63,7 +63,7 @@ export class RouteAssignments {
     this.policies = new BackendTlsPolicies(objects);
   }
 
-  attachedRoutes(listener: ResolvedListener): number {
+  attachedRouteCount(listener: ResolvedListener): number {
     return this.#routesByListener.get(listener)?.size ?? 0;
   }
 
@@ -151,7 +151,7 @@ export class RouteAssignments {
     // With an address pool, each Gateway has a dedicated address, so its paths cannot conflict with another Gateway's.
     if (this.#objects.hasAddressPool || port === undefined) return undefined;
     if (path.type !== "regex" && isChallengePath(path.value)) return undefined;
-    const claim = pathClaim(path.value, port);
+    const claim = pseudoHostForPath(path.value, port);
     const { uid } = gateway.metadata;
     if (!this.#owners.allows(namespace, claim, uid)) return claim;
     const mayMatchOtherPaths = path.type === "regex" && !hasLiteralFirstSegment(path.value);
@@ -190,14 +190,14 @@ export class RouteAssignments {
     if (listener === undefined) return parsedRules;
     const { gateway, clientValidation } = listener;
     const certificate = this.#clientCertificates.get(gateway);
-    const withBackendCertificate =
+    const rulesWithClientCertificate =
       certificate === undefined ? parsedRules : withClientCertificate(parsedRules, certificate);
-    if (clientValidation === undefined) return withBackendCertificate;
-    const routes = withBackendCertificate.routes.map((route) => ({
+    if (clientValidation === undefined) return rulesWithClientCertificate;
+    const routes = rulesWithClientCertificate.routes.map((route) => ({
       ...route,
       filters: [clientValidation, ...(route.filters ?? [])],
     }));
-    return { ...withBackendCertificate, routes };
+    return { ...rulesWithClientCertificate, routes };
   }
 }
 

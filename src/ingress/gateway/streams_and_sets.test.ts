@@ -74,12 +74,12 @@ function translate(objects: Partial<GatewayObjects>, ingressHosts: string[] = []
 }
 
 /** The reasons of the conditions that report a failure. */
-const failures = ({ conditions }: { readonly conditions: readonly GatewayCondition[] }) =>
+const failureReasons = ({ conditions }: { readonly conditions: readonly GatewayCondition[] }) =>
   conditions
     .filter(({ type, status }) => type !== "Conflicted" && status === "False")
     .map(({ reason }) => reason)
     .join();
-const routeFailures = ({ routes }: GatewayRoutes) => routes.flatMap(({ parents }) => parents.map(failures));
+const routeFailures = ({ routes }: GatewayRoutes) => routes.flatMap(({ parents }) => parents.map(failureReasons));
 const tlsTable = ({ listeners }: GatewayRoutes) =>
   Object.fromEntries(
     (listeners[0]?.tlsRoutes ?? []).map(({ name, mode, backends }) => [name, backends[0]?.key ?? mode]),
@@ -98,7 +98,7 @@ test("the oldest TCPRoute gets a listener's traffic, and a UDPRoute fails if its
   expect(result.listeners).toEqual([]);
   expect(routeFailures(result)).toEqual(["", "", "BackendNotFound"]);
   expect(result.routes[1]?.parents[0]?.conditions[0]?.message).toContain("an older route");
-  expect(result.gateways[0]?.listeners.map(failures)).toEqual(["", "", "ProtocolConflict,ProtocolConflict"]);
+  expect(result.gateways[0]?.listeners.map(failureReasons)).toEqual(["", "", "ProtocolConflict,ProtocolConflict"]);
 });
 
 test.each(["TCPRoute", "TLSRoute", "HTTPRoute"])(
@@ -164,13 +164,13 @@ test("a ListenerSet must be allowed by the Gateway, and cannot take a port or ho
     httpRoutes: ["team", "stranger"].map((name) => routeOf(name, name, [], { kind: "ListenerSet", name: "set" })),
   });
   const [team, stranger] = result.gateways[1]?.listenerSets ?? [];
-  expect(team?.listeners.map((item) => failures(item).split(",")[0])).toEqual([
+  expect(team?.listeners.map((item) => failureReasons(item).split(",")[0])).toEqual([
     "",
     "HostnameConflict",
     "HostnameConflict",
     "ProtocolConflict",
   ]);
-  expect(stranger && failures(stranger)).toBe("NotAllowed,NotAllowed");
+  expect(stranger && failureReasons(stranger)).toBe("NotAllowed,NotAllowed");
   expect(result.listeners.map(({ port }) => port)).toEqual([80]);
   const responses = ["team", "shop", "bank", "stranger"].map((name) =>
     responseFor(result.listeners[0]?.hosts ?? [], `${name}.test`, "/"),
@@ -209,7 +209,7 @@ test("a valid BackendTLSPolicy enables TLS to its Service, and an invalid policy
   };
   expect(backendsOf("good.test")).toMatchObject([{ protocol: "https", tls }]);
   expect(backendsOf("bad.test")).toEqual([]);
-  expect(result.policies.flatMap(({ ancestors }) => ancestors.map(failures))).toEqual([
+  expect(result.policies.flatMap(({ ancestors }) => ancestors.map(failureReasons))).toEqual([
     "",
     "Conflicted,InvalidCACertificateRef",
     "NoValidCACertificate,InvalidCACertificateRef",
@@ -231,7 +231,7 @@ test("client certificate validation applies to every route of an HTTPS listener 
     [80, undefined],
     [443, "clientCertificate"],
   ]);
-  expect(result.gateways[0]?.listeners.map(failures)).toEqual([
+  expect(result.gateways[0]?.listeners.map(failureReasons)).toEqual([
     "",
     "",
     "NoValidCACertificate,Invalid,InvalidCACertificateRef",
@@ -264,7 +264,7 @@ test("statuses list the nodes that run a release too old for a feature", () => {
     outdatedNodes: ["old-node"],
   });
   const reports = [...(result.gateways[0]?.listeners ?? []), ...(result.policies[0]?.ancestors ?? [])];
-  expect(reports.map(failures)).toEqual(["", "Pending", "", "Pending"]);
+  expect(reports.map(failureReasons)).toEqual(["", "Pending", "", "Pending"]);
   expect(reports.map((item) => JSON.stringify(item.conditions).includes("old-node"))).toEqual([
     false,
     true,
@@ -297,7 +297,7 @@ test.each([true, false])(
   },
 );
 
-test("a route without hostnames reserves its path for its namespace only if there is no load balancer address pool", () => {
+test("a route without hostnames claims its path for its own namespace, unless the cluster has a load balancer address pool", () => {
   const claimsOf = (hasAddressPool: boolean) =>
     gatewayClaims({
       hasAddressPool,

@@ -16,7 +16,12 @@ interface Referrer {
 
 type Ref = DeepReadonly<ObjectRef>;
 
-function missingGrant(from: Referrer, kind: string, ref: Ref, objects: GatewayObjects): GatewayCondition | undefined {
+function missingGrantCondition(
+  from: Referrer,
+  kind: string,
+  ref: Ref,
+  objects: GatewayObjects,
+): GatewayCondition | undefined {
   const { name, namespace = from.namespace } = ref;
   if (isGranted(objects.grants, { ...from, group: gatewayGroup }, { group: "", kind, namespace, name }))
     return undefined;
@@ -37,7 +42,7 @@ export function resolveCertificate(
   const { group = "", kind = "Secret", name, namespace = from.namespace } = ref;
   if (group !== "" || kind !== "Secret")
     return falseCondition("ResolvedRefs", invalidReason, `${kind} "${name}" is not a Secret`);
-  const grantProblem = missingGrant(from, kind, ref, objects);
+  const grantProblem = missingGrantCondition(from, kind, ref, objects);
   if (grantProblem !== undefined) return grantProblem;
   const secret = objects.secret(namespace, name, "certificate");
   const found = secret === undefined ? { problem: "does not exist" } : parseTlsSecret(secret);
@@ -64,7 +69,7 @@ export function resolveCaBundle(
         invalidKindReason,
         `${kind} "${name}" is not supported as a CA: use a ConfigMap`,
       );
-    const grantProblem = missingGrant(from, kind, ref, objects);
+    const grantProblem = missingGrantCondition(from, kind, ref, objects);
     if (grantProblem !== undefined) return grantProblem;
     const configMap = objects.configMap?.(namespace, name);
     const problem = configMap === undefined ? "does not exist" : "has no valid PEM certificates in the key ca.crt";

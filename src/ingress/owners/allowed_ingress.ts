@@ -2,7 +2,7 @@ import type { Observed } from "../../kinds/kind.ts";
 import type { Ingress } from "../../kinds/networking/ingress.ts";
 import { isChallengePath, tlsOf } from "../managed_tls.ts";
 import type { HostOwners } from "./host_owners.ts";
-import { hasLiteralFirstSegment, pathClaim } from "./hostless_paths.ts";
+import { hasLiteralFirstSegment, pseudoHostForPath } from "./hostless_paths.ts";
 
 export interface AllowedIngress {
   /** The Ingress without the rules for rejected hosts. Undefined if no rule is left. */
@@ -11,9 +11,9 @@ export interface AllowedIngress {
    * The hosts whose rules were rejected. If a rule has no host, each of its rejected paths is listed as a
    * pseudo-hostname, called a "path claim". For example, /app is listed as "app.no-host.(path)".
    */
-  readonly rejectedRules: readonly string[];
+  readonly rejectedRuleHosts: readonly string[];
   /** The rejected hosts that appear only under `tls`. */
-  readonly rejectedCertificates: readonly string[];
+  readonly rejectedTlsHosts: readonly string[];
 }
 
 /**
@@ -32,28 +32,28 @@ export function allowedIngress(ingress: Observed<Ingress>, owners: HostOwners): 
   const hasRegexes = Object.keys(ingress.metadata.annotations ?? {}).some((key) =>
     /\/(use-regex|rewrite-target)$/.test(key),
   );
-  const isAllowedPath = ({ path = "" }: { readonly path?: string | undefined }) => {
+  const allowPathOrRecordConflict = ({ path = "" }: { readonly path?: string | undefined }) => {
     const mayMatchOtherPaths = hasRegexes && path !== "/" && !hasLiteralFirstSegment(path);
-    const mayUsePath = isChallengePath(path) || owners.allows(namespace, pathClaim(path));
+    const mayUsePath = isChallengePath(path) || owners.allows(namespace, pseudoHostForPath(path));
     const conflictingClaim = mayUsePath
       ? mayMatchOtherPaths
         ? owners.findOtherNamespacePath(namespace)
         : undefined
-      : pathClaim(path);
+      : pseudoHostForPath(path);
     if (conflictingClaim !== undefined) rejectedInRules.add(conflictingClaim);
     return conflictingClaim === undefined;
   };
   const remainingRules = rules.flatMap((rule) => {
     if (rule.host || rule.http === undefined) return rejectedInRules.has(rule.host?.toLowerCase() ?? "") ? [] : [rule];
-    const paths = rule.http.paths.filter(isAllowedPath);
+    const paths = rule.http.paths.filter(allowPathOrRecordConflict);
     return paths.length === 0 ? [] : [{ ...rule, http: { paths } }];
   });
   const filteredIngress =
     remainingRules.length === 0 ? undefined : { ...ingress, spec: { ...ingress.spec, rules: remainingRules } };
   return {
     allowed: rejectedInRules.size === 0 ? ingress : filteredIngress,
-    rejectedRules: [...rejectedInRules],
+    rejectedRuleHosts: [...rejectedInRules],
     // Do not report wildcards, because a wildcard certificate is still served for the namespace's own hosts.
-    rejectedCertificates: [...rejectedInTls.difference(rejectedInRules)].filter((host) => !host.startsWith("*.")),
+    rejectedTlsHosts: [...rejectedInTls.difference(rejectedInRules)].filter((host) => !host.startsWith("*.")),
   };
 }

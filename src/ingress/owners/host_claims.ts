@@ -16,8 +16,8 @@ import type { GatewayObjects } from "../gateway/gateway_objects.ts";
 import { grpcRules, httpRules } from "../gateway/rules.ts";
 import { createServingCheck } from "../ingress_classes.ts";
 import { isChallengePath, tlsOf } from "../managed_tls.ts";
-import { defaultBackendClaim, type HostClaim } from "./host_owners.ts";
-import { pathClaim } from "./hostless_paths.ts";
+import { defaultBackendPseudoHost, type HostClaim } from "./host_owners.ts";
+import { pseudoHostForPath } from "./hostless_paths.ts";
 import { ingressesOverRouteLimit } from "./namespace_limits.ts";
 
 interface Claimant {
@@ -44,9 +44,9 @@ export function ingressClaims(objects: {
 }
 
 function claimsOfIngress(ingress: Observed<Ingress>): HostClaim[] {
-  const claim = claimFactoryFor(ingress.metadata);
+  const createClaim = claimFactoryFor(ingress.metadata);
   const reservedHosts = consoleHosts(ingress);
-  if (reservedHosts.length > 0) return reservedHosts.map((host) => claim(host, "console"));
+  if (reservedHosts.length > 0) return reservedHosts.map((host) => createClaim(host, "console"));
   const { rules = [], defaultBackend } = ingress.spec;
   const annotations = new Annotations(ingress.metadata.annotations ?? {});
   const isCanary = annotations.flag("canary") === true;
@@ -55,17 +55,18 @@ function claimsOfIngress(ingress: Observed<Ingress>): HostClaim[] {
   for (const rule of rules) {
     const host = (rule.host ?? "").toLowerCase();
     const isAcmeSolver = rule.http?.paths.every(({ path = "" }) => isChallengePath(path)) === true;
-    claims.push(claim(host, isCanary || isAcmeSolver ? "secondary" : "route"));
+    claims.push(createClaim(host, isCanary || isAcmeSolver ? "secondary" : "route"));
     if (host === "" && !isCanary)
       for (const { path = "" } of rule.http?.paths ?? [])
-        if (!isChallengePath(path)) claims.push(claim(pathClaim(path), "route"));
+        if (!isChallengePath(path)) claims.push(createClaim(pseudoHostForPath(path), "route"));
     const alias = hasAliases ? wwwAlias(host) : undefined;
-    if (alias !== undefined) claims.push(claim(alias, "secondary"));
+    if (alias !== undefined) claims.push(createClaim(alias, "secondary"));
   }
-  if (defaultBackend !== undefined && !isCanary) claims.push(claim("", "route"), claim(defaultBackendClaim, "route"));
+  if (defaultBackend !== undefined && !isCanary)
+    claims.push(createClaim("", "route"), createClaim(defaultBackendPseudoHost, "route"));
   for (const { hosts = [], secretName } of tlsOf(ingress))
     if (secretName)
-      for (const host of hosts.length > 0 ? hosts : [""]) claims.push(claim(host.toLowerCase(), "certificate"));
+      for (const host of hosts.length > 0 ? hosts : [""]) claims.push(createClaim(host.toLowerCase(), "certificate"));
   return claims;
 }
 
@@ -83,16 +84,19 @@ export function gatewayClaims(objects: Omit<GatewayObjects, "service" | "slices"
   for (const attachedRoute of attachRoutes(objectsWithoutBackends, listeners)) {
     const { kind: routeKind, route, parents } = attachedRoute;
     if (routeKind === "TCPRoute" || routeKind === "UDPRoute") continue;
-    const claim = claimFactoryFor(route.metadata);
+    const createClaim = claimFactoryFor(route.metadata);
     for (const { listener, hosts } of parents.flatMap((parent) => parent.listeners))
       for (const host of hosts) {
         const kind = host === listener.hostname ? "secondary" : "route";
-        claims.push({ ...claim(host, kind), isMultiLabel: true, listener: listener.id });
+        claims.push({ ...createClaim(host, kind), isMultiLabel: true, listener: listener.id });
         // A route without a hostname claims its paths instead. These claims have the Gateway's UID in `listener`, so
         // that all of the Gateway's listeners share them. Otherwise, an HTTPS redirect on one listener would block the
         // same path on the other listeners.
         for (const path of host === "" && !objects.hasAddressPool ? pathsOf(attachedRoute, objectsWithoutBackends) : [])
-          claims.push({ ...claim(pathClaim(path, listener.port), "route"), listener: listener.gateway.metadata.uid });
+          claims.push({
+            ...createClaim(pseudoHostForPath(path, listener.port), "route"),
+            listener: listener.gateway.metadata.uid,
+          });
       }
   }
   return claims;

@@ -58,13 +58,13 @@ class Cluster {
     return { namespace, ...(namespace === "thief" && { creationTimestamp: "2000-01-01T00:00:00Z" }) };
   }
 
-  putIngress(namespace: string, paths: readonly string[], specs: TestIngressOptions = {}, name = "web"): this {
+  putIngress(namespace: string, paths: readonly string[], options: TestIngressOptions = {}, name = "web"): this {
     const rules = paths.map((text) => ({
       host: text.replace(/\/.*/, ""),
       path: text.replace(/^[^/]*/, ""),
       to: namespace,
     }));
-    const ingress = ingressOf(name, { ...specs, paths: rules });
+    const ingress = ingressOf(name, { ...options, paths: rules });
     const metadata = { ...ingress.metadata, ...this.#metadata(namespace) };
     this.ingresses.set(`${namespace}/${name}`, { ...ingress, metadata });
     return this;
@@ -93,8 +93,8 @@ class Cluster {
   }
 
   /** Creates a Secret named "tls" with a new certificate, and returns the certificate's PEM. */
-  addCertificate(namespace: string, name: string): string {
-    const secret = certificateSecret("tls", name);
+  addCertificate(namespace: string, hostname: string): string {
+    const secret = certificateSecret("tls", hostname);
     this.secrets.push({ ...secret, metadata: { ...secret.metadata, namespace } });
     return atob(secret.data?.["tls.crt"] ?? "").trim();
   }
@@ -114,9 +114,9 @@ class Cluster {
   }
 
   /** Writes the host ownership records to the Namespaces, as the leader does. */
-  recordOwners(isReleaseDue = false): this {
+  recordOwners(releaseUnusedHosts = false): this {
     const { owners } = this.translate();
-    const records = owners.records(isReleaseDue ? owners.unusedHosts() : undefined);
+    const records = owners.records(releaseUnusedHosts ? owners.unusedHosts() : undefined);
     this.namespaces = this.namespaces.map((namespace) => {
       const { name, uid } = namespace.metadata;
       const annotations = { [hostRecordAnnotation]: formatHostRecord(uid, records.get(name) ?? new Map()) };

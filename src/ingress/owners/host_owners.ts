@@ -6,7 +6,7 @@
 import {
   type HostRole,
   hostReleaseMinutes,
-  recordedHosts,
+  recordedHostRoles,
   shareHostsAnnotation,
 } from "../../additions/wherry_api/networking/host_record.ts";
 import type { Namespace } from "../../kinds/core/namespace.ts";
@@ -43,7 +43,7 @@ export interface HostClaim {
 const claimKinds = ["console", "route", "secondary", "certificate"] as const;
 
 /** A pseudo-hostname that represents the default backend for unknown hosts, so that it can be owned like a host. */
-export const defaultBackendClaim = "(default backend)";
+export const defaultBackendPseudoHost = "(default backend)";
 
 /**
  * Older releases had no ownership records, and let namespaces share any host. After an upgrade, that sharing continues
@@ -104,7 +104,7 @@ export class HostOwners {
 
   /** The hosts that have an owner. */
   hosts(): string[] {
-    return [...this.#byHost.keys()].filter((host) => host !== defaultBackendClaim && !isPathClaim(host));
+    return [...this.#byHost.keys()].filter((host) => host !== defaultBackendPseudoHost && !isPathClaim(host));
   }
 
   /** The hosts that have a record but no claim. The leader releases them after `hostReleaseMinutes`. */
@@ -170,11 +170,11 @@ export class HostOwners {
   rejectionMessage(namespace: string, host: string): string {
     const wildcard = this.#byHost.has(host) ? undefined : this.#owningWildcard(host);
     const describe = (name: string) => (isPathClaim(name) ? describePathClaim(name) : name);
-    const reservingClaim = wildcard ?? (this.#byHost.has(host) ? host : defaultBackendClaim);
+    const reservingClaim = wildcard ?? (this.#byHost.has(host) ? host : defaultBackendPseudoHost);
     const reasonClause =
       reservingClaim === host
         ? ""
-        : `, which has ${reservingClaim === defaultBackendClaim ? "the default backend" : describe(reservingClaim)}`;
+        : `, which has ${reservingClaim === defaultBackendPseudoHost ? "the default backend" : describe(reservingClaim)}`;
     const ownershipText = `${describe(host)} belongs to namespace "${this.ownerOf(host)}"${reasonClause}`;
     if (this.#unusedHosts.has(reservingClaim))
       return `${ownershipText}. That namespace has stopped using it, so it is released within ${hostReleaseMinutes} minutes`;
@@ -240,7 +240,7 @@ export class HostOwners {
    */
   #preserveLegacySharing(claims: readonly HostClaim[]): void {
     const grant = (host: string | undefined, namespace: string, role: HostRole) => {
-      const ownership = host === undefined || host === defaultBackendClaim ? undefined : this.#byHost.get(host);
+      const ownership = host === undefined || host === defaultBackendPseudoHost ? undefined : this.#byHost.get(host);
       if (ownership === undefined || ownership.sharedWith !== undefined || ownership.owner === namespace) return;
       if (ownership.inheritedRoles.get(namespace) !== "kept") ownership.inheritedRoles.set(namespace, role);
     };
@@ -265,7 +265,7 @@ export class HostOwners {
   #ownership(host: string): Ownership | undefined {
     // A host-less rule for "/" would take all requests away from the default backend, so the owner of the default
     // backend also owns that path.
-    const broaderClaim = () => (host === rootPathClaim ? defaultBackendClaim : this.#owningWildcard(host));
+    const broaderClaim = () => (host === rootPathClaim ? defaultBackendPseudoHost : this.#owningWildcard(host));
     return this.#byHost.get(host) ?? this.#byHost.get(broaderClaim() ?? "");
   }
 
@@ -293,7 +293,7 @@ function readRecords(namespaces: readonly Observed<Namespace>[]) {
   let hasMarker = false;
   for (const namespace of namespaces.toSorted((a, b) => compareText(a.metadata.name, b.metadata.name))) {
     const { name } = namespace.metadata;
-    const roles = recordedHosts(namespace);
+    const roles = recordedHostRoles(namespace);
     hasMarker ||= name === markerNamespace && roles !== undefined;
     for (const [host, role] of roles ?? [])
       byHost.set(host, (byHost.get(host) ?? new Map<string, HostRole>()).set(name, role));

@@ -16,7 +16,7 @@ const suffixOf = (port: number) => (port === 80 || port === 443 ? suffix : `.${p
 export const isPathClaimOnPort = (name: string, port: number): boolean =>
   name.slice(name.indexOf(".")) === suffixOf(port);
 
-export function pathClaim(path: string, port = 80): string {
+export function pseudoHostForPath(path: string, port = 80): string {
   const segment = /^\/*([\w.~%-]*)/.exec(path.toLowerCase())?.[1]?.replace(/\.+$/, "");
   return `${segment ? segment.replaceAll(".", ":") : "*"}${suffixOf(port)}`;
 }

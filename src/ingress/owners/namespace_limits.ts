@@ -25,12 +25,12 @@ export const sourceKeyOf = (kind: string, { metadata }: Observed<KubeObject>): s
  * Explains why the object with the key `sourceKey` is not served: `oversizedNamespace` uses more than its share of
  * `maxStateBytes`.
  */
-export function tooLargeMessage(source: string, namespace: string): string {
-  const [kind, sourceNamespace] = source.split("/");
+export function tooLargeMessage(sourceKey: string, oversizedNamespace: string): string {
+  const [kind, sourceNamespace] = sourceKey.split("/");
   const subject = kind === "gateway" || kind === "listenerset" ? "its certificates are not served" : "not served";
   return (
-    `${subject}${namespace === sourceNamespace ? "" : ` on the hosts of namespace "${namespace}"`}: the cluster's routes ` +
-    `and certificates exceed the limit of ${maxStateBytes >> 20} MiB, and namespace "${namespace}" uses more than its ` +
+    `${subject}${oversizedNamespace === sourceNamespace ? "" : ` on the hosts of namespace "${oversizedNamespace}"`}: the cluster's routes ` +
+    `and certificates exceed the limit of ${maxStateBytes >> 20} MiB, and namespace "${oversizedNamespace}" uses more than its ` +
     "share. In that namespace, remove routes, or shrink the Secrets, ConfigMaps and annotations that they use"
   );
 }
@@ -67,12 +67,12 @@ export class RouteCounter {
  * Returns the Ingresses that are not served because of the limit. Smaller Ingresses are served first, with ties going
  * to the older Ingress.
  */
-export function ingressesOverRouteLimit(served: readonly Observed<Ingress>[]): ReadonlySet<Observed<Ingress>> {
+export function ingressesOverRouteLimit(candidates: readonly Observed<Ingress>[]): ReadonlySet<Observed<Ingress>> {
   const overLimit = new Set<Observed<Ingress>>();
-  for (const ingresses of Map.groupBy(served, ({ metadata }) => metadata.namespace).values()) {
-    const count = new RouteCounter();
+  for (const ingresses of Map.groupBy(candidates, ({ metadata }) => metadata.namespace).values()) {
+    const counter = new RouteCounter();
     const costs = ingresses.map(costOf).sort((a, b) => a.total - b.total || (a.ageSortKey < b.ageSortKey ? -1 : 1));
-    const dropped = costs.filter(({ rules }) => !count.tryAdd(rules));
+    const dropped = costs.filter(({ rules }) => !counter.tryAdd(rules));
     for (const { ingress } of dropped) overLimit.add(ingress);
     // If a dropped Ingress had access control, also drop the others that match its hosts. Otherwise, requests for the
     // protected paths could fall through to an unprotected route.

@@ -55,8 +55,10 @@ function secretOf(index: number, bytes: number): Observed<Secret> {
   return stored<Secret>({ metadata: { name: `s${index}` }, data: { ...keyPair, "tls.crt": chain, "ca.crt": chain } });
 }
 const hostOf = (index: number) => `h${index}.example.com`;
-const ingressesOf = (count: number, specs: (index: number) => TestIngressOptions) =>
-  range(count).map((index) => ingressOf(`i${index}`, { paths: [{ host: hostOf(index), to: "web" }], ...specs(index) }));
+const ingressesOf = (count: number, optionsAt: (index: number) => TestIngressOptions) =>
+  range(count).map((index) =>
+    ingressOf(`i${index}`, { paths: [{ host: hostOf(index), to: "web" }], ...optionsAt(index) }),
+  );
 const withTls = (index: number) => ({ tls: [{ hosts: [hostOf(index)], secretName: `s${index}` }] });
 const largeSecrets = range(18).map((index) => secretOf(index, 20_000));
 const passwords = stored<Secret>({

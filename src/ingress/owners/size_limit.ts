@@ -149,14 +149,14 @@ class Budget {
     // On ports other than 80 and 443, a broad route may match hosts that other namespaces own. Each such host gets an
     // empty table, so that the broad route cannot serve that host. These tables exist only because of the broad route,
     // so charge them to the route's namespace instead of the host's owner.
-    const broadNamespace =
+    const broadRouteNamespace =
       port === 80 || port === 443 ? undefined : broadRoutes.map(namespaceOfRoute).find((name) => name !== undefined);
     // A table does not come from a single API object, so its source is "".
     const chargeTable = (table: HttpHost | TlsRoute, namespace: string | undefined, bytes: number) =>
       namespace !== undefined && this.#tableItems.set(table, this.#charge("", namespace, bytes, bytes));
     for (const host of hosts.toSorted((a, b) => bySpecificity(b.name, a.name))) {
       const owner = this.#owners.ownerOf(host.name);
-      const tableNamespace = host.routes.length === 0 ? (broadNamespace ?? owner) : owner;
+      const tableNamespace = host.routes.length === 0 ? (broadRouteNamespace ?? owner) : owner;
       chargeTable(host, tableNamespace, sizes.sizeOf({ ...host, routes: [] }));
       const items = host.routes.map((route) => {
         const namespace = namespaceOfRoute(route);
@@ -172,9 +172,11 @@ class Budget {
       for (const { key } of host.routes) chargedKeys.add(key);
       this.#routeItems.set(host, items);
     }
-    const { listeners, streamSources } = this.#translation.gateways;
+    const { listeners, routeKeyByBackends } = this.#translation.gateways;
     const originalTlsRoutes = listeners.find((listener) => listener.port === port)?.tlsRoutes ?? [];
-    const sourceByName = new Map(originalTlsRoutes.map(({ name, backends }) => [name, streamSources.get(backends)]));
+    const sourceByName = new Map(
+      originalTlsRoutes.map(({ name, backends }) => [name, routeKeyByBackends.get(backends)]),
+    );
     for (const route of tlsRoutes) {
       const source = sourceByName.get(route.name);
       const [bytes, closedBytes] = [sizes.sizeOf(route), sizes.sizeOf({ ...route, backends: [] })];
@@ -197,7 +199,11 @@ class Budget {
     for (const { shared } of namespaces)
       for (const value of shared) namespaceCounts.set(value, (namespaceCounts.get(value) ?? 0) + 1);
     const sharedBytes = (values: ReadonlySet<string>) =>
-      sum([...values].map((value) => Math.floor(this.#sizes.sizeOfShared(value) / (namespaceCounts.get(value) ?? 1))));
+      sum(
+        [...values].map((value) =>
+          Math.floor(this.#sizes.sizeOfSharedValue(value) / (namespaceCounts.get(value) ?? 1)),
+        ),
+      );
     const totals = namespaces.map(({ items, shared }) => sum(items.map(({ bytes }) => bytes)) + sharedBytes(shared));
     const share = fairShare(totals, limit);
     const { ingresses, gateways } = this.#translation;

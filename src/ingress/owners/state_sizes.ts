@@ -1,6 +1,6 @@
 import { Buffer } from "node:buffer";
 import type { HttpBackend, HttpFilter, HttpRoute, HttpState } from "../http_state.ts";
-import { isSharedPem } from "../shared_cas.ts";
+import { isTooLargeToInline } from "../shared_cas.ts";
 
 /**
  * The size of a digest in JSON, including the quotes. A large client CA is sent only once, and filters refer to it by
@@ -31,7 +31,7 @@ export class StateSizes {
 
   total(): number {
     const bytes = this.sizeOf(this.#state);
-    return [...this.#sharedPems].reduce((total, pem) => total + this.sizeOfShared(pem), bytes);
+    return [...this.#sharedPems].reduce((total, pem) => total + this.sizeOfSharedValue(pem), bytes);
   }
 
   /** The size of a value. A large client CA or revocation list counts only as its digest. */
@@ -52,7 +52,7 @@ export class StateSizes {
     let bytes = 1;
     for (const [key, member] of Object.entries(value)) {
       if (member === undefined) continue;
-      const isShared = isCaFilter && (key === "ca" || key === "crl") && isSharedPem(member);
+      const isShared = isCaFilter && (key === "ca" || key === "crl") && isTooLargeToInline(member);
       if (isShared) this.#sharedPems.add(member);
       bytes += key.length + 4 + (isShared ? digestBytes : this.sizeOf(member));
     }
@@ -69,14 +69,14 @@ export class StateSizes {
       ...filters.flatMap(sharedValuesOfFilter),
     ];
     const sharedValuesOfFilter = (filter: HttpFilter): string[] => {
-      if (filter.type === "clientCertificate") return [filter.ca, filter.crl ?? ""].filter(isSharedPem);
+      if (filter.type === "clientCertificate") return [filter.ca, filter.crl ?? ""].filter(isTooLargeToInline);
       return "backend" in filter ? sharedValuesOfBackend(filter.backend) : [];
     };
     return [...filters.flatMap(sharedValuesOfFilter), ...backends.flatMap(sharedValuesOfBackend)];
   }
 
   /** The size of a value that `sharedValuesOf` returned. */
-  sizeOfShared(value: string): number {
+  sizeOfSharedValue(value: string): number {
     return this.sizeOf(this.#certificatesById.get(value) ?? value);
   }
 }

@@ -28,7 +28,7 @@ export class RegexError extends Error {
 }
 
 const allBytes = Array.from({ length: 256 }, (_, byte) => byte);
-const bytesMatching = (test: RegExp) => allBytes.filter((byte) => test.test(String.fromCharCode(byte)));
+const bytesMatching = (classPattern: RegExp) => allBytes.filter((byte) => classPattern.test(String.fromCharCode(byte)));
 const complement = (bytes: Iterable<number>) => {
   const excluded = new Set(bytes);
   return allBytes.filter((byte) => !excluded.has(byte));
@@ -197,9 +197,9 @@ class Parser {
     if (this.#rest === "") throw new RegexError('a "[" is not closed');
     const [posix, name = ""] = this.#take(/^\[:(\^?\w+):\]/) ?? [];
     if (posix !== undefined) {
-      const test = posixClasses.get(name);
-      if (test === undefined) throw new RegexError(`the class ${posix} is not supported`);
-      return bytesMatching(test);
+      const classPattern = posixClasses.get(name);
+      if (classPattern === undefined) throw new RegexError(`the class ${posix} is not supported`);
+      return bytesMatching(classPattern);
     }
     const first = this.#character();
     if (first.length > 1 || !this.#take(/^-(?=[^\]])/)) return first;
@@ -215,10 +215,10 @@ class Parser {
     const [, backslash, char] = this.#take(/^(?:(\\)|(?!\\))(.)/s) ?? [];
     if (char === undefined) throw new RegexError("it ends with a backslash");
     if (backslash === undefined || !/[A-Za-z0-9]/.test(char)) return [char.charCodeAt(0)];
-    const [control, test] = [controlEscapes[char], classEscapes[char.toLowerCase()]];
+    const [control, classPattern] = [controlEscapes[char], classEscapes[char.toLowerCase()]];
     if (control !== undefined) return [control];
-    if (test === undefined) throw new RegexError(`the escape \\${char} is not supported`);
-    return char === char.toLowerCase() ? bytesMatching(test) : complement(bytesMatching(test));
+    if (classPattern === undefined) throw new RegexError(`the escape \\${char} is not supported`);
+    return char === char.toLowerCase() ? bytesMatching(classPattern) : complement(bytesMatching(classPattern));
   }
 
   /**

@@ -38,7 +38,7 @@ export function planRegex(
 ): RegexPlan | { readonly problem: string } {
   try {
     const { root, groupNames } = parsePcre(pattern, ignoreCase);
-    return { ...chooseEngine(anchored(root, anchoring)), groupNames };
+    return { ...chooseEngine(withAnchors(root, anchoring)), groupNames };
   } catch (error) {
     if (error instanceof RegexError) return { problem: error.message };
     throw error;
@@ -59,7 +59,7 @@ export function literalPrefix(pattern: string): string {
   return literal.replace(/\\(.)/gs, "$1");
 }
 
-function anchored(root: RegexNode, anchoring: Anchoring): RegexNode {
+function withAnchors(root: RegexNode, anchoring: Anchoring): RegexNode {
   const items: RegexNode[] = [{ kind: "assertion", name: "start" }];
   if (anchoring === "anywhere") items.push({ kind: "repeat", body: anyByte, min: 0, max: Infinity, isLazy: true });
   items.push({ kind: "group", opening: "(?:", body: root });
@@ -107,7 +107,7 @@ const assertionSources: Readonly<Record<Assertion, string>> = {
 function sourceOf(node: RegexNode, engine: RegexPlan["engine"]): string {
   switch (node.kind) {
     case "bytes":
-      return classSource(node.bytes);
+      return characterClassSource(node.bytes);
     case "assertion":
       return engine === "re2" && node.name === "endOrFinalNewline" ? "(?:\\n?$)" : assertionSources[node.name];
     case "backreference":
@@ -126,7 +126,7 @@ function sourceOf(node: RegexNode, engine: RegexPlan["engine"]): string {
   }
 }
 
-function classSource(bytes: ReadonlySet<number>): string {
+function characterClassSource(bytes: ReadonlySet<number>): string {
   if (bytes.size === 0) return "[^\\x00-\\xff]";
   const escaped = (byte: number) => `\\x${byte.toString(16).padStart(2, "0")}`;
   let ranges = "";

@@ -56,13 +56,13 @@ export class Canaries {
     const { annotations, report } = canary.parsed;
     const isNonInherited = (name: string) =>
       nonInheritedAnnotation.test(name) || (!canary.isSticky && affinityAnnotation.test(name));
-    const overridden = annotations
+    const ignoredAnnotations = annotations
       .names()
       .filter((name) => !isNonInherited(name) && annotations.peek(name) !== main.annotations.peek(name));
-    if (overridden.length > 0)
+    if (ignoredAnnotations.length > 0)
       report(
         "AnnotationIgnored",
-        `a canary inherits these from ${describeIngress(main.ingress, canary.parsed.namespace)}: ${overridden.join(", ")}`,
+        `a canary inherits these from ${describeIngress(main.ingress, canary.parsed.namespace)}: ${ignoredAnnotations.join(", ")}`,
       );
     return canary;
   }

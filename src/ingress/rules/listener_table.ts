@@ -1,9 +1,9 @@
 import { hostRedirect, redirectFilter, slashRedirect, wwwAlias } from "../annotations/redirects.ts";
-import { type HostRoute, ingressHosts } from "../hosts.ts";
+import { buildHostRouteTables, type HostRoute } from "../hosts.ts";
 import type { HttpHost, HttpPathMatch } from "../http_state.ts";
 import { isWrittenForNginx } from "../ingress_classes.ts";
 import { challengePath } from "../managed_tls.ts";
-import { defaultBackendClaim } from "../owners/host_owners.ts";
+import { defaultBackendPseudoHost } from "../owners/host_owners.ts";
 import { describeIngress } from "../report.ts";
 import {
   describeLocation,
@@ -12,7 +12,7 @@ import {
   type Rule,
   withoutTrailingSlash,
 } from "./parsed_ingress.ts";
-import { type IsRegexHost, pathMatches, regexHostPredicate } from "./path_matches.ts";
+import { buildPathMatches, type IsRegexHost, regexHostPredicate } from "./path_matches.ts";
 import { type ListenerContext, type RouteAction, redirectAction, ruleAction } from "./rule_routes.ts";
 
 const matchAllPaths: HttpPathMatch = { type: "prefix", value: "/" };
@@ -32,10 +32,10 @@ export function listenerHosts(
   acmeChallengeRoutes: readonly HostRoute[],
   listener: ListenerContext,
 ): HttpHost[] {
-  const isServed = ({ schemes }: ParsedIngress) => (listener.isSecure ? schemes.https : schemes.http);
+  const isServedByListener = ({ schemes }: ParsedIngress) => (listener.isSecure ? schemes.https : schemes.http);
   // An HTTPS-only Ingress redirects HTTP requests, unless another Ingress serves the same path over HTTP.
-  const httpsOnlyIngresses = listener.isSecure ? [] : ingresses.filter((parsed) => !isServed(parsed));
-  const orderedIngresses = [...ingresses.filter(isServed), ...httpsOnlyIngresses];
+  const httpsOnlyIngresses = listener.isSecure ? [] : ingresses.filter((parsed) => !isServedByListener(parsed));
+  const orderedIngresses = [...ingresses.filter(isServedByListener), ...httpsOnlyIngresses];
   const { owners } = listener;
   const table = new ListenerTable(listener, regexHostPredicate(ingresses, owners), new Set(httpsOnlyIngresses));
   /**
@@ -45,11 +45,11 @@ export function listenerHosts(
   const rankClaims = (rulesOf: (parsed: ParsedIngress) => readonly Rule[]) => {
     const claims = orderedIngresses.flatMap((parsed) => rulesOf(parsed).map((rule) => ({ parsed, rule })));
     const rank = ({ parsed, rule: { host, type } }: Claim) => {
-      const owner = owners.ownerOf(host === "" && type === "Default" ? defaultBackendClaim : host);
-      return 2 * Number(!isServed(parsed)) + Number(owner !== parsed.namespace);
+      const owner = owners.ownerOf(host === "" && type === "Default" ? defaultBackendPseudoHost : host);
+      return 2 * Number(!isServedByListener(parsed)) + Number(owner !== parsed.namespace);
     };
     const ranked = Map.groupBy(claims, rank);
-    return [0, 1, 2, 3].flatMap((candidate) => ranked.get(candidate) ?? []);
+    return [0, 1, 2, 3].flatMap((rankValue) => ranked.get(rankValue) ?? []);
   };
   for (const parsed of orderedIngresses) table.addAppRoot(parsed, ingresses);
   for (const { parsed, rule } of rankClaims(({ rules }) => rules)) table.addRule(parsed, rule);
@@ -57,7 +57,11 @@ export function listenerHosts(
   for (const parsed of orderedIngresses) table.addWwwRedirects(parsed, ingresses);
   for (const { parsed, rule } of rankClaims(({ defaultBackendRules }) => defaultBackendRules))
     table.addDefaultBackend(parsed, rule, ingresses);
-  return ingressHosts([...acmeChallengeRoutes, ...table.rules, ...table.exactAsRegexRules], table.defaults, owners);
+  return buildHostRouteTables(
+    [...acmeChallengeRoutes, ...table.rules, ...table.exactAsRegexRules],
+    table.defaults,
+    owners,
+  );
 }
 
 /**
@@ -133,7 +137,7 @@ class ListenerTable {
     const isWider = earlierClaim?.rule.type === "Prefix" && rule.type === "ImplementationSpecific" && rule.path !== "/";
     if (earlierClaim !== undefined && !isWider) return;
     const action = ruleAction(parsed, rule, this.#listener);
-    const paths = pathMatches(parsed, rule, this.#isRegexHost(parsed.namespace, rule.host));
+    const paths = buildPathMatches(parsed, rule, this.#isRegexHost(parsed.namespace, rule.host));
     for (const path of paths)
       this.#add(
         rule,

@@ -29,7 +29,7 @@ export function regexHostPredicate(ingresses: readonly ParsedIngress[], owners: 
  * Converts a rule's path into the proxy's path matchers. If the path is an unusable regular expression, reports a
  * PathInvalid problem.
  */
-export function pathMatches(parsed: ParsedIngress, rule: Rule, isRegexHost: boolean): HttpPathMatch[] {
+export function buildPathMatches(parsed: ParsedIngress, rule: Rule, isRegexHost: boolean): HttpPathMatch[] {
   const { path, type } = rule;
   const literalMatch = literalPathMatch(parsed, rule);
   const enablesRegex = needsRegex(parsed.settings.rewrites, path);

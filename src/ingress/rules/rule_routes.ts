@@ -66,9 +66,9 @@ export function ruleAction(parsed: ParsedIngress, rule: Rule, listener: Listener
  */
 export function redirectAction(parsed: ParsedIngress, filters: HttpFilter[], listener: ListenerContext): RouteAction {
   if (parsed.rejectsAllRequests) return rejectAllAction;
-  const isServed = listener.isSecure || parsed.schemes.http;
+  const isSchemeAllowed = listener.isSecure || parsed.schemes.http;
   return {
-    filters: withAccessControl(parsed.accessControlFilters, isServed ? filters : [httpsRedirect], listener),
+    filters: withAccessControl(parsed.accessControlFilters, isSchemeAllowed ? filters : [httpsRedirect], listener),
     backends: [],
   };
 }

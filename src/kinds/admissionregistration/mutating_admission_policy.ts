@@ -91,15 +91,15 @@ export const mutatingAdmissionPolicyV1Kind = defineKind<typeof MutatingAdmission
   schema: schemaOf("v1"),
 });
 
-const patchTypes = { ApplyConfiguration: "applyConfiguration", JSONPatch: "jsonPatch" } as const;
+const fieldByPatchType = { ApplyConfiguration: "applyConfiguration", JSONPatch: "jsonPatch" } as const;
 
 function validateMutations(mutations: readonly DeepReadonly<Mutation>[]): Errors {
   if (mutations.length === 0) return [requiredValue("spec.mutations", "mutations must contain at least one item")];
   return mutations.flatMap((mutation, index) => {
     const path = `spec.mutations[${index}]`;
     const { patchType } = mutation;
-    const errors = checkOneOf(patchType, Object.keys(patchTypes), `${path}.patchType`, "required");
-    for (const [type, field] of Object.entries(patchTypes)) {
+    const errors = checkOneOf(patchType, Object.keys(fieldByPatchType), `${path}.patchType`, "required");
+    for (const [type, field] of Object.entries(fieldByPatchType)) {
       const expression = mutation[field]?.expression ?? "";
       if (type !== patchType && mutation[field] !== undefined)
         errors.push(forbiddenValue(`${path}.${field}`, `${field} must not be set when patchType is ${patchType}`));

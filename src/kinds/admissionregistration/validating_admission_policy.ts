@@ -110,7 +110,7 @@ export const validatingAdmissionPolicyKind = defineKind<typeof ValidatingAdmissi
   },
 });
 
-const reasons = ["Forbidden", "Invalid", "RequestEntityTooLarge", "Unauthorized"];
+const supportedReasons = ["Forbidden", "Invalid", "RequestEntityTooLarge", "Unauthorized"];
 const maxAnnotations = 20;
 const maxExpressionBytes = 5 * 1024;
 
@@ -157,7 +157,7 @@ function checkValidation(validation: DeepReadonly<Validation>, path: string): Er
     errors.push(invalidValue(`${path}.message`, text, "message must be non-empty if specified"));
   else if (/[\n\r]/.test(text.trim()))
     errors.push(invalidValue(`${path}.message`, text, "message must not contain line breaks"));
-  if (reason !== undefined && !reasons.includes(reason))
-    errors.push(notSupportedValue(`${path}.reason`, reason, reasons));
+  if (reason !== undefined && !supportedReasons.includes(reason))
+    errors.push(notSupportedValue(`${path}.reason`, reason, supportedReasons));
   return errors;
 }

@@ -10,7 +10,7 @@ type Webhook = DeepReadonly<MutatingWebhook | ValidatingWebhook>;
 
 /** The supported versions of AdmissionReview. */
 const reviewVersions = ["v1", "v1beta1"];
-const sideEffects = ["None", "NoneOnDryRun"];
+const allowedSideEffects = ["None", "NoneOnDryRun"];
 
 export function validateWebhooks(webhooks: readonly Webhook[]): Errors {
   const names = new Set<string>();
@@ -30,9 +30,9 @@ function validateWebhook(webhook: Webhook, path: string): Errors {
   errors.push(...checkOneOf(webhook.failurePolicy, ["Fail", "Ignore"], `${path}.failurePolicy`, "optional"));
   errors.push(...checkOneOf(webhook.matchPolicy, ["Equivalent", "Exact"], `${path}.matchPolicy`, "optional"));
   if (webhook.sideEffects === "")
-    errors.push(requiredValue(`${path}.sideEffects`, `must specify one of ${sideEffects.join(", ")}`));
-  else if (!sideEffects.includes(webhook.sideEffects))
-    errors.push(notSupportedValue(`${path}.sideEffects`, webhook.sideEffects, sideEffects));
+    errors.push(requiredValue(`${path}.sideEffects`, `must specify one of ${allowedSideEffects.join(", ")}`));
+  else if (!allowedSideEffects.includes(webhook.sideEffects))
+    errors.push(notSupportedValue(`${path}.sideEffects`, webhook.sideEffects, allowedSideEffects));
   if (timeoutSeconds !== undefined && (timeoutSeconds < 1 || timeoutSeconds > 30))
     errors.push(
       invalidValue(`${path}.timeoutSeconds`, timeoutSeconds, "the timeout value must be between 1 and 30 seconds"),

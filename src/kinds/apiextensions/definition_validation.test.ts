@@ -38,42 +38,42 @@ const problems = (draft: ReturnType<typeof definition>) =>
 test("a minimal definition is valid", () => expect(problems(definition())).toEqual([]));
 
 describe("a schema is rejected with Kubernetes' message for", () => {
-  const at = "spec.validation.openAPIV3Schema";
+  const schemaPath = "spec.validation.openAPIV3Schema";
   const cases: [string, JsonSchema, string][] = [
     [
       "a field without a type",
       schemaWithSpec({ type: "object", properties: { a: {} } }),
-      `${at}.properties[spec].properties[a].type: Required value: must not be empty for specified object fields`,
+      `${schemaPath}.properties[spec].properties[a].type: Required value: must not be empty for specified object fields`,
     ],
     [
       "a list without items",
       schemaWithSpec({ type: "array" }),
-      `${at}.properties[spec].items: Required value: must be specified`,
+      `${schemaPath}.properties[spec].items: Required value: must be specified`,
     ],
     [
       "a type within anyOf",
       schemaWithSpec({ type: "string", anyOf: [{ type: "string" }] }),
-      `${at}.properties[spec].anyOf[0].type: Forbidden: must be empty to be structural`,
+      `${schemaPath}.properties[spec].anyOf[0].type: Forbidden: must be empty to be structural`,
     ],
     [
       "a schema for metadata.labels",
       { type: "object", properties: { metadata: { type: "object", properties: { labels: { type: "object" } } } } },
-      `${at}.properties[metadata]: Forbidden: must not specify anything other than name and generateName, but metadata is implicitly specified`,
+      `${schemaPath}.properties[metadata]: Forbidden: must not specify anything other than name and generateName, but metadata is implicitly specified`,
     ],
     [
       "both properties and additionalProperties",
       schemaWithSpec({ type: "object", properties: { a: stringSchema }, additionalProperties: stringSchema }),
-      `${at}.properties[spec].additionalProperties: Forbidden: additionalProperties and properties are mutual exclusive`,
+      `${schemaPath}.properties[spec].additionalProperties: Forbidden: additionalProperties and properties are mutual exclusive`,
     ],
     [
       "a default of the wrong type",
       schemaWithSpec({ type: "object", properties: { n: { type: "integer", default: "x" } } }),
-      `${at}.properties[spec].properties[n].default: Invalid value: "string":  in body must be of type integer: "string"`,
+      `${schemaPath}.properties[spec].properties[n].default: Invalid value: "string":  in body must be of type integer: "string"`,
     ],
     [
       "a default with unknown fields",
       schemaWithSpec({ type: "object", properties: { a: stringSchema }, default: { b: 1 } }),
-      `${at}.properties[spec].default: Invalid value: {"b":1}: must not have unknown fields`,
+      `${schemaPath}.properties[spec].default: Invalid value: {"b":1}: must not have unknown fields`,
     ],
     [
       "optional list map keys",
@@ -83,22 +83,22 @@ describe("a schema is rejected with Kubernetes' message for", () => {
         "x-kubernetes-list-type": "map",
         "x-kubernetes-list-map-keys": ["k"],
       }),
-      `${at}.properties[spec].items.properties[k].default: Required value: this property is in x-kubernetes-list-map-keys, so it must have a default or be a required property`,
+      `${schemaPath}.properties[spec].items.properties[k].default: Required value: this property is in x-kubernetes-list-map-keys, so it must have a default or be a required property`,
     ],
     [
       "uniqueItems",
       schemaWithSpec({ type: "array", items: stringSchema, uniqueItems: true }),
-      `${at}.properties[spec].uniqueItems: Forbidden: uniqueItems cannot be set to true since the runtime complexity becomes quadratic`,
+      `${schemaPath}.properties[spec].uniqueItems: Forbidden: uniqueItems cannot be set to true since the runtime complexity becomes quadratic`,
     ],
     [
       "an invalid pattern",
       schemaWithSpec({ type: "string", pattern: "(" }),
-      `${at}.properties[spec].pattern: Invalid value: "(": must be a valid regular expression, but isn't: error parsing regexp: missing closing ): \`(\``,
+      `${schemaPath}.properties[spec].pattern: Invalid value: "(": must be a valid regular expression, but isn't: error parsing regexp: missing closing ): \`(\``,
     ],
     [
       "a field that is defined only in anyOf",
       { type: "object", anyOf: [{ properties: { spec: { minLength: 1 } } }] },
-      `${at}.properties[spec]: Required value: because it is defined in ${at}.anyOf[0].properties[spec]`,
+      `${schemaPath}.properties[spec]: Required value: because it is defined in ${schemaPath}.anyOf[0].properties[spec]`,
     ],
   ];
   for (const [title, schema, text] of cases) test(title, () => expect(problems(definition(schema))).toEqual([text]));

@@ -226,13 +226,13 @@ function validateSelectableFields(version: Version, schema: JsonSchema | undefin
   const errors = fields.flatMap((jsonPath, index): FieldError[] => {
     const at = `${path}[${index}].jsonPath`;
     if (jsonPath === "") return [requiredValue(at)];
-    const found = schemaAt(schema, jsonPath);
-    if (typeof found === "string") return [invalidValue(at, jsonPath, `is an invalid path: ${found}`)];
+    const schemaOrError = schemaAt(schema, jsonPath);
+    if (typeof schemaOrError === "string") return [invalidValue(at, jsonPath, `is an invalid path: ${schemaOrError}`)];
     return [
       ...(/^\.metadata(\.|$)/.test(jsonPath)
         ? [invalidValue(at, jsonPath, "must not point to fields in metadata")]
         : []),
-      ...(["string", "boolean", "integer"].includes(found.type ?? "")
+      ...(["string", "boolean", "integer"].includes(schemaOrError.type ?? "")
         ? []
         : [
             invalidValue(

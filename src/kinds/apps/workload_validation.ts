@@ -30,18 +30,18 @@ export function validateSelectorAndTemplate(
 export function validateWorkloadSelector(
   selector: DeepReadonly<LabelSelector> | undefined,
   template: DeepReadonly<PodTemplateSpec>,
-  workload: "deployment" | "statefulset" | "daemonset",
+  kindInMessages: "deployment" | "statefulset" | "daemonset",
 ): Errors {
   const errors: Errors = [];
   let isSelectorValid = true;
   if (selector === undefined) {
-    if (workload !== "daemonset") errors.push(requiredValue("spec.selector"));
+    if (kindInMessages !== "daemonset") errors.push(requiredValue("spec.selector"));
   } else {
     const problems = validateLabelSelector(selector, "spec.selector");
     isSelectorValid = problems.length === 0;
     errors.push(...problems);
     if (isEmpty(selector))
-      errors.push(invalidValue("spec.selector", selector, `empty selector is invalid for ${workload}`));
+      errors.push(invalidValue("spec.selector", selector, `empty selector is invalid for ${kindInMessages}`));
   }
   const labels = template.metadata?.labels;
   if (isSelectorValid && !(selector !== undefined && isEmpty(selector)) && !matchesSelector(selector, labels))

@@ -1,5 +1,5 @@
 import { renameKeys } from "../../lib/rename_keys.ts";
-import { type Conversion, versionsOf } from "../machinery/versions.ts";
+import { type Conversion, createVersionConverter } from "../machinery/versions.ts";
 import { ObjectMeta } from "../meta/meta.ts";
 import { type DeepReadonly, type Infer, int32, int64, message, optional, required, string, time } from "../schema.ts";
 import {
@@ -167,7 +167,7 @@ export const autoscalerConversion: Conversion<HorizontalPodAutoscalerV1, Horizon
   },
 };
 
-export const autoscalerVersions = versionsOf(
+export const autoscalerVersions = createVersionConverter(
   { group: "autoscaling", plural: "horizontalpodautoscalers", storedVersion: "autoscaling/v2" },
   { "autoscaling/v1": autoscalerConversion },
 );

@@ -41,7 +41,7 @@ describe("a Job", () => {
     });
   });
 
-  test("gets no generated labels if it has labels of its own, even if they equal the template's labels", () => {
+  test("gets the generated labels only if metadata.labels is unset, and not if metadata.labels merely repeats the template's labels", () => {
     const labelsOf = (labels: Fields | undefined) => {
       const spec = { template: { ...template(), metadata: { labels: { app: "web" } } } };
       return storedObject(jobKind, { metadata: { ...metadata, labels }, spec }).metadata.labels;
@@ -105,10 +105,10 @@ describe("a Job", () => {
     test(`with ${name} is rejected`, () => expect(problemsOnCreate(jobKind, job(spec))).toEqual(problems));
 
   test("has an immutable template, except for scheduling fields while it is suspended", () => {
-    const templateChangeProblems = (before: Fields, change: Fields) => {
-      const { spec } = storedObject(jobKind, job(before));
+    const templateChangeProblems = (initialSpec: Fields, change: Fields) => {
+      const { spec } = storedObject(jobKind, job(initialSpec));
       const podTemplate = { ...spec.template, spec: { ...spec.template.spec, ...change } };
-      return problemsOnUpdate(jobKind, job(before), {
+      return problemsOnUpdate(jobKind, job(initialSpec), {
         metadata,
         spec: { ...spec, parallelism: 5, template: podTemplate },
       });
@@ -126,8 +126,8 @@ describe("a Job", () => {
       completionTime: "2026-11-23T21:01:00Z",
       conditions: ["SuccessCriteriaMet", "Complete"].map((type) => ({ type, status: "True" })),
     };
-    const statusUpdateProblems = (before: Fields, status: Fields) =>
-      problemsOnStatusUpdate(jobKind, job(), before, { status });
+    const statusUpdateProblems = (oldStatus: Fields, status: Fields) =>
+      problemsOnStatusUpdate(jobKind, job(), oldStatus, { status });
     expect(statusUpdateProblems({ startTime }, completeStatus)).toEqual([]);
     expect(statusUpdateProblems({ startTime }, { ...completeStatus, active: 1 })).toEqual([
       "status.active: Invalid value: 1: active>0 is invalid for finished job",
@@ -192,28 +192,28 @@ describe("a cron schedule", () => {
 });
 
 describe("a CronJob", () => {
-  const cron = (spec: Fields = {}, name = "web") => ({
+  const cronJob = (spec: Fields = {}, name = "web") => ({
     metadata: { name },
     spec: { schedule: "0 2 * * *", jobTemplate: { spec: { template: template() } }, ...spec },
   });
 
   test("is accepted with a time zone", () => {
-    expect(problemsOnCreate(cronJobKind, cron({ timeZone: "Europe/Berlin" }))).toEqual([]);
+    expect(problemsOnCreate(cronJobKind, cronJob({ timeZone: "Europe/Berlin" }))).toEqual([]);
   });
 
   test("is rejected for an invalid time zone, an explicit selector or an overlong name", () => {
-    expect(problemsOnCreate(cronJobKind, cron({ schedule: "TZ=UTC 0 2 * * *" }))).toEqual([
+    expect(problemsOnCreate(cronJobKind, cronJob({ schedule: "TZ=UTC 0 2 * * *" }))).toEqual([
       'spec.schedule: Invalid value: "TZ=UTC 0 2 * * *": cannot use TZ or CRON_TZ in schedule, use timeZone field instead',
     ]);
-    expect(problemsOnCreate(cronJobKind, cron({ timeZone: "Mars/Base" }))).toEqual([
+    expect(problemsOnCreate(cronJobKind, cronJob({ timeZone: "Mars/Base" }))).toEqual([
       'spec.timeZone: Invalid value: "Mars/Base": unknown time zone Mars/Base',
     ]);
     const spec = { template: template(), selector: {} };
-    expect(problemsOnCreate(cronJobKind, cron({ jobTemplate: { spec } }))).toEqual([
+    expect(problemsOnCreate(cronJobKind, cronJob({ jobTemplate: { spec } }))).toEqual([
       "spec.jobTemplate.spec.selector: Invalid value: {}: `selector` will be auto-generated",
     ]);
     const longName = "x".repeat(53);
-    expect(problemsOnCreate(cronJobKind, cron({}, longName))).toEqual([
+    expect(problemsOnCreate(cronJobKind, cronJob({}, longName))).toEqual([
       `metadata.name: Invalid value: "${longName}": must be no more than 52 characters`,
     ]);
   });

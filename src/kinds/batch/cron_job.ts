@@ -54,14 +54,14 @@ export type CronJob = Infer<typeof CronJob>;
  */
 const maxNameLength = 63 - 11;
 
-function checkSchedule(schedule: string, timeZone: string | undefined, old: string | undefined): Errors {
+function checkSchedule(schedule: string, timeZone: string | undefined, oldSchedule: string | undefined): Errors {
   const path = "spec.schedule";
   if (schedule === "") return [requiredValue(path)];
   const problem = scheduleProblem(schedule);
   const errors = problem === undefined ? [] : [invalidValue(path, schedule, problem)];
   if (!schedule.includes("TZ")) return errors;
   // A CronJob whose stored schedule already has a "TZ=" prefix may keep the prefix.
-  if (old?.includes("TZ") !== true)
+  if (oldSchedule?.includes("TZ") !== true)
     errors.push(invalidValue(path, schedule, "cannot use TZ or CRON_TZ in schedule, use timeZone field instead"));
   else if (timeZone !== undefined)
     errors.push(invalidValue(path, schedule, "cannot use both timeZone field and TZ or CRON_TZ in schedule"));

@@ -116,13 +116,13 @@ function parseRange(
     if (limits.length > 2) return `too many hyphens: ${range}`;
     for (const limit of limits) {
       const nameIndex = limit === "" ? -1 : (names?.indexOf(limit.toLowerCase()) ?? -1);
-      const number = nameIndex >= 0 ? nameIndex : numberOf(limit);
+      const number = nameIndex >= 0 ? nameIndex : parseNonNegativeInteger(limit);
       if (typeof number === "string") return number;
       numbers.push(number);
     }
   }
   if (extraParts.length > 0) return `too many slashes: ${range}`;
-  const stepSize = step === undefined ? 1 : numberOf(step);
+  const stepSize = step === undefined ? 1 : parseNonNegativeInteger(step);
   if (typeof stepSize === "string") return stepSize;
   const [start = low, end = step === undefined ? start : high] = numbers;
   if (start < low) return `beginning of range (${start}) below minimum (${low}): ${range}`;
@@ -132,7 +132,7 @@ function parseRange(
 }
 
 /** Parses a non-negative integer. Returns an error message on failure. */
-function numberOf(text: string): number | string {
+function parseNonNegativeInteger(text: string): number | string {
   const errorMessage = (reason: string) =>
     `failed to parse int from ${text}: strconv.Atoi: parsing ${JSON.stringify(text)}: ${reason}`;
   if (!/^[+-]?\d+$/.test(text)) return errorMessage("invalid syntax");

@@ -72,7 +72,7 @@ function isConditionTrue(conditions: readonly DeepReadonly<JobCondition>[] | und
 /**
  * Whether the Job is suspended and has no active pods. A Job that has started must also have the Suspended condition.
  */
-function isIdle({ spec, status: { startTime, conditions, active = 0 } }: Observed<Job>): boolean {
+function isFullySuspended({ spec, status: { startTime, conditions, active = 0 } }: Observed<Job>): boolean {
   return spec.suspend === true && active === 0 && (startTime === undefined || isConditionTrue(conditions, "Suspended"));
 }
 
@@ -93,7 +93,7 @@ function completionsOf({ spec: { completions, parallelism = 0 }, status: { succe
 /**
  * Checks that an indexed Job's pod hostnames, "NAME-INDEX", are valid DNS labels. Only the longest hostname is checked.
  */
-function checkIndexedName(name: string, { completionMode, completions = 0 }: JobSpec): Errors {
+function checkIndexedPodHostnames(name: string, { completionMode, completions = 0 }: JobSpec): Errors {
   if (completionMode !== "Indexed" || completions <= 0) return [];
   const longestHostname = `${name}-${completions - 1}`;
   return dnsLabelProblems(longestHostname).length === 0
@@ -168,8 +168,8 @@ export const jobKind = defineKind<typeof Job>({
       errors.push(
         invalidValue("spec.template.metadata.labels", labels ?? null, "`selector` does not match template `labels`"),
       );
-    if (old !== undefined) errors.push(...validateJobUpdate(spec, old.spec, isIdle(old)));
-    return [...errors, ...checkIndexedName(metadata?.name ?? "", spec)];
+    if (old !== undefined) errors.push(...validateJobUpdate(spec, old.spec, isFullySuspended(old)));
+    return [...errors, ...checkIndexedPodHostnames(metadata?.name ?? "", spec)];
   },
   validateStatus({ spec, status }, { old }) {
     const oldJob = old ?? { spec: spec ?? { template: {} }, status: {} };

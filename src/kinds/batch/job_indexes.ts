@@ -1,11 +1,11 @@
 /**
  * The result of parsing an index list such as "1,3-5,7". For an invalid list, `problem` is Kubernetes' error message.
  */
-export type Indexes =
+export type ParsedIndexes =
   | { readonly total: number; readonly intervals: readonly (readonly [first: number, last: number])[] }
   | { readonly problem: string };
 
-export function parseIndexes(text: string, completions: number): Indexes {
+export function parseIndexes(text: string, completions: number): ParsedIndexes {
   const intervals: (readonly [number, number])[] = [];
   let total = 0;
   for (const part of text === "" ? [] : text.split(",")) {

@@ -1,4 +1,4 @@
-import { type Conversion, versionsOf } from "../machinery/versions.ts";
+import { type Conversion, createVersionConverter } from "../machinery/versions.ts";
 import { ObjectMeta } from "../meta/meta.ts";
 import { type Infer, int32, message, microTime, optional, required, string, time } from "../schema.ts";
 import { ObjectReference } from "./reference.ts";
@@ -113,7 +113,7 @@ export const eventConversion: Conversion<EventsV1Event, Event> = {
 };
 
 /** Both API groups serve the same stored Events. */
-export const eventVersions = versionsOf(
+export const eventVersions = createVersionConverter(
   { group: "", plural: "events", storedVersion: "v1" },
   { "events.k8s.io/v1": eventConversion },
 );

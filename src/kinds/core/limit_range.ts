@@ -24,7 +24,7 @@ export const limitRangeKind = defineKind<typeof LimitRange>({
   schema: LimitRange,
   columns: [nameColumn, creationColumn],
   defaults({ spec }) {
-    for (const item of spec?.limits ?? []) if (item.type === "Container") defaultContainerLimits(item);
+    for (const item of spec?.limits ?? []) if (item.type === "Container") setContainerLimitDefaults(item);
   },
   validate: ({ spec }) => validateLimits(spec?.limits ?? [], "spec.limits"),
 });
@@ -33,7 +33,7 @@ export const limitRangeKind = defineKind<typeof LimitRange>({
  * Completes a LimitRange item of type Container. For each resource, `default` falls back to `max`. `defaultRequest`
  * falls back to `default`, and then to `min`.
  */
-function defaultContainerLimits(item: LimitRangeItem): void {
+function setContainerLimitDefaults(item: LimitRangeItem): void {
   const limits = { ...item.max, ...item.default };
   const requests = { ...item.min, ...limits, ...item.defaultRequest };
   if (Object.keys(limits).length > 0) item.default = limits;

@@ -202,8 +202,8 @@ describe("validation rejects", () => {
       ['metadata.name: Invalid value: "a.b": must not contain dots'],
     ],
   ];
-  for (const [title, kind, body, texts] of cases)
-    test(title, () => expect(problemsOnCreate(kind, body)).toEqual(texts));
+  for (const [title, kind, body, expectedProblems] of cases)
+    test(title, () => expect(problemsOnCreate(kind, body)).toEqual(expectedProblems));
 });
 
 describe("an update", () => {

@@ -26,7 +26,7 @@ export interface VersionsOptions {
  * version, converted, and pruned with the schema of the target version. Conversion runs on reads as well as writes, so
  * schema changes also apply to objects that are already stored.
  */
-export function customVersions({ schemas, converter, ...resource }: VersionsOptions): Versions {
+export function createVersionConversion({ schemas, converter, ...resource }: VersionsOptions): Versions {
   return {
     ...resource,
     convert(objects, apiVersion) {

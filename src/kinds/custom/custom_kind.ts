@@ -13,7 +13,7 @@ import {
 import { TypeMismatch } from "../machinery/check.ts";
 import { type FieldError, invalidValue, StatusError } from "../meta/status_error.ts";
 import type { SchemaCompiler } from "./compiler.ts";
-import { type Converter, customVersions } from "./conversion.ts";
+import { type Converter, createVersionConversion } from "./conversion.ts";
 import { setDefaults } from "./defaulting.ts";
 import { rootDescriptor } from "./descriptor.ts";
 import { fieldAt, setFieldAt } from "./field_path.ts";
@@ -37,7 +37,7 @@ export function customKinds(definition: Definition, serving: ServingOptions = {}
   const storageVersion = allVersions.find((version) => version.storage) ?? allVersions[0];
   if (storageVersion === undefined) return [];
   const isTerminating = definition.metadata.deletionTimestamp !== undefined;
-  const versions = customVersions({
+  const versions = createVersionConversion({
     group,
     plural,
     storedVersion: apiVersion(storageVersion),

@@ -99,17 +99,19 @@ function duplicateEntryErrors(schema: JsonSchema, value: unknown, old: unknown, 
 export function validateEmbedded(schema: JsonSchema | undefined, value: unknown, path: string): FieldError[] {
   if (schema === undefined) return [];
   if (Array.isArray(value)) {
-    const items = itemSchemaOf(schema);
-    return items === undefined ? [] : value.flatMap((item, at) => validateEmbedded(items, item, `${path}[${at}]`));
+    const itemSchema = itemSchemaOf(schema);
+    return itemSchema === undefined
+      ? []
+      : value.flatMap((item, at) => validateEmbedded(itemSchema, item, `${path}[${at}]`));
   }
   if (!isRecord(value)) return [];
   const errors = schema["x-kubernetes-embedded-resource"] === true ? embeddedErrors(value, path) : [];
-  const values = mapValueSchemaOf(schema);
+  const mapValueSchema = mapValueSchemaOf(schema);
   for (const [name, fieldValue] of Object.entries(value)) {
     const property = getOwn(schema.properties, name);
     if (property !== undefined)
       errors.push(...validateEmbedded(property, fieldValue, path === "" ? name : `${path}.${name}`));
-    else errors.push(...validateEmbedded(values, fieldValue, `${path}[${name}]`));
+    else errors.push(...validateEmbedded(mapValueSchema, fieldValue, `${path}[${name}]`));
   }
   return errors;
 }

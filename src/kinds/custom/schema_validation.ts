@@ -127,12 +127,14 @@ function keywordProblems(schema: JsonSchema, path: string, context: SchemaContex
     inResourceMeta: context.inResourceMeta,
     ...(context.defaultForbiddenReason ? { defaultForbiddenReason: context.defaultForbiddenReason } : {}),
   };
-  const values = additionalProperties === true ? undefined : mapValueSchemaOf(schema);
-  if (values !== undefined) {
+  const mapValueSchema = additionalProperties === true ? undefined : mapValueSchemaOf(schema);
+  if (mapValueSchema !== undefined) {
     const contextOverrides = context.inResourceMeta
       ? { defaultForbiddenReason: "inside additionalProperties applying to object metadata" }
       : {};
-    errors.push(...keywordProblems(values, `${path}.additionalProperties`, { ...childContext, ...contextOverrides }));
+    errors.push(
+      ...keywordProblems(mapValueSchema, `${path}.additionalProperties`, { ...childContext, ...contextOverrides }),
+    );
   }
   const isResource = context.isRoot || schema["x-kubernetes-embedded-resource"] === true;
   for (const [name, property] of Object.entries(properties)) {
@@ -144,8 +146,8 @@ function keywordProblems(schema: JsonSchema, path: string, context: SchemaContex
   }
   const items = itemSchemaOf(schema);
   if (items !== undefined) errors.push(...keywordProblems(items, `${path}.items`, childContext));
-  for (const [part, step] of logicalSubschemas(schema))
-    errors.push(...keywordProblems(part, `${path}.${step}`, childContext));
+  for (const [subschema, pathSegment] of logicalSubschemas(schema))
+    errors.push(...keywordProblems(subschema, `${path}.${pathSegment}`, childContext));
   return errors;
 }
 
@@ -248,14 +250,14 @@ function listMapKeyProblems(keys: readonly string[], items: JsonSchema | undefin
   return errors;
 }
 
-interface DefaultContext {
+interface DefaultValueContext {
   readonly isRoot: boolean;
   readonly inResourceMeta: boolean;
   readonly compiler: SchemaCompiler | undefined;
 }
 
 /** Checks that each default value is valid for its schema and has no unknown fields. */
-function defaultValueProblems(schema: JsonSchema, path: string, context: DefaultContext): FieldError[] {
+function defaultValueProblems(schema: JsonSchema, path: string, context: DefaultValueContext): FieldError[] {
   const errors: FieldError[] = [];
   const { compiler } = context;
   const embedded = schema["x-kubernetes-embedded-resource"] === true;
@@ -294,7 +296,7 @@ function patternProblems(schema: JsonSchema, path: string, compiler: SchemaCompi
         invalidValue(`${path}.pattern`, schema.pattern, `must be a valid regular expression, but isn't: ${reason}`),
       );
     }
-  const parts: [JsonSchema | undefined, string][] = [
+  const subschemas: [JsonSchema | undefined, string][] = [
     [itemSchemaOf(schema), "items"],
     [mapValueSchemaOf(schema), "additionalProperties"],
     ...Object.entries(schema.properties ?? {}).map(([name, property]): [JsonSchema, string] => [
@@ -303,7 +305,7 @@ function patternProblems(schema: JsonSchema, path: string, compiler: SchemaCompi
     ]),
     ...logicalSubschemas(schema),
   ];
-  for (const [part, step] of parts)
-    if (part !== undefined) errors.push(...patternProblems(part, `${path}.${step}`, compiler));
+  for (const [subschema, pathSegment] of subschemas)
+    if (subschema !== undefined) errors.push(...patternProblems(subschema, `${path}.${pathSegment}`, compiler));
   return errors;
 }

@@ -6,7 +6,7 @@ import { itemSchemaOf } from "./prune.ts";
 
 type Level = "root" | "item" | "field";
 
-const intOrString: readonly JsonSchema[] = [{ type: "integer" }, { type: "string" }];
+const intOrStringAnyOf: readonly JsonSchema[] = [{ type: "integer" }, { type: "string" }];
 const metadataFields: readonly string[] = ["name", "generateName"];
 
 /**
@@ -118,14 +118,14 @@ function resourceErrors(properties: Readonly<Record<string, JsonSchema>>, level:
  */
 function logicalKeywordErrors(schema: JsonSchema, level: Level, path: string): FieldError[] {
   const { allOf = [], anyOf = [], oneOf = [], not } = schema;
-  const isIntOrStringPattern = sameValue(anyOf, intOrString);
+  const isIntOrStringPattern = sameValue(anyOf, intOrStringAnyOf);
   return [
     ...(isIntOrStringPattern
       ? []
       : anyOf.flatMap((subschema, at) => nestedValidationErrors(subschema, level, `${path}.anyOf[${at}]`))),
     ...allOf.flatMap((subschema, at) =>
       nestedValidationErrors(
-        at === 0 && sameValue(subschema.anyOf, intOrString) ? { ...subschema, anyOf: [] } : subschema,
+        at === 0 && sameValue(subschema.anyOf, intOrStringAnyOf) ? { ...subschema, anyOf: [] } : subschema,
         level,
         `${path}.allOf[${at}]`,
       ),
@@ -171,18 +171,23 @@ function nestedValidationErrors(schema: JsonSchema, level: Level, path: string):
  * Checks that every field used inside a logical keyword of `nested` is also declared in `schema`. As in Kubernetes,
  * this check starts only from the root schema's logical keywords.
  */
-function completenessErrors(nested: JsonSchema, schema: JsonSchema, at: string, nestedPath: string): FieldError[] {
+function completenessErrors(
+  nested: JsonSchema,
+  schema: JsonSchema,
+  schemaPath: string,
+  nestedPath: string,
+): FieldError[] {
   const { allOf = [], anyOf = [], oneOf = [], not } = nested;
   return [
-    ...(not === undefined ? [] : undeclaredFieldErrors(not, schema, at, `${nestedPath}.not`)),
+    ...(not === undefined ? [] : undeclaredFieldErrors(not, schema, schemaPath, `${nestedPath}.not`)),
     ...allOf.flatMap((subschema, index) =>
-      undeclaredFieldErrors(subschema, schema, at, `${nestedPath}.allOf[${index}]`),
+      undeclaredFieldErrors(subschema, schema, schemaPath, `${nestedPath}.allOf[${index}]`),
     ),
     ...anyOf.flatMap((subschema, index) =>
-      undeclaredFieldErrors(subschema, schema, at, `${nestedPath}.anyOf[${index}]`),
+      undeclaredFieldErrors(subschema, schema, schemaPath, `${nestedPath}.anyOf[${index}]`),
     ),
     ...oneOf.flatMap((subschema, index) =>
-      undeclaredFieldErrors(subschema, schema, at, `${nestedPath}.oneOf[${index}]`),
+      undeclaredFieldErrors(subschema, schema, schemaPath, `${nestedPath}.oneOf[${index}]`),
     ),
   ];
 }
@@ -190,18 +195,23 @@ function completenessErrors(nested: JsonSchema, schema: JsonSchema, at: string, 
 function undeclaredFieldErrors(
   nested: JsonSchema,
   schema: JsonSchema | undefined,
-  at: string,
+  schemaPath: string,
   nestedPath: string,
 ): FieldError[] {
-  if (schema === undefined) return [requiredValue(at, `because it is defined in ${nestedPath}`)];
-  const errors = completenessErrors(nested, schema, at, nestedPath);
+  if (schema === undefined) return [requiredValue(schemaPath, `because it is defined in ${nestedPath}`)];
+  const errors = completenessErrors(nested, schema, schemaPath, nestedPath);
   const items = itemSchemaOf(nested);
   if (items !== undefined)
-    errors.push(...undeclaredFieldErrors(items, itemSchemaOf(schema), `${at}.items`, `${nestedPath}.items`));
+    errors.push(...undeclaredFieldErrors(items, itemSchemaOf(schema), `${schemaPath}.items`, `${nestedPath}.items`));
   for (const [name, property] of Object.entries(nested.properties ?? {})) {
     const step = `properties[${name}]`;
     errors.push(
-      ...undeclaredFieldErrors(property, getOwn(schema.properties, name), `${at}.${step}`, `${nestedPath}.${step}`),
+      ...undeclaredFieldErrors(
+        property,
+        getOwn(schema.properties, name),
+        `${schemaPath}.${step}`,
+        `${nestedPath}.${step}`,
+      ),
     );
   }
   return errors;

@@ -215,10 +215,10 @@ class ValueValidator {
     }
     if (allOf.length > 0) {
       const failures = this.#errorsBySchema(allOf, value, path);
-      const none = failures.length === allOf.length ? ". None validated" : "";
+      const noneValidatedSuffix = failures.length === allOf.length ? ". None validated" : "";
       if (failures.length > 0) {
         for (const error of failures.flat()) this.#addError(error);
-        this.#addCompositeError(`${quotedPath} must validate all the schemas (allOf)${none}`, []);
+        this.#addCompositeError(`${quotedPath} must validate all the schemas (allOf)${noneValidatedSuffix}`, []);
       }
     }
     if (not !== undefined && this.#errorsBySchema([not], value, path).length === 0)
@@ -296,7 +296,7 @@ export function validateListTypes(schema: JsonSchema | undefined, value: unknown
     const items = itemSchemaOf(schema);
     const itemErrors =
       items === undefined ? [] : value.flatMap((item, at) => validateListTypes(items, item, `${path}[${at}]`));
-    return [...listErrors(schema, value, path), ...itemErrors];
+    return [...listTypeErrors(schema, value, path), ...itemErrors];
   }
   if (!isRecord(value)) return [];
   const additionalPropertiesSchema = mapValueSchemaOf(schema);
@@ -309,7 +309,7 @@ export function validateListTypes(schema: JsonSchema | undefined, value: unknown
   });
 }
 
-function listErrors(schema: JsonSchema, value: readonly unknown[], path: string): FieldError[] {
+function listTypeErrors(schema: JsonSchema, value: readonly unknown[], path: string): FieldError[] {
   if (schema["x-kubernetes-list-type"] === "set")
     return duplicateIndexes(value).map((at) => duplicateValue(`${path}[${at}]`, value[at]));
   if (schema["x-kubernetes-list-type"] !== "map") return [];

@@ -240,7 +240,7 @@ describe("a value of the wrong type", () => {
     expect(() => checkMessage(DeleteOptions, { gracePeriodSeconds: "0" })).toThrow(TypeMismatch);
   });
 
-  test("is rejected if it is an object with the wrong kind or apiVersion", () => {
+  test("includes an object with the wrong kind or apiVersion, which is rejected", () => {
     expect(() => checkObject(deploymentKind, { apiVersion: "v1", kind: "Deployment" })).toThrow(
       "the API version in the data (v1) does not match the expected API version (apps/v1)",
     );

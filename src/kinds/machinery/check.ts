@@ -4,7 +4,7 @@ import type { AnyKind, CheckOptions, CheckResult, Kind, KubeObject } from "../ki
 import { badRequest } from "../meta/status_error.ts";
 import { canonicalMicroTime, canonicalTime, durationMs, TimeError } from "../meta/timestamp.ts";
 import { fieldType, type Infer, type Message, type Type } from "../schema.ts";
-import { goFieldType, goType, shortName, zeroValue } from "./go_type.ts";
+import { goFieldType, goType, shortName, zeroValueFactory } from "./go_type.ts";
 import { isZero, omitsZero } from "./omitted_zeroes.ts";
 import { canonicalQuantity, formatQuantity, parseQuantity, QuantityError } from "./quantity.ts";
 
@@ -192,7 +192,7 @@ function checkerFor(message: Message): MessageChecker {
       disabledGate: field.options.disabledGate,
     };
     fields.set(name, fieldChecker);
-    const zero = zeroValue(message, name, field, type);
+    const zero = zeroValueFactory(message, name, field, type);
     if (zero !== undefined) required.push({ name, zero, checker: fieldChecker });
   }
   return checker;

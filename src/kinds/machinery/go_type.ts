@@ -131,7 +131,7 @@ const requiredPointerFields: ReadonlySet<string> = new Set([
 ]);
 
 /** Returns a factory for the Go zero value of a required field, or undefined if the field stays absent. */
-export function zeroValue(owner: Message, name: string, field: Field, type: Type): (() => unknown) | undefined {
+export function zeroValueFactory(owner: Message, name: string, field: Field, type: Type): (() => unknown) | undefined {
   if (!field.required || requiredPointerFields.has(`${shortName(owner)}.${name}`)) return undefined;
   switch (type.type) {
     case "message":

@@ -9,7 +9,7 @@ export const zeroQuantity: Quantity = { nanos: 0n, format: "DecimalSI" };
  * Parses a map of quantity strings. Throws QuantityError for an invalid value. Objects that have passed schema
  * validation contain only valid quantities.
  */
-export function quantitiesOf(texts: Readonly<Record<string, string>> | undefined): Map<string, Quantity> {
+export function parseQuantities(texts: Readonly<Record<string, string>> | undefined): Map<string, Quantity> {
   return new Map(Object.entries(texts ?? {}).map(([name, text]) => [name, parseQuantity(text)]));
 }
 
@@ -28,7 +28,7 @@ export function subtractResourceLists(a: Quantities, b: Quantities): Map<string,
 }
 
 /** The maximum of each resource. */
-export function maxOfEach(a: Quantities, b: Quantities): Map<string, Quantity> {
+export function maxResourceLists(a: Quantities, b: Quantities): Map<string, Quantity> {
   const result = new Map(a);
   for (const [name, quantity] of b) {
     const other = result.get(name);

@@ -19,7 +19,7 @@ export function ratcheted(errors: FieldError[]): FieldError[] {
  * Like `ratcheted`, but the rule is enforced on every create, even during a restore from a backup. Use it for rules
  * that protect the node, because a client can falsely claim that it is restoring an object.
  */
-export function ratchetedOnlyOnUpdate(errors: FieldError[]): FieldError[] {
+export function ratchetedExceptOnCreate(errors: FieldError[]): FieldError[] {
   for (const error of errors) errorsEnforcedOnCreate.add(error);
   return ratcheted(errors);
 }

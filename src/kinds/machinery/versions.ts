@@ -11,7 +11,7 @@ export interface Conversion<T extends KubeObject, Stored extends KubeObject> {
  * Creates the converter (`Versions`) for a built-in resource that has several API versions. `conversions` has one entry
  * per apiVersion, except for the storage version. All conversions go through the storage version.
  */
-export function versionsOf(
+export function createVersionConverter(
   resource: Pick<Versions, "group" | "plural" | "storedVersion">,
   conversions: Readonly<Record<string, Conversion<KubeObject, KubeObject>>>,
 ): Versions {

@@ -55,7 +55,7 @@ describe("a field selector", () => {
     );
   });
 
-  test("requires a specific field value with =, but not with !=", () => {
+  test("pins a field to one value if it uses =, but not if it uses !=", () => {
     expect(requiredFieldValue(parseFieldSelector("metadata.name=web"), "metadata.name")).toBe("web");
     expect(requiredFieldValue(parseFieldSelector("metadata.name!=web"), "metadata.name")).toBeUndefined();
   });

@@ -1,15 +1,15 @@
 import { expect, test } from "bun:test";
-import { readStatus } from "./read_status.ts";
+import { parseStatusError } from "./read_status.ts";
 import { notFound } from "./status_error.ts";
 
 const readStatusFields = (code: number, body: unknown) => {
-  const error = readStatus(code, typeof body === "string" ? body : JSON.stringify(body));
+  const error = parseStatusError(code, typeof body === "string" ? body : JSON.stringify(body));
   return [error.code, error.reason, error.message];
 };
 
 test("a Status round-trips with its details", () => {
   const error = notFound({ group: "apps", plural: "deployments" }, "web");
-  const parsed = readStatus(500, JSON.stringify(error.toStatus()));
+  const parsed = parseStatusError(500, JSON.stringify(error.toStatus()));
   expect(parsed.toStatus()).toEqual(error.toStatus());
 });
 
@@ -30,7 +30,7 @@ test("a non-Status body is truncated and reported with the HTTP code", () => {
 
 test("Status fields of the wrong type are dropped, and the rest are kept", () => {
   const details = { name: 7, uid: "u", causes: [{ reason: "ExitCode", message: "3" }, 4] };
-  const error = readStatus(500, JSON.stringify({ kind: "Status", code: "x", reason: {}, message: "m", details }));
+  const error = parseStatusError(500, JSON.stringify({ kind: "Status", code: "x", reason: {}, message: "m", details }));
   expect([error.code, error.reason, error.message]).toEqual([500, "", "m"]);
   expect(error.details).toEqual({ uid: "u", causes: [{ reason: "ExitCode", message: "3" }, {}] });
 });

@@ -18,7 +18,7 @@ const StatusBody = z.object({
  * Parses the Status in a response body. If the body is not a Status, such as a proxy's error page, builds a Status from
  * the HTTP code and the body text.
  */
-export function readStatus(code: number, body: string): StatusError {
+export function parseStatusError(code: number, body: string): StatusError {
   const status = StatusBody.safeParse(tryParseJson(body)).data;
   // The Status at the end of an exec stream has no `kind`.
   if (status !== undefined && (status.kind === "Status" || status.status === "Failure"))

@@ -24,5 +24,5 @@ export const clusterRoleBindingKind = defineKind<typeof ClusterRoleBinding>({
   schema: ClusterRoleBinding,
   columns: bindingColumns,
   defaults: applyBindingDefaults,
-  validate: (binding, { old }) => validateBinding(binding, old, false),
+  validate: (binding, { old }) => validateBinding(binding, old, /* namespaced */ false),
 });

@@ -49,7 +49,7 @@ describe("a binding", () => {
     expect(validationErrors(clusterRoleBindingKind, { roleRef, subjects })).toEqual([]);
   });
 
-  test("that is cluster-scoped must refer to a ClusterRole and give each ServiceAccount a namespace", () => {
+  test("at cluster scope must refer to a ClusterRole and specify each ServiceAccount's namespace", () => {
     const subjects = [{ kind: "ServiceAccount", name: "web" }];
     expect(validationErrors(clusterRoleBindingKind, { roleRef: { kind: "Role", name: "view" }, subjects })).toEqual([
       'roleRef.kind: Unsupported value: "Role": supported values: "ClusterRole"',

@@ -18,7 +18,7 @@ export function attachedVolumeName(driver: string, volumeHandle: string): string
  * Converts a result of `attachedVolumeName` to the name of the volume's VolumeAttachment. Returns undefined for a
  * volume that does not use CSI.
  */
-export function attachmentOf(attachedVolume: string, nodeName: string): string | undefined {
+export function attachmentNameOfVolume(attachedVolume: string, nodeName: string): string | undefined {
   const [, driver, handle] = /^kubernetes\.io\/csi\/([^^]+)\^(.+)$/s.exec(attachedVolume) ?? [];
   return driver === undefined || handle === undefined ? undefined : attachmentName(driver, handle, nodeName);
 }
@@ -29,6 +29,6 @@ export function inlineVolumeHandle(podUid: string, volume: string): string {
 }
 
 /** The name of a volume's staging directory, inside its driver's directory. */
-export function stagingDirectory(volumeHandle: string): string {
+export function stagingDirectoryName(volumeHandle: string): string {
   return sha256(volumeHandle);
 }

@@ -30,14 +30,14 @@ export const copyIntervalMs = 10_000;
  * How long the holder waits for the standby to confirm a copy. After this time, copying counts as stalled. The holder
  * then sets `copiedAt` in the replica record, even if the state is still Protected.
  */
-export const stallMs = 25_000;
+export const copyStallTimeoutMs = 25_000;
 /**
  * How long a volume stays in the state Fencing, to ensure that the holder has stopped writing. The value is the lease
  * duration (15 s), plus the holder's watchdog timeout (10 s), plus a margin (5 s).
  */
 export const fencingMs = 30_000;
 const defaultMaxLossMs = 60_000;
-const minMaxLossMs = 2 * copyIntervalMs;
+const maxLossLowerBoundMs = 2 * copyIntervalMs;
 
 type StringMap = Readonly<Record<string, string>>;
 
@@ -53,7 +53,7 @@ export interface ReplicationParameters {
 
 const minDurationsMs = new Map([
   ["failoverAfter", fencingMs],
-  ["maxLoss", minMaxLossMs],
+  ["maxLoss", maxLossLowerBoundMs],
 ]);
 
 /** Validates the `parameters` of a StorageClass whose provisioner is `replicatedDriver`. */
@@ -72,7 +72,7 @@ export function replicationParameters({ spec }: Observed<PersistentVolume>): Rep
   const failoverAfterMs = durationMs(failoverAfter);
   return {
     failoverAfterMs: failoverAfterMs === undefined ? undefined : Math.max(failoverAfterMs, fencingMs),
-    maxLossMs: Math.max(durationMs(maxLoss) ?? defaultMaxLossMs, minMaxLossMs),
+    maxLossMs: Math.max(durationMs(maxLoss) ?? defaultMaxLossMs, maxLossLowerBoundMs),
   };
 }
 
@@ -242,7 +242,7 @@ export function withArmed(record: ReplicaRecord, nodeName: string, armed: boolea
  * Estimates the replication lag from the record alone: 0 while copies arrive on time, and undefined if there is no
  * copy. For the exact lag, call `copyStatusOperation` on the standby.
  */
-export function copyAgeMs({ state, copiedAt }: ReplicaRecord, nowMs: number): number | undefined {
+export function estimateReplicationLagMs({ state, copiedAt }: ReplicaRecord, nowMs: number): number | undefined {
   const copiedAtMs = timeMs(copiedAt);
   if (copiedAtMs !== undefined) return Math.max(0, nowMs - copiedAtMs);
   return state === "Protected" || state === "Switching" ? 0 : undefined;

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { tarHeader } from "../tar.ts";
 import { blobPathOf, chunksOf, classicFiles, configOf, type Files, ociFiles, tarOf } from "./archive.test_support.ts";
-import { archivedImages, scanArchive, unpackFailure, verifiedArchive } from "./archive.ts";
+import { archivedImages, copyAndVerifyArchive, findUnpackFailure, scanArchive } from "./archive.ts";
 import { canRun } from "./platform.ts";
 
 /** Returns the bytes that Docker would receive, and the error if the copy failed. */
@@ -9,7 +9,7 @@ async function verifyAndCopy(archive: Uint8Array, architecture = "amd64") {
   const chunks: Uint8Array[] = [];
   let error: unknown;
   try {
-    for await (const chunk of verifiedArchive(chunksOf(archive), { architecture })) chunks.push(chunk);
+    for await (const chunk of copyAndVerifyArchive(chunksOf(archive), { architecture })) chunks.push(chunk);
   } catch (caught) {
     error = caught;
   }
@@ -93,14 +93,14 @@ test("a node runs Linux images of its own architecture and of its 32-bit predece
 });
 
 test("detects a failed unpack in the output of docker load", () => {
-  expect(unpackFailure("Loaded image: a:1\n")).toBeUndefined();
-  expect(unpackFailure("Loaded image: a:1\nError unpacking image a:1: no space left\n")?.image).toBe("a:1");
+  expect(findUnpackFailure("Loaded image: a:1\n")).toBeUndefined();
+  expect(findUnpackFailure("Loaded image: a:1\nError unpacking image a:1: no space left\n")?.image).toBe("a:1");
 });
 
 test.each(formats)(
   "with the rename option, the copy of a %s archive contains only the new image name",
   async (_, files) => {
-    const contents = await scanArchive(verifiedArchive(chunksOf(tarOf(files("amd64"))), { rename: "renamed:1" }));
+    const contents = await scanArchive(copyAndVerifyArchive(chunksOf(tarOf(files("amd64"))), { rename: "renamed:1" }));
     expect(archivedImages(contents).map(({ names }) => names)).toEqual([["renamed:1"]]);
     expect(["index.json", "oci-layout", "repositories"].filter((path) => contents.sizes.has(path))).toEqual([]);
   },

@@ -245,7 +245,7 @@ export interface VerifyOptions {
  * Copies an archive while verifying it. Throws an ArchiveError in the same cases as `archivedImages`. The files that
  * name the images are written last, so Docker does not change any tags if the copy fails.
  */
-export async function* verifiedArchive(
+export async function* copyAndVerifyArchive(
   archive: AsyncIterable<Uint8Array>,
   { architecture, omitted, rename }: VerifyOptions = {},
 ): AsyncGenerator<Uint8Array> {
@@ -278,7 +278,7 @@ export async function* verifiedArchive(
 }
 
 /** Returns the repositories that the images were pulled from, as recorded in the archive by the containerd store. */
-export function archivedSources(contents: ArchiveContents): string[] {
+export function sourceRepositoriesOf(contents: ArchiveContents): string[] {
   const annotations =
     documentAt(contents, "index.json", Index)?.manifests.map((entry) => entry.annotations ?? {}) ?? [];
   return annotations.flatMap(Object.entries<string>).flatMap(([key, paths]) => {
@@ -291,7 +291,7 @@ export function archivedSources(contents: ArchiveContents): string[] {
  * Finds an unpack error in the output of `docker load`. With the containerd store, the load still succeeds and keeps
  * the tag, so the output is the only sign of failure.
  */
-export function unpackFailure(output: string): { readonly image: string; readonly message: string } | undefined {
+export function findUnpackFailure(output: string): { readonly image: string; readonly message: string } | undefined {
   const [message, image] = /^Error unpacking image (\S+): .*/m.exec(output) ?? [];
   return message === undefined || image === undefined ? undefined : { image, message };
 }

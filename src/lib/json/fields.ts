@@ -19,8 +19,8 @@ function copyValue(value: unknown): unknown {
   if (!isRecord(value)) return value;
   const copy: Fields = {};
   for (const key of Object.keys(value)) {
-    const member = value[key];
-    if (member !== undefined) setField(copy, key, copyValue(member));
+    const fieldValue = value[key];
+    if (fieldValue !== undefined) setField(copy, key, copyValue(fieldValue));
   }
   return copy;
 }
@@ -52,8 +52,8 @@ export function equalJson(a: unknown, b: unknown): boolean {
 export function canonicalJson(value: unknown): string {
   if (Array.isArray(value)) return `[${value.map(canonicalJson).join(",")}]`;
   if (!isRecord(value)) return stringifyJson(value) ?? "undefined";
-  const members = Object.keys(value).filter((key) => value[key] !== undefined);
-  return `{${members
+  const definedKeys = Object.keys(value).filter((key) => value[key] !== undefined);
+  return `{${definedKeys
     .sort()
     .map((key) => `${JSON.stringify(key)}:${canonicalJson(value[key])}`)
     .join(",")}}`;

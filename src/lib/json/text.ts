@@ -7,14 +7,14 @@
  */
 
 // JSON source text access, a 2025 language feature that TypeScript's library does not declare yet.
-interface SourceText {
+interface JsonWithSourceText {
   rawJSON(text: string): unknown;
   parse(
     text: string,
     reviver: (key: string, value: unknown, context: { readonly source?: string }) => unknown,
   ): unknown;
 }
-const json: SourceText = JSON as typeof JSON & SourceText;
+const json: JsonWithSourceText = JSON as typeof JSON & JsonWithSourceText;
 
 /**
  * A quick first check. An integer above 2^53 has at least 16 digits, so a text without a match can use the fast parser.

@@ -1,7 +1,7 @@
 import { parseJson, stringifyJson } from "../json/text.ts";
 import { yamlErrorMessage } from "./error_message.ts";
 import { kubernetesTags } from "./numbers.ts";
-import { withLineFeeds } from "./text.ts";
+import { normalizeLineEndings } from "./text.ts";
 
 export type YamlDocument = { readonly value: unknown } | { readonly problem: string };
 
@@ -12,7 +12,7 @@ export async function yamlDocuments(text: string): Promise<YamlDocument[]> {
   const documents: YamlDocument[] = [];
   // Use YAML 1.1 scalars (yes, on, 0755) and merge keys, as kubectl does.
   const options = { version: "1.1", merge: true, customTags: kubernetesTags, lineCounter: lines } as const;
-  for (const document of parseAllDocuments(withLineFeeds(text), options)) {
+  for (const document of parseAllDocuments(normalizeLineEndings(text), options)) {
     let spaceProblem: string | undefined;
     visit(document, {
       Scalar: (_, { type, source = "", range }) => {
@@ -60,7 +60,7 @@ function isJson(text: string): boolean {
 
 /** Explains a likely copy-and-paste error in invalid YAML: a Markdown fence or a no-break space from a web page. */
 export function describePasteMistake(text: string): string | undefined {
-  const lines = withLineFeeds(text).split("\n");
+  const lines = normalizeLineEndings(text).split("\n");
   return fenceProblem(text) ?? lines.map((line, at) => noBreakSpaceProblem(line.trimStart(), at + 1)).find(Boolean);
 }
 

@@ -155,7 +155,7 @@ export function imagePortsMessage(pod: Observed<Pod>, containers: readonly Obser
  * Replaces the placeholder `imagePortName` in the startup probe with the lowest port that the image exposes. If the
  * image exposes no port, the probe is dropped.
  */
-function withImagePort(spec: AnyContainer, labels: ObservedContainer["labels"]): AnyContainer {
+function withResolvedStartupProbePort(spec: AnyContainer, labels: ObservedContainer["labels"]): AnyContainer {
   const { startupProbe, ...withoutProbe } = spec;
   const exposedPorts = labels[imagePortsLabel] ?? "";
   if (startupProbe?.tcpSocket?.port !== imagePortName || spec.ports?.some(({ name }) => name === imagePortName))
@@ -166,7 +166,7 @@ function withImagePort(spec: AnyContainer, labels: ObservedContainer["labels"]):
 
 /** Returns the container's spec with probes added for its image's HEALTHCHECK. */
 export function withImageProbes(declaredSpec: AnyContainer, { labels }: ObservedContainer): AnyContainer {
-  const spec = withImagePort(declaredSpec, labels);
+  const spec = withResolvedStartupProbePort(declaredSpec, labels);
   const text = labels[healthCheckLabel];
   if (!text || spec.readinessProbe !== undefined) return spec;
   try {

@@ -8,7 +8,7 @@ import type { Observed } from "../../kinds/kind.ts";
 import { integerValue, milliValue, parseQuantity } from "../../kinds/machinery/quantity.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { resourcesLabel } from "../pod/resize.ts";
-import { unsupportedField } from "../pod_spec/unsupported_fields.ts";
+import { unsupportedFieldMessage } from "../pod_spec/unsupported_fields.ts";
 import { hugePageLimits } from "../volumes/huge_pages.ts";
 import { appliedSettingsLabel } from "./applied_settings.ts";
 import { type AnyContainer, ConfigError, expand } from "./environment.ts";
@@ -37,7 +37,7 @@ export function hostnameOf(pod: Observed<Pod>): string {
 }
 
 /** The pod's FQDN, or undefined if it has no subdomain. */
-export function qualifiedNameOf(pod: Observed<Pod>, clusterDomain: string): string | undefined {
+export function podFqdnOf(pod: Observed<Pod>, clusterDomain: string): string | undefined {
   const { subdomain } = pod.spec;
   if (!subdomain) return undefined;
   return `${hostnameOf(pod)}.${subdomain}.${pod.metadata.namespace ?? "default"}.svc.${clusterDomain}`;
@@ -48,7 +48,7 @@ const maxHostnameLength = 64;
 
 function kernelHostname(pod: Observed<Pod>, clusterDomain: string): string {
   const { setHostnameAsFQDN, hostnameOverride } = pod.spec;
-  const fqdn = setHostnameAsFQDN && !hostnameOverride ? qualifiedNameOf(pod, clusterDomain) : undefined;
+  const fqdn = setHostnameAsFQDN && !hostnameOverride ? podFqdnOf(pod, clusterDomain) : undefined;
   if (fqdn !== undefined && fqdn.length > maxHostnameLength)
     throw new ConfigError(
       `Failed to construct FQDN from pod hostname and cluster domain, FQDN ${fqdn} is too long (${maxHostnameLength} characters is the max, ${fqdn.length} characters requested)`,
@@ -63,7 +63,7 @@ export function sandboxConfig(
   clusterDomain: string,
 ): SandboxConfig {
   const { spec } = pod;
-  const unsupported = unsupportedField(spec);
+  const unsupported = unsupportedFieldMessage(spec);
   if (unsupported !== undefined) throw new ConfigError(unsupported);
   return {
     pod: identityOf(pod),
@@ -200,7 +200,9 @@ export function containerConfig(input: ContainerConfigInput): ContainerConfig {
   const verifiedUser = enforceRunAsNonRoot(pod, container, input.imageUser);
   rejectUnenforceable(input);
   const { runtimeIds, user } = resolveUser(input);
-  const recursiveReadOnly = input.mounts.filter((mount) => mount.recursiveReadOnly).map((mount) => mount.containerPath);
+  const recursiveReadOnlyPaths = input.mounts
+    .filter((mount) => mount.recursiveReadOnly)
+    .map((mount) => mount.containerPath);
   return {
     pod: identityOf(pod),
     name: container.name,
@@ -223,7 +225,7 @@ export function containerConfig(input: ContainerConfigInput): ContainerConfig {
     labels: {
       [gracePeriodLabel]: String(pod.spec.terminationGracePeriodSeconds ?? 30),
       ...resourcesLabel(container),
-      ...appliedSettingsLabel({ user, imageDigest: input.imageDigest, recursiveReadOnly }),
+      ...appliedSettingsLabel({ user, imageDigest: input.imageDigest, recursiveReadOnly: recursiveReadOnlyPaths }),
     },
   };
 }

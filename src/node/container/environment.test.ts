@@ -165,7 +165,7 @@ describe("a volume with content from the API", () => {
     expect(describeFiles(volumeFiles(volume, sources({ pod })))).toEqual({ KEY: "hush 440" });
   });
 
-  test("makes the service account token readable only by the pod's fsGroup, or by the user that all containers run as", () => {
+  test("restricts the service account token to the pod's fsGroup, or to its user if all containers run as the same user", () => {
     const projected = { sources: [{ serviceAccountToken: { path: "token", audience: "vault" } }] };
     const files = (pod: Observed<Pod>) => describeFiles(volumeFiles({ name: "v", projected }, sources({ pod })));
     expect(files(podOf())).toEqual({ token: "token for vault 644" });

@@ -113,13 +113,13 @@ export type FileKeySelector = NonNullable<ValueFrom["fileKeyRef"]>;
 
 function valueFrom(container: AnyContainer, from: ValueFrom, sources: EnvironmentSources): string | undefined {
   const { pod } = sources;
-  if (from.fieldRef) return fieldOf(pod, from.fieldRef.fieldPath, sources);
+  if (from.fieldRef) return resolveFieldRef(pod, from.fieldRef.fieldPath, sources);
   if (from.resourceFieldRef) {
     const { containerName, resource, divisor } = from.resourceFieldRef;
     const namedContainer = [...pod.spec.containers, ...(pod.spec.initContainers ?? [])].find(
       (c) => c.name === containerName,
     );
-    return resourceOf(namedContainer ?? container, resource, divisor, sources.allocatable);
+    return resolveResourceFieldRef(namedContainer ?? container, resource, divisor, sources.allocatable);
   }
   if (from.configMapKeyRef) {
     const { name = "", key, optional } = from.configMapKeyRef;
@@ -149,7 +149,7 @@ function valueFrom(container: AnyContainer, from: ValueFrom, sources: Environmen
 }
 
 /** Resolves a downward API field. Throws ConfigError if the path is not supported. */
-export function fieldOf(
+export function resolveFieldRef(
   pod: Observed<Pod>,
   path: string,
   addresses: { readonly podIp: string; readonly nodeIp: string },
@@ -195,7 +195,7 @@ export function fieldOf(
  * Returns a container's limit or request in units of `divisor`, rounded up. An unset limit defaults to the node's
  * allocatable amount.
  */
-export function resourceOf(
+export function resolveResourceFieldRef(
   container: AnyContainer,
   resource: string,
   divisor: string | undefined,

@@ -66,7 +66,7 @@ test("a container sees Secrets and ConfigMaps created while its init container r
   expect(await valuesSeenByAttempt(0)).toEqual(allNewValues);
 });
 
-test("a restarted container keeps the files of a deleted Secret", async () => {
+test("a restarted container keeps the files of a deleted Secret, unless the volume is optional", async () => {
   await createSecretAndConfigMap();
   const volumesWithRequiredSecret = [{ name: "secret", secret: { secretName: "late" } }, ...volumes.slice(1)];
   await node.createPod("p", {

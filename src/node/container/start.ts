@@ -153,7 +153,14 @@ export class ContainerStarter {
     if (!areSourcesFresh) await this.#directory.checkHolds(pod);
     const sources = areSourcesFresh ? preparedSources : await this.#directory.reload(pod, podIp);
     const env = environmentOf(container, sources, await readFileKeyValues(context.files, container, volumeStorage));
-    const mounts = await this.#directory.mounts(pod, container, attempt, volumeStorage, env, supportsRecursiveReadOnly);
+    const mounts = await this.#directory.prepareMounts(
+      pod,
+      container,
+      attempt,
+      volumeStorage,
+      env,
+      supportsRecursiveReadOnly,
+    );
     const composeSettings = containerSettings(pod, container);
     const baseConfig = containerConfig({
       pod,

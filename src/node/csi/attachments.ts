@@ -21,7 +21,7 @@ export interface AttachmentsOptions {
   readonly clock: Clock;
   readonly nodeName: string;
   /** Lists the volumes that pods were using when the kubelet started, named as in `status.volumesInUse`. */
-  listVolumesInUse(): Promise<readonly string[]>;
+  listInitialVolumesInUse(): Promise<readonly string[]>;
 }
 
 export interface AttachableVolume {
@@ -93,7 +93,7 @@ export class Attachments {
   }
 
   #namesInUse(): Promise<Set<string>> {
-    const loading = this.#loadedNamesInUse ?? this.#options.listVolumesInUse().then((names) => new Set(names));
+    const loading = this.#loadedNamesInUse ?? this.#options.listInitialVolumesInUse().then((names) => new Set(names));
     this.#loadedNamesInUse = loading;
     loading.catch(() => {
       this.#loadedNamesInUse = undefined;

@@ -37,13 +37,13 @@ export interface Csi {
 export function createCsi(options: CsiOptions): Csi {
   const { files, kubeletRoot } = options;
   const dataFiles = new VolumeDataFiles(files);
-  const listVolumesInUse = async () => {
+  const listInitialVolumesInUse = async () => {
     const all = await dataFiles.listAll(kubeletRoot.podsDir);
     return all.flatMap(({ data }) =>
       data.isAttachable ? [attachedVolumeName(data.driverName, data.volumeHandle)] : [],
     );
   };
-  const attachments = new Attachments({ ...options, listVolumesInUse });
+  const attachments = new Attachments({ ...options, listInitialVolumesInUse });
   const drivers = new CsiDrivers({ ...options, afterSync: () => attachments.reportVolumesInUse() });
   return {
     storage: new CsiStorage({ ...options, dataFiles, drivers, attachments }),

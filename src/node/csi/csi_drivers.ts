@@ -135,7 +135,7 @@ export class CsiDrivers {
     }
     // Publish any registered driver that is missing from the CSINode. Drivers go missing if the Node is deleted,
     // because the CSINode is deleted with it.
-    const publishedNames = new Set((await this.#csiNode.ensure()).spec.drivers?.map(({ name }) => name));
+    const publishedNames = new Set((await this.#csiNode.ensureCsiNode()).spec.drivers?.map(({ name }) => name));
     for (const { driver, info } of this.#registrations.values())
       if (driver !== undefined && info !== undefined && !publishedNames.has(driver.name))
         await this.#enqueueWrite(() => this.#csiNode.add(driver.name, info));

@@ -22,7 +22,7 @@ export class CsiNodePublisher {
   }
 
   /** Creates the CSINode if it is missing. Schedulers and provisioners expect it even on a node without drivers. */
-  async ensure(): Promise<Observed<CSINode>> {
+  async ensureCsiNode(): Promise<Observed<CSINode>> {
     const name = this.#nodeName;
     try {
       return await this.#client.get(csiNodeKind, { name });
@@ -80,7 +80,7 @@ export class CsiNodePublisher {
 
   async #changeDrivers(change: (drivers: readonly CSINodeDriver[]) => readonly CSINodeDriver[]): Promise<void> {
     await this.#retryOnConflict(async () => {
-      const csiNode = mutableCopy(await this.ensure());
+      const csiNode = mutableCopy(await this.ensureCsiNode());
       const before = csiNode.spec.drivers ?? [];
       const after = change(before);
       // A driver's entry is immutable, so changing an entry takes two updates: a removal and then an addition.

@@ -42,10 +42,10 @@ async function createBoundClaim(
   specOverrides: Partial<VolumeSpec> = {},
 ) {
   const csi = { driver: "boats.example.com", volumeHandle: `handle-${name}`, ...source };
-  const claimName = { namespace: "default", name };
+  const claimKey = { namespace: "default", name };
   const spec = { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } }, volumeName: name };
-  const claim = await runToCompletion(node.client.create(persistentVolumeClaimKind, { metadata: claimName, spec }));
-  const claimRef = { ...claimName, uid: claim.metadata.uid };
+  const claim = await runToCompletion(node.client.create(persistentVolumeClaimKind, { metadata: claimKey, spec }));
+  const claimRef = { ...claimKey, uid: claim.metadata.uid };
   const volume = { accessModes: ["ReadWriteOnce"], ...specOverrides, csi, claimRef };
   await runToCompletion(node.client.create(persistentVolumeKind, { metadata: { name }, spec: volume }));
   await runToCompletion(
@@ -265,8 +265,8 @@ test("an expanded volume is resized on the node while its pod runs", async () =>
   const volume = mutableCopy(await runToCompletion(node.client.get(persistentVolumeKind, { name: "data" })));
   const capacity = { storage: "2Gi" };
   await runToCompletion(node.client.update(persistentVolumeKind, { ...volume, spec: { ...volume.spec, capacity } }));
-  const claimName = { namespace: "default", name: "data" };
-  const claim = mutableCopy(await runToCompletion(node.client.get(persistentVolumeClaimKind, claimName)));
+  const claimKey = { namespace: "default", name: "data" };
+  const claim = mutableCopy(await runToCompletion(node.client.get(persistentVolumeClaimKind, claimKey)));
   const status = {
     phase: "Bound",
     capacity: { storage: "1Gi" },

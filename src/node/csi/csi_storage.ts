@@ -264,8 +264,8 @@ export class CsiStorage implements StoragePlugin {
   async #release(pod: PodLocation, data: VolumeData): Promise<void> {
     const { files, kubeletRoot, attachments, dataFiles } = this.#options;
     const { driverName, volumeHandle: handle, stagingPath: staging, targetPath: target } = data;
-    const otherUsers = await this.#otherUsersOf(pod, data);
-    const shouldUnstage = staging !== undefined && !otherUsers.some((other) => other.stagingPath === staging);
+    const otherPodsData = await this.#volumeDataOfOtherPods(pod, data);
+    const shouldUnstage = staging !== undefined && !otherPodsData.some((other) => other.stagingPath === staging);
     const mounted = await Promise.all(
       [target, shouldUnstage ? staging : undefined].map((path) => path && files.isMounted(path)),
     );
@@ -287,7 +287,7 @@ export class CsiStorage implements StoragePlugin {
       await files.unmount(staging);
       await this.#removeParentIfEmpty(staging);
     }
-    if (data.isAttachable && !otherUsers.some(({ isAttachable }) => isAttachable))
+    if (data.isAttachable && !otherPodsData.some(({ isAttachable }) => isAttachable))
       await attachments.release({ driver: driverName, handle });
     await dataFiles.remove(pod.podDirectory, data);
   }
@@ -299,7 +299,7 @@ export class CsiStorage implements StoragePlugin {
   }
 
   /** Returns the volume data of the other pods on this node that use the same volume. */
-  async #otherUsersOf(pod: PodLocation, { driverName, volumeHandle }: VolumeData): Promise<VolumeData[]> {
+  async #volumeDataOfOtherPods(pod: PodLocation, { driverName, volumeHandle }: VolumeData): Promise<VolumeData[]> {
     const all = await this.#options.dataFiles.listAll(this.#options.kubeletRoot.podsDir);
     return all.flatMap(({ podDirectory, data }) =>
       podDirectory !== pod.podDirectory && data.driverName === driverName && data.volumeHandle === volumeHandle

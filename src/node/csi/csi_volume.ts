@@ -5,12 +5,12 @@
 import type { PersistentVolumeSpec } from "../../kinds/core/persistent_volume_spec.ts";
 import type { SecretReference } from "../../kinds/core/reference.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
-import { inlineVolumeHandle, stagingDirectory } from "../../kinds/storage/csi_names.ts";
+import { inlineVolumeHandle, stagingDirectoryName } from "../../kinds/storage/csi_names.ts";
 import type { KubeletRoot } from "../kubelet_root.ts";
 import type { VolumeRequest } from "../volumes/storage_plugin.ts";
 import type { csiAccessModes, StringMap } from "./csi_messages.ts";
 
-export interface SecretName {
+export interface SecretRef {
   readonly namespace: string;
   readonly name: string;
 }
@@ -28,12 +28,12 @@ export interface CsiVolume {
   /** The access mode that is sent to the driver: the first of `accessModes` (default: ReadWriteOnce). */
   readonly accessMode: string;
   readonly accessModes: readonly string[];
-  readonly stageSecret: SecretName | undefined;
-  readonly publishSecret: SecretName | undefined;
-  readonly expandSecret: SecretName | undefined;
+  readonly stageSecret: SecretRef | undefined;
+  readonly publishSecret: SecretRef | undefined;
+  readonly expandSecret: SecretRef | undefined;
 }
 
-function secretName(reference: DeepReadonly<SecretReference> | undefined) {
+function toSecretRef(reference: DeepReadonly<SecretReference> | undefined) {
   if (!reference?.name) return undefined;
   return { namespace: reference.namespace ?? "", name: reference.name };
 }
@@ -52,9 +52,9 @@ function persistentCsiVolume(name: string, spec: DeepReadonly<PersistentVolumeSp
     mountOptions,
     accessMode: accessModes[0] ?? "ReadWriteOnce",
     accessModes,
-    stageSecret: secretName(csi.nodeStageSecretRef),
-    publishSecret: secretName(csi.nodePublishSecretRef),
-    expandSecret: secretName(csi.nodeExpandSecretRef),
+    stageSecret: toSecretRef(csi.nodeStageSecretRef),
+    publishSecret: toSecretRef(csi.nodePublishSecretRef),
+    expandSecret: toSecretRef(csi.nodeExpandSecretRef),
   };
 }
 
@@ -75,7 +75,7 @@ export function csiVolumeOf({ pod, volume, name, persistent }: VolumeRequest): C
     accessMode: "ReadWriteOnce",
     accessModes: [],
     stageSecret: undefined,
-    publishSecret: secretName({ namespace, name: csi.nodePublishSecretRef?.name ?? "" }),
+    publishSecret: toSecretRef({ namespace, name: csi.nodePublishSecretRef?.name ?? "" }),
     expandSecret: undefined,
   };
 }
@@ -106,7 +106,7 @@ export function stagingPath(kubeletRoot: KubeletRoot, { driver, handle, name, is
   const base = `${kubeletRoot.pluginsDir}/kubernetes.io/csi`;
   return isBlock
     ? `${base}/volumeDevices/staging/${name}`
-    : `${base}/${driver}/${stagingDirectory(handle)}/globalmount`;
+    : `${base}/${driver}/${stagingDirectoryName(handle)}/globalmount`;
 }
 
 /** The path at which a volume is published for one pod. */

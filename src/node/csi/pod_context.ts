@@ -6,13 +6,13 @@ import type { Observed } from "../../kinds/kind.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { CSIDriverSpec } from "../../kinds/storage/csi_driver.ts";
 import type { StringMap } from "./csi_messages.ts";
-import type { CsiVolume, SecretName } from "./csi_volume.ts";
+import type { CsiVolume, SecretRef } from "./csi_volume.ts";
 
 const tokensKey = "csi.storage.k8s.io/serviceAccount.tokens";
 const defaultTokenSeconds = 3600;
 
 /** Reads and decodes a Secret. Returns an empty map if `name` is undefined. Throws if the Secret does not exist. */
-export async function readSecret(client: Client, name: SecretName | undefined): Promise<StringMap> {
+export async function readSecret(client: Client, name: SecretRef | undefined): Promise<StringMap> {
   if (name === undefined) return {};
   const { data = {} } = await client.get(secretKind, name);
   return Object.fromEntries(

@@ -116,14 +116,14 @@ export class Allocator {
   #candidates(pod: Observed<Pod>, container: string, resource: string, plugin: DevicePlugin, count: number) {
     const { checkpoint, isPodActive } = this.#options;
     const healthy = healthyDevices(plugin).map(({ id }) => id);
-    const candidatesGiven = (assignments: readonly Assignment[]) =>
+    const candidatesAssuming = (assignments: readonly Assignment[]) =>
       candidatesFor({ uid: pod.metadata.uid, spec: pod.spec }, container, healthy, assignments);
     const assignments = checkpoint.state.assignments.filter((one) => one.resource === resource);
-    const current = candidatesGiven(assignments);
+    const current = candidatesAssuming(assignments);
     const needed = count - current.reusable.length;
     if (current.free.length >= needed) return current;
     // Make the pod wait if enough devices will be free once the inactive pods have released their devices.
-    if (candidatesGiven(assignments.filter(({ podUid }) => isPodActive(podUid))).free.length >= needed)
+    if (candidatesAssuming(assignments.filter(({ podUid }) => isPodActive(podUid))).free.length >= needed)
       throw new DevicesPending(`a terminating pod still holds ${resource}`);
     throw new Error(
       `requested number of devices unavailable for ${resource}. Requested: ${needed}, Available: ${current.free.length}`,
@@ -136,7 +136,7 @@ async function preferredDevices(
   { reusable, free }: Candidates,
   size: number,
 ): Promise<readonly string[]> {
-  if (!plugin.hasPreferences || reusable.length >= size) return [];
+  if (!plugin.supportsPreferredAllocation || reusable.length >= size) return [];
   const request = { containers: [{ available: [...reusable, ...free], mustInclude: reusable, size }] };
   const { containers } = await callPlugin(
     plugin.channel,

@@ -9,7 +9,7 @@ export const widgetResource = "example.com/widget";
 export class TestPlugin {
   /** The calls received, such as "Allocate a,b". */
   readonly calls: string[] = [];
-  options = { preStartRequired: false, hasPreferences: false };
+  options = { preStartRequired: false, supportsPreferredAllocation: false };
   cdiDevices: string[] = [];
   /** Runs before each response to Allocate. It may fail or hang. */
   beforeAllocate: () => Promise<void> = async () => undefined;

@@ -97,7 +97,7 @@ test("containers reuse the devices of init containers, but not those of sidecars
 });
 
 test("the plugin's preference is honoured, and PreStartContainer is called before every start", async () => {
-  const node = await startNodeWithPlugin({ preStartRequired: true, hasPreferences: true });
+  const node = await startNodeWithPlugin({ preStartRequired: true, supportsPreferredAllocation: true });
   await node.runPod("one", 1);
   await node.restartContainer("one");
   expect(node.plugin.calls).toEqual(["Allocate b", "PreStartContainer b", "PreStartContainer b"]);
@@ -148,12 +148,12 @@ test("assignments survive a kubelet restart, and a new pod waits for the plugin 
 });
 
 test("after a reboot, a container waits for its plugin and gets the same device", async () => {
-  const node = await startNodeWithPlugin({ hasPreferences: true });
+  const node = await startNodeWithPlugin({ supportsPreferredAllocation: true });
   await node.runPod("one", 1);
   await node.stop();
   const previousBootCheckpoint = node.files.text(checkpointPath)?.replace(/"bootId":"/, '"bootId":"earlier') ?? "";
   await node.files.writeDurably(checkpointPath, Buffer.from(previousBootCheckpoint));
-  node.plugin.options.hasPreferences = false;
+  node.plugin.options.supportsPreferredAllocation = false;
   await node.restartContainer("one", async () => {
     node.start();
     await node.until(() => node.events("one").join().includes("has not registered yet"), "the event");

@@ -37,7 +37,7 @@ export const devicePlugin = {
     path: "/v1beta1.DevicePlugin/GetDevicePluginOptions",
     request: empty,
     // `supportsPreferredAllocation` is the proto field `get_preferred_allocation_available`.
-    response: message("DevicePluginOptions", { preStartRequired: bool(1), hasPreferences: bool(2) }),
+    response: message("DevicePluginOptions", { preStartRequired: bool(1), supportsPreferredAllocation: bool(2) }),
   },
   listAndWatch: {
     path: "/v1beta1.DevicePlugin/ListAndWatch",

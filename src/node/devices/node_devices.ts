@@ -101,7 +101,7 @@ export class NodeDevices {
    * Returns the device counts for the Node's status, and removes obsolete resources from the checkpoint. `capacity` is
    * the Node's current `status.capacity`.
    */
-  async counts(capacity: Readonly<Record<string, string>>): Promise<DeviceCounts> {
+  async refreshDeviceCounts(capacity: Readonly<Record<string, string>>): Promise<DeviceCounts> {
     await this.loaded;
     const isObsoleteResource = (name: string) =>
       !this.#isKubeletStarting() &&

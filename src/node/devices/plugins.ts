@@ -18,7 +18,7 @@ export interface DevicePlugin {
   readonly channel: GrpcChannel;
   readonly preStartRequired: boolean;
   /** True if the plugin implements GetPreferredAllocation. */
-  readonly hasPreferences: boolean;
+  readonly supportsPreferredAllocation: boolean;
   /** The last device list that the plugin sent. */
   devices: readonly Device[];
   /**

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import type { ContainerConfig } from "../container/runtime.ts";
 import { parseMissingCapabilities } from "./capabilities.ts";
 import { pullError } from "./errors.ts";
-import { hostDevices } from "./real/host_devices.ts";
+import { listHostDevices } from "./real/host_devices.ts";
 import { containerBody } from "./requests.ts";
 import { Info } from "./responses.ts";
 import { runtimeHandlers } from "./runtime_handlers.ts";
@@ -36,7 +36,7 @@ const hostConfigIfHostLacks = (missingCapabilities: readonly string[]) => {
   return containerBody("s", sandboxSettings, config, "c", hostRestrictions, "unconfined").HostConfig;
 };
 
-test("a privileged container gets all available capabilities, even if the host lacks some", () => {
+test("if the host lacks some capabilities, a privileged container gets all the others", () => {
   expect(hostConfigIfHostLacks([])).toMatchObject({ Privileged: true, CgroupnsMode: "host" });
   expect(hostConfigIfHostLacks(["SYS_RESOURCE"])).toMatchObject({ CgroupnsMode: "host" });
   const hostConfig = hostConfigIfHostLacks(["SYS_RESOURCE"]);
@@ -52,7 +52,7 @@ test("missing capabilities are parsed from /proc/PID/status", () => {
 });
 
 test("the host devices of a privileged container exclude terminals", async () => {
-  const devices = await hostDevices();
+  const devices = await listHostDevices();
   expect(devices).toContain("/dev/null");
   expect(devices.filter((path) => path.startsWith("/dev/pts"))).toEqual([]);
 });

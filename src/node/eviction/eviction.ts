@@ -71,7 +71,7 @@ const immediateGraceSeconds = 1;
 /** The maximum age of the disk usage data that eviction decisions use. */
 const maxDiskUsageAgeMs = 15_000;
 
-export class Eviction {
+export class EvictionManager {
   readonly #options: EvictionOptions;
   #state: PressureState = noPressure;
   #conditions: readonly PressureCondition[] = [];

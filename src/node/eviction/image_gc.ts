@@ -20,7 +20,7 @@ export interface ImageGcSettings {
   readonly maxAgeMs: number;
 }
 
-export interface KnownImage {
+export interface UnusedImage {
   readonly id: string;
   readonly sizeBytes: number;
   readonly firstSeenAtMs: number;
@@ -29,11 +29,11 @@ export interface KnownImage {
 
 /** Selects the images to remove, in order: enough to free `targetBytes`, plus those that exceed `maxAgeMs`. Pure. */
 export function imagesToRemove(
-  unused: readonly KnownImage[],
+  unused: readonly UnusedImage[],
   { minAgeMs, maxAgeMs }: Pick<ImageGcSettings, "minAgeMs" | "maxAgeMs">,
   targetBytes: number,
   nowMs: number,
-): KnownImage[] {
+): UnusedImage[] {
   let remainingBytes = targetBytes;
   return unused
     .toSorted((a, b) => a.lastUsedAtMs - b.lastUsedAtMs || a.firstSeenAtMs - b.firstSeenAtMs)
@@ -61,7 +61,7 @@ export interface ImageGcOptions {
    * Lists the IDs, digests and names of the images that must be kept for rollbacks. If the list cannot be read, this
    * resolves to undefined and no image is removed.
    */
-  keptImages(): Promise<readonly string[] | undefined>;
+  listRollbackImages(): Promise<readonly string[] | undefined>;
   readonly clock: Clock;
   readonly log: Log;
 }
@@ -84,21 +84,21 @@ export class ImageGc {
     const { settings, clock } = this.#options;
     const targetBytes = disk === undefined ? 0 : bytesToFree(settings, disk);
     const unused = await this.#listUnused();
-    const select = (images: readonly KnownImage[]) =>
+    const select = (images: readonly UnusedImage[]) =>
       imagesToRemove(images, settings, targetBytes, clock.monotonicMs());
     // Listing the images to keep needs an API request, so do it only if an image is due for removal.
-    const selected = select(unused).length === 0 ? [] : select(await this.#excludeKeptImages(unused));
+    const selected = select(unused).length === 0 ? [] : select(await this.#excludeRollbackImages(unused));
     return { targetBytes, freedBytes: await this.#remove(selected) };
   }
 
   /** Removes all unused images regardless of age, to avoid evicting pods. Returns the number of bytes freed. */
   async removeUnused(): Promise<number> {
-    return this.#remove(await this.#excludeKeptImages(await this.#listUnused()));
+    return this.#remove(await this.#excludeRollbackImages(await this.#listUnused()));
   }
 
-  async #excludeKeptImages(images: readonly KnownImage[]): Promise<KnownImage[]> {
-    const { runtime, origins, keptImages } = this.#options;
-    const references = images.length === 0 ? undefined : await keptImages();
+  async #excludeRollbackImages(images: readonly UnusedImage[]): Promise<UnusedImage[]> {
+    const { runtime, origins, listRollbackImages } = this.#options;
+    const references = images.length === 0 ? undefined : await listRollbackImages();
     if (references === undefined) return [];
     const kept = new Set(references.flatMap((reference) => [reference, normalizedName(reference)]));
     const keptIds = new Set<string>();
@@ -114,7 +114,7 @@ export class ImageGc {
     return images.filter(({ id }) => !keptIds.has(id));
   }
 
-  async #listUnused(): Promise<KnownImage[]> {
+  async #listUnused(): Promise<UnusedImage[]> {
     const { runtime, origins, clock } = this.#options;
     const nowMs = clock.monotonicMs();
     const [images, { containers }] = await Promise.all([runtime.listImages(), runtime.list()]);
@@ -126,7 +126,7 @@ export class ImageGc {
       // `forget` writes to disk. Ignore a failure, because collection must also work while the disk is full.
       await origins.forget(id).catch(() => {});
     }
-    const found: KnownImage[] = [];
+    const found: UnusedImage[] = [];
     for (const image of images) {
       const times = this.#timesById.get(image.id) ?? { firstSeenAtMs: nowMs, lastUsedAtMs: nowMs };
       this.#timesById.set(image.id, times);
@@ -137,7 +137,7 @@ export class ImageGc {
     return found;
   }
 
-  async #remove(images: readonly KnownImage[]): Promise<number> {
+  async #remove(images: readonly UnusedImage[]): Promise<number> {
     const { origins, log } = this.#options;
     let freedBytes = 0;
     for (const { id, sizeBytes } of images) {

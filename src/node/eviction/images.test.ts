@@ -51,7 +51,14 @@ test("removes an image only if Wherry pulled it and no user has tagged it, even 
   docker.tagImage("shop:1", "shop-known-good:1");
   docker.moveTag("shop:1");
   const originsAfterRestart = new ImageOrigins(files, "/data", runtime);
-  const gc = new ImageGc({ runtime, origins: originsAfterRestart, settings, keptImages: async () => [], clock, log });
+  const gc = new ImageGc({
+    runtime,
+    origins: originsAfterRestart,
+    settings,
+    listRollbackImages: async () => [],
+    clock,
+    log,
+  });
   expect(await clock.complete(gc.removeUnused(), 10_000)).toBe(2_000_000);
   const remainingTags = docker.images().map(({ tags }) => tags.join());
   expect(remainingTags.sort()).toEqual([
@@ -79,7 +86,7 @@ test("keeps the images that rollbacks need, and removes nothing if the list of t
     await origins.record(name, { id: docker.image(name)?.id ?? "" }, pull);
   }
   let kept: string[] | undefined;
-  const gc = new ImageGc({ runtime, origins, settings, keptImages: async () => kept, clock, log });
+  const gc = new ImageGc({ runtime, origins, settings, listRollbackImages: async () => kept, clock, log });
   expect(await clock.complete(gc.removeUnused(), 10_000)).toBe(0);
   kept = [docker.image("id:1")?.id ?? "", `docker.io/library/${docker.image("digest:1")?.digests?.[0]}`, "name:1"];
   await clock.complete(gc.removeUnused(), 10_000);

@@ -23,7 +23,7 @@ export interface DockerVolumes {
   ensure(volume: string): Promise<string>;
   remove(volume: string): Promise<void>;
   /** Removes a container without removing its anonymous volumes. */
-  removeContainerOnly(id: string): Promise<void>;
+  removeContainerKeepingVolumes(id: string): Promise<void>;
 }
 
 /** The part of DockerConnection that this file uses. */
@@ -120,7 +120,7 @@ export function dockerVolumes(connection: Connection, clusterUid: string): Docke
       );
     },
 
-    async removeContainerOnly(id) {
+    async removeContainerKeepingVolumes(id) {
       const requestOptions = { query: { force: true }, timeoutMs: removalTimeoutMs };
       await request(
         `remove the container ${id}`,

@@ -74,7 +74,7 @@ export class ImageVolumes {
    * The IDs of the containers that already mounted image volumes at startup. These containers must be removed without
    * Docker's volume cleanup, which would delete any anonymous volumes and their data.
    */
-  readonly #adoptedContainerIds = new Set<string>();
+  readonly #containerIdsWithVolumesToKeep = new Set<string>();
   /** One lock per service, so that two replicas never choose the same volumes. */
   readonly #locks = new Map<string, Promise<unknown>>();
   /** The UIDs of the pods that have a slot. */
@@ -120,9 +120,9 @@ export class ImageVolumes {
         await this.#firstAdoptionAttempt.promise;
         if (!this.#hasScannedContainers)
           throw new RuntimeError("Unavailable", "Cannot remove a container before its volumes are known");
-        if (this.#adoptedContainerIds.has(id)) await this.#options.docker.removeContainerOnly(id);
+        if (this.#containerIdsWithVolumesToKeep.has(id)) await this.#options.docker.removeContainerKeepingVolumes(id);
         await runtime.removeContainer(id);
-        this.#adoptedContainerIds.delete(id);
+        this.#containerIdsWithVolumesToKeep.delete(id);
       },
     };
     return new Proxy(runtime, {
@@ -181,7 +181,7 @@ export class ImageVolumes {
     }
     const mounted = found.flatMap(({ volumes }) => volumes.map(({ name }) => name));
     for (const name of new Set([...mounted, ...(await dockerVolumesOn(client, nodeName))]))
-      for (const { id } of await docker.containersUsing(name)) this.#adoptedContainerIds.add(id);
+      for (const { id } of await docker.containersUsing(name)) this.#containerIdsWithVolumesToKeep.add(id);
     return found;
   }
 

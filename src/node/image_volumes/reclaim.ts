@@ -28,17 +28,17 @@ export async function reclaimImageVolumes(options: ImageVolumesOptions, signal: 
 
   const reconcile = async (name: string) => {
     const volume = volumes.byKey(name);
-    const record = volume && imageVolumeOf(volume);
-    if (volume !== undefined && record?.node === nodeName && !pendingRemoval.has(name)) {
+    const imageVolume = volume && imageVolumeOf(volume);
+    if (volume !== undefined && imageVolume?.node === nodeName && !pendingRemoval.has(name)) {
       const { metadata, spec, status } = volume;
       const isReleased = status.phase === "Released" && Boolean(spec.claimRef?.uid);
       if (!isReleased || spec.persistentVolumeReclaimPolicy !== "Delete") return undefined;
-      if ((await docker.containersUsing(record.dockerVolume)).length > 0) return { requeueAfterMs: inUseRetryMs };
+      if ((await docker.containersUsing(imageVolume.dockerVolume)).length > 0) return { requeueAfterMs: inUseRetryMs };
       // Delete the PersistentVolume before its data. The preconditions make the deletion fail if a restore has just
       // bound the volume to a new claim.
       const { uid, resourceVersion } = metadata;
       await client.delete(persistentVolumeKind, { name }, { preconditions: { uid, resourceVersion } });
-      pendingRemoval.set(name, { volume, dockerVolume: record.dockerVolume });
+      pendingRemoval.set(name, { volume, dockerVolume: imageVolume.dockerVolume });
     }
     const deleted = pendingRemoval.get(name);
     if (deleted === undefined) return undefined;

@@ -11,7 +11,7 @@ const timeoutMs = 2000;
  * Returns a function that lists the images that garbage collection must keep for rollbacks. While the API is
  * unreachable, the function returns its previous result, or undefined if no read has succeeded yet.
  */
-export function keptImagesReader(client: Client, clock: Clock): () => Promise<readonly string[] | undefined> {
+export function createKeptImagesReader(client: Client, clock: Clock): () => Promise<readonly string[] | undefined> {
   let lastList: readonly string[] | undefined;
   const read = async () => {
     try {

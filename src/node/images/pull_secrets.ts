@@ -70,7 +70,7 @@ function keyMatches(key: string, repository: string): boolean {
   );
 }
 
-function parse(text: string): unknown {
+function tryParseJson(text: string): unknown {
   try {
     return JSON.parse(text);
   } catch {
@@ -95,7 +95,7 @@ const descending = (a: string, b: string) => (a === b ? 0 : a < b ? 1 : -1);
 function entriesOf(secrets: readonly Observed<Secret>[]): [key: string, entry: z.infer<typeof AuthEntry>][] {
   return secrets.flatMap(({ data = {} }) => {
     const configJson = data[".dockerconfigjson"];
-    const content = parse(Buffer.from(configJson ?? data[".dockercfg"] ?? "", "base64").toString("utf8"));
+    const content = tryParseJson(Buffer.from(configJson ?? data[".dockercfg"] ?? "", "base64").toString("utf8"));
     const config = DockerConfig.safeParse(configJson === undefined ? { auths: content } : content);
     return config.success ? Object.entries(config.data.auths) : [];
   });

@@ -181,9 +181,9 @@ class AddressReconciler {
     const shouldProbeNeighbours = clock.monotonicMs() - this.#lastQuorumMs >= probeNeighboursAfterMs;
     const pollResult = await addressManager.poll(addressesToProbe, shouldProbeNeighbours ? neighbours() : undefined);
     const nowMs = clock.monotonicMs();
-    if (pollResult.addresses.size > 0) this.#lastReplyFromAnyHostMs = nowMs;
+    if (pollResult.repliedAddresses.size > 0) this.#lastReplyFromAnyHostMs = nowMs;
     for (const address of addressesWithStandby) {
-      const hasReply = pollResult.addresses.has(address);
+      const hasReply = pollResult.repliedAddresses.has(address);
       // Restart the takeover delay if a host replied, or if the IP is new. Do the same if the IP was not probed,
       // because a missing reply then proves nothing.
       if (hasReply || !pollResult.probed.has(address) || !this.#lastReplyMsByAddress.has(address))

@@ -34,7 +34,7 @@ export interface HeldAddress {
 
 export interface ArpObservations {
   /** The IPs for which another host sent an ARP reply. */
-  readonly addresses: ReadonlySet<string>;
+  readonly repliedAddresses: ReadonlySet<string>;
   /**
    * The IPs for which a probe was sent. An IP is not probed if it is outside this host's networks, or if this host
    * cannot listen for ARP.

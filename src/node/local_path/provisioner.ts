@@ -256,8 +256,8 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
     for (const base of new Set([baseDirectory, ...classes.list().filter(isLocalPathClass).map(baseDirectoryOf)]))
       for (const directory of await directories.list(base)) {
         const [volumeName = ""] = directory.split("_");
-        const isPending = claims.list().some(({ metadata }) => volumeName === `pvc-${metadata.uid}`);
-        if (!volumeName.startsWith("pvc-") || isPending || volumes.byKey(volumeName) !== undefined) continue;
+        const hasClaim = claims.list().some(({ metadata }) => volumeName === `pvc-${metadata.uid}`);
+        if (!volumeName.startsWith("pvc-") || hasClaim || volumes.byKey(volumeName) !== undefined) continue;
         if (await directories.removeEmpty(`${base}/${directory}`))
           log.info("removed an empty directory that belongs to no volume", { directory });
       }

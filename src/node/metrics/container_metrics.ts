@@ -2,7 +2,7 @@
 
 import { integerValue, milliValue, parseQuantity } from "../../kinds/machinery/quantity.ts";
 import type { Labels, MetricFamily, Sample } from "../../lib/prometheus_text.ts";
-import { vethOf } from "../network/veth_name.ts";
+import { hostVethNameOf } from "../network/veth_name.ts";
 import { type ContainerStats, containerStats } from "./container_stats.ts";
 import {
   hostBlockDevices,
@@ -313,7 +313,7 @@ function* networkMetrics({ files, cgroups, runtimeCache }: MetricsSources): Gene
     .filter(([name]) => isHostInterface(name))
     .map(([name, link]) => ({ labels: { ...hostLabels, interface: name }, link }));
   for (const pod of runtimeCache.pods()) {
-    const link = statsByInterface.get(vethOf(pod.uid));
+    const link = statsByInterface.get(hostVethNameOf(pod.uid));
     const sandbox = runtimeCache.forPod(pod.uid).sandboxes.find(({ state }) => state === "running");
     if (link === undefined || sandbox === undefined) continue;
     const labels = {

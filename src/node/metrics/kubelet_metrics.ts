@@ -14,7 +14,7 @@ export interface KubeletMetricsSources extends MetricsSources {
   readonly storage: MeteredStorage;
   readonly disks: DiskStats;
   readonly kubeletVersion: string;
-  apiClientMetrics(): readonly MetricFamily[] | Promise<readonly MetricFamily[]>;
+  extraMetrics(): readonly MetricFamily[] | Promise<readonly MetricFamily[]>;
 }
 
 const volumeStatMetrics: readonly (readonly [name: string, help: string, value: (stats: FileSystemStats) => number])[] =
@@ -64,7 +64,7 @@ export async function kubeletMetrics(sources: KubeletMetricsSources): Promise<re
     storage.operationDurations.family(),
     gauge("volume_manager_total_volumes", "Number of volumes in Volume Manager", ...volumeCounts(sources)),
     ...(await claimMetrics(sources)),
-    ...(await sources.apiClientMetrics()),
+    ...(await sources.extraMetrics()),
     ...processMetrics(files),
   ];
 }

@@ -28,7 +28,7 @@ export interface KubeletStatsOptions {
   readonly nodeName: string;
   readonly kubeletVersion: string;
   readonly dataDir: string;
-  apiClientMetrics(): readonly MetricFamily[] | Promise<readonly MetricFamily[]>;
+  extraMetrics(): readonly MetricFamily[] | Promise<readonly MetricFamily[]>;
   readonly traffic?: MetricsRoutesSources["traffic"];
   readonly podsDir: string;
   pods(): readonly Observed<Pod>[];
@@ -58,7 +58,7 @@ export class KubeletStats {
     this.#sources = {
       ...options,
       pods: () => options.pods(),
-      apiClientMetrics: () => options.apiClientMetrics(),
+      extraMetrics: () => options.extraMetrics(),
       files: kernelFiles,
       cgroups: usage.cgroups,
       usage: () => usage.report(),

@@ -1,7 +1,7 @@
 /** An in-memory ring buffer with one CPU and memory sample per minute for 24 hours. Each sample takes six bytes. */
 
 /** The number of minutes to retain: 24 hours. */
-export const maxMinutes = 1440;
+export const retentionMinutes = 1440;
 /** The CPU value that marks a minute without a sample. */
 const noSample = 0xffff;
 
@@ -14,7 +14,7 @@ export interface MinuteSample {
 export class MinuteSamples {
   /** The minute that follows the last recorded minute. */
   #endMinute: number;
-  /** Ring buffers, which grow until they hold `maxMinutes` samples. */
+  /** Ring buffers, which grow until they hold `retentionMinutes` samples. */
   #cpuMillis = new Uint16Array(16);
   #memoryKib = new Uint32Array(16);
 
@@ -49,7 +49,7 @@ export class MinuteSamples {
 
   #put(minute: number, cpuMillis: number, kibibytes: number): void {
     const index = minute % this.#cpuMillis.length;
-    if (this.#cpuMillis.length < maxMinutes && this.#cpuMillis[index] !== noSample) {
+    if (this.#cpuMillis.length < retentionMinutes && this.#cpuMillis[index] !== noSample) {
       this.#grow();
       this.#put(minute, cpuMillis, kibibytes);
       return;
@@ -60,7 +60,7 @@ export class MinuteSamples {
 
   #grow(): void {
     const [cpu, kibibytes] = [this.#cpuMillis, this.#memoryKib];
-    const size = Math.min(cpu.length * 2, maxMinutes);
+    const size = Math.min(cpu.length * 2, retentionMinutes);
     this.#cpuMillis = new Uint16Array(size).fill(noSample);
     this.#memoryKib = new Uint32Array(size);
     for (let minute = Math.max(0, this.#endMinute - cpu.length); minute < this.#endMinute; minute++) {

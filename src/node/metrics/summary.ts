@@ -2,7 +2,7 @@
 
 import type { UsageReport } from "../../additions/wherry_api/metrics/usage_report.ts";
 import { rfc3339 } from "../../env/clock.ts";
-import { vethOf } from "../network/veth_name.ts";
+import { hostVethNameOf } from "../network/veth_name.ts";
 import { containerStats } from "./container_stats.ts";
 import type { DiskStats, FileSystemStats } from "./disk_stats.ts";
 import {
@@ -128,7 +128,7 @@ export async function statsSummary(sources: SummarySources, onlyCpuAndMemory: bo
       const sum = (value: (container: (typeof containerSummaries)[number]) => number) =>
         containerSummaries.reduce((total, one) => total + value(one), 0);
       // These counters are from the host's end of the veth pair, so sent and received are swapped below.
-      const vethStats = statsByInterface.get(vethOf(uid));
+      const vethStats = statsByInterface.get(hostVethNameOf(uid));
       return [
         {
           podRef: { name, namespace, uid },

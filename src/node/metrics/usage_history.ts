@@ -7,7 +7,7 @@ import type {
   UsageTimeSeries,
 } from "../../additions/wherry_api/metrics/usage_report.ts";
 import { deleteNamespace, evictFairly } from "../../lib/namespaced_map.ts";
-import { type MinuteSample, MinuteSamples, maxMinutes } from "./minute_samples.ts";
+import { type MinuteSample, MinuteSamples, retentionMinutes } from "./minute_samples.ts";
 
 export interface ContainerSample extends MinuteSample {
   readonly namespace: string;
@@ -37,7 +37,7 @@ export class UsageHistory {
       this.#containers.set(key, samples);
     }
     for (const [key, { endMinute }] of this.#containers) {
-      if (endMinute > minute - maxMinutes) break;
+      if (endMinute > minute - retentionMinutes) break;
       this.#containers.delete(key);
     }
     evictFairly(this.#containers, maxContainers);
@@ -52,8 +52,8 @@ export class UsageHistory {
    * divided into `steps` intervals of whole minutes.
    */
   timeSeries(lastMinute: number, minuteCount: number, steps: number, namespace: string | undefined): UsageTimeSeries {
-    const stepCount = Math.max(1, Math.min(steps, minuteCount, maxMinutes));
-    const stepMinutes = Math.ceil(Math.min(minuteCount, maxMinutes) / stepCount);
+    const stepCount = Math.max(1, Math.min(steps, minuteCount, retentionMinutes));
+    const stepMinutes = Math.ceil(Math.min(minuteCount, retentionMinutes) / stepCount);
     const from = lastMinute - stepMinutes * stepCount;
     const pods = new Map<string, MinuteSamples[]>();
     for (const [key, samples] of this.#containers) {
@@ -72,7 +72,7 @@ export class UsageHistory {
 
   /** Returns the average and peak usage over a window that is `minuteCount` minutes long and ends at `lastMinute`. */
   report(lastMinute: number, minuteCount: number): UsageHistoryReport {
-    const from = lastMinute - Math.min(minuteCount, maxMinutes) + 1;
+    const from = lastMinute - Math.min(minuteCount, retentionMinutes) + 1;
     const pods = new Map<string, { readonly name: string; readonly samples: MinuteSamples }[]>();
     for (const [key, samples] of this.#containers) {
       if (samples.endMinute <= from) continue;

@@ -114,11 +114,11 @@ export class UsageTracker {
   #recordMinute(minute: number): void {
     const { clock, files } = this.#options;
     const atMs = clock.monotonicMs();
-    const before = this.#minuteStartSamples;
+    const previousMinuteSamples = this.#minuteStartSamples;
     this.#minuteStartSamples = new Map();
     /** The average millicores over the last minute. Without a sample from a minute ago, the current rate is used. */
     const millicoresOf = (id: string, cpuMicros: number, startedAtMs?: number) => {
-      const baseline = before.get(id);
+      const baseline = previousMinuteSamples.get(id);
       this.#minuteStartSamples.set(id, { atMs, cpuMicros });
       if (baseline !== undefined) return (cpuMicros - baseline.cpuMicros) / (atMs - baseline.atMs);
       const rate = this.#cpuRate(id, cpuMicros, startedAtMs);
@@ -167,8 +167,8 @@ export class UsageTracker {
     const latest = samples.at(-1);
     if (latest !== undefined && atMs - latest.atMs < minSampleGapMs) return;
     // Drop the samples that are older than `preferredWindowMs`, but keep the newest of them as the baseline.
-    const from = samples.findLastIndex((point) => atMs - point.atMs >= preferredWindowMs);
-    this.#cpuSamples.set(id, [...samples.slice(Math.max(0, from)), { atMs, cpuMicros }]);
+    const baselineIndex = samples.findLastIndex((point) => atMs - point.atMs >= preferredWindowMs);
+    this.#cpuSamples.set(id, [...samples.slice(Math.max(0, baselineIndex)), { atMs, cpuMicros }]);
   }
 
   /**

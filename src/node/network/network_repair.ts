@@ -6,7 +6,7 @@ import type { PolicyGate } from "./policy_gate.ts";
 
 export interface NetworkRepairOptions {
   readonly podNetwork: Pick<PodNetwork, "restore">;
-  readonly policies: Pick<PolicyGate, "restore">;
+  readonly policies: Pick<PolicyGate, "checkAndRepair">;
   readonly endpointGate: Pick<EndpointGate, "problem">;
   readonly clock: Clock;
   readonly log: Log;
@@ -46,7 +46,7 @@ export class NetworkRepair {
     const { podNetwork, policies, endpointGate } = this.#options;
     try {
       const network = await podNetwork.restore();
-      const rules = await policies.restore(network.rulesMayHaveChanged === true);
+      const rules = await policies.checkAndRepair(network.rulesMayHaveChanged === true);
       const serviceProblem = endpointGate.problem?.();
       return {
         restored: [...network.restored, ...rules.restored],

@@ -1,9 +1,15 @@
 import { expect, test } from "bun:test";
-import { chainChange, type FirewallChain, firewallChains, manualFixFor, mentionsPods } from "./nftables_firewall.ts";
+import {
+  type FirewallChain,
+  firewallChains,
+  hasRulesForPods,
+  manualFixFor,
+  planChainChange,
+} from "./nftables_firewall.ts";
 
 const config = { bridge: "wherry0", proxyAddress: "169.254.43.1", clusterCidr: "10.42.0.0/16", ipv6Ports: [] };
 const missingAcceptRules = (chain: FirewallChain, listing: string, firewallConfig = config) =>
-  chainChange(chain, listing, firewallConfig).missing;
+  planChainChange(chain, listing, firewallConfig).missing;
 const inputChain = { family: "inet", table: "site", name: "in1", hook: "input" } as const;
 const forwardChain = { ...inputChain, name: "through", hook: "forward" } as const;
 
@@ -53,15 +59,15 @@ test("Wherry's outdated and duplicate rules are deleted, and other rules are kep
     'oifname "wherry0" ct mark & 0x00001000 == 0x00000000 accept comment "wherry pods" # handle 8',
     'oifname "wherry0" accept # handle 9',
   ];
-  expect(chainChange(forwardChain, listing.join("\n"), config)).toEqual({
+  expect(planChainChange(forwardChain, listing.join("\n"), config)).toEqual({
     missing: ['ct mark & 0x9000 == 0x8000 accept comment "wherry pods"'],
-    outdated: ["5", "6", "7"],
+    outdatedHandles: ["5", "6", "7"],
   });
 });
 
 test("the administrator gets instructions for a chain that Wherry cannot change, and a manual fix is detected", () => {
   expect(manualFixFor({ ...forwardChain, table: "firewalld" }, [], config)).toContain("--add-source=10.42.0.0/16");
   expect(manualFixFor(inputChain, ["RULE"], config)).toEndWith("add to that chain, before any drop rule: RULE");
-  expect(mentionsPods("ip saddr 10.42.0.0/16 accept", config)).toBe(true);
-  expect(mentionsPods("ip saddr 192.0.2.0/24 accept", config)).toBe(false);
+  expect(hasRulesForPods("ip saddr 10.42.0.0/16 accept", config)).toBe(true);
+  expect(hasRulesForPods("ip saddr 192.0.2.0/24 accept", config)).toBe(false);
 });

@@ -76,34 +76,34 @@ export interface ChainChange {
   /** The rules to insert. Empty if the chain cannot drop packets. */
   readonly missing: readonly string[];
   /** The handles of the Wherry rules to delete. For example, earlier versions added rules that accepted any source. */
-  readonly outdated: readonly string[];
+  readonly outdatedHandles: readonly string[];
 }
 
 /** Computes the changes for a chain. `listing` is the output of `nft -a list chain`. */
-export function chainChange(chain: FirewallChain, listing: string, config: FirewallConfig): ChainChange {
+export function planChainChange(chain: FirewallChain, listing: string, config: FirewallConfig): ChainChange {
   const isWherryRule = (line: string) => line.includes(`"${firewallComment}"`);
   const lines = listing.split("\n");
   const matches = wantedMatches(chain, lines.filter((line) => !isWherryRule(line)).join("\n"), config);
   const missing = new Set(matches.map((match) => `${match} accept comment "${firewallComment}"`));
-  const outdated: string[] = [];
+  const outdatedHandles: string[] = [];
   for (const line of lines.filter(isWherryRule)) {
     // Some versions of nft pad marks with zeroes.
     const [rule = "", handle] = line
       .trim()
       .replace(/0x0+(?=[0-9a-f])/g, "0x")
       .split(" # handle ");
-    if (!missing.delete(rule) && handle !== undefined) outdated.push(handle);
+    if (!missing.delete(rule) && handle !== undefined) outdatedHandles.push(handle);
   }
-  return { missing: [...missing], outdated };
+  return { missing: [...missing], outdatedHandles };
 }
 
 /**
  * Returns an nft script that inserts the missing rules and deletes the outdated ones. The script is one transaction, so
  * there is no moment at which the chain has neither the old nor the new accept rule.
  */
-export function scriptForChange(chain: FirewallChain, { missing, outdated }: ChainChange): string {
+export function scriptForChange(chain: FirewallChain, { missing, outdatedHandles }: ChainChange): string {
   const { family, table, name } = chain;
-  const deletions = outdated.map((handle) => `delete rule ${family} ${table} ${name} handle ${handle}\n`);
+  const deletions = outdatedHandles.map((handle) => `delete rule ${family} ${table} ${name} handle ${handle}\n`);
   return scriptToInsertRules(chain, missing) + deletions.join("");
 }
 
@@ -123,7 +123,7 @@ export function scriptToInsertRules({ family, table, name }: FirewallChain, rule
  * Whether the output of `nft list table` has rules for pods. Such rules suggest that an administrator has already
  * allowed pod traffic.
  */
-export function mentionsPods(listing: string, { bridge, proxyAddress, clusterCidr }: FirewallConfig): boolean {
+export function hasRulesForPods(listing: string, { bridge, proxyAddress, clusterCidr }: FirewallConfig): boolean {
   return [bridge, proxyAddress, clusterCidr].some((name) => listing.includes(name));
 }
 

@@ -1,9 +1,9 @@
 import { expect, test } from "bun:test";
 import {
+  ipRouteArguments,
   kernelRouteText,
   nodePathOf,
   peersWithHandshake,
-  routeText,
   vxlanDeviceCommand,
   vxlanFdbCommands,
   vxlanNeighbourCommands,
@@ -16,7 +16,7 @@ const route = { nodeName: "b", podCidr: "10.42.1.0/24", via: "198.51.100.2", mod
 const routeWithKey = { ...route, publicKey: "KEY" };
 const underlay = { isOnLink: true, device: "eth0", mtu: 1500, linkMtu: 1500 };
 const routeFor = (mode: PodNetworkMode, change: Partial<typeof underlay> = {}) =>
-  routeText(nodePathOf({ ...routeWithKey, mode }, { ...underlay, ...change }), "10.42.0.0/24");
+  ipRouteArguments(nodePathOf({ ...routeWithKey, mode }, { ...underlay, ...change }), "10.42.0.0/24");
 
 test("two nodes on one network use a direct route, unless a tunnel is configured", () => {
   const direct = "10.42.1.0/24 via 198.51.100.2 proto 199";

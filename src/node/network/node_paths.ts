@@ -54,7 +54,7 @@ const tunnelAddress = ({ podCidr }: NodeRoute) => podCidr.replace(/\/.*/, "");
  * Builds the arguments for `ip route replace`. On a tunnel, the node's own connections use the bridge's IP as their
  * source, so that replies also go through the tunnel.
  */
-export function routeText(nodePath: NodePath, ownPodCidr: string): string {
+export function ipRouteArguments(nodePath: NodePath, ownPodCidr: string): string {
   const { kind, podCidr, via, mtu, linkMtu } = nodePath;
   const source = `src ${gatewayOf(ownPodCidr)}`;
   const nextHops = {

@@ -16,12 +16,12 @@ export interface PolicyGate {
    * Restores any missing NetworkPolicy rules. The kernel's rules are checked only if `rulesMayHaveChanged` is true,
    * which means that another process may have changed the firewall.
    */
-  restore(rulesMayHaveChanged: boolean): Promise<NetworkRepairResult>;
+  checkAndRepair(rulesMayHaveChanged: boolean): Promise<NetworkRepairResult>;
 }
 
 /** For a node that does not enforce NetworkPolicies. */
 export const noPolicyGate: PolicyGate = {
   waitUntilEnforced: () => Promise.resolve(),
   releasePod: () => undefined,
-  restore: () => Promise.resolve({ restored: [], problems: [] }),
+  checkAndRepair: () => Promise.resolve({ restored: [], problems: [] }),
 };

@@ -247,15 +247,15 @@ describe("the plan for a pod", () => {
   test("restarts a container that the kubelet killed for a restart, even if it exited with 0", () => {
     const onFailure = podOf({ restartPolicy: "OnFailure" });
     expect(plannedStarts(input(onFailure, [sandbox()], [exited(0, { killedForRestart: true })]))).toEqual(["main/1"]);
-    const never = podOf({ restartPolicy: "Never" });
-    const probes: PlanInput["probeStateOf"] = () => ({
+    const neverRestartPod = podOf({ restartPolicy: "Never" });
+    const livenessFailed: PlanInput["probeStateOf"] = () => ({
       started: true,
       ready: false,
       failed: { probe: "liveness", message: "" },
     });
-    expect(planPod(input(never, [sandbox()], [container()], { probeStateOf: probes })).kill).toMatchObject([
-      { message: "Container main failed liveness probe", mustRestart: false },
-    ]);
+    expect(
+      planPod(input(neverRestartPod, [sandbox()], [container()], { probeStateOf: livenessFailed })).kill,
+    ).toMatchObject([{ message: "Container main failed liveness probe", mustRestart: false }]);
   });
 
   test("keeps the last two instances of each container and the last sandbox", () => {

@@ -4,11 +4,14 @@ import type { PodSpec } from "../../kinds/core/pod/spec.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
 import { mutableCopy } from "../../kinds/kind.ts";
 import { TestNode } from "../kubelet.test_support.ts";
-import { forbiddenSysctl } from "./sysctls.ts";
+import { forbiddenSysctlMessage } from "./sysctls.ts";
 
 describe("a sysctl", () => {
   const problem = (name: string, overrides: Partial<PodSpec> = {}, allowed: string[] = []) =>
-    forbiddenSysctl({ containers: [], securityContext: { sysctls: [{ name, value: "1" }] }, ...overrides }, allowed);
+    forbiddenSysctlMessage(
+      { containers: [], securityContext: { sysctls: [{ name, value: "1" }] }, ...overrides },
+      allowed,
+    );
 
   test("is admitted only if it is allowlisted and the pod does not share the affected kernel namespace with the host", () => {
     expect(problem("net.ipv4.tcp_syncookies")).toBeUndefined();

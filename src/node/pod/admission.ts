@@ -17,7 +17,7 @@ import type { PressureCondition } from "../eviction/pressure.ts";
 import { isCritical } from "../eviction/ranking.ts";
 import type { Allocatable } from "../status/node_status.ts";
 import type { PodAllocation } from "./resource_allocations.ts";
-import { dockerSysctls, forbiddenSysctl } from "./sysctls.ts";
+import { dockerSysctls, forbiddenSysctlMessage } from "./sysctls.ts";
 
 export interface AdmissionRejection {
   readonly reason: string;
@@ -54,7 +54,7 @@ export function admissionRejection(input: AdmissionInput): AdmissionRejection | 
   if (isRejectedByPressure(pod, input.pressures))
     return { reason: "Evicted", message: `The node had condition: [${input.pressures.join(" ")}]. ` };
   // A pod that was converted from a Docker Compose service may also set the sysctls that Docker allows.
-  const sysctlProblem = forbiddenSysctl(spec, [
+  const sysctlProblem = forbiddenSysctlMessage(spec, [
     ...input.allowedSysctls,
     ...(composeSettingsOf(pod) ? dockerSysctls : []),
   ]);

@@ -83,7 +83,7 @@ export class PodAdmitter {
     const otherPods = this.#options.pods().flatMap(({ metadata, spec, status }) => {
       const isTerminated = status.phase === "Succeeded" || status.phase === "Failed";
       const usesCapacity = metadata.uid !== uid && this.#admittedUids.has(metadata.uid) && !isTerminated;
-      return usesCapacity ? [{ spec, allocation: allocations.of(metadata.uid) }] : [];
+      return usesCapacity ? [{ spec, allocation: allocations.allocationOf(metadata.uid) }] : [];
     });
     const rejection = admissionRejection({
       pod,

@@ -48,7 +48,7 @@ const holdCheckTimeoutMs = 1000;
  * The maximum interval between refreshes of API volumes, as in the Kubernetes kubelet. An API volume gets its content
  * from the API, for example from a ConfigMap or a Secret.
  */
-const refreshMs = 60_000;
+const maxRefreshIntervalMs = 60_000;
 /**
  * Refreshes are aligned to this interval, so that the process wakes only once for all pods that are due at about the
  * same time.
@@ -80,7 +80,7 @@ export class PodDirectory {
   #reloading: Promise<EnvironmentSources> | undefined;
   /** True once the API has confirmed that none of the pod's host paths is on hold. */
   #hasCheckedPathHolds = false;
-  #preparedCount = 0;
+  #preparedVolumeCount = 0;
   /** When the volumes are next compared with the API, on the monotonic clock. */
   #refreshDueMs = 0;
   /** The inputs from which the API volumes were last written. */
@@ -106,9 +106,9 @@ export class PodDirectory {
     // Set up again if the number of mounted volumes has changed. That happens if a new ephemeral container mounts a
     // volume that no other container uses.
     const volumeCount = mountedVolumes(pod).length;
-    const preparing = (this.#preparedCount === volumeCount && this.#prepared) || this.#setUp(pod, podIp);
+    const preparing = (this.#preparedVolumeCount === volumeCount && this.#prepared) || this.#setUp(pod, podIp);
     this.#prepared = preparing;
-    this.#preparedCount = volumeCount;
+    this.#preparedVolumeCount = volumeCount;
     preparing.catch(() => {
       if (this.#prepared === preparing) this.#prepared = undefined;
     });
@@ -220,7 +220,7 @@ export class PodDirectory {
   }
 
   /** Computes the mounts of one container instance, and creates the files and directories that they need. */
-  async mounts(
+  async prepareMounts(
     pod: Observed<Pod>,
     container: AnyContainer,
     attempt: number,
@@ -305,7 +305,7 @@ export class PodDirectory {
   }
 
   #scheduleRefresh({ metadata: { labels, annotations } }: Observed<Pod>): void {
-    const latestMs = this.#podContext.context.clock.monotonicMs() + refreshMs;
+    const latestMs = this.#podContext.context.clock.monotonicMs() + maxRefreshIntervalMs;
     this.#refreshDueMs = latestMs - (latestMs % refreshAlignmentMs);
     this.#refreshedMetadata = { labels, annotations };
   }

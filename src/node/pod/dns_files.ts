@@ -5,7 +5,7 @@ import type { Pod } from "../../kinds/core/pod.ts";
 import { dnsAliasesOf } from "../../kinds/core/service/annotations.ts";
 import type { Service } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { hostnameOf, qualifiedNameOf } from "../container/config.ts";
+import { hostnameOf, podFqdnOf } from "../container/config.ts";
 
 export interface DnsSettings {
   /** The IP of the cluster DNS, if there is one. */
@@ -116,7 +116,7 @@ export function hostsFile(
   const tail = aliases.length > 0 ? `\n# Entries added by HostAliases.\n${aliases.join("")}` : "";
   if (pod.spec.hostNetwork) return `# Kubernetes-managed hosts file (host network).\n${nodeHostsFile}${tail}`;
   const name = hostnameOf(pod);
-  const fqdn = qualifiedNameOf(pod, clusterDomain);
+  const fqdn = podFqdnOf(pod, clusterDomain);
   const podLine = podIp === undefined ? "" : `${podIp}\t${fqdn === undefined ? "" : `${fqdn}\t`}${name}\n`;
   return [
     "# Kubernetes-managed hosts file.\n",

@@ -20,13 +20,13 @@ const pollMs = 100;
 export async function waitForPredecessors(podContext: PodContext, pod: Observed<Pod>): Promise<void> {
   const { context, terminationSignal } = podContext;
   const { labels, namespace, uid } = pod.metadata;
-  const writableVolumes = labels?.[composeProjectLabel] === undefined ? [] : writableStoragePaths(pod.spec);
+  const writablePaths = labels?.[composeProjectLabel] === undefined ? [] : writableStoragePaths(pod.spec);
   // Do not wait if this pod already has containers. In that case it is not a new replacement, and has already been
   // sharing the data with the terminating pod.
-  if (writableVolumes.length === 0 || context.runtimeCache.forPod(uid).containers.length > 0) return;
+  if (writablePaths.length === 0 || context.runtimeCache.forPod(uid).containers.length > 0) return;
   const isPredecessor = ({ metadata, spec }: Observed<Pod>) =>
     metadata.namespace === namespace &&
-    storagePathsOverlap(writableStoragePaths(spec), writableVolumes) &&
+    storagePathsOverlap(writableStoragePaths(spec), writablePaths) &&
     context.runtimeCache.forPod(metadata.uid).containers.some(({ state }) => state === "running");
   let predecessor = context.terminatingPods().find(isPredecessor);
   if (predecessor !== undefined)

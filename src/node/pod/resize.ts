@@ -78,7 +78,7 @@ export function grantResources(
     return appliedResources !== undefined && !sameValue(appliedResources, resources);
   };
   if (![...spec.containers, ...(spec.initContainers ?? [])].some(isResized)) return { pod };
-  const pending = resizeShortage(podAllocation(spec), nodeCapacity);
+  const pending = whyResizeDoesNotFit(podAllocation(spec), nodeCapacity);
   return pending === undefined ? { pod } : { pod: withResources(pod, applied), pending };
 }
 
@@ -109,7 +109,7 @@ export function podAllocation(spec: DeepReadonly<PodSpec>): PodAllocation {
 }
 
 /** Returns why the desired allocation does not fit, or undefined if it fits. The messages match Kubernetes'. */
-function resizeShortage(
+function whyResizeDoesNotFit(
   desired: PodAllocation,
   { allocatable, podAllocated, otherPodsAllocated }: NodeCapacity,
 ): ResourceGrant["pending"] {

@@ -21,12 +21,12 @@ export class ResourceAllocations {
   /** The pods with a deferred resize, longest waiting first. */
   readonly #waiting = new Map<string, ResizeWaiter>();
 
-  of(uid: string): PodAllocation {
+  allocationOf(uid: string): PodAllocation {
     return this.#allocations.get(uid) ?? noAllocation;
   }
 
   /** The total allocation of all other pods. */
-  ofOtherPods(uid: string): PodAllocation {
+  totalOfOtherPods(uid: string): PodAllocation {
     let [cpuMillis, memoryBytes] = [0, 0];
     for (const [other, allocation] of this.#allocations) {
       if (other === uid) continue;
@@ -38,7 +38,7 @@ export class ResourceAllocations {
 
   /** Sets the pod's allocation. If it shrinks, the waiting pods are woken in order of priority. */
   allocate(uid: string, allocation: PodAllocation): void {
-    const before = this.of(uid);
+    const before = this.allocationOf(uid);
     this.#allocations.set(uid, allocation);
     if (allocation.cpuMillis >= before.cpuMillis && allocation.memoryBytes >= before.memoryBytes) return;
     for (const { wake } of [...this.#waiting.values()].sort((a, b) => b.priority - a.priority)) wake();

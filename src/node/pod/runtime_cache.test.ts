@@ -107,16 +107,16 @@ test("a container start event triggers a list call, unless a pod worker refreshe
     const cache = new RuntimeCache({ runtime, clock, log, onPodChanged() {}, onReachabilityChanged() {} });
     cache.run(signal);
     await clock.advance(1200);
-    const before = listCount;
+    const listCountBeforeRefresh = listCount;
     await cache.refresh();
     await clock.advance(1500);
-    expect([before, listCount]).toEqual([1, 2]);
+    expect([listCountBeforeRefresh, listCount]).toEqual([1, 2]);
     await clock.advance(1500);
     expect(listCount).toBe(3);
   });
 });
 
-test("concurrent refreshes share one list call for their pods, and the call after a failure lists all pods", async () => {
+test("refreshes that arrive during a list call share the next call, and a failed call is followed by a list of all pods", async () => {
   await simulate(1, async ({ clock, log }) => {
     const podFilters: unknown[] = [];
     const changed: string[] = [];

@@ -240,11 +240,11 @@ function isSame(one: PodObservation, other: PodObservation): boolean {
 }
 
 function haveSameStates<T extends ObservedSandbox | ObservedContainer>(
-  some: readonly T[],
+  items: readonly T[],
   others: readonly T[],
 ): boolean {
   return (
-    some.length === others.length &&
-    some.every(({ id, state }) => others.some((other) => other.id === id && other.state === state))
+    items.length === others.length &&
+    items.every(({ id, state }) => others.some((other) => other.id === id && other.state === state))
   );
 }

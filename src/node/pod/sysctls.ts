@@ -31,7 +31,7 @@ export const dockerSysctls = ["net.*", "kernel.shm*", "kernel.msg*", "kernel.sem
  * Returns the error message for the pod's first forbidden sysctl, if any. `allowedUnsafeSysctls` are allowed in
  * addition to the safe sysctls. Each entry is a name, or a prefix followed by "*".
  */
-export function forbiddenSysctl(
+export function forbiddenSysctlMessage(
   spec: DeepReadonly<PodSpec>,
   allowedUnsafeSysctls: readonly string[],
 ): string | undefined {

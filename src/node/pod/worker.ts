@@ -51,7 +51,7 @@ export class PodWorker {
   readonly #sandboxes: PodSandboxes;
   readonly #containerStarter: ContainerStarter;
   readonly #terminationMessages: TerminationMessages;
-  readonly #resizes: ContainerResizer;
+  readonly #resizer: ContainerResizer;
   readonly #prober: Prober;
   readonly #restartBackOff: BackOff;
   #crashLoopingContainers: readonly string[] = [];
@@ -69,7 +69,7 @@ export class PodWorker {
   #failure: PodFailure | undefined;
   /** True once the pod has been through admission. */
   #isAdmissionDone: boolean;
-  #done = false;
+  #isCleanedUp = false;
   #dirty = true;
   /**
    * True if the next sync must run without waiting for the back-off. Set after a change that may let a failed sync
@@ -100,7 +100,7 @@ export class PodWorker {
     this.#sandboxes = new PodSandboxes(podContext);
     this.#containerStarter = new ContainerStarter(podContext, this.#directory, this.#restartBackOff);
     this.#terminationMessages = new TerminationMessages(podContext);
-    this.#resizes = new ContainerResizer(podContext);
+    this.#resizer = new ContainerResizer(podContext);
     this.#isDeletedFromApi = pod === undefined;
     // A pod that was started before a kubelet restart stays admitted.
     this.#isAdmissionDone = pod?.status.startTime !== undefined || podContext.observation().sandboxes.length > 0;
@@ -127,8 +127,8 @@ export class PodWorker {
     });
   }
 
-  get done(): boolean {
-    return this.#done;
+  get isCleanedUp(): boolean {
+    return this.#isCleanedUp;
   }
 
   get isTerminating(): boolean {
@@ -205,7 +205,7 @@ export class PodWorker {
   /** Runs until the pod has terminated and is cleaned up. If `signal` is aborted first, everything is left running. */
   async run(signal: AbortSignal): Promise<void> {
     let failures = 0;
-    while (!signal.aborted && !this.#done) {
+    while (!signal.aborted && !this.#isCleanedUp) {
       this.#dirty = false;
       this.#shouldSkipBackOff = false;
       let retryMs: number | undefined;
@@ -226,7 +226,7 @@ export class PodWorker {
         });
       }
       this.#isSyncBackingOff = failures > 0;
-      if (!this.#done) await this.#waitForNextSync(retryMs, signal);
+      if (!this.#isCleanedUp) await this.#waitForNextSync(retryMs, signal);
       this.#isSyncBackingOff = false;
     }
     this.#prober.stop();
@@ -327,10 +327,10 @@ export class PodWorker {
     for (const id of plan.removeContainers) {
       await this.#context.runtime.removeContainer(id);
       this.#terminationMessages.forget(id);
-      this.#resizes.forget(id);
+      this.#resizer.forget(id);
       this.#podContext.forgetContainer(id);
     }
-    retryMs = soonest(retryMs, await this.#resizes.apply(pod, plan.resize));
+    retryMs = soonest(retryMs, await this.#resizer.apply(pod, plan.resize));
     const steps = [plan.kill, plan.start, plan.removeUnstarted, plan.removeContainers, plan.removeSandboxes];
     await this.#refreshAndPublishStatus(
       signal,
@@ -399,14 +399,14 @@ export class PodWorker {
   #grantResources(pod: Observed<Pod>, observed: PodObservation): ResourceGrant {
     const appliedResourcesOf = (name: string) => {
       const [latest] = instancesOf(observed, name);
-      return latest && this.#resizes.appliedResources(latest);
+      return latest && this.#resizer.appliedResources(latest);
     };
     const { allocatable, allocations } = this.#context;
     const { uid } = this.#podContext.identity;
     return grantResources(pod, appliedResourcesOf, {
       allocatable,
-      podAllocated: allocations.of(uid),
-      otherPodsAllocated: allocations.ofOtherPods(uid),
+      podAllocated: allocations.allocationOf(uid),
+      otherPodsAllocated: allocations.totalOfOtherPods(uid),
     });
   }
 
@@ -431,7 +431,7 @@ export class PodWorker {
       pod: this.#allocate(this.#grantResources(pod, observed)),
       observed,
       probeStateOf: (container) => this.#probeState(container),
-      appliedResources: (container) => this.#resizes.appliedResources(container),
+      appliedResources: (container) => this.#resizer.appliedResources(container),
       backOffMs: (name, finishedAtMs) => this.#restartBackOff.remainingDelayMs(name, finishedAtMs, nowMs),
       nowMs,
     });
@@ -462,8 +462,8 @@ export class PodWorker {
       pod: grant.pod,
       observed,
       probeStateOf: (container) => this.#probeState(container),
-      appliedResources: (container) => this.#resizes.appliedResources(container),
-      resize: { pending: grant.pending, errorMessage: this.#resizes.errorMessage },
+      appliedResources: (container) => this.#resizer.appliedResources(container),
+      resize: { pending: grant.pending, errorMessage: this.#resizer.errorMessage },
       nowMs: this.#context.clock.now(),
       waitingState: (name) => this.#containerStarter.waitingState(name),
       crashLoopDelayMs: (name) =>
@@ -581,7 +581,7 @@ export class PodWorker {
     this.#context.allocations.free(uid);
     puller.forget(uid);
     await this.#relist();
-    this.#done = true;
+    this.#isCleanedUp = true;
   }
 }
 

@@ -47,7 +47,7 @@ export class PodWorkers {
       directory: settings.podManifestPath,
       startWorker: (pod, reporter) => {
         const { worker, done } = this.#startWorker(identityOf(pod), pod, reporter);
-        return { done: done.then(() => worker.done), terminate: (terminating) => worker.update(terminating) };
+        return { done: done.then(() => worker.isCleanedUp), terminate: (terminating) => worker.update(terminating) };
       },
     });
   }
@@ -200,7 +200,7 @@ export class PodWorkers {
     const worker = new PodWorker(this.#context, identity, pod, reporter);
     this.#workers.set(identity.uid, worker);
     const running = worker.run(this.#signal).finally(() => {
-      if (worker.done) {
+      if (worker.isCleanedUp) {
         this.#workers.delete(identity.uid);
         this.#context.admission.forget(identity.uid);
         this.#context.metrics.forget(identity.uid);

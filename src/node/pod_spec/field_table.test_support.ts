@@ -5,22 +5,22 @@
 import type { Json } from "../../kinds/schema.ts";
 
 /** Field values, keyed by their dotted path in the PodSpec. */
-export type Settings = Readonly<Record<string, Json>>;
+export type FieldValues = Readonly<Record<string, Json>>;
 
-export type Handling =
+export type FieldHandling =
   /**
    * The kubelet implements this leaf. The test runs two pods: one with only the `base` fields, and one that also sets
    * the leaf to `value`. The kubelet must treat the two pods differently, and the second pod's container must still
    * start.
    */
-  | { readonly kind: "implemented"; readonly path: string; readonly value: Json; readonly base: Settings }
+  | { readonly kind: "implemented"; readonly path: string; readonly value: Json; readonly base: FieldValues }
   /** The field and its subfields are unsupported: the container does not start, and an event matches `reason`. */
   | {
       readonly kind: "unsupported";
       readonly path: string;
       readonly value: Json;
       readonly reason: RegExp;
-      readonly base: Settings;
+      readonly base: FieldValues;
     }
   /**
    * Another component handles the field. `sources` lists that component's files or directories in src/. The test
@@ -35,26 +35,26 @@ export type Handling =
   /** A Windows-only field, which by Kubernetes' definition has no effect on Linux. */
   | { readonly kind: "windows"; readonly path: string };
 
-const implemented = (path: string, value: Json, base: Settings = {}): Handling => ({
+const implemented = (path: string, value: Json, base: FieldValues = {}): FieldHandling => ({
   kind: "implemented",
   path,
   value,
   base,
 });
-const unsupported = (path: string, value: Json, reason: RegExp, base: Settings = {}): Handling => ({
+const unsupported = (path: string, value: Json, reason: RegExp, base: FieldValues = {}): FieldHandling => ({
   kind: "unsupported",
   path,
   value,
   reason,
   base,
 });
-const handledElsewhere = (path: string, ...sources: string[]): Handling => ({
+const handledElsewhere = (path: string, ...sources: string[]): FieldHandling => ({
   kind: "elsewhere",
   path,
   sources,
   skipLeaves: false,
 });
-const handledElsewhereAsWhole = (path: string, ...sources: string[]): Handling => ({
+const handledElsewhereAsWhole = (path: string, ...sources: string[]): FieldHandling => ({
   kind: "elsewhere",
   path,
   sources,
@@ -62,21 +62,26 @@ const handledElsewhereAsWhole = (path: string, ...sources: string[]): Handling =
 });
 
 /** Creates an "implemented" entry for each leaf in `values`. The field at `path` is first set to `initial`. */
-function implementedLeaves(path: string, initial: Json, values: Settings, base: Settings = {}): Handling[] {
+function implementedLeaves(path: string, initial: Json, values: FieldValues, base: FieldValues = {}): FieldHandling[] {
   return Object.entries(values).map(([leaf, value]) =>
     implemented(`${path}.${leaf}`, value, { ...base, [path]: initial }),
   );
 }
 
 /** Creates the entries for a reference to a ConfigMap or Secret. The fixtures include objects named "a" and "b". */
-function referenceEntries(path: string, otherFields: Settings, base: Settings, nameField = "name"): Handling[] {
+function referenceEntries(
+  path: string,
+  otherFields: FieldValues,
+  base: FieldValues,
+  nameField = "name",
+): FieldHandling[] {
   return [
     implemented(`${path}.${nameField}`, "b", { ...base, [path]: { ...otherFields, [nameField]: "a" } }),
     implemented(`${path}.optional`, true, { ...base, [path]: { ...otherFields, [nameField]: "missing" } }),
   ];
 }
 
-function fieldSelectorEntries(path: string, base: Settings): Handling[] {
+function fieldSelectorEntries(path: string, base: FieldValues): FieldHandling[] {
   const selector = { containerName: "limited", resource: "limits.cpu" };
   return [
     ...implementedLeaves(`${path}.fieldRef`, { fieldPath: "metadata.name" }, { fieldPath: "metadata.namespace" }, base),
@@ -90,7 +95,7 @@ function fieldSelectorEntries(path: string, base: Settings): Handling[] {
   ];
 }
 
-function actionEntries(path: string, base: Settings): Handling[] {
+function actionEntries(path: string, base: FieldValues): FieldHandling[] {
   const request = { port: 80, httpHeaders: [{ name: "A", value: "1" }] };
   const changes = {
     host: "h",
@@ -107,30 +112,33 @@ function actionEntries(path: string, base: Settings): Handling[] {
   ];
 }
 
-function probeEntries(path: string, name: string): Handling[] {
+function probeEntries(path: string, name: string): FieldHandling[] {
   const failing = { exec: { command: ["sim", "exit", "1"] }, periodSeconds: 1 };
   const passing = { exec: { command: ["sim", "exit", "0"] }, periodSeconds: 1 };
-  const at = `${path}.${name}`;
+  const probePath = `${path}.${name}`;
   const isReadiness = name === "readinessProbe";
   return [
-    ...actionEntries(at, {}),
-    ...implementedLeaves(`${at}.grpc`, { port: 80 }, { port: 81, service: "s" }),
-    ...implementedLeaves(at, passing, { initialDelaySeconds: 3, timeoutSeconds: 5 }),
-    ...implementedLeaves(at, failing, { periodSeconds: 2 }),
+    ...actionEntries(probePath, {}),
+    ...implementedLeaves(`${probePath}.grpc`, { port: 80 }, { port: 81, service: "s" }),
+    ...implementedLeaves(probePath, passing, { initialDelaySeconds: 3, timeoutSeconds: 5 }),
+    ...implementedLeaves(probePath, failing, { periodSeconds: 2 }),
     // Validation allows successThreshold only on readiness probes, and a grace period only on liveness and startup
     // probes.
     ...(isReadiness
       ? [
-          ...implementedLeaves(at, passing, { successThreshold: 3 }),
-          handledElsewhere(`${at}.failureThreshold`, "node/probes/prober.ts"),
+          ...implementedLeaves(probePath, passing, { successThreshold: 3 }),
+          handledElsewhere(`${probePath}.failureThreshold`, "node/probes/prober.ts"),
         ]
-      : implementedLeaves(at, failing, { failureThreshold: 1, terminationGracePeriodSeconds: 1 })),
-    handledElsewhere(`${at}.${isReadiness ? "terminationGracePeriodSeconds" : "successThreshold"}`, "kinds/core/pod"),
+      : implementedLeaves(probePath, failing, { failureThreshold: 1, terminationGracePeriodSeconds: 1 })),
+    handledElsewhere(
+      `${probePath}.${isReadiness ? "terminationGracePeriodSeconds" : "successThreshold"}`,
+      "kinds/core/pod",
+    ),
   ];
 }
 
 /** The entries for the fields that pod and container security contexts have in common. */
-function securityContextEntries(path: string): Handling[] {
+function securityContextEntries(path: string): FieldHandling[] {
   return [
     ...implementedLeaves(path, {}, { runAsUser: 1000, runAsGroup: 3000 }),
     unsupported(`${path}.runAsNonRoot`, true, /runAsNonRoot and image will run as root/),
@@ -147,15 +155,15 @@ function securityContextEntries(path: string): Handling[] {
     }),
     unsupported(`${path}.windowsOptions.hostProcess`, true, /hostProcess is not supported/),
     ...["gmsaCredentialSpec", "gmsaCredentialSpecName", "runAsUserName"].map(
-      (name): Handling => ({ kind: "windows", path: `${path}.windowsOptions.${name}` }),
+      (name): FieldHandling => ({ kind: "windows", path: `${path}.windowsOptions.${name}` }),
     ),
   ];
 }
 
 /** The entries for the fields that regular, init and ephemeral containers all have. */
-function containerEntries(path: string): Handling[] {
+function containerEntries(path: string): FieldHandling[] {
   const variable = { [`${path}.env.name`]: "V" };
-  const from = `${path}.env.valueFrom`;
+  const valueFromPath = `${path}.env.valueFrom`;
   const volumes = ["v", "w"].map((name) => ({ name, emptyDir: {} }));
   const mount = { name: "v", mountPath: "/v" };
   const fileKey = { volumeName: "v", path: "a.env", key: "ONE" };
@@ -177,13 +185,18 @@ function containerEntries(path: string): Handling[] {
     ),
     handledElsewhere(`${path}.name`, "node/container/config.ts"),
     ...implementedLeaves(`${path}.env`, [{ name: "V", value: "1" }], { name: "W", value: "2" }),
-    ...fieldSelectorEntries(from, variable),
+    ...fieldSelectorEntries(valueFromPath, variable),
     ...["configMapKeyRef", "secretKeyRef"].flatMap((source) => [
-      ...referenceEntries(`${from}.${source}`, { key: "one" }, variable),
-      ...implementedLeaves(`${from}.${source}`, { name: "a", key: "one" }, { key: "two" }, variable),
+      ...referenceEntries(`${valueFromPath}.${source}`, { key: "one" }, variable),
+      ...implementedLeaves(`${valueFromPath}.${source}`, { name: "a", key: "one" }, { key: "two" }, variable),
     ]),
-    ...implementedLeaves(`${from}.fileKeyRef`, fileKey, { key: "TWO", path: "b.env", volumeName: "w" }, envFiles),
-    ...implementedLeaves(`${from}.fileKeyRef`, { ...fileKey, key: "MISSING" }, { optional: true }, envFiles),
+    ...implementedLeaves(
+      `${valueFromPath}.fileKeyRef`,
+      fileKey,
+      { key: "TWO", path: "b.env", volumeName: "w" },
+      envFiles,
+    ),
+    ...implementedLeaves(`${valueFromPath}.fileKeyRef`, { ...fileKey, key: "MISSING" }, { optional: true }, envFiles),
     ...["configMapRef", "secretRef"].flatMap((source) => referenceEntries(`${path}.envFrom.${source}`, {}, {})),
     ...implementedLeaves(`${path}.envFrom`, [{ configMapRef: { name: "a" } }], { prefix: "P_" }),
     ...securityContextEntries(`${path}.securityContext`),
@@ -228,7 +241,7 @@ function containerEntries(path: string): Handling[] {
 }
 
 /** The entries for the container fields that ephemeral containers may not set. */
-function nonEphemeralContainerEntries(path: string): Handling[] {
+function nonEphemeralContainerEntries(path: string): FieldHandling[] {
   const rule = { action: "Restart", exitCodes: { operator: "In", values: [1] } };
   const neverRestart = { [`${path}.restartPolicy`]: "Never" };
   return [
@@ -258,9 +271,9 @@ function nonEphemeralContainerEntries(path: string): Handling[] {
   ];
 }
 
-const mountedVolume: Settings = { "volumes.name": "v", "containers.volumeMounts": [{ name: "v", mountPath: "/v" }] };
+const mountedVolume: FieldValues = { "volumes.name": "v", "containers.volumeMounts": [{ name: "v", mountPath: "/v" }] };
 
-function keyProjectionEntries(path: string, nameField = "name"): Handling[] {
+function keyProjectionEntries(path: string, nameField = "name"): FieldHandling[] {
   const source = { [nameField]: "a", items: [{ key: "one", path: "f" }] };
   return [
     ...referenceEntries(path, {}, mountedVolume, nameField),
@@ -268,7 +281,7 @@ function keyProjectionEntries(path: string, nameField = "name"): Handling[] {
   ];
 }
 
-function downwardApiEntries(path: string): Handling[] {
+function downwardApiEntries(path: string): FieldHandling[] {
   return [
     ...implementedLeaves(
       `${path}.items`,
@@ -285,7 +298,7 @@ const unsupportedVolumes = `awsElasticBlockStore azureDisk azureFile cephfs cind
   vsphereVolume`.split(/\s+/);
 
 const projectedSources = "volumes.projected.sources";
-const volumeEntries: Handling[] = [
+const volumeEntries: FieldHandling[] = [
   handledElsewhere("volumes.name", "node/volumes/pod_volumes.ts"),
   ...keyProjectionEntries("volumes.configMap"),
   ...keyProjectionEntries("volumes.secret", "secretName"),
@@ -345,7 +358,7 @@ const schedulingSources = [
   "kinds/core/pod/label_keys.ts",
   "control/nodes/taint_eviction.ts",
 ];
-const podLevelEntries: Handling[] = [
+const podLevelEntries: FieldHandling[] = [
   ...Object.entries({
     activeDeadlineSeconds: 3,
     enableServiceLinks: false,
@@ -408,7 +421,7 @@ const forbiddenEphemeralFields =
   `lifecycle livenessProbe readinessProbe startupProbe ports resizePolicy resources restartPolicy
   restartPolicyRules`.split(/\s+/);
 
-export const fieldTable: readonly Handling[] = [
+export const fieldTable: readonly FieldHandling[] = [
   ...podLevelEntries,
   ...volumeEntries,
   ...["containers", "initContainers"].flatMap((path) => [

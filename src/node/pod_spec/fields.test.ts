@@ -7,7 +7,7 @@ import { readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { PodSpec } from "../../kinds/core/pod/spec.ts";
 import { fieldType, type Json, type Type } from "../../kinds/schema.ts";
-import { fieldTable, type Settings } from "./field_table.test_support.ts";
+import { type FieldValues, fieldTable } from "./field_table.test_support.ts";
 import { type PodRun, runPod } from "./pod_run.test_support.ts";
 
 function leavesOf(type: Type, path: readonly string[] = []): string[] {
@@ -44,7 +44,7 @@ const runs = new Map<string, Promise<PodRun>>();
  * Runs a pod with the given settings. The container under test, "x", is a regular, init or ephemeral container,
  * depending on `path`.
  */
-function run(path: string, ...settings: Settings[]): Promise<PodRun> {
+function run(path: string, ...settings: FieldValues[]): Promise<PodRun> {
   const x = { name: "x", image: "busybox" };
   const others = [
     { name: "other", image: "nginx" },
@@ -141,6 +141,6 @@ test.each([
     /no resource request for huge pages/,
   ],
   ["a RuntimeClass that does not exist", { runtimeClassName: "gone" }, /RuntimeClass "gone" not found/],
-] satisfies [string, Settings, RegExp][])("a pod that requests %s does not start", async (_, settings, reason) => {
+] satisfies [string, FieldValues, RegExp][])("a pod that requests %s does not start", async (_, settings, reason) => {
   expect(await run("", settings)).toMatchObject({ started: false, warnings: expect.stringMatching(reason) });
 });

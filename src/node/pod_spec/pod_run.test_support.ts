@@ -65,7 +65,7 @@ export async function runPod(spec: PodSpec): Promise<PodRun> {
   const node = new TestNode();
   const { clock, docker } = node;
   const trace: unknown[] = [];
-  const record = <T extends object>(target: T, ...methods: (keyof T & string)[]) => {
+  const traceCalls = <T extends object>(target: T, ...methods: (keyof T & string)[]) => {
     for (const method of methods) {
       const original = target[method];
       if (typeof original !== "function") throw new Error(`${method} is not a method`);
@@ -77,11 +77,11 @@ export async function runPod(spec: PodSpec): Promise<PodRun> {
   };
   const runtime = docker.forCluster("cluster");
   docker.forCluster = () => runtime;
-  record(runtime, "startContainer", "stopContainer", "exec", "pullImage", "logs");
-  record(node.files, "writeFile", "writeDirectory", "makeDirectory", "mountTmpfs", "mountNetwork", "mountSubPath");
-  record(node.dialer, "connect", "callGrpc");
-  record(node.client, "requestToken");
-  record(node, "fetch");
+  traceCalls(runtime, "startContainer", "stopContainer", "exec", "pullImage", "logs");
+  traceCalls(node.files, "writeFile", "writeDirectory", "makeDirectory", "mountTmpfs", "mountNetwork", "mountSubPath");
+  traceCalls(node.dialer, "connect", "callGrpc");
+  traceCalls(node.client, "requestToken");
+  traceCalls(node, "fetch");
   await createFixtures(node);
   node.start();
   // Pretend that an init container has written a.env and b.env to each volume.

@@ -6,7 +6,7 @@ import type { PodSpec } from "../../kinds/core/pod/spec.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 
 /** Returns an error message for the first unsupported field, or undefined if there is none. */
-export function unsupportedField(spec: DeepReadonly<PodSpec>): string | undefined {
+export function unsupportedFieldMessage(spec: DeepReadonly<PodSpec>): string | undefined {
   const containers = [...(spec.initContainers ?? []), ...spec.containers];
   const contexts = [spec.securityContext, ...containers.map(({ securityContext }) => securityContext)];
   if (spec.hostUsers === false) return "can't set `spec.hostUsers: false`, runtime does not support user namespaces";

@@ -4,7 +4,7 @@ export const healthMethod = "/grpc.health.v1.Health/Check";
 const statuses = ["UNKNOWN", "SERVING", "NOT_SERVING", "SERVICE_UNKNOWN"];
 
 /** Encodes a HealthCheckRequest. An empty `service` requests the health of the entire server. */
-export function healthRequest(service: string): Uint8Array {
+export function encodeHealthRequest(service: string): Uint8Array {
   const name = new TextEncoder().encode(service);
   const { length } = name;
   if (length === 0) return name;
@@ -14,7 +14,7 @@ export function healthRequest(service: string): Uint8Array {
 }
 
 /** Decodes the status of a HealthCheckResponse. An empty message means UNKNOWN. */
-export function healthStatus(response: Uint8Array): string {
+export function decodeHealthStatus(response: Uint8Array): string {
   const number = response[0] === 0x08 ? (response[1] ?? 0) : 0;
   return statuses[number] ?? String(number);
 }

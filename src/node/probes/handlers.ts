@@ -7,7 +7,7 @@ import type { DeepReadonly } from "../../kinds/schema.ts";
 import { type AnyContainer, expand } from "../container/environment.ts";
 import { type ContainerRuntime, RuntimeError } from "../container/runtime.ts";
 import type { Dialer } from "../host.ts";
-import { healthMethod, healthRequest, healthStatus } from "./grpc_health.ts";
+import { decodeHealthStatus, encodeHealthRequest, healthMethod } from "./grpc_health.ts";
 
 export type AnyProbe = DeepReadonly<Probe>;
 export type AnyHandler = DeepReadonly<LifecycleHandler>;
@@ -86,8 +86,8 @@ export async function runHandler(
   target: ProbeTarget,
   timeoutMs: number,
 ): Promise<ProbeResult> {
-  const pause = effects.paused?.untilUnpaused(target.containerId);
-  if (pause !== undefined) await pause;
+  const unpaused = effects.paused?.untilUnpaused(target.containerId);
+  if (unpaused !== undefined) await unpaused;
   try {
     if (handler.exec) return await tryExec(effects, handler.exec.command ?? [], target, timeoutMs);
     if (handler.httpGet) return await tryHttp(effects, handler.httpGet, target, timeoutMs);
@@ -163,14 +163,14 @@ async function tryHttp(
   } catch (error) {
     const reason = timeout.signal.aborted
       ? "context deadline exceeded (Client.Timeout exceeded while awaiting headers)"
-      : connectionFailure(error, host, portOf(target.container, action.port));
+      : connectionFailureMessage(error, host, portOf(target.container, action.port));
     return { ok: false, message: `Get "${url}": ${reason}` };
   } finally {
     timeout.cancel();
   }
 }
 
-function connectionFailure(error: unknown, host: string, port: number): string {
+function connectionFailureMessage(error: unknown, host: string, port: number): string {
   const text = describeError(error);
   if (/ConnectionRefused|ECONNREFUSED|refused|Unable to connect/i.test(text))
     return `dial tcp ${host}:${port}: connect: connection refused`;
@@ -210,13 +210,13 @@ async function tryGrpc(
   const timeout = abortAfter(clock, timeoutMs);
   const failure = (message: string): ProbeResult => ({ ok: false, message });
   try {
-    const response = await dialer.callGrpc(host, port, healthMethod, healthRequest(service), timeout.signal);
+    const response = await dialer.callGrpc(host, port, healthMethod, encodeHealthRequest(service), timeout.signal);
     if (response.code === grpcUnimplemented)
       return failure(
         `error: this server does not implement the grpc health protocol (grpc.health.v1.Health): ${response.message}`,
       );
     if (response.code !== 0) return failure(`error: health rpc probe failed: ${response.message}`);
-    const status = healthStatus(response.body);
+    const status = decodeHealthStatus(response.body);
     return status === "SERVING" ? { ok: true, message: "" } : failure(`service unhealthy (responded with "${status}")`);
   } catch (error) {
     return failure(

@@ -40,7 +40,7 @@ interface ProbedContainer {
   readonly stop: AbortController;
   started: boolean;
   ready: boolean;
-  failed: "liveness" | "startup" | undefined;
+  failedProbe: "liveness" | "startup" | undefined;
 }
 
 const stateWithoutProbes: ProbeState = { started: true, ready: true };
@@ -62,8 +62,12 @@ export class Prober {
     const probed = this.#probedContainers.get(container.id);
     // This kubelet has not probed the container yet, so the result in the pod's status still applies.
     if (probed === undefined) return this.#options.lastKnownState(container.id);
-    const { started, ready, failed } = probed;
-    return { started, ready: ready && started, ...(failed === undefined ? {} : { failed: { probe: failed } }) };
+    const { started, ready, failedProbe } = probed;
+    return {
+      started,
+      ready: ready && started,
+      ...(failedProbe === undefined ? {} : { failed: { probe: failedProbe } }),
+    };
   }
 
   /** Starts and stops probe loops so that exactly these containers are probed. */
@@ -86,7 +90,7 @@ export class Prober {
         stop: new AbortController(),
         started: spec.startupProbe === undefined || lastState.started,
         ready: spec.readinessProbe === undefined || lastState.ready,
-        failed: undefined,
+        failedProbe: undefined,
       };
       this.#probedContainers.set(container.id, probed);
       const target = { container: spec, containerId: container.id, podIp };
@@ -104,7 +108,7 @@ export class Prober {
     if (startupProbe && !probed.started) {
       await this.#loop("startup", startupProbe, target, startedAtMs, signal, (passed) => {
         if (passed) probed.started = true;
-        else probed.failed = "startup";
+        else probed.failedProbe = "startup";
         return "stop";
       });
       if (!probed.started) return;
@@ -117,7 +121,7 @@ export class Prober {
         }),
       livenessProbe &&
         this.#loop("liveness", livenessProbe, target, startedAtMs, signal, (passed) => {
-          if (!passed) probed.failed = "liveness";
+          if (!passed) probed.failedProbe = "liveness";
           return passed ? "continue" : "stop";
         }),
     ]);

@@ -180,16 +180,16 @@ export class StaticPods {
   /** Starts and terminates pods to match the current files. */
   #reconcile(): void {
     const wanted = new Map<string, Observed<Pod>>();
-    const sources = new Map<string, string>();
+    const pathsByPodName = new Map<string, string>();
     for (const [path, { pods }] of this.#files)
       for (const pod of pods) {
         const name = fullName(pod);
-        const otherPath = sources.get(name);
+        const otherPath = pathsByPodName.get(name);
         if (otherPath !== undefined)
           this.#reportInvalid(path, `the pod "${name}" is also defined in ${otherPath}, which takes precedence`);
         else {
           wanted.set(name, pod);
-          sources.set(name, path);
+          pathsByPodName.set(name, path);
         }
       }
     this.#desiredPods = wanted;

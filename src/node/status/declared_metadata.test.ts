@@ -51,7 +51,7 @@ test("reports the labels and taints that are removed because their flags were dr
   });
 });
 
-test("a flag does not take over an administrator's taint", () => {
+test("--node-taint changes nothing if an administrator has already set a taint with the same key and effect", () => {
   expect(declaredMetadata(nodeWithAdminMetadata, { labels: {}, taints: [adminTaint] }, false).patch).toBeUndefined();
   const other = declaredMetadata(
     nodeWithAdminMetadata,

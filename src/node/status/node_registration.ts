@@ -25,7 +25,7 @@ export interface RegistrationOptions {
    * A client with admin rights, which are needed to set the Node's role and arbitrary labels and taints. Undefined
    * unless this node is a server (control-plane node).
    */
-  readonly serverClient: Client | undefined;
+  readonly adminClient: Client | undefined;
   readonly events: EventRecorder;
   readonly runtime: ContainerRuntime;
   readonly clock: Clock;
@@ -80,7 +80,7 @@ export class NodeRegistration {
    * The Node's UID when --node-label and --node-taint were last applied. A re-created Node has a new UID, so the flags
    * are applied again.
    */
-  #declaredMetadataNodeUid: string | undefined;
+  #flagsAppliedToNodeUid: string | undefined;
   /** The message of the last ImageStoreChanged event, so that the event is not repeated. */
   #lastImageStoreMessage: string | undefined;
   /** Whether the node was cordoned at the last check. */
@@ -104,7 +104,7 @@ export class NodeRegistration {
   async #runStatusLoop(signal: AbortSignal): Promise<void> {
     const { clock, log } = this.#options;
     const startedMs = clock.monotonicMs();
-    let reportedMs = Number.NEGATIVE_INFINITY;
+    let lastReportAtMs = Number.NEGATIVE_INFINITY;
     let readySinceMs: number | undefined;
     let isFailing = false;
     while (!signal.aborted) {
@@ -117,10 +117,10 @@ export class NodeRegistration {
         // and a restarted node would briefly become NotReady.
         if (hasProblems && graceLeftMs > 0) delayMs = graceLeftMs;
         else {
-          const force = clock.monotonicMs() - reportedMs >= forcedReportIntervalMs;
+          const force = clock.monotonicMs() - lastReportAtMs >= forcedReportIntervalMs;
           const { node, previousNode, didWrite } = await this.#reportOnce(force);
           isFailing = false;
-          if (didWrite) reportedMs = clock.monotonicMs();
+          if (didWrite) lastReportAtMs = clock.monotonicMs();
           this.#recordChangeEvents(node, previousNode);
           readySinceMs = isReady(node) ? (readySinceMs ?? clock.monotonicMs()) : undefined;
           if (readySinceMs !== undefined) {
@@ -191,7 +191,7 @@ export class NodeRegistration {
     const oldStatus = node?.status ?? {};
     const shouldListImages = force && problems.length === 0;
     const images = shouldListImages ? await runtime.listImages().catch(() => undefined) : undefined;
-    const reportedImages = oldStatus.images?.map(({ names, sizeBytes }) => ({
+    const previouslyReportedImages = oldStatus.images?.map(({ names, sizeBytes }) => ({
       id: "",
       tags: names ?? [],
       sizeBytes: Number(sizeBytes ?? 0),
@@ -205,7 +205,7 @@ export class NodeRegistration {
         kubeletPort,
         kubeletVersion,
         runtime: this.#runtimeVersion,
-        images: images ?? reportedImages ?? [],
+        images: images ?? previouslyReportedImages ?? [],
         problems,
         networkProblems: this.#options.networkProblems(),
         settings: this.#options.settings,
@@ -216,15 +216,15 @@ export class NodeRegistration {
       oldStatus,
     );
     if (node === undefined) {
-      const { settings, serverClient } = this.#options;
-      const declared = declaredMetadata({}, settings, serverClient !== undefined);
+      const { settings, adminClient } = this.#options;
+      const declared = declaredMetadata({}, settings, adminClient !== undefined);
       const labels = { ...declared.labels, ...nodeLabels(nodeName, hostInfo) };
-      const created = await (serverClient ?? client).create(nodeKind, {
+      const created = await (adminClient ?? client).create(nodeKind, {
         metadata: { name: nodeName, labels, annotations: declared.annotations },
         spec: { podCIDR: podCidr, podCIDRs: [podCidr], taints: declared.taints },
         status,
       });
-      this.#declaredMetadataNodeUid = created.metadata.uid;
+      this.#flagsAppliedToNodeUid = created.metadata.uid;
       return { node: created, previousNode: undefined, didWrite: true };
     }
     if (!force && !statusesDiffer(node.status, status)) return { node, previousNode: node, didWrite: false };
@@ -249,7 +249,7 @@ export class NodeRegistration {
       if (isNotFound(error)) return undefined;
       throw error;
     }
-    if (this.#declaredMetadataNodeUid !== node.metadata.uid) node = await this.#applyDeclaredMetadata(node);
+    if (this.#flagsAppliedToNodeUid !== node.metadata.uid) node = await this.#applyDeclaredMetadata(node);
     const missing = Object.entries(labels).filter(([key, value]) => node.metadata.labels?.[key] !== value);
     if (missing.length === 0) return node;
     const body = { metadata: { labels: Object.fromEntries(missing) } };
@@ -261,9 +261,9 @@ export class NodeRegistration {
    * never Ready without its labels and taints.
    */
   async #applyDeclaredMetadata(node: Observed<Node>): Promise<Observed<Node>> {
-    const { client, serverClient, settings, nodeName, log } = this.#options;
-    const { patch, conflictingTaints, removed } = declaredMetadata(node, settings, serverClient !== undefined);
-    const writer = serverClient ?? client;
+    const { client, adminClient, settings, nodeName, log } = this.#options;
+    const { patch, conflictingTaints, removed } = declaredMetadata(node, settings, adminClient !== undefined);
+    const writer = adminClient ?? client;
     const written = patch && (await writer.patch(nodeKind, { name: nodeName }, "application/merge-patch+json", patch));
     for (const taint of removed.taints)
       log.warn("removed a taint that is no longer in --node-taint; to keep it, pass it at every start", { taint });
@@ -273,7 +273,7 @@ export class NodeRegistration {
       log.warn("--node-taint is not applied, because the Node has this taint with another value; remove that first", {
         taint,
       });
-    this.#declaredMetadataNodeUid = node.metadata.uid;
+    this.#flagsAppliedToNodeUid = node.metadata.uid;
     return written ?? node;
   }
 

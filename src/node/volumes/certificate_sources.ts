@@ -129,20 +129,22 @@ export class CertificateSources {
    * The path of the state file in the pod's tmpfs directory. It cannot conflict with a volume's directory, because
    * volume names cannot begin with a dot.
    */
-  get #path(): string {
+  get #statePath(): string {
     const { context, identity } = this.#podContext;
     return `${context.kubeletRoot.tmpfsDirectoryOf(identity.uid)}/.certificates.json`;
   }
 
   async #load(): Promise<State> {
     if (this.#state !== undefined) return this.#state;
-    const bytes = await this.#podContext.context.files.readFile(this.#path, maxStateBytes);
+    const bytes = await this.#podContext.context.files.readFile(this.#statePath, maxStateBytes);
     this.#state = { anchors: {}, certificates: {} };
     try {
       if (bytes !== undefined) this.#state = State.parse(JSON.parse(new TextDecoder().decode(bytes)));
     } catch {
       // The parser's error is not logged, because it may quote a private key.
-      this.#podContext.log.warn("cannot read the pod's saved certificates; requesting new ones", { path: this.#path });
+      this.#podContext.log.warn("cannot read the pod's saved certificates; requesting new ones", {
+        path: this.#statePath,
+      });
     }
     return this.#state;
   }
@@ -150,7 +152,7 @@ export class CertificateSources {
   async #save(): Promise<void> {
     const text = JSON.stringify(this.#state);
     if (text === this.#savedText) return;
-    await this.#podContext.context.files.writeFile(this.#path, new TextEncoder().encode(text), 0o600);
+    await this.#podContext.context.files.writeFile(this.#statePath, new TextEncoder().encode(text), 0o600);
     this.#savedText = text;
   }
 }

@@ -29,7 +29,7 @@ export function localStorage(files: PodFiles): StoragePlugin {
   /** Serialises operations per pod directory, so that a pending mount finishes before the directory is cleaned up. */
   const podLocks = new KeyedMutex();
 
-  async function requireFileKind(request: VolumeRequest) {
+  async function fileKindOrThrow(request: VolumeRequest) {
     const kind = await files.kindOf(pathOf(request));
     if (kind !== undefined) return kind;
     const step = "MountVolume.NewMounter initialization failed";
@@ -44,8 +44,8 @@ export function localStorage(files: PodFiles): StoragePlugin {
     if (await isLocalVolumeInUse(files, podDirectory.slice(0, podDirectory.lastIndexOf("/")), name)) return;
     // Default to OnRootMismatch for local-path volumes, so that their permissions are changed only once. Some databases
     // fail to start if their files are made group-writable again.
-    const isProvisioned = persistent !== undefined && localPathLocation(persistent.volume) !== undefined;
-    const { fsGroupChangePolicy = isProvisioned ? "OnRootMismatch" : "Always" } = pod.spec.securityContext ?? {};
+    const isLocalPathVolume = persistent !== undefined && localPathLocation(persistent.volume) !== undefined;
+    const { fsGroupChangePolicy = isLocalPathVolume ? "OnRootMismatch" : "Always" } = pod.spec.securityContext ?? {};
     await files.applyFsGroup(pathOf(request), group, fsGroupChangePolicy === "OnRootMismatch");
   }
 
@@ -73,7 +73,7 @@ export function localStorage(files: PodFiles): StoragePlugin {
   return {
     source: "local",
     async setUp(request) {
-      const kind = await requireFileKind(request);
+      const kind = await fileKindOrThrow(request);
       if (kind === "directory") await applyFsGroup(request);
       const failure = await markAndMount(request, kind);
       // Without mountOptions, containers mount the volume's path directly. The pod can therefore start even if the bind
@@ -91,7 +91,7 @@ export function localStorage(files: PodFiles): StoragePlugin {
       const { name, podDirectory } = request;
       if (await files.isMounted(`${mountsDir(podDirectory)}/${name}`)) return;
       if ((await files.list(devicesDir(podDirectory))).includes(name)) return;
-      const failure = await markAndMount(request, await requireFileKind(request));
+      const failure = await markAndMount(request, await fileKindOrThrow(request));
       if (failure !== undefined) throw failure;
     },
     tearDown({ podDirectory }) {

@@ -17,7 +17,7 @@ async function startNode(): Promise<void> {
   await node.until(() => node.nodeReady(), "a ready node");
 }
 
-const dataClaimName = { namespace: "default", name: "data" };
+const dataClaimRef = { namespace: "default", name: "data" };
 const claimVolume: Volume = { name: "v", persistentVolumeClaim: { claimName: "data" } };
 const containerWithMount = { name: "main", image: "nginx", volumeMounts: [{ name: "v", mountPath: "/v" }] };
 
@@ -28,8 +28,8 @@ async function createBoundClaim(
 ): Promise<void> {
   const { client, clock } = node;
   const spec = { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } }, volumeName: "pv" };
-  const claim = await clock.complete(client.create(persistentVolumeClaimKind, { metadata: dataClaimName, spec }), 1000);
-  const claimRef = { ...dataClaimName, uid: claim.metadata.uid };
+  const claim = await clock.complete(client.create(persistentVolumeClaimKind, { metadata: dataClaimRef, spec }), 1000);
+  const claimRef = { ...dataClaimRef, uid: claim.metadata.uid };
   const volume = { metadata: { name: "pv", annotations }, spec: { ...source, claimRef } };
   await clock.complete(client.create(persistentVolumeKind, volume), 1000);
   const bound = { ...mutableCopy(claim), status: { phase: "Bound" } };
@@ -62,10 +62,10 @@ test("a pod waits with an event while its claim or its volume's directory is una
     "Warning FailedMount: Unable to attach or mount volumes: unmounted volumes=[v], unattached volumes=[], failed to process volumes=[v]: error processing PVC default/data: ";
   await waitForEvent(`${prefix}failed to fetch PVC from API server: persistentvolumeclaims "data" not found`);
   const spec = { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } };
-  const claimCreation = node.client.create(persistentVolumeClaimKind, { metadata: dataClaimName, spec });
+  const claimCreation = node.client.create(persistentVolumeClaimKind, { metadata: dataClaimRef, spec });
   await node.clock.complete(claimCreation, 1000);
   await waitForEvent(`${prefix}PVC is not bound`);
-  await node.clock.complete(node.client.delete(persistentVolumeClaimKind, dataClaimName), 1000);
+  await node.clock.complete(node.client.delete(persistentVolumeClaimKind, dataClaimRef), 1000);
   await createBoundClaim({ local: { path: "/srv/none" } });
   await waitForEvent('MountVolume.NewMounter initialization failed for volume "pv" : path "/srv/none" does not exist');
   expect(await node.files.kindOf("/srv/none")).toBeUndefined();

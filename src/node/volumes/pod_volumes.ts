@@ -12,8 +12,8 @@ import {
   ConfigError,
   type EnvironmentSources,
   expandStrict,
-  fieldOf,
-  resourceOf,
+  resolveFieldRef,
+  resolveResourceFieldRef,
 } from "../container/environment.ts";
 import type { Mount } from "../container/runtime.ts";
 import type { PodFile } from "../host.ts";
@@ -114,14 +114,14 @@ function downwardFiles(
 ): PodFile[] {
   return (items ?? []).map((item) => {
     let text = "";
-    if (item.fieldRef) text = fieldOf(sources.pod, item.fieldRef.fieldPath, sources);
+    if (item.fieldRef) text = resolveFieldRef(sources.pod, item.fieldRef.fieldPath, sources);
     else if (item.resourceFieldRef) {
       const { containerName, resource, divisor } = item.resourceFieldRef;
       const container = [...sources.pod.spec.containers, ...(sources.pod.spec.initContainers ?? [])].find(
         ({ name }) => name === containerName,
       );
       if (!container) throw new VolumeError(volume, `container ${containerName ?? ""} not found`);
-      text = resourceOf(container, resource, divisor, sources.allocatable);
+      text = resolveResourceFieldRef(container, resource, divisor, sources.allocatable);
     }
     return { path: item.path, content: encoder.encode(text), mode: item.mode ?? mode };
   });

@@ -8,7 +8,7 @@ import type { AnyVolume } from "./pod_volumes.ts";
 
 /** A token is renewed after this fraction of its lifetime, as in the Kubernetes kubelet. */
 const renewalFraction = 0.8;
-const maxRenewalMs = 24 * 3_600_000;
+const maxRenewalIntervalMs = 24 * 3_600_000;
 const retryMs = 30_000;
 const defaultExpirationSeconds = 3600;
 
@@ -24,7 +24,7 @@ const keyOf = ({ audience = "", expirationSeconds = defaultExpirationSeconds }: 
 export class PodTokens {
   readonly #podContext: PodContext;
   /** Looks up the most recently fetched token for a projection. Undefined until the first fetch. */
-  #lastTokens: EnvironmentSources["token"] | undefined;
+  #lookUpCachedToken: EnvironmentSources["token"] | undefined;
   /** When the tokens must be renewed, on the monotonic clock. */
   #renewAtMs = 0;
 
@@ -42,7 +42,7 @@ export class PodTokens {
     );
     const renewAtMs =
       clock.monotonicMs() +
-      Math.min(maxRenewalMs, ...lifetimesSeconds.map((each) => Number(each) * 1000 * renewalFraction));
+      Math.min(maxRenewalIntervalMs, ...lifetimesSeconds.map((each) => Number(each) * 1000 * renewalFraction));
     const account = { namespace, name: pod.spec.serviceAccountName || "default" };
     const tokens = new Map<string, string>();
     await Promise.all(
@@ -56,23 +56,23 @@ export class PodTokens {
       }),
     );
     this.#renewAtMs = renewAtMs;
-    this.#lastTokens = (projection) => tokens.get(keyOf(projection)) ?? "";
-    return this.#lastTokens;
+    this.#lookUpCachedToken = (projection) => tokens.get(keyOf(projection)) ?? "";
+    return this.#lookUpCachedToken;
   }
 
   /** Returns the cached tokens, after renewing them if they are due. If the renewal fails, returns the old tokens. */
   async current(pod: Observed<Pod>): Promise<EnvironmentSources["token"]> {
     const now = this.#podContext.context.clock.monotonicMs();
-    if (this.#lastTokens !== undefined && this.#renewAtMs > now) return this.#lastTokens;
+    if (this.#lookUpCachedToken !== undefined && this.#renewAtMs > now) return this.#lookUpCachedToken;
     try {
       return await this.fetch(pod);
     } catch (error) {
-      if (this.#lastTokens === undefined) throw error;
+      if (this.#lookUpCachedToken === undefined) throw error;
       this.#renewAtMs = now + retryMs;
       this.#podContext.log.warn("cannot renew the pod's service account tokens; retrying", {
         error: describeError(error),
       });
-      return this.#lastTokens;
+      return this.#lookUpCachedToken;
     }
   }
 }

@@ -65,7 +65,7 @@ const responseFrames = (id: number, message: string) =>
     frame(headers, 5, id, okTrailers),
   ]);
 /** Whether the client has sent a HEADERS frame for stream `id`. */
-const hasRequested = ({ received }: RawConnection, id: number) =>
+const hasOpenedStream = ({ received }: RawConnection, id: number) =>
   received.includes(Buffer.concat([Uint8Array.of(1, 4), uint32(id)]));
 
 test("endpoints are tried in order, and again after the connection is lost", async () => {
@@ -148,12 +148,12 @@ test("after GOAWAY, unprocessed calls are reported as not sent and new calls rec
   const channel = open({ endpoints: [url] });
   const calls = [1, 2].map((at) => channel.unary("/t.T/Echo", bytes(`${at}`)));
   const second = errorOfCall(calls[1] ?? Promise.resolve());
-  await until(() => connections[0] !== undefined && hasRequested(connections[0], 3), "both requests");
+  await until(() => connections[0] !== undefined && hasOpenedStream(connections[0], 3), "both requests");
   connections[0]?.socket.write(frame(goaway, 0, 0, Buffer.concat([uint32(1, 0), Buffer.from("maintenance")])));
   expect(await second).toMatchObject({ code: grpcCodes.unavailable, sent: false });
   expect((await second).message).toContain("maintenance");
   const third = channel.unary("/t.T/Echo", bytes("3"));
-  await until(() => connections[1] !== undefined && hasRequested(connections[1], 1), "the new connection");
+  await until(() => connections[1] !== undefined && hasOpenedStream(connections[1], 1), "the new connection");
   connections[1]?.socket.write(responseFrames(1, "third"));
   connections[0]?.socket.write(responseFrames(1, "first"));
   expect([text(await third), text((await calls[0]) ?? bytes(""))]).toEqual(["third", "first"]);
@@ -165,11 +165,11 @@ test.each<[string, number, number, boolean]>([
   ["ENHANCE_YOUR_CALM", errorCode.enhanceYourCalm, grpcCodes.resourceExhausted, true],
   ["CANCEL", errorCode.cancel, grpcCodes.cancelled, true],
   ["INTERNAL_ERROR", errorCode.internalError, grpcCodes.internal, true],
-])("maps RST_STREAM with %s to a gRPC status", async (_, reset, code, sent) => {
+])("maps RST_STREAM with %s to a gRPC status", async (_, resetCode, code, sent) => {
   const { url, connections } = await rawServer(({ socket }) => socket.write(settingsFrame));
   const call = errorOfCall(open({ endpoints: [url] }).unary("/t.T/Echo", bytes("")));
-  await until(() => connections[0] !== undefined && hasRequested(connections[0], 1), "the request");
-  connections[0]?.socket.write(frame(rstStream, 0, 1, uint32(reset)));
+  await until(() => connections[0] !== undefined && hasOpenedStream(connections[0], 1), "the request");
+  connections[0]?.socket.write(frame(rstStream, 0, 1, uint32(resetCode)));
   expect(await call).toMatchObject({ code, sent });
 });
 
@@ -180,18 +180,18 @@ test("calls beyond the server's stream limit wait, and can time out while waitin
   const channel = open({ endpoints: [url] });
   const calls = [1, 3, 5].map((id) => channel.unary("/t.T/Echo", bytes(`${id}`)));
   const timedOutCall = errorOfCall(channel.unary("/t.T/Echo", bytes("late"), { timeoutMs: 20 }));
-  await until(() => connections[0] !== undefined && hasRequested(connections[0], 3), "two requests");
+  await until(() => connections[0] !== undefined && hasOpenedStream(connections[0], 3), "two requests");
   expect(await timedOutCall).toMatchObject({ code: grpcCodes.deadlineExceeded, sent: false });
   const [connection] = connections;
   if (connection === undefined) throw new Error("no connection");
-  expect(hasRequested(connection, 5)).toBe(false);
+  expect(hasOpenedStream(connection, 5)).toBe(false);
   connection.socket.write(responseFrames(3, "three"));
-  await until(() => hasRequested(connection, 5), "the third request");
+  await until(() => hasOpenedStream(connection, 5), "the third request");
   connection.socket.write(Buffer.concat([responseFrames(1, "one"), responseFrames(5, "five")]));
   expect((await Promise.all(calls)).map(text)).toEqual(["one", "three", "five"]);
   // The expired call is never sent.
   const last = channel.unary("/t.T/Echo", bytes("last"));
-  await until(() => hasRequested(connection, 7), "the last request");
+  await until(() => hasOpenedStream(connection, 7), "the last request");
   connection.socket.write(responseFrames(7, "seven"));
   expect(text(await last)).toBe("seven");
   expect(connection.received.includes("late")).toBe(false);
@@ -240,7 +240,7 @@ test.each<[string, Uint8Array, number, string]>([
 ])("a response with %s is an error", async (_, responseBytes, code, message) => {
   const { url, connections } = await rawServer(({ socket }) => socket.write(settingsFrame));
   const call = errorOfCall(open({ endpoints: [url] }).unary("/t.T/Echo", bytes("")));
-  await until(() => connections[0] !== undefined && hasRequested(connections[0], 1), "the request");
+  await until(() => connections[0] !== undefined && hasOpenedStream(connections[0], 1), "the request");
   connections[0]?.socket.write(responseBytes);
   const error = await call;
   expect(error).toMatchObject({ code, sent: true });
@@ -254,10 +254,10 @@ test("queued calls use the next connection if the current connection is lost", a
   const channel = open({ endpoints: [url] });
   const first = errorOfCall(channel.unary("/t.T/Echo", bytes("1")));
   const second = channel.unary("/t.T/Echo", bytes("2"));
-  await until(() => connections[0] !== undefined && hasRequested(connections[0], 1), "the request");
+  await until(() => connections[0] !== undefined && hasOpenedStream(connections[0], 1), "the request");
   connections[0]?.socket.destroy();
   expect(await first).toMatchObject({ code: grpcCodes.unavailable, sent: true });
-  await until(() => connections[1] !== undefined && hasRequested(connections[1], 1), "the other request");
+  await until(() => connections[1] !== undefined && hasOpenedStream(connections[1], 1), "the other request");
   connections[1]?.socket.write(responseFrames(1, "two"));
   expect(text(await second)).toBe("two");
 });
@@ -308,7 +308,7 @@ test("the client resets a stream if the server ends it first", async () => {
     ended: (error) => void endErrors.push(error),
   });
   stream.send(bytes("x"));
-  await until(() => connections[0] !== undefined && hasRequested(connections[0], 1), "the request");
+  await until(() => connections[0] !== undefined && hasOpenedStream(connections[0], 1), "the request");
   connections[0]?.socket.write(responseFrames(1, "bye"));
   await until(() => endErrors.length === 1, "the end");
   await until(() => connections[0]?.received.includes(frame(rstStream, 0, 1, uint32(0))) === true, "the reset");
@@ -377,7 +377,7 @@ test("the client starts with the HTTP/2 preface, and sends the gRPC request head
   const { url, port, connections } = await rawServer(({ socket }) => socket.write(settingsFrame));
   const channel = open({ endpoints: [url] });
   const call = errorOfCall(channel.unary("/t.T/Echo", bytes("x"), { timeoutMs: 60_000 }));
-  await until(() => connections[0] !== undefined && hasRequested(connections[0], 1), "the request");
+  await until(() => connections[0] !== undefined && hasOpenedStream(connections[0], 1), "the request");
   const received = connections[0]?.received.toString("latin1") ?? "";
   expect(received).toStartWith(preface.toString("latin1"));
   for (const part of ["/t.T/Echo", `127.0.0.1:${port}`, "application/grpc", "trailers", "60000m"])

@@ -21,7 +21,7 @@ const defaultMaxResponseBytes = 256 << 20;
 /**
  * All calls share one memory budget for partially received responses. The budget is this value plus `maxResponseBytes`.
  */
-const partialResponseBytes = 256 << 20;
+const extraResponseBudgetBytes = 256 << 20;
 /** The initial and maximum delay before trying again after all endpoints have failed. */
 const initialBackoffMs = 50;
 const maxBackoffMs = 2000;
@@ -57,7 +57,7 @@ class Channel implements GrpcChannel, ChannelResources, ConnectionOwner {
     if (this.#endpoints.length === 0) throw new Error("Cannot open a channel without an endpoint");
     this.deadlines = new Deadlines(options.clock);
     this.maxResponseBytes = options.maxResponseBytes ?? defaultMaxResponseBytes;
-    this.budget = new ByteBudget(this.maxResponseBytes + partialResponseBytes);
+    this.budget = new ByteBudget(this.maxResponseBytes + extraResponseBudgetBytes);
   }
 
   unary(path: string, request: Uint8Array, options?: { readonly timeoutMs?: number }): Promise<Uint8Array> {

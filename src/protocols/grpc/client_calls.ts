@@ -15,7 +15,7 @@ import {
   type OpenChannelOptions,
 } from "./grpc.ts";
 import { type ByteBudget, isOneMessage, MessageReader, prefixBytes } from "./message_reader.ts";
-import { codeOfHttpStatus, codeOfReset, contentType, parseGrpcCode } from "./status.ts";
+import { codeOfHttpStatus, contentType, grpcCodeOfRstStream, parseGrpcCode } from "./status.ts";
 import { decodeMessage } from "./status_message.ts";
 import type { CallWithDeadline, Deadlines } from "./timeouts.ts";
 
@@ -103,7 +103,9 @@ abstract class BaseCall implements Call, StreamOwner {
     if (this.isEnded) return;
     const isUnavailable = this.connection?.http2.isClosed === true || !mayBeProcessed;
     this.#endAndNotify(
-      new GrpcCallError(isUnavailable ? grpcCodes.unavailable : codeOfReset(code), reason, { sent: mayBeProcessed }),
+      new GrpcCallError(isUnavailable ? grpcCodes.unavailable : grpcCodeOfRstStream(code), reason, {
+        sent: mayBeProcessed,
+      }),
     );
   }
 

@@ -133,14 +133,14 @@ export class ClientConnection implements Http2ConnectionOwner {
     // Clear the activity flag, so that silence is measured from now.
     this.http2.takeActivityFlag();
     this.#silentTicks = 0;
-    this.#tick();
+    this.#scheduleKeepAliveTick();
   }
 
   /**
    * Schedules the next keepalive check. Silence is measured in timer ticks rather than elapsed time, so that a stall of
    * this process is not mistaken for server silence.
    */
-  #tick(): void {
+  #scheduleKeepAliveTick(): void {
     const { clock, keepAliveMs = defaultKeepAliveMs, keepAliveTimeoutMs = defaultKeepAliveMs } = this.channel.options;
     const tickMs = Math.min(keepAliveMs, keepAliveTimeoutMs);
     const pingAfterTicks = Math.ceil(keepAliveMs / tickMs);
@@ -154,7 +154,7 @@ export class ClientConnection implements Http2ConnectionOwner {
         return;
       }
       if (this.#silentTicks === pingAfterTicks) this.http2.ping();
-      this.#tick();
+      this.#scheduleKeepAliveTick();
     });
   }
 }

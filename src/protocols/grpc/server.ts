@@ -129,7 +129,7 @@ const malformedHead: RequestHead = {
 class ServerConnection implements Http2ConnectionOwner, CallConnection {
   readonly http2: Http2Connection;
   readonly server: ServerState;
-  readonly calls = new Set<StreamCall>();
+  readonly streamCalls = new Set<StreamCall>();
   readonly #onEnded: () => void;
   #lastHeaders: HeaderList | undefined;
   #lastParsedHead: RequestHead = malformedHead;
@@ -185,7 +185,7 @@ class ServerConnection implements Http2ConnectionOwner, CallConnection {
   /** Starts a graceful shutdown of the connection: sends GOAWAY and ends all streaming calls. */
   shutDownGracefully(): void {
     this.http2.closeGracefully("the server is shutting down");
-    for (const call of [...this.calls]) call.stop();
+    for (const call of [...this.streamCalls]) call.stop();
   }
 
   /**

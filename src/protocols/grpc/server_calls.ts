@@ -38,7 +38,7 @@ export interface CallConnection {
   readonly http2: Http2Connection;
   readonly server: ServerState;
   /** The open streaming calls, which a shutdown must end. */
-  readonly calls: Set<StreamCall>;
+  readonly streamCalls: Set<StreamCall>;
 }
 
 /** A request's parsed headers. */
@@ -255,7 +255,7 @@ export class StreamCall extends ServerCall implements ServerStream {
 
   override begin(): void {
     super.begin();
-    this.connection.calls.add(this);
+    this.connection.streamCalls.add(this);
     try {
       this.#receiver = this.#method.open(this);
     } catch (error) {
@@ -322,7 +322,7 @@ export class StreamCall extends ServerCall implements ServerStream {
 
   protected override markEnded(): void {
     super.markEnded();
-    this.connection.calls.delete(this);
+    this.connection.streamCalls.delete(this);
     this.writable();
   }
 

@@ -34,11 +34,11 @@ export interface ListenerOptions {
 export class Listener {
   readonly #options: ListenerOptions;
   readonly #server: Server;
-  readonly #setContext: ((tls: GrpcServerTls) => void) | undefined;
+  readonly #setSecureContext: ((tls: GrpcServerTls) => void) | undefined;
   readonly #sockets = new Set<Socket>();
   /** Connections whose protocol is not known yet, by `handshakeKey`. */
   readonly #handshakes = new Map<string | Socket, { readonly socket: Socket; readonly timer: Timer }>();
-  readonly #http1 = createHttpServer();
+  readonly #http1Server = createHttpServer();
   /** The HTTP/1.1 connections, with the number of requests in flight on each. */
   readonly #requestCounts = new Map<Socket, number>();
   /** The common names of the clients' certificates. */
@@ -70,13 +70,13 @@ export class Listener {
         options.log.debug("a client's TLS handshake failed", { error: error.message });
         socket.destroy();
       });
-      this.#setContext = (renewed) => server.setSecureContext(serverContext(renewed));
+      this.#setSecureContext = (renewed) => server.setSecureContext(serverContext(renewed));
       this.#server = server;
     }
-    this.#http1.on("request", (request: IncomingMessage, response: ServerResponse) =>
+    this.#http1Server.on("request", (request: IncomingMessage, response: ServerResponse) =>
       this.#handleRequest(request, response),
     );
-    this.#http1.on("clientError", (_error: Error, socket: Socket) => {
+    this.#http1Server.on("clientError", (_error: Error, socket: Socket) => {
       if (socket.writable) socket.end("HTTP/1.1 400 Bad Request\r\nConnection: close\r\nContent-Length: 0\r\n\r\n");
       else socket.destroy();
     });
@@ -102,8 +102,9 @@ export class Listener {
   }
 
   setTls(tls: GrpcServerTls): void {
-    if (this.#setContext === undefined) throw new Error("Cannot set a certificate: this listener does not use TLS");
-    this.#setContext(tls);
+    if (this.#setSecureContext === undefined)
+      throw new Error("Cannot set a certificate: this listener does not use TLS");
+    this.#setSecureContext(tls);
     this.#isClientAllowed = tls.isClientAllowed;
     for (const socket of this.#sockets) if (!this.#isAdmitted(socket)) socket.destroy();
   }
@@ -221,7 +222,7 @@ export class Listener {
       socket.pause();
       socket.unshift(firstBytes);
     }
-    this.#http1.emit("connection", socket);
+    this.#http1Server.emit("connection", socket);
     if (firstBytes !== undefined) socket.resume();
   }
 

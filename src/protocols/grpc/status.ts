@@ -53,7 +53,7 @@ export function codeOfHttpStatus(status: string): GrpcCode {
 }
 
 /** Returns the gRPC code for an RST_STREAM error code (PROTOCOL-HTTP2.md, "HTTP2 Transport Mapping"). */
-export function codeOfReset(code: number): GrpcCode {
+export function grpcCodeOfRstStream(code: number): GrpcCode {
   if (code === errorCode.refusedStream) return grpcCodes.unavailable;
   if (code === errorCode.cancel) return grpcCodes.cancelled;
   if (code === errorCode.enhanceYourCalm) return grpcCodes.resourceExhausted;

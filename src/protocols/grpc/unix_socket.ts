@@ -11,16 +11,16 @@ const maxPathBytes = 107;
  */
 export function connectUnix(path: string): Socket {
   if (Buffer.byteLength(path) <= maxPathBytes) return connect({ path });
-  let directory: number;
+  let directoryFd: number;
   try {
-    directory = openSync(dirname(path), "r");
+    directoryFd = openSync(dirname(path), "r");
   } catch (error) {
     return new Socket().destroy(error instanceof Error ? error : undefined);
   }
-  const socket = connect({ path: `/proc/self/fd/${directory}/${basename(path)}` });
+  const socket = connect({ path: `/proc/self/fd/${directoryFd}/${basename(path)}` });
   const close = () => {
     socket.off("connect", close).off("close", close);
-    closeSync(directory);
+    closeSync(directoryFd);
   };
   return socket.once("connect", close).once("close", close);
 }

@@ -12,6 +12,7 @@ import { encodeHeaders } from "./hpack.ts";
 import {
   connectedServer,
   EchoOwner,
+  FakeTransport,
   frame,
   headersOf,
   rawServer,
@@ -19,7 +20,6 @@ import {
   settingsPayload,
   TickQueue,
   uint32,
-  Wire,
   withGrpcPrefix,
 } from "./http2.test_support.ts";
 
@@ -88,7 +88,7 @@ test("a server resets the stream with NO_ERROR if the response ends before the r
   );
   expect(wire.resets()).toEqual(new Map([[1, errorCode.noError]]));
   expect(owner.events).toEqual(["1 opened 6"]);
-  expect(wire.goaway).toBeUndefined();
+  expect(wire.goawayCode).toBeUndefined();
 });
 
 test("padding and priorities are ignored", () => {
@@ -107,7 +107,7 @@ test("padding and priorities are ignored", () => {
     frame(0xfe, 0xff, 77, Buffer.from("unknown")),
   );
   expect(owner.events).toEqual(["1 opened 6", "1 data 3 end"]);
-  expect(wire.goaway).toBeUndefined();
+  expect(wire.goawayCode).toBeUndefined();
 });
 
 test("a repeated header block is decoded again if the dynamic table has changed", () => {
@@ -203,7 +203,7 @@ describe("a connection error causes GOAWAY", () => {
   ])("%s", (_, code, frames) => {
     const { wire, receive, owner, connection } = connectedServer();
     receive(...frames);
-    expect(wire.goaway).toBe(code);
+    expect(wire.goawayCode).toBe(code);
     expect(wire.isEnded).toBe(true);
     expect(connection.isClosed).toBe(true);
     expect(owner.closeReasons).toHaveLength(1);
@@ -219,10 +219,10 @@ describe("a connection error causes GOAWAY", () => {
   test("an invalid preface, or a first frame other than SETTINGS", () => {
     const http1 = rawServer();
     http1.receive(Buffer.from("GET / HTTP/1.1\r\n\r\n"));
-    expect(http1.wire.goaway).toBe(protocolError);
+    expect(http1.wire.goawayCode).toBe(protocolError);
     const withoutSettings = rawServer();
     withoutSettings.receive(preface, openingFrame(1));
-    expect(withoutSettings.wire.goaway).toBe(protocolError);
+    expect(withoutSettings.wire.goawayCode).toBe(protocolError);
   });
 });
 
@@ -241,7 +241,7 @@ describe("a stream error resets only that stream", () => {
     server.owner.shouldEcho = true;
     server.receive(openingFrame(3), frame(data, endStream, 3, Buffer.from("x")));
     expect(server.wire.framesOfType(data)).toHaveLength(1);
-    expect(server.wire.goaway).toBeUndefined();
+    expect(server.wire.goawayCode).toBeUndefined();
   });
 });
 
@@ -266,8 +266,8 @@ describe("abusive peers are limited", () => {
     owner.shouldEcho = false;
     receive(openingFrame(1));
     let sent = 0;
-    for (; sent < 10_000 && wire.goaway === undefined; sent++) receive(...frames(sent));
-    expect(wire.goaway).toBe(errorCode.enhanceYourCalm);
+    for (; sent < 10_000 && wire.goawayCode === undefined; sent++) receive(...frames(sent));
+    expect(wire.goawayCode).toBe(errorCode.enhanceYourCalm);
     expect(sent).toBeGreaterThan(1000);
     expect(sent).toBeLessThan(6000);
     expect(time.now).toBe(0);
@@ -280,7 +280,7 @@ describe("abusive peers are limited", () => {
       receive(frame(ping, 0, 0, Buffer.alloc(8)));
       receive(completeRequest(sent * 2 + 1), frame(rstStream, 0, sent * 2 + 1, uint32(8)));
     }
-    expect(wire.goaway).toBeUndefined();
+    expect(wire.goawayCode).toBeUndefined();
   });
 
   test("a header block with too many bytes or frames closes the connection", () => {
@@ -289,13 +289,13 @@ describe("abusive peers are limited", () => {
       frame(headers, 0, 1, requestHeaders),
       ...Array.from({ length: 40 }, () => frame(continuation, 0, 1, empty)),
     );
-    expect(manyFramesServer.wire.goaway).toBe(errorCode.enhanceYourCalm);
+    expect(manyFramesServer.wire.goawayCode).toBe(errorCode.enhanceYourCalm);
     const manyBytesServer = connectedServer();
     manyBytesServer.receive(
       frame(headers, 0, 1, requestHeaders),
       frame(continuation, 0, 1, Buffer.alloc(defaultHeaderListBytes)),
     );
-    expect(manyBytesServer.wire.goaway).toBe(errorCode.enhanceYourCalm);
+    expect(manyBytesServer.wire.goawayCode).toBe(errorCode.enhanceYourCalm);
   });
 
   test("headers are discarded if their decoded size exceeds the limit", () => {
@@ -312,10 +312,10 @@ describe("abusive peers are limited", () => {
     expect(owner.events[0]).toBe("1 opened 0 end");
     receive(openingFrame(3));
     expect(owner.events.at(-1)).toBe("3 opened 6");
-    expect(wire.goaway).toBeUndefined();
+    expect(wire.goawayCode).toBeUndefined();
   });
 
-  test("refuses streams above the limit, and counts a reset stream while its handler is running", () => {
+  test("streams above the limit are refused, and a reset stream counts towards the limit until its handler finishes", () => {
     const { receive, owner, wire, connection } = connectedServer({ maxStreams: 2 });
     receive(openingFrame(1), openingFrame(3), openingFrame(5));
     expect(wire.resets()).toEqual(new Map([[5, errorCode.refusedStream]]));
@@ -477,7 +477,7 @@ describe("flow control", () => {
     receive(openingFrame(1));
     for (let sent = 0; sent < 100; sent++) receive(frame(data, 0, 1, Buffer.alloc(10_000)));
     const updates = wire.framesOfType(windowUpdate).filter(({ streamId }) => streamId === 0);
-    expect(wire.goaway).toBeUndefined();
+    expect(wire.goawayCode).toBeUndefined();
     expect(updates.length).toBeLessThan(25);
     expect(updates.reduce((sum, { payload }) => sum + readUint32(payload, 0), 0)).toBeGreaterThan(950_000);
   });
@@ -688,7 +688,7 @@ test("a client and a server interoperate with any windows and any split of the b
 
 describe("a client", () => {
   function rawClient() {
-    const wire = new Wire(preface.length);
+    const wire = new FakeTransport(preface.length);
     const ticks = new TickQueue();
     const events: string[] = [];
     const connection = new Http2Connection(
@@ -755,7 +755,7 @@ describe("a client", () => {
     const { start, receive, wire, events } = rawClient();
     start("a");
     receive(frame(settings, 0, 0), bytes);
-    expect(wire.goaway).toBe(errorCode.protocolError);
+    expect(wire.goawayCode).toBe(errorCode.protocolError);
     expect(events).toContain(`a closed ${errorCode.protocolError} true`);
   });
 });
@@ -805,7 +805,7 @@ describe("arbitrary bytes", () => {
   test("never make a client throw", () => {
     fc.assert(
       fc.property(fc.array(fc.oneof(validFrame, anyFrame), { maxLength: 40 }), (frames) => {
-        const wire = new Wire(preface.length);
+        const wire = new FakeTransport(preface.length);
         const ticks = new TickQueue();
         const closeReasons: string[] = [];
         const connection = new Http2Connection(

@@ -120,14 +120,14 @@ export const defaultHeaderListBytes = 16_384;
 const maxExtraContinuations = 31;
 const maxCachedBlocks = 4;
 const defaultMaxStreams = 4096;
-const streamWindowBytes = 1 << 20;
-const connectionWindowBytes = 8 << 20;
-const defaultTransportBytes = 512 << 10;
+const defaultStreamWindowBytes = 1 << 20;
+const defaultConnectionWindowBytes = 8 << 20;
+const defaultMaxTransportBytes = 512 << 10;
 /**
  * A server stops reading requests while the transport buffers this many bytes, because more requests would add more
  * output.
  */
-const pauseBytes = 1 << 20;
+const pauseInputThresholdBytes = 1 << 20;
 /** A stream applies backpressure above `highWaterBytes` of queued data, and calls `writable` below `lowWaterBytes`. */
 const lowWaterBytes = 64 << 10;
 export const highWaterBytes = 256 << 10;
@@ -243,7 +243,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
   #initialReceiveWindow: number;
   /** The last stream ID that the client opened. On a client it starts at -1, so that the first stream gets ID 1. */
   #lastClientStreamId: number;
-  #peerFrameBytes = defaultFrameBytes;
+  #peerMaxFrameBytes = defaultFrameBytes;
   #peerStreamWindow = defaultWindowBytes;
   #peerMaxStreams = Number.POSITIVE_INFINITY;
   #sendWindow = defaultWindowBytes;
@@ -263,8 +263,8 @@ export class Http2Connection implements FrameSink, HeaderSink {
   /** The stream ID of the header block that is being received, or 0 if there is none. */
   #blockStreamId = 0;
   /** Whether that header block has END_STREAM. */
-  #blockIsEnd = false;
-  #block: Uint8Array[] = [];
+  #blockEndsStream = false;
+  #blockFragments: Uint8Array[] = [];
   #blockBytes = 0;
   /**
    * A cache of recently decoded header blocks. It is valid while the HPACK table's change count equals
@@ -289,12 +289,15 @@ export class Http2Connection implements FrameSink, HeaderSink {
     this.#prefaceBytes = this.#isServer ? 0 : preface.length;
     this.#lastClientStreamId = this.#isServer ? 0 : -1;
     this.#maxStreams = options.maxStreams ?? defaultMaxStreams;
-    this.#streamWindow = options.streamWindowBytes ?? streamWindowBytes;
+    this.#streamWindow = options.streamWindowBytes ?? defaultStreamWindowBytes;
     this.#initialReceiveWindow = Math.max(defaultWindowBytes, this.#streamWindow);
     // The connection window cannot be smaller than the default (RFC 9113, 6.9.2).
-    this.#connectionWindow = Math.max(defaultWindowBytes, options.connectionWindowBytes ?? connectionWindowBytes);
+    this.#connectionWindow = Math.max(
+      defaultWindowBytes,
+      options.connectionWindowBytes ?? defaultConnectionWindowBytes,
+    );
     this.#receiveWindow = this.#connectionWindow;
-    this.#maxTransportBytes = options.maxTransportBytes ?? defaultTransportBytes;
+    this.#maxTransportBytes = options.maxTransportBytes ?? defaultMaxTransportBytes;
     this.#maxHeaderListBytes = options.maxHeaderListBytes ?? defaultHeaderListBytes;
     const now = options.monotonicMs;
     this.#controlFrameLimiter = new TokenBucket(controlFrameBurst, controlFramesPerSecond, now);
@@ -372,7 +375,13 @@ export class Http2Connection implements FrameSink, HeaderSink {
       else if (error instanceof HpackError) this.#fail(errorCode.compressionError, error.message);
       else this.#fail(errorCode.internalError, `internal error: ${String(error)}`);
     }
-    if (!this.#isServer || this.#isPaused || this.#isClosed || this.#transport.bufferedAmount < pauseBytes) return;
+    if (
+      !this.#isServer ||
+      this.#isPaused ||
+      this.#isClosed ||
+      this.#transport.bufferedAmount < pauseInputThresholdBytes
+    )
+      return;
     this.#isPaused = true;
     this.#transport.pause();
   }
@@ -412,7 +421,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     if (this.#isGoingAway || this.#isClosed) return;
     this.#isGoingAway = true;
     this.#writeGoaway(errorCode.noError, reason);
-    this.#endIfEmpty();
+    this.#closeIfNoStreams();
   }
 
   /** Closes the connection and all its streams immediately. */
@@ -579,7 +588,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
       sizeUpdateBytes = 1;
     }
     const length = block.length + sizeUpdateBytes;
-    if (length > this.#peerFrameBytes) {
+    if (length > this.#peerMaxFrameBytes) {
       this.#writeSplitHeaders(streamId, block, flags, sizeUpdateBytes);
       return;
     }
@@ -592,7 +601,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
   #writeSplitHeaders(streamId: number, block: Uint8Array, flags: number, sizeUpdateBytes: number): void {
     let from = -sizeUpdateBytes;
     while (from < block.length) {
-      const to = Math.min(block.length, from + this.#peerFrameBytes);
+      const to = Math.min(block.length, from + this.#peerMaxFrameBytes);
       const isFirst = from === -sizeUpdateBytes;
       const type = isFirst ? frameType.headers : frameType.continuation;
       const frameFlags = (isFirst ? flags : 0) | (to === block.length ? flag.endHeaders : 0);
@@ -611,7 +620,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
       stream.queuedBytes === 0 &&
       length <= stream.sendWindow &&
       length <= this.#sendWindow &&
-      length <= this.#peerFrameBytes &&
+      length <= this.#peerMaxFrameBytes &&
       this.#readyStreams.size === 0 &&
       this.#transport.bufferedAmount < this.#maxTransportBytes
     );
@@ -730,7 +739,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
 
   #sendQueuedFrame(stream: Http2Stream): void {
     const { queue } = stream;
-    let length = Math.min(this.#peerFrameBytes, stream.sendWindow, this.#sendWindow, stream.queuedBytes);
+    let length = Math.min(this.#peerMaxFrameBytes, stream.sendWindow, this.#sendWindow, stream.queuedBytes);
     // The stream's window is exhausted. A WINDOW_UPDATE makes it ready again.
     if (length <= 0 || queue === undefined) return;
     const isLast = length === stream.queuedBytes;
@@ -802,7 +811,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
 
   #afterStreamRemoved(): void {
     if (!this.#isServer) this.#owner.changed();
-    if (this.#isGoingAway) this.#endIfEmpty();
+    if (this.#isGoingAway) this.#closeIfNoStreams();
   }
 
   #abortStream(stream: Http2Stream, code: number, reason: string, mayBeProcessed: boolean): void {
@@ -811,7 +820,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     this.#afterStreamRemoved();
   }
 
-  #endIfEmpty(): void {
+  #closeIfNoStreams(): void {
     if (this.#streams.size === 0 && !this.#isClosed)
       this.#closeConnection(errorCode.noError, "no stream is left", false);
   }
@@ -932,7 +941,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
       this.#failStream(stream, errorCode.flowControlError, "more DATA than the stream's window allows");
       return;
     }
-    if (!this.#fitsContentLength(stream, end - start, isEnd)) return;
+    if (!this.#enforceContentLength(stream, end - start, isEnd)) return;
     if (isEnd) stream.remoteEnded = true;
     else this.#refillStreamWindow(stream);
     // Copy a small payload if the owner already has unread data, and so will probably buffer this payload too. Without
@@ -945,7 +954,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
   }
 
   /** Resets the stream and returns false if the body contradicts Content-Length (RFC 9113, 8.1.1). */
-  #fitsContentLength(stream: Http2Stream, bytes: number, isEnd: boolean): boolean {
+  #enforceContentLength(stream: Http2Stream, bytes: number, isEnd: boolean): boolean {
     if (stream.expectedBytes === undefined) return true;
     stream.expectedBytes -= bytes;
     if (isEnd ? stream.expectedBytes === 0 : stream.expectedBytes >= 0) return true;
@@ -1009,8 +1018,8 @@ export class Http2Connection implements FrameSink, HeaderSink {
       return;
     }
     this.#blockStreamId = streamId;
-    this.#blockIsEnd = isEnd;
-    this.#block = [copyOf(bytes, start, end)];
+    this.#blockEndsStream = isEnd;
+    this.#blockFragments = [copyOf(bytes, start, end)];
     this.#blockBytes = end - start;
   }
 
@@ -1019,14 +1028,14 @@ export class Http2Connection implements FrameSink, HeaderSink {
       throw new Http2Error(errorCode.protocolError, `CONTINUATION on stream ${streamId} without its HEADERS`);
     this.#blockBytes += to - from;
     const maxParts = maxExtraContinuations + this.#maxHeaderListBytes / defaultFrameBytes;
-    if (this.#blockBytes > this.#maxHeaderListBytes || this.#block.length > maxParts)
+    if (this.#blockBytes > this.#maxHeaderListBytes || this.#blockFragments.length > maxParts)
       throw new Http2Error(errorCode.enhanceYourCalm, `a header block has more than ${this.#maxHeaderListBytes} bytes`);
-    this.#block.push(copyOf(bytes, from, to));
+    this.#blockFragments.push(copyOf(bytes, from, to));
     if ((flags & flag.endHeaders) === 0) return;
-    const block = Buffer.concat(this.#block);
+    const block = Buffer.concat(this.#blockFragments);
     this.#blockStreamId = 0;
-    this.#block = [];
-    this.#onHeaderBlock(streamId, this.#blockIsEnd, block, 0, block.length);
+    this.#blockFragments = [];
+    this.#onHeaderBlock(streamId, this.#blockEndsStream, block, 0, block.length);
   }
 
   #onHeaderBlock(streamId: number, isEnd: boolean, bytes: Uint8Array, from: number, to: number): void {
@@ -1036,7 +1045,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
       if (stream.remoteEnded) this.#failStream(stream, errorCode.streamClosed, "HEADERS after END_STREAM");
       else if (this.#isServer && (!isEnd || headers === oversizedHeaders || hasPseudoHeader(headers)))
         this.#failStream(stream, errorCode.protocolError, "malformed or oversized request trailers");
-      else if (this.#fitsContentLength(stream, 0, isEnd)) {
+      else if (this.#enforceContentLength(stream, 0, isEnd)) {
         if (isEnd) stream.remoteEnded = true;
         stream.owner.headers(headers, isEnd);
         if (isEnd && stream.localEnded && !stream.isClosed) this.#removeStream(stream);
@@ -1184,7 +1193,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     } else if (name === setting.maxFrameSize) {
       if (value < defaultFrameBytes || value >= 2 ** 24)
         throw new Http2Error(errorCode.protocolError, `SETTINGS_MAX_FRAME_SIZE of ${value}`);
-      this.#peerFrameBytes = Math.min(value, pooledBufferBytes - frameHeaderBytes);
+      this.#peerMaxFrameBytes = Math.min(value, pooledBufferBytes - frameHeaderBytes);
     } else if (name === setting.headerTableSize) this.#needsTableSizeUpdate = true;
     else if (name === setting.maxConcurrentStreams) this.#peerMaxStreams = value;
     else if (name === setting.enablePush && (value > 1 || (value === 1 && !this.#isServer)))
@@ -1206,7 +1215,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     }
     if (this.#isClosed) return;
     this.#owner.changed();
-    this.#endIfEmpty();
+    this.#closeIfNoStreams();
   }
 }
 

@@ -59,7 +59,7 @@ export interface Frame {
 }
 
 /** A fake transport that records the written frames. The test controls its buffering. */
-export class Wire implements ByteDuplex {
+export class FakeTransport implements ByteDuplex {
   readonly frames: Frame[] = [];
   writes = 0;
   bytesWritten = 0;
@@ -107,7 +107,7 @@ export class Wire implements ByteDuplex {
   }
 
   /** The error code of the last GOAWAY, if one was sent. */
-  get goaway(): number | undefined {
+  get goawayCode(): number | undefined {
     const [last] = this.framesOfType(frameType.goaway).slice(-1);
     return last === undefined ? undefined : readUint32(last.payload, 4);
   }
@@ -164,7 +164,7 @@ export class EchoOwner implements Http2ConnectionOwner {
 
 /** Creates a server connection. The test acts as the client by passing raw frames to `receive`. */
 export function rawServer(options: Partial<Http2Options> = {}) {
-  const wire = new Wire();
+  const wire = new FakeTransport();
   const owner = new EchoOwner();
   const ticks = new TickQueue();
   const time = { now: 0 };

@@ -34,9 +34,9 @@ export const huffmanCodes: readonly { readonly code: number; readonly bits: numb
   return codes;
 })();
 
-const hasSymbol = 1 << 16;
-const mayEnd = 1 << 17;
-const isInvalid = 1 << 18;
+const hasSymbolBit = 1 << 16;
+const mayEndBit = 1 << 17;
+const invalidBit = 1 << 18;
 
 /**
  * The decoder's transition table, indexed by (tree node * 16 + nibble). Each entry contains:
@@ -78,17 +78,17 @@ const transitions: Int32Array = (() => {
     for (let nibble = 0; nibble < 16; nibble++) {
       let node = from;
       let transition = 0;
-      for (let bit = 3; bit >= 0 && transition !== isInvalid; bit--) {
+      for (let bit = 3; bit >= 0 && transition !== invalidBit; bit--) {
         const next = children[node * 2 + ((nibble >> bit) & 1)] ?? 0;
         if (next >= 0) node = next;
-        else if (next === -1 - endOfString) transition = isInvalid;
+        else if (next === -1 - endOfString) transition = invalidBit;
         else {
-          transition = hasSymbol | (-1 - next);
+          transition = hasSymbolBit | (-1 - next);
           node = 0;
         }
       }
       table[from * 16 + nibble] =
-        transition === isInvalid ? isInvalid : transition | (node << 8) | (paddingNodes.has(node) ? mayEnd : 0);
+        transition === invalidBit ? invalidBit : transition | (node << 8) | (paddingNodes.has(node) ? mayEndBit : 0);
     }
   }
   return table;
@@ -102,15 +102,15 @@ export function decodeHuffman(bytes: Uint8Array, from: number, to: number): stri
   if (decodeBuffer.length < maxLength) decodeBuffer = Buffer.allocUnsafe(maxLength);
   const out = decodeBuffer;
   let length = 0;
-  let transition = mayEnd;
+  let transition = mayEndBit;
   for (let at = from; at < to; at++) {
     const byte = bytes[at] ?? 0;
-    transition = transitions[((transition >> 4) & 0xff0) | (byte >> 4)] ?? isInvalid;
-    if ((transition & hasSymbol) !== 0) out[length++] = transition & 0xff;
-    else if (transition === isInvalid) return undefined;
-    transition = transitions[((transition >> 4) & 0xff0) | (byte & 15)] ?? isInvalid;
-    if ((transition & hasSymbol) !== 0) out[length++] = transition & 0xff;
-    else if (transition === isInvalid) return undefined;
+    transition = transitions[((transition >> 4) & 0xff0) | (byte >> 4)] ?? invalidBit;
+    if ((transition & hasSymbolBit) !== 0) out[length++] = transition & 0xff;
+    else if (transition === invalidBit) return undefined;
+    transition = transitions[((transition >> 4) & 0xff0) | (byte & 15)] ?? invalidBit;
+    if ((transition & hasSymbolBit) !== 0) out[length++] = transition & 0xff;
+    else if (transition === invalidBit) return undefined;
   }
-  return (transition & mayEnd) === 0 ? undefined : Buffer.prototype.latin1Slice.call(out, 0, length);
+  return (transition & mayEndBit) === 0 ? undefined : Buffer.prototype.latin1Slice.call(out, 0, length);
 }

@@ -19,10 +19,10 @@ const seed = 21;
 const { data, headers, continuation, rstStream, windowUpdate, settings, ping, priority } = frameType;
 
 describe("HPACK", () => {
-  function encodeInteger(flags: number, prefix: number, value: number): number[] {
-    if (value < prefix) return [flags | value];
-    const bytes = [flags | prefix];
-    let rest = value - prefix;
+  function encodeInteger(flags: number, prefixMask: number, value: number): number[] {
+    if (value < prefixMask) return [flags | value];
+    const bytes = [flags | prefixMask];
+    let rest = value - prefixMask;
     for (; rest >= 128; rest >>= 7) bytes.push(128 | (rest & 127));
     return [...bytes, rest];
   }

@@ -54,7 +54,7 @@ test.each<[string, number, Uint8Array[]]>([
 ])("%s is a connection error", (_, code, frames) => {
   const { wire, receive } = server();
   receive(...frames);
-  expect(wire.goaway).toBe(code);
+  expect(wire.goawayCode).toBe(code);
 });
 
 describe("closed streams", () => {
@@ -67,7 +67,7 @@ describe("closed streams", () => {
       [1, streamClosed],
       [3, streamClosed],
     ]);
-    expect(wire.goaway).toBeUndefined();
+    expect(wire.goawayCode).toBeUndefined();
   });
 
   test("a completed stream cannot be opened again", () => {
@@ -75,7 +75,7 @@ describe("closed streams", () => {
     receive(open(1, endStream));
     respond();
     receive(open(1, endStream));
-    expect([wire.goaway, owner.streams.length]).toEqual([streamClosed, 1]);
+    expect([wire.goawayCode, owner.streams.length]).toEqual([streamClosed, 1]);
   });
 
   test("after the server resets a stream, frames still in flight are ignored, even after many resets", () => {
@@ -85,7 +85,7 @@ describe("closed streams", () => {
       connection.reset(latestStream(), errorCode.internalError);
     }
     for (let id = 1; id < 1000; id += 2) receive(body(id, 1), frame(headers, endHeaders | endStream, id));
-    expect([wire.goaway, wire.framesOfType(rstStream).length]).toEqual([undefined, 500]);
+    expect([wire.goawayCode, wire.framesOfType(rstStream).length]).toEqual([undefined, 500]);
   });
 });
 
@@ -104,7 +104,7 @@ describe("malformed requests", () => {
     receive(...frames);
     expect(wire.resets()).toEqual(new Map([[1, protocolError]]));
     expect(owner.events.slice(1)).toEqual([`1 closed ${protocolError} true`]);
-    expect(wire.goaway).toBeUndefined();
+    expect(wire.goawayCode).toBeUndefined();
   });
 
   const valid = [":method", "GET", ":scheme", "https", ":path", "/"];
@@ -137,14 +137,14 @@ describe("when the response ends before the upload", () => {
   test("the rest of the upload is discarded without resetting the stream", async () => {
     const { wire, receive, owner, connection, clock, ticks, latestStream } = earlyResponse();
     expect(latestStream().isClosed).toBe(true);
-    const lineCount = owner.events.length;
+    const eventCount = owner.events.length;
     for (let count = 0; count < 100; count++) receive(body(1, 16_000));
     expect(connection.bufferedBytes).toBe(0);
     receive(body(1, 0, endStream));
     expect(connection.streamCount).toBe(0);
     await clock.advance(discardMs);
     ticks.run();
-    expect([wire.resets().size, wire.goaway, owner.events.length]).toEqual([0, undefined, lineCount]);
+    expect([wire.resets().size, wire.goawayCode, owner.events.length]).toEqual([0, undefined, eventCount]);
   });
 
   test("the flow-control windows are opened fully for the rest of the upload", () => {
@@ -190,7 +190,7 @@ describe("floods", () => {
   ])("resets provoked by %s count against the reset rate limit", (_, frames) => {
     const { wire, receive, owner } = server({ maxStreams: 100 });
     for (let id = 1; id < 2000; id += 2) receive(...frames(id));
-    expect([wire.goaway, owner.streams.length]).toEqual([enhanceYourCalm, 101]);
+    expect([wire.goawayCode, owner.streams.length]).toEqual([enhanceYourCalm, 101]);
   });
 
   test("resets of malformed requests count against the reset rate limit", () => {
@@ -199,7 +199,7 @@ describe("floods", () => {
       receive(open(id));
       connection.reset(latestStream(), protocolError);
     }
-    expect(wire.goaway).toBe(enhanceYourCalm);
+    expect(wire.goawayCode).toBe(enhanceYourCalm);
   });
 
   test.each<[string, (count: number) => Uint8Array]>([
@@ -210,7 +210,7 @@ describe("floods", () => {
     receive(open(1));
     connection.closeGracefully("shutdown");
     for (let count = 0; count < 5000; count++) receive(next(count));
-    expect(wire.goaway).toBe(enhanceYourCalm);
+    expect(wire.goawayCode).toBe(enhanceYourCalm);
   });
 });
 

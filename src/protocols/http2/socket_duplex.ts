@@ -30,9 +30,9 @@ export class SocketDuplex implements ByteDuplex {
    * Starts passing the socket's data to `receiver`, beginning with `bufferedData`, which was already read from the
    * socket.
    */
-  pipeTo(receiver: ByteReceiver, first?: Uint8Array): void {
+  pipeTo(receiver: ByteReceiver, bufferedData?: Uint8Array): void {
     const socket = this.#socket;
-    if (first !== undefined) receiver.receive(first);
+    if (bufferedData !== undefined) receiver.receive(bufferedData);
     socket.on("data", (chunk: Uint8Array) => receiver.receive(chunk));
     socket.on("drain", () => receiver.drained());
     socket.on("error", (error) => receiver.lost(error.message));

@@ -346,19 +346,19 @@ function messageCodec(message: () => Message): ValueCodec {
 
 function tableCodec(name: string, fields: Readonly<Record<string, Field>>, customWriter?: CustomWriter): Codec {
   const entries = Object.entries(fields)
-    .map(([member, field]) => {
+    .map(([propertyName, field]) => {
       const value = codecOf(field.valueType);
-      return { member, field, value, tag: field.number * 8 + value.wire };
+      return { propertyName, field, value, tag: field.number * 8 + value.wire };
     })
     .sort((a, b) => a.field.number - b.field.number);
   const defaults: Record<string, unknown> = {};
-  for (const { member, field, value } of entries)
-    defaults[member] = field.repeated ? noItems : field.inOneof ? undefined : value.defaultValue;
+  for (const { propertyName, field, value } of entries)
+    defaults[propertyName] = field.repeated ? noItems : field.inOneof ? undefined : value.defaultValue;
   const byNumber: ((typeof entries)[number] | undefined)[] = [];
   for (const entry of entries) byNumber[entry.field.number] = entry;
   // WireWriter writes backwards, so the fields are written in reverse order.
-  const writers = [...entries].reverse().map(({ member, field, value, tag }) => ({
-    member,
+  const writers = [...entries].reverse().map(({ propertyName, field, value, tag }) => ({
+    propertyName,
     write: fieldWriter(field, value, tag),
   }));
 
@@ -374,18 +374,18 @@ function tableCodec(name: string, fields: Readonly<Record<string, Field>>, custo
           if (number === 0) throw new MalformedMessage(`${name} has a field 0 at byte ${reader.at}`);
           reader.skip(wire);
         } else if (!entry.field.repeated) {
-          if (wire !== entry.value.wire) throw wrongWireTypeError(name, entry.member, wire);
-          object[entry.member] = entry.value.read(reader);
+          if (wire !== entry.value.wire) throw wrongWireTypeError(name, entry.propertyName, wire);
+          object[entry.propertyName] = entry.value.read(reader);
         } else {
-          const existingItems = object[entry.member];
+          const existingItems = object[entry.propertyName];
           const items: unknown[] = Array.isArray(existingItems) && existingItems !== noItems ? existingItems : [];
-          object[entry.member] = items;
+          object[entry.propertyName] = items;
           if (wire === entry.value.wire) items.push(entry.value.read(reader));
           else if (wire === wireType.lengthDelimited) {
             // A packed repeated field.
             const end = reader.lengthDelimitedEnd();
             while (reader.at < end) items.push(entry.value.read(reader));
-          } else throw wrongWireTypeError(name, entry.member, wire);
+          } else throw wrongWireTypeError(name, entry.propertyName, wire);
         }
       }
       return object;
@@ -394,15 +394,15 @@ function tableCodec(name: string, fields: Readonly<Record<string, Field>>, custo
       if (!isObject(value)) throw typeMismatchError(name, value);
       if (customWriter !== undefined) return customWriter(writer, value);
       for (let at = 0; at < writers.length; at++) {
-        const { member, write } = writers[at] ?? noopWriter;
-        const fieldValue = value[member];
+        const { propertyName, write } = writers[at] ?? noopWriter;
+        const fieldValue = value[propertyName];
         if (fieldValue !== undefined) write(writer, fieldValue);
       }
     },
   };
 }
 
-const noopWriter = { member: "", write: () => undefined };
+const noopWriter = { propertyName: "", write: () => undefined };
 
 /**
  * Returns a function that writes a field and its tag, omitting default values. Common types get a specialized function
@@ -450,11 +450,11 @@ function writeItems(writer: WireWriter, fieldValue: unknown, codec: ValueCodec, 
   writer.varint(number * 8 + wireType.lengthDelimited);
 }
 
-function wrongWireTypeError(name: string, member: string, wire: number): MalformedMessage {
-  return new MalformedMessage(`${name}.${member} has the wrong wire type ${wire}`);
+function wrongWireTypeError(name: string, propertyName: string, wire: number): MalformedMessage {
+  return new MalformedMessage(`${name}.${propertyName} has the wrong wire type ${wire}`);
 }
 
 /** A field's name in the .proto file and in JSON. */
-export function protoNameOf(member: string, field: Field): string {
-  return field.protoName ?? member.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
+export function protoNameOf(propertyName: string, field: Field): string {
+  return field.protoName ?? propertyName.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
 }

@@ -9,7 +9,7 @@ function varintReader(value: bigint): WireReader {
   return new WireReader(writer.take());
 }
 
-function reasonOf(read: () => unknown): string | undefined {
+function errorReasonOf(read: () => unknown): string | undefined {
   try {
     read();
   } catch (error) {
@@ -35,15 +35,15 @@ test("fields are read in order until the reader is done", () => {
 });
 
 test("rejects malformed input with the same error text as Go's decoder", () => {
-  expect(reasonOf(() => readerOf(0x80).uint64())).toBe("unexpected EOF");
-  expect(reasonOf(() => readerOf(3, 1).lengthDelimited())).toBe("unexpected EOF");
-  expect(reasonOf(() => readerOf(1, 2, 3).double())).toBe("unexpected EOF");
-  expect(reasonOf(() => readerOf(...new Array(10).fill(0x80), 0).skip(wireType.varint))).toBe("integer overflow");
-  expect(reasonOf(() => readerOf(0).tag())).toBe("illegal tag 0");
-  expect(reasonOf(() => readerOf(0x0b).tag())).toBe("illegal wireType 3");
+  expect(errorReasonOf(() => readerOf(0x80).uint64())).toBe("unexpected EOF");
+  expect(errorReasonOf(() => readerOf(3, 1).lengthDelimited())).toBe("unexpected EOF");
+  expect(errorReasonOf(() => readerOf(1, 2, 3).double())).toBe("unexpected EOF");
+  expect(errorReasonOf(() => readerOf(...new Array(10).fill(0x80), 0).skip(wireType.varint))).toBe("integer overflow");
+  expect(errorReasonOf(() => readerOf(0).tag())).toBe("illegal tag 0");
+  expect(errorReasonOf(() => readerOf(0x0b).tag())).toBe("illegal wireType 3");
 });
 
 test("`text` replaces invalid UTF-8, and `strictText` rejects it", () => {
   expect(readerOf(1, 0xff).text()).toBe("\ufffd");
-  expect(reasonOf(() => readerOf(1, 0xff).strictText())).toBe("string field contains invalid UTF-8");
+  expect(errorReasonOf(() => readerOf(1, 0xff).strictText())).toBe("string field contains invalid UTF-8");
 });

@@ -37,7 +37,7 @@ test("a stream opened by either side delivers data in order, even beyond one flo
   for (const tunnel of [dialer, acceptor]) {
     const stream = tunnel.open({ hello: 1 });
     void stream.write(sent).then(() => stream.end());
-    expect(await runToCompletion(stream.replied)).toEqual({ hello: 1 });
+    expect(await runToCompletion(stream.peerReply)).toEqual({ hello: 1 });
     expect((await runToCompletion(readAll(stream))).equals(sent)).toBe(true);
   }
 });
@@ -64,7 +64,7 @@ test("a stream that is not read blocks only its own writer", async () => {
   dialer.open("flood");
   await clock.advance(5000);
   expect(written).toBe(512 * 1024);
-  expect(await runToCompletion(dialer.open("other").replied)).toBe("other");
+  expect(await runToCompletion(dialer.open("other").peerReply)).toBe("other");
 });
 
 test("a reader receives the data sent before a failure, and then the error", async () => {
@@ -86,7 +86,7 @@ test("an idle tunnel stays open, and a silent peer is detected within 13 seconds
   const reasons = await clock.complete(Promise.all([dialer.closed, acceptor.closed]), 13_000);
   expect(reasons).toEqual(["no response for 10 s", "no response for 10 s"]);
   expect(stream.signal.aborted).toBe(true);
-  expect(await runToCompletion(dialer.open(null).replied.catch(String))).toBe("Error: no response for 10 s");
+  expect(await runToCompletion(dialer.open(null).peerReply.catch(String))).toBe("Error: no response for 10 s");
 });
 
 test("invalid frames close the tunnel", async () => {

@@ -36,7 +36,7 @@ export class Tunnel {
   /** Resolves with the reason when the tunnel has closed. */
   readonly closed: Promise<string>;
   /** When data last arrived from the peer, on the monotonic clock. A live peer sends a ping every 2.5 s. */
-  lastReceivedMs = Number.NEGATIVE_INFINITY;
+  lastReceivedAtMs = Number.NEGATIVE_INFINITY;
   readonly #options: TunnelOptions;
   readonly #closing = Promise.withResolvers<string>();
   readonly #streams = new Map<number, TunnelStream>();
@@ -148,7 +148,7 @@ export class Tunnel {
     let pending = Buffer.alloc(0);
     for await (const chunk of this.#options.connection.input) {
       this.#silentPings = 0;
-      this.lastReceivedMs = this.#options.clock.monotonicMs();
+      this.lastReceivedAtMs = this.#options.clock.monotonicMs();
       pending = Buffer.concat([pending, chunk]);
       while (pending.length >= frameHeaderBytes) {
         if (this.#closeReason !== undefined) return;

@@ -26,8 +26,8 @@ export class TunnelStream {
   #stateChange = Promise.withResolvers<void>();
   #sendWindow = windowBytes;
   #receiveWindow = windowBytes;
-  #hasEnded = false;
-  #hasPeerEnded = false;
+  #hasSentEnd = false;
+  #hasReceivedEnd = false;
 
   constructor(send: Send, onFinished: () => void) {
     this.#send = send;
@@ -44,7 +44,7 @@ export class TunnelStream {
    * Resolves with the peer's reply, or rejects if the stream is reset first. Only the side that opened the stream gets
    * a reply.
    */
-  get replied(): Promise<unknown> {
+  get peerReply(): Promise<unknown> {
     return this.#reply.promise;
   }
 
@@ -62,14 +62,14 @@ export class TunnelStream {
     for (;;) {
       const chunk = this.#received.shift();
       if (chunk === undefined) {
-        if (this.#hasPeerEnded) return;
+        if (this.#hasReceivedEnd) return;
         this.signal.throwIfAborted();
         await this.#stateChange.promise;
         continue;
       }
       yield chunk;
       unacknowledged += chunk.bytes.length;
-      if (unacknowledged < windowBytes / 4 || this.#hasPeerEnded || this.signal.aborted) continue;
+      if (unacknowledged < windowBytes / 4 || this.#hasReceivedEnd || this.signal.aborted) continue;
       const windowUpdate = Buffer.alloc(4);
       windowUpdate.writeUInt32BE(unacknowledged);
       this.#receiveWindow += unacknowledged;
@@ -105,10 +105,10 @@ export class TunnelStream {
 
   /** Half-closes the stream: this side sends no more data. */
   end(): void {
-    if (this.#hasEnded || this.signal.aborted) return;
-    this.#hasEnded = true;
+    if (this.#hasSentEnd || this.signal.aborted) return;
+    this.#hasSentEnd = true;
     void this.#send(frameType.end, 0, new Uint8Array());
-    if (this.#hasPeerEnded) this.#onFinished();
+    if (this.#hasReceivedEnd) this.#onFinished();
   }
 
   /**
@@ -122,7 +122,7 @@ export class TunnelStream {
 
   /** Aborts the stream in both directions. Does nothing if both sides have already half-closed it. */
   reset(reason: string): void {
-    if (this.signal.aborted || (this.#hasEnded && this.#hasPeerEnded)) return;
+    if (this.signal.aborted || (this.#hasSentEnd && this.#hasReceivedEnd)) return;
     void this.#send(frameType.reset, 0, Buffer.from(reason.slice(0, 4096)));
     this.fail(reason);
   }
@@ -146,9 +146,9 @@ export class TunnelStream {
       if (this.#receiveWindow < 0) throw new Error("the peer sent more than its window allows");
       this.#received.push({ channel, bytes: payload });
     } else if (type === frameType.end) {
-      this.#hasPeerEnded = true;
+      this.#hasReceivedEnd = true;
       this.#reply.reject(new Error("the stream ended without a reply"));
-      if (this.#hasEnded) this.#onFinished();
+      if (this.#hasSentEnd) this.#onFinished();
     }
     this.#notify();
   }

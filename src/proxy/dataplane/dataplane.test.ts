@@ -348,7 +348,7 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
   describe("a Service that uses the userspace proxy", () => {
     // Setting `relay`, even to `{}`, selects the userspace proxy. If `relay` is undefined, in-kernel forwarding is used
     // where possible.
-    const userspaceService = (endpoints: EndpointAddress[], relay: Listener["relay"]): Listener => ({
+    const serviceWithRelay = (endpoints: EndpointAddress[], relay: Listener["relay"]): Listener => ({
       ...service(1, endpoints),
       ...(relay && { relay }),
     });
@@ -356,7 +356,7 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
     test("least-connections picks the endpoint with the fewest connections", async () => {
       const { proxy, network } = createDataplane();
       const [a, b] = [await startEchoBackend("a"), await startEchoBackend("b")];
-      await proxy.apply(stateOf(userspaceService([a, b], { balance: "leastConnections" })));
+      await proxy.apply(stateOf(serviceWithRelay([a, b], { balance: "leastConnections" })));
       const port = network.privatePortOf("10.43.0.1 . tcp . 80");
       const existing = [];
       for (let n = 0; n < 4; n++) {
@@ -372,10 +372,10 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
     test("enabling the PROXY protocol takes effect on an existing socket", async () => {
       const { proxy, network } = createDataplane();
       const a = await startEchoBackend("a");
-      await proxy.apply(stateOf(userspaceService([a], {})));
+      await proxy.apply(stateOf(serviceWithRelay([a], {})));
       const port = network.privatePortOf("10.43.0.1 . tcp . 80");
       expect(await roundTrip(await connect(port), "x")).toBe("a x");
-      await proxy.apply(stateOf(userspaceService([a], { proxyProtocol: 1 })));
+      await proxy.apply(stateOf(serviceWithRelay([a], { proxyProtocol: 1 })));
       const socket = await connect(port);
       const received = await roundTrip(socket, "x");
       expect(received).toStartWith(`a PROXY TCP4 127.0.0.1 10.43.0.1 ${socket.localPort} 80\r\n`);
@@ -385,9 +385,9 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
       const clock = new VirtualClock();
       const { proxy, network } = createDataplane({ clock });
       const podEndpoint = { address: "10.42.0.5", port: 8080 };
-      await proxy.apply(stateOf(userspaceService([podEndpoint], {})));
+      await proxy.apply(stateOf(serviceWithRelay([podEndpoint], {})));
       const port = network.privatePortOf("10.43.0.1 . tcp . 80");
-      await proxy.apply(stateOf(userspaceService([podEndpoint], undefined)));
+      await proxy.apply(stateOf(serviceWithRelay([podEndpoint], undefined)));
       expect(network.privatePortOf("10.43.0.1 . tcp . 80")).toBeUndefined();
       (await connect(port)).destroy();
       await clock.advance(101);
@@ -401,10 +401,10 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
       const frontend = { type: "nodePort", port: 30080 } as const;
       const endpoints = [await startEchoBackend("a")];
       const port = () => network.privatePortOf("tcp . 30080");
-      await proxy.apply(stateOf({ ...userspaceService(endpoints, undefined), frontend }));
+      await proxy.apply(stateOf({ ...serviceWithRelay(endpoints, undefined), frontend }));
       const [previousPort, existing] = [port(), await connect(port())];
       expect(await roundTrip(existing, "1")).toBe("a 1");
-      await proxy.apply(stateOf({ ...userspaceService(endpoints, {}), frontend }));
+      await proxy.apply(stateOf({ ...serviceWithRelay(endpoints, {}), frontend }));
       expect(port()).not.toBe(previousPort);
       expect([await roundTrip(await connect(port()), "2"), await roundTrip(existing, "3")]).toEqual(["a 2", "a 3"]);
       expect(proxy.status.connections).toBe(2);
@@ -413,17 +413,17 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
     test("acknowledges the removal of a recently picked endpoint after 100 ms", async () => {
       const { proxy, network } = createDataplane();
       const [a, b] = [await startEchoBackend("a"), await startEchoBackend("b")];
-      await proxy.apply(stateOf(userspaceService([a], {})));
+      await proxy.apply(stateOf(serviceWithRelay([a], {})));
       const beforeMs = realClock.monotonicMs();
       await roundTrip(await connect(network.privatePortOf("10.43.0.1 . tcp . 80")), "x");
-      await proxy.apply(stateOf(userspaceService([b], {})));
+      await proxy.apply(stateOf(serviceWithRelay([b], {})));
       expect(realClock.monotonicMs() - beforeMs).toBeGreaterThan(95);
       expect(await roundTrip(await connect(network.privatePortOf("10.43.0.1 . tcp . 80")), "x")).toBe("b x");
     });
 
     test("abort resets all connections, including those of a removed Service", async () => {
       const { proxy, network } = createDataplane();
-      await proxy.apply(stateOf(userspaceService([await startEchoBackend("a")], {})));
+      await proxy.apply(stateOf(serviceWithRelay([await startEchoBackend("a")], {})));
       const existing = await connect(network.privatePortOf("10.43.0.1 . tcp . 80"));
       await roundTrip(existing, "x");
       await proxy.apply(stateOf());
@@ -438,14 +438,14 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
         const warnings: string[] = [];
         const { proxy, network } = createDataplane({ warnings, entry: "/no/such/file.ts" });
         const a = await startEchoBackend("a");
-        await proxy.apply(stateOf(userspaceService([a], {}), { ...service(2, [a]), relay: {} }));
+        await proxy.apply(stateOf(serviceWithRelay([a], {}), { ...service(2, [a]), relay: {} }));
         expect(await roundTrip(await connect(network.privatePortOf("10.43.0.2 . tcp . 80")), "x")).toBe("a x");
         expect(warnings).toEqual([expect.stringContaining("cannot start the userspace proxy's thread")]);
       });
 
     test("resets connections beyond maxConnections", async () => {
       const { proxy, network } = createDataplane();
-      await proxy.apply(stateOf(userspaceService([await startEchoBackend("a")], { maxConnections: 1 })));
+      await proxy.apply(stateOf(serviceWithRelay([await startEchoBackend("a")], { maxConnections: 1 })));
       const port = network.privatePortOf("10.43.0.1 . tcp . 80");
       const first = await connect(port);
       expect(await roundTrip(first, "x")).toBe("a x");

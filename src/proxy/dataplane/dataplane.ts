@@ -133,7 +133,7 @@ export class Dataplane {
   #state: ProxyState | undefined;
   #programmedHttpPorts = "";
   /** Whether the kernel can forward Service traffic. Undefined until the kernel has been probed. */
-  #kernelForwards: boolean | undefined;
+  #canKernelForward: boolean | undefined;
   /** Whether the kernel may still forward to removed endpoints. */
   #isKernelStale = false;
   #preparedCidr = "";
@@ -220,7 +220,7 @@ export class Dataplane {
   /** Applies a state. Returns the latest time at which a removed endpoint may have been picked for a connection. */
   async #apply(state: ProxyState): Promise<number> {
     if (!this.#ownsRules) throw new Error("Cannot apply a state: this proxy is being stopped or replaced");
-    this.#kernelForwards ??= await this.#probeKernel();
+    this.#canKernelForward ??= await this.#probeKernel();
     const wantedListeners = new Map(state.listeners.map((listener) => [listener.key, listener]));
     const problems: string[] = [];
     const runStep = (step: string, work: () => Promise<void>) =>
@@ -299,7 +299,7 @@ export class Dataplane {
     for (const [key, liveListener] of this.#listeners) {
       const listener = wantedListeners.get(key);
       if (listener === liveListener.listener) continue;
-      const relays = listener === undefined ? [] : relaysOf(listener, this.#kernelForwards === true);
+      const relays = listener === undefined ? [] : relaysOf(listener, this.#canKernelForward === true);
       for (const [audience, socket] of liveListener.relays) {
         const wantedRelay = relays.find((relay) => relay.audience === audience);
         // `inside` lists the endpoints for clients inside the cluster.
@@ -324,7 +324,7 @@ export class Dataplane {
   }
 
   #takesAllTraffic({ protocol, relay }: Listener): boolean {
-    return protocol === "TCP" && (relay !== undefined || this.#kernelForwards !== true);
+    return protocol === "TCP" && (relay !== undefined || this.#canKernelForward !== true);
   }
 
   async #programKernel(state: ProxyState): Promise<void> {
@@ -381,8 +381,8 @@ export class Dataplane {
         "other ClusterIPs",
         [...new Set(otherClusterIps)].map((key) => ({ setName: "cluster_ips", key, value: "" })),
       );
-    const hairpinKeys = (this.#kernelForwards ? ownEndpoints : []).map((address) => `${address} . ${address}`);
-    const kernelForwards = this.#kernelForwards === true;
+    const hairpinKeys = (this.#canKernelForward ? ownEndpoints : []).map((address) => `${address} . ${address}`);
+    const kernelForwards = this.#canKernelForward === true;
     elementGroups.set(
       "own endpoints",
       hairpinKeys.map((key) => ({ setName: "loops", key, value: "" })),
@@ -416,7 +416,7 @@ export class Dataplane {
 
   /** Opens the listener's missing private sockets. */
   async #open(listener: Listener): Promise<void> {
-    const kernelForwards = this.#kernelForwards === true;
+    const kernelForwards = this.#canKernelForward === true;
     const liveListener: LiveListener = this.#listeners.get(listener.key) ?? {
       frontend: frontendKey(listener),
       listener,

@@ -155,7 +155,7 @@ export class ProxyDirectory {
         writeFileSync(path, content, { flag: "wx", mode: 0o600 });
         return;
       } catch (error) {
-        if (!isCode(error, "EEXIST")) throw error;
+        if (!hasErrorCode(error, "EEXIST")) throw error;
       }
       const holderPid = this.lockHolderPid();
       if (holderPid !== undefined && !this.isCopy())
@@ -266,6 +266,6 @@ function networkNamespaceOf(pid: number | "self"): string {
   return readlinkSync(`/proc/${pid}/ns/net`);
 }
 
-function isCode(error: unknown, code: string): boolean {
+function hasErrorCode(error: unknown, code: string): boolean {
   return error instanceof Error && "code" in error && error.code === code;
 }

@@ -328,14 +328,14 @@ describeEachForwardingPath(
       expect(changedTable).toBe(usesKernel ? table.replace(before, after) : table);
       // Adding endpoints must not re-create the table, because that takes a second with thousands of Services. A
       // re-created table would have a new handle.
-      const handle = () =>
+      const tableHandle = () =>
         /# handle \d+/.exec(nft(host, "-a", "list", "table", "ip", "wherry-proxy-10.43.0.0-16"))?.[0];
-      const originalHandle = handle();
+      const originalHandle = tableHandle();
       await apply(
         clusterIpListener(9, 80, "TCP", [web, { ...web, port: 8081 }, { ...web, port: 8082 }]),
         ...defaultListeners.slice(1),
       );
-      expect(handle()).toBe(originalHandle);
+      expect(tableHandle()).toBe(originalHandle);
       await apply(...defaultListeners);
       persistentClient.child.kill();
     }, 120_000);

@@ -7,13 +7,13 @@ export interface KernelFlow {
   /** The conntrack ID. */
   readonly id: number;
   /** The original source IP, as a number. */
-  readonly from: number;
+  readonly sourceIp: number;
   /** The original destination IP. */
-  readonly to: number;
+  readonly destinationIp: number;
   /** The original destination port. */
   readonly port: number;
   /** The source IP of replies. It differs from `destinationIp` if the flow was forwarded to a Service's endpoint. */
-  readonly replyFrom: number;
+  readonly replySourceIp: number;
   /** The bytes transferred in both directions since the flow began. */
   readonly bytes: number;
 }
@@ -33,22 +33,22 @@ export function parseKernelFlow(payload: Uint8Array): KernelFlow | undefined {
   const replyTuple = parseTuple(view, replyTupleAttribute);
   const idOffset = attributeOffset(view, [idAttribute]);
   if (originalTuple === undefined || replyTuple === undefined || idOffset === undefined) return undefined;
-  const bytes = bytesIn(view, originalCounters) + bytesIn(view, replyCounters);
+  const bytes = readByteCounter(view, originalCounters) + readByteCounter(view, replyCounters);
   return {
     id: view.getUint32(idOffset),
-    from: originalTuple.from,
-    to: originalTuple.to,
+    sourceIp: originalTuple.from,
+    destinationIp: originalTuple.to,
     port: originalTuple.port,
-    replyFrom: replyTuple.from,
+    replySourceIp: replyTuple.from,
     bytes,
   };
 }
 
-function parseTuple(view: DataView, tuple: number) {
+function parseTuple(view: DataView, tupleAttribute: number) {
   // The innermost attribute types are CTA_IP_V4_SRC (1), CTA_IP_V4_DST (2) and CTA_PROTO_DST_PORT (3).
-  const sourceOffset = attributeOffset(view, [tuple, addressesAttribute, 1]);
-  const destinationOffset = attributeOffset(view, [tuple, addressesAttribute, 2]);
-  const portOffset = attributeOffset(view, [tuple, protocolAttribute, 3]);
+  const sourceOffset = attributeOffset(view, [tupleAttribute, addressesAttribute, 1]);
+  const destinationOffset = attributeOffset(view, [tupleAttribute, addressesAttribute, 2]);
+  const portOffset = attributeOffset(view, [tupleAttribute, protocolAttribute, 3]);
   if (sourceOffset === undefined || destinationOffset === undefined || portOffset === undefined) return undefined;
   return {
     from: view.getUint32(sourceOffset),
@@ -58,8 +58,8 @@ function parseTuple(view: DataView, tuple: number) {
 }
 
 /** Returns the byte count (CTA_COUNTERS_BYTES = 2) from a counters attribute, or 0 if byte accounting is off. */
-function bytesIn(view: DataView, counters: number): number {
-  const at = attributeOffset(view, [counters, 2]);
+function readByteCounter(view: DataView, countersAttribute: number): number {
+  const at = attributeOffset(view, [countersAttribute, 2]);
   return at === undefined ? 0 : Number(view.getBigUint64(at));
 }
 

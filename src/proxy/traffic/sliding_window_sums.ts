@@ -18,7 +18,7 @@ export class SlidingWindowSums {
   }
 
   /** The time span that the recorded values cover. */
-  get seconds(): number {
+  get coveredSeconds(): number {
     return ((this.#intervals.at(-1)?.toMs ?? 0) - (this.#intervals[0]?.fromMs ?? 0)) / 1000;
   }
 

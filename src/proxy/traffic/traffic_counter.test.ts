@@ -12,7 +12,14 @@ const toNumber = (address: string) => address.split(".").reduce((sum, octet) => 
 /** `addresses` is "FROM TO" or "FROM TO ENDPOINT". */
 function flow(id: number, addresses: string, bytes = 0): KernelFlow {
   const [from = "", to = "", endpoint = to] = addresses.split(" ");
-  return { id, from: toNumber(from), to: toNumber(to), port: 80, replyFrom: toNumber(endpoint), bytes };
+  return {
+    id,
+    sourceIp: toNumber(from),
+    destinationIp: toNumber(to),
+    port: 80,
+    replySourceIp: toNumber(endpoint),
+    bytes,
+  };
 }
 async function* inBatches(...flows: readonly KernelFlow[]) {
   for (const item of flows) yield [item];

@@ -71,7 +71,7 @@ export class TrafficCounter {
       connections,
       bytes: bytes.get(key) ?? 0,
     }));
-    return { seconds: this.#bytes.seconds, calls };
+    return { seconds: this.#bytes.coveredSeconds, calls };
   }
 }
 
@@ -87,17 +87,17 @@ function flowClassifier(networks: TrafficNetworks): (flow: KernelFlow) => Traffi
   const hostRanges = ["127.0.0.0/8", "169.254.0.0/16", networks.nodeIp].map(cidrMatcher);
   const isHost = (address: number) => address === bridgeAddress || hostRanges.some((test) => test(address));
   const formatAddress = (value: number) => formatIp({ family: "IPv4", value: BigInt(value) });
-  return ({ from, to, port, replyFrom }) => {
-    const isForwarded = to !== replyFrom;
-    const isFromPod = isPod(from) && !isHost(from);
+  return ({ sourceIp, destinationIp, port, replySourceIp }) => {
+    const isForwarded = destinationIp !== replySourceIp;
+    const isFromPod = isPod(sourceIp) && !isHost(sourceIp);
     // Count a pod's connection only if the pod is on this node. Count any other connection only if this node forwarded
     // it.
-    if (isFromPod ? !isLocalPod(from) : !isForwarded) return undefined;
-    const endpoint = isPod(replyFrom) ? formatAddress(replyFrom) : undefined;
-    if (endpoint === undefined && !isService(to)) return undefined;
+    if (isFromPod ? !isLocalPod(sourceIp) : !isForwarded) return undefined;
+    const endpoint = isPod(replySourceIp) ? formatAddress(replySourceIp) : undefined;
+    if (endpoint === undefined && !isService(destinationIp)) return undefined;
     return {
-      from: isFromPod ? formatAddress(from) : isHost(from) ? "node" : "outside",
-      to: formatAddress(to),
+      from: isFromPod ? formatAddress(sourceIp) : isHost(sourceIp) ? "node" : "outside",
+      to: formatAddress(destinationIp),
       port,
       ...(endpoint === undefined ? {} : { endpoint }),
     };

@@ -12,7 +12,7 @@ import type { Transport } from "../../client/transport.ts";
 import { nextAlignedTick, sleep } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
-import { readStatus } from "../../kinds/meta/read_status.ts";
+import { parseStatusError } from "../../kinds/meta/read_status.ts";
 import { isForbidden, type StatusError } from "../../kinds/meta/status_error.ts";
 import type { Config } from "../config/config.ts";
 import { ConfigError } from "../config/settings.ts";
@@ -195,7 +195,7 @@ async function syncWithCluster(
     const { tunnel } = await pool.preferredServer();
     const response = await fetchViaTunnel(tunnel, "api", path, { method: "POST", body: JSON.stringify(body), signal });
     const text = await response.text();
-    if (!response.ok) throw readStatus(response.status, text);
+    if (!response.ok) throw parseStatusError(response.status, text);
     return JSON.parse(text);
   };
   let isFailing = false;

@@ -1,6 +1,6 @@
 /** Lets an agent download container images from the servers, through their APIs. */
 import { z } from "zod";
-import { imagePath } from "../../api/image_service.ts";
+import { imageRoutePath } from "../../api/image_service.ts";
 import { abortAfter } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { bodyChunks } from "../../env/http.ts";
@@ -27,7 +27,7 @@ const Offer = z.object({
 
 export function createImagePeers({ clock, serverUrls, request }: ImagePeersOptions): ImagePeers {
   const get = async (server: string, query: Record<string, string>, signal: AbortSignal) => {
-    const url = `${server}${imagePath}?${new URLSearchParams(query)}`;
+    const url = `${server}${imageRoutePath}?${new URLSearchParams(query)}`;
     const response = await request(url, signal);
     if (response.ok) return response;
     await response.body?.cancel();

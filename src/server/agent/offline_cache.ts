@@ -90,7 +90,7 @@ export class OfflineCache implements Transport {
   /** The last queued file operation. Operations are chained on this promise, so that they run one at a time. */
   #lastOperation: Promise<unknown>;
   /** True if the kubelet's pods came from the cache, and so have no resourceVersion to watch from. */
-  #isListStale = false;
+  #isPodListFromCache = false;
   #hasWarned = false;
 
   constructor(inner: Transport, options: OfflineCacheOptions) {
@@ -122,7 +122,7 @@ export class OfflineCache implements Transport {
 
   async *watch(call: WatchCall, signal: AbortSignal): AsyncIterable<TransportEvent> {
     if (call.resource.plural !== "pods") return yield* this.#transport.watch(call, signal);
-    if (this.#isListStale) {
+    if (this.#isPodListFromCache) {
       // The cached pod list has no resourceVersion to resume from, so the kubelet must list its pods again once a
       // server is reachable. This watch only detects that moment: its first event is turned into a 410, which triggers
       // the relist.
@@ -162,14 +162,14 @@ export class OfflineCache implements Transport {
       // pods.
       if (items === undefined)
         return this.#recordPods(await this.#transport.send({ ...call, query: { ...query, limit: "0" } }, signal));
-      this.#isListStale = true;
+      this.#isPodListFromCache = true;
       return { metadata: {}, items };
     }
     return this.#recordPods(list);
   }
 
   async #recordPods(list: unknown): Promise<unknown> {
-    this.#isListStale = false;
+    this.#isPodListFromCache = false;
     const items = fieldOf(list, "items");
     const pods = Array.isArray(items) ? items.map(asPod) : [];
     await this.#runExclusive(async () => {
@@ -194,13 +194,13 @@ export class OfflineCache implements Transport {
       // blocked for new pods since it was cached, and a stale copy would let the pod start anyway.
       const { claims } = podReferences(pod.spec, pod.metadata.name);
       for (const name of claims) {
-        const claim = fileOf({ plural: "persistentvolumeclaims", namespace: subject.namespace, name });
-        const volume = fileOf({
+        const claimFile = fileOf({ plural: "persistentvolumeclaims", namespace: subject.namespace, name });
+        const volumeFile = fileOf({
           plural: "persistentvolumes",
           namespace: "",
-          name: this.#index.get(claim)?.volumeName ?? "",
+          name: this.#index.get(claimFile)?.volumeName ?? "",
         });
-        await this.#remove([claim, volume]);
+        await this.#remove([claimFile, volumeFile]);
       }
     }
     await this.#put(file, subject, pod);

@@ -3,7 +3,7 @@ import { abortAfter, sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { type ClientTls, type RawConnection, readBodyText } from "../../env/http.ts";
 import { describeError } from "../../env/log.ts";
-import { readStatus } from "../../kinds/meta/read_status.ts";
+import { parseStatusError } from "../../kinds/meta/read_status.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { backoffDelayMs } from "../../lib/backoff.ts";
 import { Tunnel, type TunnelOptions } from "../../protocols/tunnel/tunnel.ts";
@@ -207,7 +207,7 @@ export class ServerPool {
         signal: attempt.signal,
       });
       if (upgradedConnection !== undefined) return upgradedConnection;
-      throw readStatus(status, await readBodyText(body, 64 * 1024));
+      throw parseStatusError(status, await readBodyText(body, 64 * 1024));
     } catch (error) {
       throw attempt.signal.aborted ? new Error(`no response within ${dialTimeoutMs / 1000} s`) : error;
     } finally {

@@ -25,7 +25,7 @@ import { RouteReferences } from "./route_references.ts";
 import { RouteSecrets } from "./route_secrets.ts";
 import { withAgentRoutes } from "./routes.ts";
 import { AgentTunnels } from "./tunnels.ts";
-import { AgentVolumeCalls } from "./volume_calls.ts";
+import { AgentVolumeCallAuthorizer } from "./volume_calls.ts";
 
 /**
  * The components that serve agents. The hub is opened before the API, because the API needs the hub's authorization and
@@ -36,13 +36,13 @@ export interface AgentHub {
   readonly records: NodeRecords;
   readonly podCidrs: PodCidrs;
   readonly tunnels: AgentTunnels;
-  readonly volumeCalls: AgentVolumeCalls;
+  readonly volumeCalls: AgentVolumeCallAuthorizer;
   readonly createNodeAccessControl: NonNullable<ApiCoreOptions["createNodeAccessControl"]>;
   /** Connects the hub to the API, and returns the handlers for agents. Call it once, after the API has opened. */
   connect(
     api: { readonly admin: Client; readonly ca: KeyPair },
     clusterUid: string,
-    volumes: RunNodeOperation,
+    runVolumeOperation: RunNodeOperation,
   ): AgentApiWrappers;
 }
 
@@ -82,7 +82,7 @@ export async function openAgentHub(
   const isServer = (name: string) =>
     name === nodeName || records.get(name)?.role === "server" || datastore.servers.isReachable(name) !== undefined;
   const podCidrs = new PodCidrs({ registry, client, clusterCidr: config.clusterCidr, isServer });
-  const volumeCalls = new AgentVolumeCalls(client);
+  const volumeCalls = new AgentVolumeCallAuthorizer(client);
   return {
     registry,
     records,
@@ -107,15 +107,15 @@ export async function openAgentHub(
         }),
       };
     },
-    connect(api, clusterUid, volumes) {
+    connect(api, clusterUid, runNodeOperation) {
       admin = api.admin;
       // RouteReferences starts watches, so create it only once an agent serves Ingresses.
-      const watchRoutes = () => {
+      const watchRoutesIfNeeded = () => {
         if (routeReferences === undefined && registry.list().some(({ ingress }) => ingress))
           routeReferences = new RouteReferences({ ...env, client: api.admin, clusterDomain }, lifecycle.stopSignal);
       };
-      watchRoutes();
-      registry.onChange(watchRoutes);
+      watchRoutesIfNeeded();
+      registry.onChange(watchRoutesIfNeeded);
       const enrollment = new Enrollment({
         ...env,
         registry,
@@ -129,7 +129,7 @@ export async function openAgentHub(
       const hostGate = new HostGate({ ...env, registry, tunnels });
       // Resolves to true if an agent was removed. For a server or a witness (a Raft voter without data),
       // `enrollment.remove` is not called, because that call needs a quorum and the cluster may not have one.
-      const removeAgent = async (name: string) =>
+      const removeIfAgent = async (name: string) =>
         (records.get(name)?.role ?? "agent") === "agent" && enrollment.remove(name);
       const routeSecrets = new RouteSecrets({
         client: admin,
@@ -146,7 +146,7 @@ export async function openAgentHub(
         tunnels,
         hostGate,
         volumeCalls,
-        volumes,
+        runNodeOperation,
         client: admin,
       };
       return {
@@ -169,7 +169,7 @@ export async function openAgentHub(
           // Try to remove an agent first. Earlier releases allowed a server or a witness to have the same name as an
           // agent, and in that case only the agent is removed.
           async remove(name) {
-            if (!(await withStatusErrors(removeAgent(name)))) await clusterService.remove(name);
+            if (!(await withStatusErrors(removeIfAgent(name)))) await clusterService.remove(name);
           },
         }),
       };

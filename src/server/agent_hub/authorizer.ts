@@ -48,10 +48,12 @@ export class AgentAuthorizer implements Authorizer {
   decide(attributes: Attributes): Decision {
     const agent = agentNameOf(attributes.identity);
     if (agent === undefined || "path" in attributes) return { allowed: false };
-    return { allowed: rules.some((rule) => ruleAllows(rule, attributes)) || this.#allows(agent, attributes) };
+    return {
+      allowed: rules.some((rule) => ruleAllows(rule, attributes)) || this.#allowsSpecificObject(agent, attributes),
+    };
   }
 
-  #allows(agent: string, attributes: ResourceAttributes): boolean {
+  #allowsSpecificObject(agent: string, attributes: ResourceAttributes): boolean {
     const { registry, index, isConfigMapUsedByRoutes } = this.#options;
     const { verb, group, resource, subresource, namespace = "", name = "" } = attributes;
     if (subresource) return false;

@@ -32,7 +32,7 @@ export interface EnrollmentOptions extends Pick<Env, "clock" | "random" | "log" 
   readonly config: Config;
 }
 
-const idGroupPrefix = "system:wherry:agent:";
+const agentIdGroupPrefix = "system:wherry:agent:";
 const userPrefix = "system:node:";
 const validDays = 365;
 const maxAttempts = 20;
@@ -113,7 +113,7 @@ export class Enrollment {
     const { pki, ca } = this.#options;
     return pki.issueForKey(ca, publicKeyPem, {
       commonName: userPrefix + name,
-      organizations: ["system:nodes", agentsGroup, idGroupPrefix + id],
+      organizations: ["system:nodes", agentsGroup, agentIdGroupPrefix + id],
       usages: ["client"],
       validDays,
     });
@@ -142,7 +142,7 @@ export class Enrollment {
     const { registry } = this.#options;
     const name = certificate?.commonName.slice(userPrefix.length) ?? "";
     const matchesCertificate = ({ id }: AgentRecord) =>
-      certificate?.organizations.includes(idGroupPrefix + id) === true;
+      certificate?.organizations.includes(agentIdGroupPrefix + id) === true;
     const cached = registry.get(name);
     if (cached !== undefined && matchesCertificate(cached)) return cached;
     const stored = await registry.read(name);

@@ -97,7 +97,7 @@ export class HostGate {
     while (clock.monotonicMs() - probeStartMs < probeMs) {
       const others = tunnels.tunnelsTo(agent.name).filter((openTunnel) => openTunnel.host.id !== host.id);
       if (others.length === 0) return;
-      const alive = others.find(({ tunnel }) => tunnel.lastReceivedMs > probeStartMs + inTransitMs);
+      const alive = others.find(({ tunnel }) => tunnel.lastReceivedAtMs > probeStartMs + inTransitMs);
       if (alive !== undefined) return this.#rejectClone(agent, alive.host, host);
       await sleep(clock, probeStepMs);
     }

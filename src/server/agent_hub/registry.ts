@@ -155,7 +155,7 @@ export class AgentRegistry {
   }
 
   /** Reads the pod CIDR claims of all nodes with linearizable reads. */
-  async readPodCidrs(): Promise<PodCidrClaim[]> {
+  async readPodCidrClaims(): Promise<PodCidrClaim[]> {
     const readClaimsUnder = async (keyPrefix: string) => {
       const { kvs } = await this.#store.range({
         key: keyBytes(keyPrefix),

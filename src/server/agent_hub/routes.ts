@@ -15,8 +15,8 @@ import { StoreError } from "../../store/store.ts";
 import { checkJoinToken } from "../members/join_tokens.ts";
 import {
   AgentJoinRequest,
+  AgentOperationCall,
   AgentSyncRequest,
-  AgentVolumeCall,
   agentPaths,
   hostIdHeader,
   tunnelProtocol,
@@ -28,7 +28,7 @@ import { servePolicyPods } from "./policy_pods.ts";
 import type { AgentRecord, AgentRegistry } from "./registry.ts";
 import type { RouteSecrets } from "./route_secrets.ts";
 import type { AgentTunnels } from "./tunnels.ts";
-import type { AgentVolumeCalls } from "./volume_calls.ts";
+import type { AgentVolumeCallAuthorizer } from "./volume_calls.ts";
 
 export interface AgentRoutesOptions {
   readonly enrollment: Enrollment;
@@ -36,8 +36,8 @@ export interface AgentRoutesOptions {
   readonly routeSecrets: RouteSecrets;
   readonly tunnels: AgentTunnels;
   readonly hostGate: HostGate;
-  readonly volumeCalls: AgentVolumeCalls;
-  readonly volumes: RunNodeOperation;
+  readonly volumeCalls: AgentVolumeCallAuthorizer;
+  readonly runNodeOperation: RunNodeOperation;
   /** A client with administrator rights. */
   readonly client: Client;
   readonly clock: Clock;
@@ -45,7 +45,7 @@ export interface AgentRoutesOptions {
 
 /** Wraps the `api` handler with the routes for agents. The requests of all other clients pass through unchanged. */
 export function withAgentRoutes(api: HttpHandler, options: AgentRoutesOptions): HttpHandler {
-  const { enrollment, registry, tunnels, hostGate, volumeCalls, volumes, client, clock } = options;
+  const { enrollment, registry, tunnels, hostGate, volumeCalls, runNodeOperation, client, clock } = options;
 
   const join = async (request: Request) => {
     const token = /^Bearer +(\S+) *$/i.exec(request.headers.get("authorization") ?? "")?.[1] ?? "";
@@ -65,9 +65,11 @@ export function withAgentRoutes(api: HttpHandler, options: AgentRoutesOptions): 
       case `POST ${agentPaths.certificate}`:
         return jsonResponse(200, { certificatePem: await enrollment.issueCertificate(agent) });
       case `POST ${agentPaths.volumes}`: {
-        const { body, ...target } = await readJson(request, AgentVolumeCall);
+        const { body, ...target } = await readJson(request, AgentOperationCall);
         await volumeCalls.authorize(agent.name, { ...target, body });
-        return operationResponse(request.signal, (signal) => volumes({ ...target, body, access: "servers", signal }));
+        return operationResponse(request.signal, (signal) =>
+          runNodeOperation({ ...target, body, access: "servers", signal }),
+        );
       }
       case `GET ${agentPaths.pods}`:
         return servePolicyPods(client, url.searchParams);

@@ -25,7 +25,7 @@ export interface OpenTunnel {
  * The minimum time between two writes of this server's list of connected agents to the store. It batches the writes
  * when all agents reconnect after a restart.
  */
-const publishEveryMs = 250;
+const minPublishIntervalMs = 250;
 const retryMs = 2000;
 
 export class AgentTunnels {
@@ -117,7 +117,7 @@ export class AgentTunnels {
       }
       try {
         await registry.publishTunnels(nodeName, connected);
-        await sleep(clock, publishEveryMs, signal);
+        await sleep(clock, minPublishIntervalMs, signal);
       } catch (error) {
         log.debug("cannot publish the connected agents; retrying", { error: describeError(error) });
         await sleep(clock, retryMs, signal);

@@ -29,12 +29,12 @@ const unrestrictedOperations: ReadonlySet<string> = new Set(["replica-volumes", 
 const MoveRequest = z.object({ volumeName: z.string() });
 const ReplicaRequest = z.object({ volume: z.string() });
 
-export class AgentVolumeCalls {
+export class AgentVolumeCallAuthorizer {
   readonly #client: () => Client;
   /**
    * This server's in-flight requests to agents. Only operations listed as keys of `delegatedOperations` are tracked.
    */
-  readonly #running = new Set<NodeOperationRequest>();
+  readonly #delegatingRequests = new Set<NodeOperationRequest>();
 
   /** `client` has an administrator's rights. */
   constructor(client: () => Client) {
@@ -51,10 +51,10 @@ export class AgentVolumeCalls {
   ): Promise<AsyncIterable<Uint8Array>> {
     if (!delegatedOperations.has(request.operation)) return send();
     const endDelegation = () => {
-      this.#running.delete(request);
+      this.#delegatingRequests.delete(request);
       request.signal.removeEventListener("abort", endDelegation);
     };
-    this.#running.add(request);
+    this.#delegatingRequests.add(request);
     request.signal.addEventListener("abort", endDelegation);
     async function* endDelegationAfter(body: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
       try {
@@ -74,7 +74,7 @@ export class AgentVolumeCalls {
     const { nodeName, operation, body } = call;
     if (unrestrictedOperations.has(operation)) return;
     const movedVolumeName = MoveRequest.safeParse(body).data?.volumeName;
-    for (const running of this.#running) {
+    for (const running of this.#delegatingRequests) {
       const isDelegated = running.nodeName === agent && delegatedOperations.get(running.operation)?.includes(operation);
       if (
         isDelegated &&

@@ -76,11 +76,11 @@ export async function collectAlertFindings(sources: FindingSources): Promise<Fin
     client.list(statefulSetKind),
     client.list(daemonSetKind),
     client.list(jobKind),
-    backupState(client, clock.now()),
-    servedCertificates(sources),
+    readBackupState(client, clock.now()),
+    readClusterCertificates(sources),
   ]);
-  const reachable = nodes.items.filter((node) => !isUnreachable(node)).map(({ metadata }) => metadata.name);
-  const nodeStorage = await readNodeHealth(sources, reachable, volumes.items);
+  const reachableNodeNames = nodes.items.filter((node) => !isUnreachable(node)).map(({ metadata }) => metadata.name);
+  const nodeStorage = await readNodeHealth(sources, reachableNodeNames, volumes.items);
   const workloads = { deployments: deployments.items, statefulSets: statefulSets.items, daemonSets: daemonSets.items };
   const snapshot: ClusterSnapshot = {
     nowMs: clock.now(),
@@ -110,11 +110,11 @@ export async function collectAlertFindings(sources: FindingSources): Promise<Fin
 }
 
 async function gitSourceFindings(client: Client): Promise<Finding[]> {
-  const { listStoredSources, publicSource } = await import("../../additions/sources/stored_source.ts");
+  const { listStoredSources, toApiSource: publicSource } = await import("../../additions/sources/stored_source.ts");
   return sourceFindings((await listStoredSources(client)).map((source) => publicSource(source)));
 }
 
-async function backupState(client: Client, nowMs: number): Promise<ClusterSnapshot["backups"]> {
+async function readBackupState(client: Client, nowMs: number): Promise<ClusterSnapshot["backups"]> {
   try {
     const { data } = await client.get(configMapKind, scheduleObjectRef);
     const state = BackupState.safeParse(data);
@@ -138,7 +138,7 @@ interface CertificateQuery {
 }
 
 /** Returns the cluster's CA certificate and the certificates in TLS Secrets. */
-export async function servedCertificates(
+export async function readClusterCertificates(
   { client, pki, caPem }: Pick<FindingSources, "client" | "pki" | "caPem">,
   { isVisible = () => true, ...listOptions }: CertificateQuery = {},
 ): Promise<CertificateView[]> {

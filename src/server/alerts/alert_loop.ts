@@ -64,7 +64,7 @@ class AlertLoop {
    */
   #storedJson: string | undefined;
   #report: AlertReport = { state: undefined, problem: undefined, testResult: undefined };
-  #invalidSecretVersion = "";
+  #invalidSecretResourceVersion = "";
   #lastEvaluationMs = Number.NEGATIVE_INFINITY;
   #lastHeartbeatMs = Number.NEGATIVE_INFINITY;
   #isSendingHeartbeat = false;
@@ -127,15 +127,15 @@ class AlertLoop {
   #settingsOf(secret: Observed<Secret>): AlertSettings | undefined {
     try {
       const settings = readSettings(secret.data);
-      if (this.#invalidSecretVersion !== "") this.#report = { ...this.#report, problem: undefined };
-      this.#invalidSecretVersion = "";
+      if (this.#invalidSecretResourceVersion !== "") this.#report = { ...this.#report, problem: undefined };
+      this.#invalidSecretResourceVersion = "";
       return settings;
     } catch (error) {
       if (!(error instanceof InvalidSettingsError)) throw error;
       const problem = `invalid alert settings: ${error.message}`;
       const { resourceVersion } = secret.metadata;
-      if (resourceVersion !== this.#invalidSecretVersion) this.#warn(secret, "AlertsMisconfigured", problem);
-      this.#invalidSecretVersion = resourceVersion;
+      if (resourceVersion !== this.#invalidSecretResourceVersion) this.#warn(secret, "AlertsMisconfigured", problem);
+      this.#invalidSecretResourceVersion = resourceVersion;
       this.#report = { ...this.#report, problem };
       return undefined;
     }

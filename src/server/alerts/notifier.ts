@@ -2,7 +2,7 @@ import { createHash } from "node:crypto";
 import { type AlertPayload, type DeliveryContext, DeliveryRejected, deliver } from "../../additions/alerts/deliver.ts";
 import { messageText } from "../../additions/alerts/message_text.ts";
 import { isWithinQuietHours, type Message, messageFor, recordDelivery } from "../../additions/alerts/plan.ts";
-import { type AlertSettings, addressOf, nameOf, type Target } from "../../additions/alerts/settings.ts";
+import { type AlertSettings, addressOf, type Target, targetDisplayName } from "../../additions/alerts/settings.ts";
 import type { AlertState } from "../../additions/alerts/state.ts";
 import { rfc3339 } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
@@ -94,7 +94,7 @@ export class Notifier {
     }
     const problems = settings.to.flatMap((target) => {
       const failure = this.#failures.get(this.idOf(target));
-      return failure === undefined ? [] : [`${nameOf(target)}: ${failure.reason}`];
+      return failure === undefined ? [] : [`${targetDisplayName(target)}: ${failure.reason}`];
     });
     return { state, problem: problems.length === 0 ? undefined : problems.join("; ") };
   }
@@ -132,7 +132,7 @@ export class Notifier {
     };
     return Promise.all(
       to.map(async (target) => {
-        const name = nameOf(target);
+        const name = targetDisplayName(target);
         return deliver(target, payload, this.#context).then(
           () => {
             this.#failures.delete(this.idOf(target));

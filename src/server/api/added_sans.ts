@@ -3,7 +3,7 @@
  * ConfigMap and cached in a file, because the certificate is needed before the store is available.
  */
 
-import { isCertificateName, tlsSanConfigMap } from "../../additions/wherry_api/cluster/tls_san.ts";
+import { isValidSan, tlsSanConfigMap } from "../../additions/wherry_api/cluster/tls_san.ts";
 import type { Client } from "../../client/client.ts";
 import { Informer } from "../../client/informer.ts";
 import type { Disk } from "../../env/disk.ts";
@@ -19,7 +19,7 @@ export async function readAddedSans(disk: Disk, dataDir: string): Promise<string
   return new TextDecoder()
     .decode(await disk.readFile(pathOf(dataDir)))
     .split("\n")
-    .filter(isCertificateName);
+    .filter(isValidSan);
 }
 
 export async function saveAddedSans(disk: Disk, dataDir: string, names: readonly string[]): Promise<void> {
@@ -39,7 +39,7 @@ export async function watchAddedSans(
   const informer = new Informer(configMapKind, { client, clock, random, log, select });
   const report = () => {
     const requestedNames = [...new Set(Object.values(informer.get(namespace, name)?.data ?? {}))].sort();
-    const names = requestedNames.filter(isCertificateName).slice(0, maxNames);
+    const names = requestedNames.filter(isValidSan).slice(0, maxNames);
     if (names.length < requestedNames.length)
       log.warn(`some values are not added to the certificate: at most ${maxNames} DNS names or IPs are allowed`, {
         configMap: `${namespace}/${name}`,

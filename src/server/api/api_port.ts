@@ -4,12 +4,12 @@
 
 import type { AppFiles } from "../../additions/console/app_files.ts";
 import { withConsole } from "../../additions/console/console.ts";
-import { withPublicHost } from "../../additions/console/public_host.ts";
-import { sessionCookie } from "../../additions/console/session_cookie.ts";
+import { withPublicHostRestrictions } from "../../additions/console/public_host.ts";
+import { createSessionCookie } from "../../additions/console/session_cookie.ts";
 import type { UpgradeService } from "../../additions/upgrade/status.ts";
 import {
   type CredentialOptions,
-  certificateCheckMs,
+  certificateCheckIntervalMs,
   type KubeconfigOptions,
   kubeconfigMatches,
   kubeconfigYaml,
@@ -147,7 +147,7 @@ export async function serveApi(
       // If the store cannot be read, omit the volume metrics instead of failing. The other metrics matter most in an
       // outage.
       (await volumeMetricsText(api.admin, env.clock).catch(() => "")),
-    jsonBytes: createCachingJsonSerializer(),
+    serializeJson: createCachingJsonSerializer(),
   });
   const { consoleApp } = env;
   const oidc = await oidcSettings(config.oidc, disk);
@@ -173,9 +173,9 @@ export async function serveApi(
       tls: { ...certificate, clientCaPem: ca.certificatePem },
     },
     withWebhooks(
-      withPublicHost(
+      withPublicHostRestrictions(
         rpc.withRpcRoute(options.agents.wrapHandler(handlerWithConsole), handler),
-        sessionCookie(cookieOptions),
+        createSessionCookie(cookieOptions),
       ),
       options.receiveWebhook,
     ),
@@ -267,7 +267,7 @@ export async function runCertificateRenewal(
   };
   const watching = options.admin && watchAddedSans(options.admin, env, onNamesChanged, signal);
   while (!signal.aborted) {
-    await sleep(clock, certificateCheckMs, sleepAbort.signal);
+    await sleep(clock, certificateCheckIntervalMs, sleepAbort.signal);
     if (signal.aborted) break;
     if (sleepAbort.signal.aborted) sleepAbort = childAbortController(signal);
     try {

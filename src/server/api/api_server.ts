@@ -104,7 +104,7 @@ export async function openApiServer(
     kubelets: rpc.kubelets,
     authentication: {
       ...(await authenticationOptions(config, adminToken, env)),
-      runsOlderRelease: rpc.runsOlderRelease,
+      runsEarlierRelease: rpc.runsEarlierRelease,
     },
     builtInDefinitions: loadGatewayDefinitions,
     onUpdated: config.history.maxDays === 0 ? undefined : recordChanges(store, env),

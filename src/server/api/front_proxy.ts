@@ -20,7 +20,7 @@ const frontProxyCa = {
   purpose: "extension servers",
 };
 const commonName = "front-proxy-client";
-const configMapName = { namespace: "kube-system", name: "extension-apiserver-authentication" };
+const configMapRef = { namespace: "kube-system", name: "extension-apiserver-authentication" };
 
 /** How long the certificate is cached before it is checked for renewal. */
 const cacheMs = 3_600_000;
@@ -69,12 +69,12 @@ export async function publishFrontProxyConfigMap(
     "requestheader-extra-headers-prefix": '["X-Remote-Extra-"]',
   };
   try {
-    const existing = await client.get(configMapKind, configMapName);
+    const existing = await client.get(configMapKind, configMapRef);
     if (Object.entries(data).every(([key, value]) => existing.data?.[key] === value)) return;
-    await client.patch(configMapKind, configMapName, "application/merge-patch+json", { data });
+    await client.patch(configMapKind, configMapRef, "application/merge-patch+json", { data });
   } catch (error) {
     if (!isNotFound(error)) throw error;
-    await client.create(configMapKind, { metadata: configMapName, data }).catch((failure: unknown) => {
+    await client.create(configMapKind, { metadata: configMapRef, data }).catch((failure: unknown) => {
       if (!isAlreadyExists(failure)) throw failure;
     });
   }

@@ -3,7 +3,7 @@ import type { ApiHandler } from "../../api/http/app.ts";
 import type { ApiRequest, RestClient } from "../../client/rest/api_connection.ts";
 import { parseWarningHeader } from "../../client/rest/warnings.ts";
 import { bodyChunks, notifyWritten } from "../../env/http.ts";
-import { readStatus } from "../../kinds/meta/read_status.ts";
+import { parseStatusError } from "../../kinds/meta/read_status.ts";
 import { parseJson, stringifyJson } from "../../lib/json/text.ts";
 
 export interface IdentityClientOptions {
@@ -48,7 +48,7 @@ export function identityClient(
     });
     const response = await handler.fetchAs(identity, outgoing, { address, ...(forwardedFor ? { forwardedFor } : {}) });
     for (const text of parseWarningHeader(response.headers.get("warning") ?? "")) request.warn?.(text);
-    if (!response.ok) throw readStatus(response.status, await textOf(response));
+    if (!response.ok) throw parseStatusError(response.status, await textOf(response));
     return response;
   };
 

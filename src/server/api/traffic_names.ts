@@ -39,13 +39,13 @@ export function resolveTrafficFlows(
     if (!("name" in from || "name" in to)) return;
     const key = JSON.stringify([from, to]);
     const existingFlow = flowsByPeers.get(key);
-    const requests = (existingFlow?.requestsPerSecond ?? 0) + (counts.requestsPerSecond ?? 0);
+    const totalRequestRate = (existingFlow?.requestsPerSecond ?? 0) + (counts.requestsPerSecond ?? 0);
     flowsByPeers.set(key, {
       from,
       to,
       connections: (existingFlow?.connections ?? 0) + counts.connections,
       bytesPerSecond: (existingFlow?.bytesPerSecond ?? 0) + counts.bytesPerSecond,
-      ...(requests === 0 ? {} : { requestsPerSecond: requests }),
+      ...(totalRequestRate === 0 ? {} : { requestsPerSecond: totalRequestRate }),
     });
   };
   // A report covers `seconds` seconds. `calls` lists the connections, and `requests` counts the HTTP requests from
@@ -109,8 +109,8 @@ class WorkloadIndex {
   targetOf({ to, endpoint }: ConnectionStats): NamedPeer | undefined {
     const service = this.#servicesByIp.get(to);
     if (service !== undefined && isDnsService(service)) return undefined;
-    const pod = endpoint === undefined ? undefined : this.#workloadsByPodIp.get(endpoint);
-    if (pod !== undefined || service === undefined) return pod;
+    const endpointWorkload = endpoint === undefined ? undefined : this.#workloadsByPodIp.get(endpoint);
+    if (endpointWorkload !== undefined || service === undefined) return endpointWorkload;
     return this.#workloadSelectedBy(service);
   }
 

@@ -13,7 +13,7 @@ import type { Lifecycle } from "../lifecycle.ts";
 import { listMembers } from "../members/member_list.ts";
 import type { Datastore } from "../members/membership.ts";
 import type { Rpc } from "../rpc/open_rpc.ts";
-import { confirmQuorum } from "../rpc/server_operations.ts";
+import { confirmQuorumOperation } from "../rpc/server_operations.ts";
 import { runElection } from "./election.ts";
 import type { FloatingAddressLink } from "./link.ts";
 
@@ -77,12 +77,13 @@ export async function startApiAddress(
   const { clock } = env;
   const { store, cluster, servers } = datastore;
   const confirmOwnQuorum = () => store.range({ key: new Uint8Array([0]), countOnly: true });
-  rpc.handlers.handle(confirmQuorum, () => confirmOwnQuorum().then(() => ({})));
-  const isChanged = (await previousAddress(config, env)) !== address;
-  if (link === undefined && !isChanged) return;
+  rpc.handlers.handle(confirmQuorumOperation, () => confirmOwnQuorum().then(() => ({})));
+  const hasAddressChanged = (await previousAddress(config, env)) !== address;
+  if (link === undefined && !hasAddressChanged) return;
   const log = env.log.with({ area: "api-address", address });
-  if (link !== undefined && isChanged && servers.otherUrls().length === 0) await rejectIfInUse(link, address, env);
-  const recordingDone = recordAddress(datastore, config, { ...env, log }, isChanged).catch((error: unknown) =>
+  if (link !== undefined && hasAddressChanged && servers.otherUrls().length === 0)
+    await rejectIfInUse(link, address, env);
+  const recordingDone = recordAddress(datastore, config, { ...env, log }, hasAddressChanged).catch((error: unknown) =>
     log.warn("cannot compare --api-address with the other servers", { error: describeError(error) }),
   );
   lifecycle.run("API address record", recordingDone);
@@ -111,7 +112,7 @@ export async function startApiAddress(
         servers.failoverUrl() === undefined && (cluster === undefined || listMembers(cluster, clock).hasQuorum),
       confirmOwnQuorum,
       async confirmOtherQuorum() {
-        for await (const { ok } of rpc.callServers(confirmQuorum, {}, requestTimeoutMs)) if (ok) return;
+        for await (const { ok } of rpc.callServers(confirmQuorumOperation, {}, requestTimeoutMs)) if (ok) return;
         throw new Error("no other server has a quorum");
       },
       onHolderDetected(mac) {
@@ -163,10 +164,10 @@ async function recordAddress(
   { store, servers }: Datastore,
   config: Config,
   { disk, log }: Env,
-  isChanged: boolean,
+  hasAddressChanged: boolean,
 ): Promise<void> {
   const { apiAddress = "", nodeName } = config;
-  if (isChanged) {
+  if (hasAddressChanged) {
     const put = { type: "put", key: encode(keyPrefix + nodeName), value: encode(apiAddress) } as const;
     await store.txn({ compare: [], success: [put], failure: [] });
     await disk.writeFileAtomic(lastAddressPath(config), encode(apiAddress), { mode: 0o600 });

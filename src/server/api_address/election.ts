@@ -27,7 +27,7 @@ export interface ElectionOptions {
 const tickMs = 200;
 const quorumCheckIntervalMs = 400;
 /** How long the address must have no holder before the server with the highest priority (`rank` 0) takes it. */
-const takeAfterMs = 600;
+const takeoverDelayMs = 600;
 /** A server whose last quorum-confirmed read is older than this may be partitioned from the others. */
 const staleQuorumMs = 800;
 /**
@@ -60,7 +60,7 @@ interface ElectionState {
 function shouldHold(state: ElectionState): boolean {
   const { rank, serverCount, sinceQuorumMs, conflicts } = state;
   if (!state.isEligible || sinceQuorumMs > quorumTimeoutMs) return false;
-  if (!state.isHolding) return state.isOnNetwork && state.unclaimedMs >= takeAfterMs + rank * tickMs;
+  if (!state.isHolding) return state.isOnNetwork && state.unclaimedMs >= takeoverDelayMs + rank * tickMs;
   // If two servers hold the address, they must not both release it. Each server therefore waits for a different number
   // of conflicting polls before it gives up. A server that has recently reached a quorum waits longer than a server
   // that has not. If both have, or neither has, the server with the lower rank waits longer.
@@ -93,8 +93,8 @@ class RepeatedCheck {
 /** Runs until `signal` is aborted, and then releases the address. */
 export async function runElection(options: ElectionOptions, signal: AbortSignal): Promise<void> {
   const { link, clock, ownAddress } = options;
-  const ownQuorum = new RepeatedCheck(options.confirmOwnQuorum);
-  const otherQuorum = new RepeatedCheck(options.confirmOtherQuorum);
+  const ownQuorumCheck = new RepeatedCheck(options.confirmOwnQuorum);
+  const otherQuorumCheck = new RepeatedCheck(options.confirmOtherQuorum);
   const floatingAddress = new LocalFloatingAddress(options);
   let unclaimedTicks = 0;
   let unclaimedSinceMs = clock.monotonicMs();
@@ -104,9 +104,9 @@ export async function runElection(options: ElectionOptions, signal: AbortSignal)
     const nowMs = clock.monotonicMs();
     const otherAddresses = options.otherAddresses();
     const isEligible = options.isEligible();
-    const sinceQuorumMs = nowMs - ownQuorum.lastSuccessMs;
-    ownQuorum.runIfDue(nowMs);
-    if (floatingAddress.isHeld && isEligible && sinceQuorumMs >= staleQuorumMs) otherQuorum.runIfDue(nowMs);
+    const sinceQuorumMs = nowMs - ownQuorumCheck.lastSuccessMs;
+    ownQuorumCheck.runIfDue(nowMs);
+    if (floatingAddress.isHeld && isEligible && sinceQuorumMs >= staleQuorumMs) otherQuorumCheck.runIfDue(nowMs);
     const { holderMac, sawOtherHost } = link.poll(!floatingAddress.isHeld && unclaimedTicks > 0 ? otherAddresses : []);
     if (sawOtherHost) neighbourSeenMs = nowMs;
     // Count polls instead of elapsed time. Otherwise, a process that resumes after a pause would take the address
@@ -118,12 +118,12 @@ export async function runElection(options: ElectionOptions, signal: AbortSignal)
     const wantsAddress = shouldHold({
       isHolding: floatingAddress.isHeld,
       // This server is also ineligible if it has lost contact with the quorum while another server has not.
-      isEligible: isEligible && otherQuorum.lastSuccessMs - ownQuorum.lastSuccessMs < staleQuorumMs,
+      isEligible: isEligible && otherQuorumCheck.lastSuccessMs - ownQuorumCheck.lastSuccessMs < staleQuorumMs,
       rank: otherAddresses.filter((other) => other < ownAddress).length,
       serverCount: otherAddresses.length + 1,
       sinceQuorumMs,
       unclaimedMs: unclaimedTicks * tickMs,
-      isOnNetwork: Math.max(neighbourSeenMs, ownQuorum.lastSuccessMs) > unclaimedSinceMs,
+      isOnNetwork: Math.max(neighbourSeenMs, ownQuorumCheck.lastSuccessMs) > unclaimedSinceMs,
       conflicts,
     });
     await floatingAddress.setHeld(wantsAddress, conflicts > 0);

@@ -50,7 +50,7 @@ interface Dependencies {
 }
 
 const unsupportedBuilderHost: BuilderHost = {
-  problem: async () => "its container runtime cannot build images",
+  whyCannotBuild: async () => "its container runtime cannot build images",
   start: () => Promise.reject(new Error("its container runtime cannot build images")),
 };
 
@@ -67,7 +67,7 @@ export async function openNodeBuilds(
   const queue = new BuildQueue({
     nodeName: config.nodeName,
     settings: config.builds,
-    builderHost: (await env.builderHost?.()) ?? unsupportedBuilderHost,
+    builderHost: (await env.loadBuilderHost?.()) ?? unsupportedBuilderHost,
     caches: new BuildCaches({ directory: cacheDirectory, files: env.podFiles, disks: env.diskStats, clock }),
     runtime,
     images,

@@ -1,6 +1,6 @@
 /** The flags of `wherry up` for the ACME CA that issues certificates to Ingresses. */
 import { z } from "zod";
-import { absolutePath, ConfigError, type Setting } from "./settings.ts";
+import { absolutePathSchema, ConfigError, type Setting } from "./settings.ts";
 
 export const acmeFlags: readonly Setting[] = [
   {
@@ -24,7 +24,7 @@ export const acmeFlagShapes = {
   "acme-directory-url": z
     .url({ protocol: /^https?$/, error: "must be an https URL" })
     .default("https://acme-v02.api.letsencrypt.org/directory"),
-  "acme-ca-file": absolutePath.optional(),
+  "acme-ca-file": absolutePathSchema.optional(),
   "acme-email": z.email({ error: "must be an address such as ops@example.com" }).optional(),
   "acme-eab-kid": z.string().min(1).optional(),
   // The key is validated in acmeSettingsOf, because a schema error would print its secret value.

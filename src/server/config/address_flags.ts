@@ -1,7 +1,7 @@
 /** The flags of `wherry up` for the names and addresses by which clients reach the API. */
 
 import { z } from "zod";
-import { isCertificateName } from "../../additions/wherry_api/cluster/tls_san.ts";
+import { isValidSan } from "../../additions/wherry_api/cluster/tls_san.ts";
 import { cidrsOverlap } from "../../lib/ipv4.ts";
 import type { NetworkSettings } from "./network_flags.ts";
 import { isValidEndpointAddress } from "./reachable_address.ts";
@@ -17,21 +17,21 @@ export const addressFlags: readonly Setting[] = [
   },
 ];
 
-const certificateName = z
+const sanSchema = z
   .string()
   .trim()
   .toLowerCase()
   .refine(
-    isCertificateName,
+    isValidSan,
     "must be DNS names or IP addresses without a scheme or port, such as api.example.com or 192.0.2.10",
   );
 
-export const addressFlagShapes = {
-  "tls-san": stringList.pipe(z.array(certificateName)).default([]),
+export const addressFlagSchemas = {
+  "tls-san": stringList.pipe(z.array(sanSchema)).default([]),
   "api-address": ipv4.optional(),
 };
 
-const FlagValues = z.object(addressFlagShapes);
+const FlagValues = z.object(addressFlagSchemas);
 
 export interface AddressSettings {
   readonly tlsSans?: readonly string[];

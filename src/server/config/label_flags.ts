@@ -40,7 +40,7 @@ export function labelSettingsOf(values: FlagValues): Pick<NodeSettings, "labels"
   return { labels: Object.fromEntries(values["node-label"].map((text) => labelOf(text, values.agent))), taints };
 }
 
-function problemOf(key: string, value: string): string | undefined {
+function keyOrValueProblem(key: string, value: string): string | undefined {
   return [...qualifiedNameProblems(key), ...labelValueProblems(value)][0];
 }
 
@@ -48,7 +48,7 @@ function labelOf(text: string, isAgent: boolean): [key: string, value: string] {
   const configError = (why: string) => new ConfigError(`node-label "${text}": ${why}`);
   const [, key, value = ""] = /^([^=]*)=(.*)$/s.exec(text) ?? [];
   if (key === undefined) throw configError("must be KEY=VALUE, such as disk=ssd");
-  const problem = problemOf(key, value);
+  const problem = keyOrValueProblem(key, value);
   if (problem !== undefined) throw configError(problem);
   if (builtInLabel.test(key)) throw configError("Wherry sets this label itself; choose another key");
   if (isAgent && isRestrictedLabel(key))
@@ -62,7 +62,7 @@ function taintOf(text: string): DeclaredTaint {
   const effect = Effect.safeParse(effectText).data;
   if (effect === undefined)
     throw configError(`must be KEY=VALUE:EFFECT or KEY:EFFECT, where EFFECT is one of ${Effect.options.join(", ")}`);
-  const problem = problemOf(key, value);
+  const problem = keyOrValueProblem(key, value);
   if (problem !== undefined) throw configError(problem);
   if (isSystemTaint(key)) throw configError("controllers manage the taints of node.kubernetes.io; choose another key");
   return { key, ...(value === "" ? {} : { value }), effect };

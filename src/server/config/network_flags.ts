@@ -57,7 +57,7 @@ function networkSchema(prefixLengths: { readonly from: number; readonly to: numb
   );
 }
 
-const forwardedZone = z.string().transform((text, context) => {
+const forwardedZoneSchema = z.string().transform((text, context) => {
   const [zone = "", server = "", ...extraParts] = text.split("=").map((part) => part.trim());
   const address = parseUpstreamAddress(server);
   if (
@@ -70,7 +70,7 @@ const forwardedZone = z.string().transform((text, context) => {
   return z.NEVER;
 });
 
-const addressPool = stringList.transform((parts, context) => {
+const addressPoolSchema = stringList.transform((parts, context) => {
   const pool = parts.length === 0 ? undefined : AddressPool.parse(parts);
   if (pool !== undefined) return pool;
   context.addIssue("must be ranges or networks of IPv4 addresses, as in 192.0.2.100-192.0.2.120,192.0.2.128/28");
@@ -90,9 +90,9 @@ export const networkFlagShapes = {
     .refine(({ from, to }) => from >= 1 && to <= 65535 && from < to, "must be an ascending range within 1-65535")
     .default({ from: 30000, to: 32767 }),
   "cluster-dns": ipv4.optional(),
-  "dns-forward": stringList.pipe(z.array(forwardedZone)).default([]),
+  "dns-forward": stringList.pipe(z.array(forwardedZoneSchema)).default([]),
   "pod-network": z.enum(podNetworkModes, { error: `must be ${podNetworkModes.join(", ")}` }).default("auto"),
-  "load-balancer-pool": addressPool.optional(),
+  "load-balancer-pool": addressPoolSchema.optional(),
   "cluster-domain": dnsNameSchema.default("cluster.local"),
   ...ingressFlagShapes,
 };

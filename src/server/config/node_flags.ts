@@ -4,7 +4,7 @@ import type { NodeSettings } from "../../node/node_settings.ts";
 import { capacityFlagShapes, capacityFlags, capacitySettingsOf } from "./capacity_flags.ts";
 import { durationSchema, evictionFlagShapes, evictionSettingsOf } from "./eviction_flags.ts";
 import { labelFlagShapes, labelSettingsOf } from "./label_flags.ts";
-import { absolutePath, type Setting, stringList } from "./settings.ts";
+import { absolutePathSchema, type Setting, stringList } from "./settings.ts";
 
 export const nodeFlags: readonly Setting[] = [
   ...capacityFlags,
@@ -47,7 +47,7 @@ export const nodeFlagShapes = {
   "seccomp-default": z
     .union([z.boolean(), z.enum(["true", "false"]).transform((text) => text === "true")], "must be true or false")
     .default(false),
-  "pod-manifest-path": absolutePath.optional(),
+  "pod-manifest-path": absolutePathSchema.optional(),
   "shutdown-grace-period": durationSchema.default(0),
   "shutdown-grace-period-critical-pods": durationSchema.default(0),
   ...evictionFlagShapes,

@@ -3,7 +3,7 @@
 import { z } from "zod";
 import { parseNonNegativeDurationMs } from "../../node/eviction/settings.ts";
 import { acmeFlagShapes, acmeSettingsOf } from "./acme_flags.ts";
-import { addressFlagShapes, addressSettingsOf } from "./address_flags.ts";
+import { addressFlagSchemas, addressSettingsOf } from "./address_flags.ts";
 import { agentFlagSchema, checkAgentSettings } from "./agent_flags.ts";
 import { buildFlagShapes, buildSettingsOf } from "./build_flags.ts";
 import { type Config, componentNames, type DatastoreConfig } from "./config.ts";
@@ -12,7 +12,7 @@ import { nodeFlagShapes, nodeSettingsOf } from "./node_flags.ts";
 import { isValidEndpointAddress } from "./reachable_address.ts";
 import { restoreArgumentsOf, restoreFlagShapes } from "./restore_flags.ts";
 import {
-  absolutePath,
+  absolutePathSchema,
   ConfigError,
   dnsNameSchema,
   ipv4,
@@ -46,7 +46,7 @@ const tolerationSeconds = z
 const Settings = z.strictObject({
   ...sharedFlagShapes,
   agent: agentFlagSchema,
-  "data-dir": absolutePath.default("/var/lib/wherry"),
+  "data-dir": absolutePathSchema.default("/var/lib/wherry"),
   "node-name": dnsNameSchema.optional(),
   "https-listen-port": port.default(6443),
   "node-ip": ipv4.optional(),
@@ -55,19 +55,19 @@ const Settings = z.strictObject({
     .regex(/^(unix:\/\/\/|tcp:\/\/|http:\/\/)/, "must start with unix:///, tcp:// or http://")
     .optional(),
   ...networkFlagShapes,
-  ...addressFlagShapes,
-  "write-kubeconfig": absolutePath.optional(),
+  ...addressFlagSchemas,
+  "write-kubeconfig": absolutePathSchema.optional(),
   "kubelet-port": port.default(10250),
   "etcd-port": port.optional(),
   "datastore-endpoint": stringList.pipe(z.array(endpoint).min(1, "must name at least one URL")).optional(),
-  "datastore-cafile": absolutePath.optional(),
-  "datastore-certfile": absolutePath.optional(),
-  "datastore-keyfile": absolutePath.optional(),
+  "datastore-cafile": absolutePathSchema.optional(),
+  "datastore-certfile": absolutePathSchema.optional(),
+  "datastore-keyfile": absolutePathSchema.optional(),
   disable: stringList
     .pipe(z.array(z.enum(componentNames, { error: `must be one or more of ${componentNames.join(", ")}` })))
     .default([]),
-  "default-local-storage-path": absolutePath.optional(),
-  "volume-pool-path": absolutePath.optional(),
+  "default-local-storage-path": absolutePathSchema.optional(),
+  "volume-pool-path": absolutePathSchema.optional(),
   "trash-retention": z.coerce
     .string()
     .default("7d")
@@ -90,18 +90,18 @@ const Settings = z.strictObject({
       ),
     )
     .default(["secrets"]),
-  "token-auth-file": absolutePath.optional(),
+  "token-auth-file": absolutePathSchema.optional(),
   "oidc-issuer-url": z.url({ protocol: /^https$/, error: "must be an https URL" }).optional(),
   "oidc-client-id": z.string().min(1).optional(),
-  "oidc-client-secret-file": absolutePath.optional(),
+  "oidc-client-secret-file": absolutePathSchema.optional(),
   "oidc-username-claim": z.string().min(1).default("sub"),
   "oidc-username-prefix": z.string().optional(),
   "oidc-groups-claim": z.string().min(1).optional(),
   "oidc-groups-prefix": z.string().default(""),
-  "oidc-ca-file": absolutePath.optional(),
+  "oidc-ca-file": absolutePathSchema.optional(),
   ...acmeFlagShapes,
-  "audit-policy-file": absolutePath.optional(),
-  "audit-log-path": absolutePath.optional(),
+  "audit-policy-file": absolutePathSchema.optional(),
+  "audit-log-path": absolutePathSchema.optional(),
   "audit-log-maxage": z.coerce.number().int().min(0).default(0),
   "audit-log-maxbackup": z.coerce.number().int().min(0).default(10),
   "audit-log-maxsize": z.coerce.number().int().min(1).default(100),

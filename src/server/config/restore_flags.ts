@@ -2,7 +2,7 @@
 import { z } from "zod";
 import { restoredSettingsFile } from "../../additions/backup/restored_settings.ts";
 import type { Disk } from "../../env/disk.ts";
-import { absolutePath, ConfigError, type Setting, stringList } from "./settings.ts";
+import { absolutePathSchema, ConfigError, type Setting, stringList } from "./settings.ts";
 
 export const restoreFlags: readonly Setting[] = [
   {
@@ -37,8 +37,8 @@ export const restoreFlagShapes = {
     .regex(/^(\/|s3:\/\/)/, "must be an absolute path or s3://BUCKET/PREFIX")
     .optional(),
   "restore-at": z.string().optional(),
-  "restore-passphrase-file": absolutePath.optional(),
-  "restore-identity": absolutePath.optional(),
+  "restore-passphrase-file": absolutePathSchema.optional(),
+  "restore-identity": absolutePathSchema.optional(),
   "restore-map-node": stringList.optional(),
 };
 

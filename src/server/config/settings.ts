@@ -78,10 +78,10 @@ export function toNodeName(hostName: string): string {
   return labels.filter((text) => text !== "").join(".") || "node";
 }
 
-export const absolutePath = z.string().startsWith("/", "must be an absolute path");
+export const absolutePathSchema = z.string().startsWith("/", "must be an absolute path");
 
 /** The schema of a server URL. A missing port defaults to 6443, the API server's default, rather than to 443. */
-export const serverUrl = z
+export const serverUrlSchema = z
   .url({ protocol: /^https$/, error: "must be a URL such as https://192.0.2.7:6443" })
   .transform((url) => url.replace(/\/+$/, ""))
   .transform((url) => (/^https:\/\/[^/]+:\d+(\/|$)/.test(url) ? url : url.replace(/^https:\/\/[^/]+/, "$&:6443")));
@@ -113,7 +113,7 @@ export const serverSetting: Setting = {
 /** The schemas of the settings that `wherry up` and `wherry witness` share. */
 export const sharedFlagShapes = {
   config: z.string().optional(),
-  server: serverUrl.optional(),
+  server: serverUrlSchema.optional(),
   token: token.optional(),
   "bind-address": ipv4.default("0.0.0.0"),
   "peer-port": port.default(2380),

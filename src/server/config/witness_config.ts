@@ -1,7 +1,7 @@
 /** The settings of `wherry witness`. */
 import { z } from "zod";
 import {
-  absolutePath,
+  absolutePathSchema,
   ConfigError,
   configSetting,
   dnsNameSchema,
@@ -56,7 +56,7 @@ export const witnessCommand: ServerCommand = {
 const Settings = z.strictObject({
   ...sharedFlagShapes,
   ...upgradeFlagShapes,
-  "data-dir": absolutePath.default("/var/lib/wherry-witness"),
+  "data-dir": absolutePathSchema.default("/var/lib/wherry-witness"),
   name: dnsNameSchema.optional(),
   address: ipv4.optional(),
 });

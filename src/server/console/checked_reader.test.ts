@@ -3,7 +3,7 @@ import type { ReadCheck } from "../../api/stats_service.ts";
 import type { Client } from "../../client/client.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
-import { checkedReader } from "./checked_reader.ts";
+import { authorizingReader } from "./checked_reader.ts";
 
 test("an object is read only after the user's permission has been checked", async () => {
   const reads: string[] = [];
@@ -12,7 +12,7 @@ test("an object is read only after the user's permission has been checked", asyn
     // The error message lists the request's fields: "VERB,GROUP,RESOURCE,NAMESPACE,NAME".
     if (request.resource === "secrets") throw new Error(Object.values(request).join());
   };
-  const reader = checkedReader({ list: read, get: read } as unknown as Client, check);
+  const reader = authorizingReader({ list: read, get: read } as unknown as Client, check);
   expect(await reader.list(ingressKind, undefined)).toHaveLength(1);
   await expect(reader.get(secretKind, "shop", "users")).rejects.toThrow("get,,secrets,shop,users");
   await expect(reader.list(secretKind, "shop")).rejects.toThrow("list,,secrets,shop");

@@ -6,7 +6,7 @@ import type { ObjectReader } from "../../ingress/closed_routes.ts";
  * Returns a reader that calls `check` before every read. `check` throws if the user lacks permission, so the reader
  * reveals nothing that the user could not read through the API.
  */
-export function checkedReader(client: Pick<Client, "list" | "get">, check: ReadCheck): ObjectReader {
+export function authorizingReader(client: Pick<Client, "list" | "get">, check: ReadCheck): ObjectReader {
   return {
     async list(kind, namespace) {
       const scope = namespace === undefined ? {} : { namespace };

@@ -12,8 +12,8 @@ import { abortAfter } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { findClosedRoutes } from "../../ingress/closed_routes.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
-import { servedCertificates } from "../alerts/alert_findings.ts";
-import { checkedReader } from "./checked_reader.ts";
+import { readClusterCertificates } from "../alerts/alert_findings.ts";
+import { authorizingReader } from "./checked_reader.ts";
 
 export interface ClusterStatsOptions extends Pick<Env, "clock" | "pki"> {
   readonly client: Client;
@@ -63,7 +63,7 @@ export function clusterStats(options: ClusterStatsOptions): StatsService {
       // returned no report.
       const [{ reports, silent }, certificates] = await Promise.all([
         queryNodes(options, legacyForecastPath, NodeForecastResponse),
-        servedCertificates(options, { ...fromCache, isVisible: maySeeSecrets }),
+        readClusterCertificates(options, { ...fromCache, isVisible: maySeeSecrets }),
       ]);
       const endMs = options.clock.now();
       /**
@@ -83,7 +83,7 @@ export function clusterStats(options: ClusterStatsOptions): StatsService {
       return { nodes: reports.map(({ report }) => report), silent };
     },
     // "Closed routes" are Ingresses that return 503 because their access control cannot be enforced.
-    closedRoutes: (check) => findClosedRoutes(checkedReader(options.client, check), undefined, options.clock.now()),
+    closedRoutes: (check) => findClosedRoutes(authorizingReader(options.client, check), undefined, options.clock.now()),
   };
 }
 

@@ -1,5 +1,5 @@
 import { tlsSecretName } from "../../additions/diagnosis/app_settings/certificate_status.ts";
-import { consoleHosts, consoleIngress } from "../../additions/wherry_api/networking/console_ingress.ts";
+import { consoleHosts, consoleIngressRef } from "../../additions/wherry_api/networking/console_ingress.ts";
 import type { Client } from "../../client/client.ts";
 import { matchesHost, parseTlsSecret } from "../../ingress/certificates.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
@@ -10,9 +10,9 @@ import { ingressKind } from "../../kinds/networking/ingress.ts";
  * missing or invalid. Reads from this server's cache, so no quorum is needed.
  */
 export async function readConsoleHost(client: Client, nowMs: number): Promise<string | undefined> {
-  const { namespace } = consoleIngress;
+  const { namespace } = consoleIngressRef;
   const selectByName = (name: string) => ({ namespace, fieldSelector: `metadata.name=${name}`, resourceVersion: "0" });
-  const [ingress] = (await client.list(ingressKind, selectByName(consoleIngress.name))).items;
+  const [ingress] = (await client.list(ingressKind, selectByName(consoleIngressRef.name))).items;
   const [host] = ingress === undefined ? [] : consoleHosts(ingress);
   const secretName = ingress && host && tlsSecretName(ingress, host);
   if (!secretName || host === undefined) return undefined;

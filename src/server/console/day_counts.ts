@@ -6,12 +6,12 @@
 import type { CountSeries } from "../../additions/wherry_api/metrics/forecast.ts";
 import { deleteNamespace, evictFairly } from "../../lib/namespaced_map.ts";
 
-export const dayMinutes = 1440;
+export const minutesPerDay = 1440;
 /**
  * The maximum number of counters. Above this limit, counters are evicted from the namespace that has the most. The
  * counter that has been idle longest goes first.
  */
-const maxKeys = 1000;
+const maxCounters = 1000;
 
 export class DayCounts {
   /** The increases by counter key, then by minute. The most recently increased counter comes last. */
@@ -36,12 +36,12 @@ export class DayCounts {
     }
     for (const [key, minutes] of this.#increases) {
       for (const recordedMinute of minutes.keys()) {
-        if (recordedMinute > minute - dayMinutes) break;
+        if (recordedMinute > minute - minutesPerDay) break;
         minutes.delete(recordedMinute);
       }
       if (minutes.size === 0) this.#increases.delete(key);
     }
-    evictFairly(this.#increases, maxKeys);
+    evictFairly(this.#increases, maxCounters);
   }
 
   forget(namespace: string): void {
@@ -56,12 +56,12 @@ export class DayCounts {
    * Returns a time series for each counter whose key starts with `prefix`. Each series is named after its key without
    * the prefix. It has `stepCount` buckets of `stepMinutes` each, and the last bucket ends at `minute`.
    */
-  timeSeries(prefix: string, minute: number, stepMinutes: number, steps: number): CountSeries[] {
+  timeSeries(prefix: string, minute: number, stepMinutes: number, stepCount: number): CountSeries[] {
     return [...this.#increases].flatMap(([key, minutes]) => {
       if (!key.startsWith(prefix)) return [];
-      const counts = new Array<number>(steps).fill(0);
+      const counts = new Array<number>(stepCount).fill(0);
       for (const [recordedMinute, count] of minutes) {
-        const step = steps - 1 - Math.floor((minute - recordedMinute) / stepMinutes);
+        const step = stepCount - 1 - Math.floor((minute - recordedMinute) / stepMinutes);
         if (step >= 0) counts[step] = (counts[step] ?? 0) + count;
       }
       return [{ name: key.slice(prefix.length), counts }];

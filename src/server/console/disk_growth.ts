@@ -1,5 +1,5 @@
 /** Estimates how fast a disk fills. It does no I/O. */
-import { dayMinutes } from "./day_counts.ts";
+import { minutesPerDay } from "./day_counts.ts";
 
 /** An estimate needs more than this many samples. There is one sample per minute. */
 const minSamples = 10;
@@ -16,7 +16,7 @@ export class DiskGrowth {
   record(minute: number, availableBytes: number): void {
     this.#available.set(minute, availableBytes);
     for (const recordedMinute of this.#available.keys()) {
-      if (recordedMinute > minute - dayMinutes) break;
+      if (recordedMinute > minute - minutesPerDay) break;
       this.#available.delete(recordedMinute);
     }
   }
@@ -46,5 +46,5 @@ function growthPerDay(points: readonly Point[]): number {
   const slope =
     mean(([minute, available]) => (minute - meanMinute) * (meanBytes - available)) /
     mean(([minute]) => (minute - meanMinute) ** 2);
-  return Math.round(slope * dayMinutes);
+  return Math.round(slope * minutesPerDay);
 }

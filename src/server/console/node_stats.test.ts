@@ -107,7 +107,7 @@ test("restart and request counts survive a reset of the proxy's counters", async
 
 test("the kubelet wrapper serves the statistics and forwards other requests", async () => {
   const { stats, signal } = setUpNode();
-  const get = async (path: string) => (await stats.link.serve("GET", path, signal)).json();
+  const get = async (path: string) => (await stats.kubeletWithStatsRoutes.serve("GET", path, signal)).json();
   // "outlook" and "course" are the legacy paths of the disk forecast and the time series.
   expect(await get("/wherry/v1/outlook")).toMatchObject({ revision: 42 });
   expect(await get("/wherry/v1/course?namespace=shop")).toMatchObject({ restarts: [] });

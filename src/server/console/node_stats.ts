@@ -19,7 +19,7 @@ import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { DiskStats, FileSystemStats } from "../../node/metrics/disk_stats.ts";
 import type { KernelFiles } from "../../node/metrics/kernel_files.ts";
-import { DayCounts, dayMinutes } from "./day_counts.ts";
+import { DayCounts, minutesPerDay } from "./day_counts.ts";
 import { DiskGrowth } from "./disk_growth.ts";
 
 export interface NodeStatsRecorderOptions {
@@ -70,7 +70,7 @@ export class NodeStatsRecorder {
   }
 
   /** A wrapper around the kubelet that also serves the routes for these statistics. */
-  get link(): KubeletLink {
+  get kubeletWithStatsRoutes(): KubeletLink {
     const { kubelet } = this.#options;
     return {
       logs: (...args) => kubelet.logs(...args),
@@ -97,7 +97,7 @@ export class NodeStatsRecorder {
     const { clock, revision } = this.#options;
     await this.#sample();
     return {
-      watchedMinutes: Math.min(dayMinutes, Math.floor((clock.monotonicMs() - this.#startedMs) / minuteMs)),
+      watchedMinutes: Math.min(minutesPerDay, Math.floor((clock.monotonicMs() - this.#startedMs) / minuteMs)),
       disks: this.#disks.map(({ freeBytes: _, ...disk }) => ({
         ...disk,
         growthBytesPerDay: this.#growth.get(disk.sizeBytes)?.bytesPerDay(),

@@ -23,7 +23,7 @@ const minuteMs = 60_000;
 async function withSchedule(
   check: (
     cluster: TestCluster,
-    saved: readonly string[],
+    savedBackupNames: readonly string[],
     destination: { isBroken: boolean },
     startScheduler: () => void,
   ) => Promise<void>,
@@ -41,12 +41,12 @@ async function withSchedule(
     };
     const data = { [scheduleKey]: btoa(serializeSchedule(schedule)) };
     await client.create(secretKind, { metadata: scheduleObjectRef, data });
-    const saved: string[] = [];
+    const savedBackupNames: string[] = [];
     const destination = { isBroken: false };
     const save = async () => {
       if (destination.isBroken) throw new BackupError("/backups does not exist");
       const name = rfc3339(clock.now());
-      saved.push(name);
+      savedBackupNames.push(name);
       return { name };
     };
     const failIfCalled = () => {
@@ -61,7 +61,7 @@ async function withSchedule(
     };
     const startScheduler = () =>
       void runBackupSchedule({ ...unusedDependencies, clock, client, log, save, nodeName: "n1" }, sim.signal);
-    await check(cluster, saved, destination, startScheduler);
+    await check(cluster, savedBackupNames, destination, startScheduler);
   });
 }
 
@@ -71,34 +71,34 @@ async function stateOf({ client }: TestCluster): Promise<BackupState> {
 
 describe("a backup schedule", () => {
   test("takes a backup immediately, and then at the scheduled times", async () => {
-    await withSchedule(async (cluster, saved, _, startScheduler) => {
+    await withSchedule(async (cluster, savedBackupNames, _, startScheduler) => {
       startScheduler();
       await cluster.clock.advance(minuteMs);
-      expect(saved).toHaveLength(1);
+      expect(savedBackupNames).toHaveLength(1);
       await cluster.clock.advance(3 * 60 * minuteMs);
-      expect(saved).toHaveLength(4);
+      expect(savedBackupNames).toHaveLength(4);
       expect(backupProblem(await stateOf(cluster), cluster.clock.now())).toBeUndefined();
     });
   });
 
   test("reports missed backups, and catches up with a single backup", async () => {
-    await withSchedule(async (cluster, saved, _, startScheduler) => {
+    await withSchedule(async (cluster, savedBackupNames, _, startScheduler) => {
       startScheduler();
       await cluster.clock.advance(minuteMs);
       const later = cluster.clock.now() + 100 * 60 * minuteMs;
       expect(backupProblem(await stateOf(cluster), later)).toStartWith("MISSED, the last backup was at ");
-      expect(saved).toHaveLength(1);
+      expect(savedBackupNames).toHaveLength(1);
     });
-    await withSchedule(async (cluster, saved, _, startScheduler) => {
+    await withSchedule(async (cluster, savedBackupNames, _, startScheduler) => {
       await cluster.clock.advance(100 * 60 * minuteMs);
       startScheduler();
       await cluster.clock.advance(minuteMs);
-      expect(saved).toHaveLength(1);
+      expect(savedBackupNames).toHaveLength(1);
     });
   });
 
   test("reports a failure in its state and in an event, and retries until it succeeds", async () => {
-    await withSchedule(async (cluster, saved, destination, startScheduler) => {
+    await withSchedule(async (cluster, savedBackupNames, destination, startScheduler) => {
       destination.isBroken = true;
       startScheduler();
       await cluster.clock.advance(25 * minuteMs);
@@ -109,7 +109,7 @@ describe("a backup schedule", () => {
       ]);
       destination.isBroken = false;
       await cluster.clock.advance(11 * minuteMs);
-      expect(saved).toHaveLength(1);
+      expect(savedBackupNames).toHaveLength(1);
       expect(backupProblem(await stateOf(cluster), cluster.clock.now())).toBeUndefined();
     });
   });
@@ -211,7 +211,7 @@ describe("a hung destination", () => {
     });
   });
 
-  test("can be replaced by a destination where only pruning fails, which causes just a warning", async () => {
+  test("can be replaced, and a pruning failure at the new destination is only a warning", async () => {
     await withStuckDestination(async (cluster, attempts, { changeDestination }) => {
       await changeDestination("/locked");
       await cluster.clock.advance(30 * minuteMs);

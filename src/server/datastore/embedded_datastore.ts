@@ -14,7 +14,7 @@ import type { Config } from "../config/config.ts";
 import { ConfigError } from "../config/settings.ts";
 import { faultToleranceNotice, joinAsServer, membershipOf, ownMemberDetails } from "../members/join.ts";
 import { type Datastore, logLeaderChanges, maintainMembership, memberServers } from "../members/membership.ts";
-import { cloneError, serverRemovedError, untilRemoved } from "../members/removal.ts";
+import { errorIfHostIsClone, serverRemovedError, untilRemoved } from "../members/removal.ts";
 import { serveUntilStoreReady } from "../members/startup_listener.ts";
 import { checkTokenAfterJoin, rejectJoinTokenWithoutServer } from "../members/token_flag.ts";
 import { claimName, type NameSources, readNameProblem } from "../records/names.ts";
@@ -43,7 +43,7 @@ export async function openEmbeddedDatastore(
   stopSignal: AbortSignal,
 ): Promise<Datastore> {
   const { clock, disk, random, log } = env;
-  const identity = await loadPeerIdentity(env.pki, config.nodeName, credentials);
+  const peerIdentity = await loadPeerIdentity(env.pki, config.nodeName, credentials);
   const directory = `${config.dataDir}/store`;
   const { server } = config;
   const hasJoined = await containsStore(disk, directory);
@@ -54,7 +54,7 @@ export async function openEmbeddedDatastore(
   const joinGrant =
     server === undefined || hasJoined
       ? undefined
-      : await joinAsServer({ ...config, server }, env, identity.publicKeySha256, env.version, stopSignal);
+      : await joinAsServer({ ...config, server }, env, peerIdentity.publicKeySha256, env.version, stopSignal);
   const notice = joinGrant && faultToleranceNotice(joinGrant);
   if (notice !== undefined) log.warn(notice);
   if (joinGrant !== undefined) await adoptCredentials(credentials, joinGrant);
@@ -77,8 +77,8 @@ export async function openEmbeddedDatastore(
     cluster: {
       link: env.peers,
       listen: { address: config.bindAddress, port: config.peerPort },
-      identity,
-      publicKey: identity.publicKeySha256,
+      identity: peerIdentity,
+      publicKey: peerIdentity.publicKeySha256,
       self: ownMemberDetails(config),
       guardRename,
     },
@@ -88,8 +88,8 @@ export async function openEmbeddedDatastore(
     onFailure: env.onFatalError,
   };
   // Quorum recovery, if requested, makes this server the only member of a new cluster.
-  const founder = { ...ownMemberDetails(config), publicKey: identity.publicKeySha256 };
-  const cluster = await startWithQuorumRecovery(
+  const founder = { ...ownMemberDetails(config), publicKey: peerIdentity.publicKeySha256 };
+  const clusterStore = await startWithQuorumRecovery(
     options,
     founder,
     { ...config, isRequested: config.recover === "majority" },
@@ -97,27 +97,28 @@ export async function openEmbeddedDatastore(
   );
   // The cluster rejects this server if it was removed, or if another host runs with a copy of its data directory (a
   // clone).
-  const rejectionError = () => cloneError(cluster, config.dataDir) ?? serverRemovedError(config, cluster.members());
-  const removal = untilRemoved(cluster, env, stopSignal);
-  const readyOrRemoved = Promise.race([cluster.ready, removal]);
+  const rejectionError = () =>
+    errorIfHostIsClone(clusterStore, config.dataDir) ?? serverRemovedError(config, clusterStore.members());
+  const removal = untilRemoved(clusterStore, env, stopSignal);
+  const readyOrRemoved = Promise.race([clusterStore.ready, removal]);
   // A temporary listener serves the API port until the store is ready, and then releases the port.
-  const portReleased = serveUntilStoreReady(cluster, config, env, credentials, readyOrRemoved, stopSignal);
+  const portReleased = serveUntilStoreReady(clusterStore, config, env, credentials, readyOrRemoved, stopSignal);
   // Wait for readiness or removal, because the store of a removed server would never become ready.
   const isRemoved = await readyOrRemoved
     .finally(() => portReleased)
     .catch(async (error: unknown) => {
-      await cluster.close();
+      await clusterStore.close();
       throw error;
     });
   if (isRemoved) {
     const rejection = rejectionError();
-    await cluster.close();
+    await clusterStore.close();
     throw rejection;
   }
-  const datastore = { store: cluster, cluster, servers: memberServers(cluster, config.nodeIp) };
+  const datastore = { store: clusterStore, cluster: clusterStore, servers: memberServers(clusterStore, config.nodeIp) };
   nameSources = datastore;
-  await rejectTakenName(datastore, config.nodeName, identity.publicKeySha256).catch(async (error: unknown) => {
-    await cluster.close();
+  await rejectTakenName(datastore, config.nodeName, peerIdentity.publicKeySha256).catch(async (error: unknown) => {
+    await clusterStore.close();
     throw error;
   });
   return {
@@ -126,8 +127,8 @@ export async function openEmbeddedDatastore(
       const storeEnv = { clock, log: log.with({ area: "store" }) };
       const exitIfRemoved = removal.then((wasRemoved) => wasRemoved && env.onFatalError(rejectionError()));
       await Promise.all([
-        maintainMembership(cluster, config, env, signal),
-        logLeaderChanges(cluster, storeEnv, signal),
+        maintainMembership(clusterStore, config, env, signal),
+        logLeaderChanges(clusterStore, storeEnv, signal),
         exitIfRemoved,
       ]);
     },

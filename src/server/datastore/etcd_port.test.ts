@@ -112,7 +112,7 @@ test("certificate renewal is retried if the store is unavailable", async () => {
   const config = { ...configOf("n1"), bindAddress: "127.0.0.1", etcdPort: 0 };
   const etcdServer = await serveEtcd(store, config, env, shutdown.signal);
   let renewalTaskResult: unknown;
-  etcdServer.renewalTask.then(
+  etcdServer.backgroundTasks.then(
     () => {
       renewalTaskResult = "ended";
     },
@@ -136,7 +136,7 @@ test("certificate renewal is retried if the store is unavailable", async () => {
   expect(readPkiFile("n1", "server.crt")).not.toBe(first);
   shutdown.abort();
   await etcdServer.close();
-  await etcdServer.renewalTask;
+  await etcdServer.backgroundTasks;
 });
 
 test("the port accepts only clients with a certificate, and a port conflict is reported", async () => {
@@ -163,7 +163,7 @@ test("the port accepts only clients with a certificate, and a port conflict is r
   anonymous.close();
   shutdown.abort();
   await etcdServer.close();
-  await etcdServer.renewalTask;
+  await etcdServer.backgroundTasks;
 });
 
 test("a removed server's client certificate is rejected, and its open connection is closed", async () => {

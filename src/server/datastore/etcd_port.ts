@@ -2,7 +2,7 @@
  * Serves the etcd API. etcd clients have full access and bypass RBAC, so they need a certificate from a separate CA
  * that the API server does not trust. That CA is created once and saved in the store, so that all servers share it.
  */
-import { certificateCheckMs, loadCertificate } from "../../api/credentials.ts";
+import { certificateCheckIntervalMs, loadCertificate } from "../../api/credentials.ts";
 import { nextAlignedTick, sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
@@ -33,7 +33,7 @@ const singleServerRemovalCheckIntervalMs = 5000;
 export interface EtcdPort {
   readonly port: number;
   /** The loops that renew the certificate and disconnect removed servers. Resolves after the signal is aborted. */
-  readonly renewalTask: Promise<void>;
+  readonly backgroundTasks: Promise<void>;
   close(): Promise<void>;
 }
 
@@ -63,7 +63,7 @@ export async function serveEtcd(
     });
   const runRenewalLoop = async () => {
     while (!signal.aborted) {
-      await sleep(clock, certificateCheckMs, signal);
+      await sleep(clock, certificateCheckIntervalMs, signal);
       if (signal.aborted) return;
       let renewed: GrpcServerTls;
       try {
@@ -94,8 +94,8 @@ export async function serveEtcd(
       previousNames = currentNames;
     }
   };
-  const renewalTask = Promise.all([runRenewalLoop(), closeRemovedClients()]).then(() => undefined);
-  return { port: server.port, renewalTask, close: () => server.close() };
+  const backgroundTasks = Promise.all([runRenewalLoop(), closeRemovedClients()]).then(() => undefined);
+  return { port: server.port, backgroundTasks, close: () => server.close() };
 }
 
 const etcdCaOptions = { key: "/wherry/etcd-authority", commonName: "wherry-etcd-ca", purpose: "etcd's clients" };

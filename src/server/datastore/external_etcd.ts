@@ -23,7 +23,7 @@ import type { EtcdStoreOptions } from "../../store/etcd/client/store.ts";
 import { type KeyValue, type Store, StoreError } from "../../store/store.ts";
 import type { Config, DatastoreConfig } from "../config/config.ts";
 import { ConfigError } from "../config/settings.ts";
-import { JoinError, settingsMismatch, settingsOf } from "../members/join.ts";
+import { describeSettingsMismatch, JoinError, settingsOf } from "../members/join.ts";
 import type { Datastore, Servers } from "../members/membership.ts";
 import { adminTokenOf } from "../members/token_flag.ts";
 import { clusterUidPath } from "./cluster_uid.ts";
@@ -147,7 +147,7 @@ async function shareCredentials(
       throw new StoreError("Unavailable", `The key ${credentialsKey} was modified concurrently: try again`);
   }
   const { authority, adminToken, settings } = parseCredentials(storedCredentials);
-  const difference = settingsMismatch(settingsOf(config), settings);
+  const difference = describeSettingsMismatch(settingsOf(config), settings);
   if (difference !== undefined) throw new JoinError(`Cannot use the cluster in that etcd: ${difference}`);
   if (config.token !== undefined && config.token !== adminToken)
     throw new JoinError("--token does not match the token of the cluster in that etcd: omit --token");

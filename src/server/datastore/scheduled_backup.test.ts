@@ -14,8 +14,8 @@ import { silentLog } from "../../store/log.test_support.ts";
 import { runScheduledBackup } from "./scheduled_backup.ts";
 
 const encryption = { recipients: [await identityToRecipient(await generateX25519Identity())] };
-const unused = () => Promise.reject(new Error("these backups have no volume data"));
-const caller = { call: unused, stream: unused };
+const rejectUnexpectedCall = () => Promise.reject(new Error("these backups have no volume data"));
+const unusedNodeRpc = { call: rejectUnexpectedCall, stream: rejectUnexpectedCall };
 const backupTimeOnDay = (day: number) => Date.parse("2026-11-01T03:00:00Z") + day * 86_400_000;
 
 interface BackupOverrides extends Partial<BackupSchedule> {
@@ -62,7 +62,7 @@ async function setUp(destinationType: string) {
     return runScheduledBackup(
       {
         client,
-        nodeRpc: caller,
+        nodeRpc: unusedNodeRpc,
         clock,
         disk,
         streamArchive: archive,
@@ -143,7 +143,7 @@ describe.each(["directory", "bucket"])("pruning a %s", (destinationType) => {
     expect(await files()).toEqual([otherFile, latest]);
   });
 
-  test("prunes the backups of an edited schedule, but not those of a re-created schedule", async () => {
+  test("an edited schedule prunes its earlier backups, but a re-created schedule does not", async () => {
     const { backUpAndGetName, files } = await setUp(destinationType);
     await backUpAndGetName(1);
     // Editing a schedule keeps its `id`, which defaults to the original `configuredAt`. A re-created schedule has a

@@ -2,7 +2,7 @@
  * Runs one scheduled backup: checks the destination, writes and verifies the archive, saves the volumes, then prunes.
  */
 import { lowScryptWorkFactor } from "../../additions/backup/encryption.ts";
-import { ownerOf } from "../../additions/backup/names.ts";
+import { backupOwnerOf } from "../../additions/backup/names.ts";
 import type { PruneResult } from "../../additions/backup/prune.ts";
 import { saveBackup } from "../../additions/backup/save.ts";
 import {
@@ -28,7 +28,7 @@ export interface BackupDependencies extends Pick<Env, "clock" | "log" | "disk" |
   /** The store's cluster ID: the same on every server, and new after a restore. */
   readonly storeClusterId: () => string;
   /** Prepares the backup of volume data, which is saved after the archive. */
-  readonly volumes?: (
+  readonly prepareVolumes?: (
     options: Omit<ScheduledVolumesOptions, "client" | "nodeRpc" | "clock" | "random">,
   ) => ReturnType<typeof prepareScheduledVolumes>;
 }
@@ -62,7 +62,7 @@ export async function runScheduledBackup(
   const storeClusterId = dependencies.storeClusterId();
   const { metadata } = await client.get(namespaceKind, { name: "kube-system" });
   // The owner ID goes into the backup's file name, so that a schedule prunes only its own backups.
-  const owner = ownerOf(metadata.uid, storeClusterId, scheduleIdOf(schedule));
+  const owner = backupOwnerOf(metadata.uid, storeClusterId, scheduleIdOf(schedule));
   const destination = destinationAt(to, s3, dependencies, signal);
   const encryption =
     "passphrase" in encryptionKey ? { ...encryptionKey, workFactor: lowScryptWorkFactor } : encryptionKey;
@@ -76,12 +76,12 @@ export async function runScheduledBackup(
     return work.finally(() => done.abort());
   };
   await checkDestination(client, destination);
-  const volumes =
-    schedule.volumes && dependencies.volumes
-      ? await dependencies.volumes({ schedule, destination, encryption, signal })
+  const volumeBackup =
+    schedule.volumes && dependencies.prepareVolumes
+      ? await dependencies.prepareVolumes({ schedule, destination, encryption, signal })
       : undefined;
   const { name } = await saveBackup({
-    archive: dependencies.streamArchive(volumes?.hasVolumeData ?? false),
+    archive: dependencies.streamArchive(volumeBackup?.hasVolumeData ?? false),
     encryption,
     destination,
     nowMs: clock.now(),
@@ -93,9 +93,9 @@ export async function runScheduledBackup(
     },
   });
   await addBackupToHistory(client, destination, name);
-  const volumeProblem = volumes && (await withKeepAlive(volumes.save(name)));
+  const volumeProblem = volumeBackup && (await withKeepAlive(volumeBackup.save(name)));
   // Update the history again, now that the volume data is stored too.
-  if (volumes !== undefined) await addBackupToHistory(client, destination, name);
+  if (volumeBackup !== undefined) await addBackupToHistory(client, destination, name);
   // Read the schedule again before pruning, because --keep may have been raised during the upload.
   const current = await attempt.rereadSchedule();
   if (current === undefined) return { name };
@@ -108,7 +108,7 @@ export async function runScheduledBackup(
     target: { to, s3, memoryLimitBytes: (schedule.volumes || schedule.pausedVolumes)?.memoryLimitBytes },
     retention: { schedule: current, owner, storeClusterId, latestBackup: name },
     previousCheck:
-      volumes !== undefined || checkProblem !== undefined ? { checked, checkedPart, checkProblem } : undefined,
+      volumeBackup !== undefined || checkProblem !== undefined ? { checked, checkedPart, checkProblem } : undefined,
   };
   const { check, pruned, kept } = await withKeepAlive(maintainDestination(dependencies, maintenance, signal));
   return { name, pruned, kept, volumes: { volumeProblem, ...check } };

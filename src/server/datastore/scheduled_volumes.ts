@@ -35,9 +35,9 @@ export async function prepareScheduledVolumes(options: ScheduledVolumesOptions) 
   return {
     hasVolumeData,
     /** Saves the volume data. Returns a description of the first problem, or undefined on success. */
-    async save(backup: string): Promise<string | undefined> {
+    async save(backupName: string): Promise<string | undefined> {
       try {
-        return summariseProblems(await (await prepared).save(backup));
+        return summariseProblems(await (await prepared).save(backupName));
       } catch (error) {
         signal.throwIfAborted();
         return describeError(error);

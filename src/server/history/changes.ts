@@ -14,13 +14,13 @@ import { isRecord } from "../../lib/record.ts";
 import type { Store } from "../../store/store.ts";
 import { storeHistoryRecord } from "./recent_events.ts";
 
-const workloads = new Set(["deployments.apps", "statefulsets.apps", "daemonsets.apps", "cronjobs.batch"]);
+const workloadResources = new Set(["deployments.apps", "statefulsets.apps", "daemonsets.apps", "cronjobs.batch"]);
 const maxFields = 8;
 
 export function recordChanges(store: Store, { clock, log }: Pick<Env, "clock" | "log">): ChangeListener {
   const leases = new TtlLeases(store, clock);
   return ({ kind, identity: { name: user } }, old, updated) => {
-    if (!workloads.has(`${kind.plural}.${kind.group}`) || isSystemComponent(user)) return;
+    if (!workloadResources.has(`${kind.plural}.${kind.group}`) || isSystemComponent(user)) return;
     const { namespace = "", name, uid, generation } = updated.metadata;
     const fields = generation === old.metadata.generation ? [] : changedPaths(old.spec, updated.spec, "");
     if (fields.length === 0) return;

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { caHash, formatJoinToken } from "../../additions/wherry_api/cluster/bootstrap_token.ts";
-import { MemberGrant } from "../../api/cluster_service.ts";
+import { BaseJoinResponse } from "../../api/cluster_service.ts";
 import { describeError } from "../../env/log.ts";
 import { VirtualClock } from "../../sim/clock.ts";
 import { silentLog } from "../../store/log.test_support.ts";
@@ -12,7 +12,7 @@ const token = formatJoinToken({
   id: "abcdef",
   secret: "0123456789abcdef",
 });
-const grant = { clusterId: "1", memberId: "2", members: [] };
+const joinResponse = { clusterId: "1", memberId: "2", members: [] };
 
 /**
  * Runs a join against a fake server. The server ignores the first `unansweredRequests` requests, then sends the given
@@ -23,7 +23,8 @@ async function join(
   responses: { readonly cacerts?: (() => Response)[]; readonly join?: (() => Response)[] },
   unansweredRequests = 0,
 ) {
-  const { cacerts = [() => new Response(caPem)], join: joinResponses = [() => Response.json(grant)] } = responses;
+  const { cacerts = [() => new Response(caPem)], join: joinResponses = [() => Response.json(joinResponse)] } =
+    responses;
   const clock = new VirtualClock();
   let joinRequests = 0;
   const next = (queue: (() => Response)[]) => (queue.length > 1 ? queue.shift() : queue[0])?.() ?? Response.error();
@@ -48,7 +49,7 @@ async function join(
         role: "witness",
         version: "0.1.0",
       },
-      responseSchema: MemberGrant,
+      responseSchema: BaseJoinResponse,
     },
     { httpClient, clock, log: silentLog },
     new AbortController().signal,
@@ -57,7 +58,7 @@ async function join(
   return { outcome, joinRequests };
 }
 
-const successfulJoin = { outcome: JSON.stringify(grant), joinRequests: 1 };
+const successfulJoin = { outcome: JSON.stringify(joinResponse), joinRequests: 1 };
 const interruptedResponse = () => {
   const fail = (controller: ReadableStreamDefaultController) => controller.error(new Error("connection reset"));
   return new Response(new ReadableStream({ start: fail }), { status: 500 });
@@ -90,7 +91,7 @@ test("a rejection is reported, but an interrupted response or a 503 is retried",
     "Cannot join https://192.0.2.7:6443: the token has expired. To get a new token, run wherry token create --role witness on a server",
   );
   const busy = () => Response.json({ message: "no leader" }, { status: 503 });
-  expect(await join({ join: [interruptedResponse, busy, () => Response.json(grant)] })).toEqual({
+  expect(await join({ join: [interruptedResponse, busy, () => Response.json(joinResponse)] })).toEqual({
     ...successfulJoin,
     joinRequests: 3,
   });

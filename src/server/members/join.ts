@@ -4,7 +4,12 @@
  */
 import type { z } from "zod";
 import { caHash, type JoinRole, parseJoinToken } from "../../additions/wherry_api/cluster/bootstrap_token.ts";
-import { type ClusterSettings, JoinGrant, type JoiningMember, type MemberGrant } from "../../api/cluster_service.ts";
+import {
+  type BaseJoinResponse,
+  type ClusterSettings,
+  type JoiningMember,
+  ServerJoinResponse,
+} from "../../api/cluster_service.ts";
 import { sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { readBodyText } from "../../env/http.ts";
@@ -105,7 +110,7 @@ export async function requestJoin<T>(
       timeout.cancel();
       attempt.abort();
     }
-    if (status === 200) return readGrant(body, responseSchema, server);
+    if (status === 200) return parseJoinResponse(body, responseSchema, server);
     if (status === 401)
       throw new JoinError(
         `Cannot join ${server}: ${messageOf(body)}. To get a new token, run wherry token create --role ${role} on a server`,
@@ -129,7 +134,7 @@ export async function fetchCa(server: string, env: Pick<Env, "httpClient">, sign
 }
 
 /** Parses the join response. A parse failure is not retried, because every join request adds a member. */
-function readGrant<T>(body: string, responseSchema: z.ZodType<T>, server: string): T {
+function parseJoinResponse<T>(body: string, responseSchema: z.ZodType<T>, server: string): T {
   try {
     return responseSchema.parse(JSON.parse(body));
   } catch {
@@ -147,7 +152,7 @@ export function joinAsServer(
   publicKey: string,
   version: string,
   signal: AbortSignal,
-): Promise<JoinGrant> {
+): Promise<ServerJoinResponse> {
   const { server, token } = config;
   const { peerAddresses, clientUrls } = ownMemberDetails(config);
   const joiningNode: JoiningMember = {
@@ -159,14 +164,14 @@ export function joinAsServer(
     role: "server",
     settings: settingsOf(config),
   };
-  return requestJoin({ server, token, role: "server", joiningNode, responseSchema: JoinGrant }, env, signal);
+  return requestJoin({ server, token, role: "server", joiningNode, responseSchema: ServerJoinResponse }, env, signal);
 }
 
 /**
  * Returns a warning if this join makes the number of voting members even, because an even number adds no fault
  * tolerance. Clusters with fewer than four servers get no warning.
  */
-export function faultToleranceNotice({ members }: MemberGrant): string | undefined {
+export function faultToleranceNotice({ members }: BaseJoinResponse): string | undefined {
   const count = members.length;
   if (count % 2 === 1 || members.filter(({ role }) => role !== "witness").length < 4) return undefined;
   const tolerated = count / 2 - 1;
@@ -187,7 +192,7 @@ function messageOf(body: string): string {
 }
 
 /** Describes the first setting in which a server differs from the cluster; undefined if all match. */
-export function settingsMismatch(own: ClusterSettings, cluster: ClusterSettings): string | undefined {
+export function describeSettingsMismatch(own: ClusterSettings, cluster: ClusterSettings): string | undefined {
   const flags = {
     clusterCidr: "--cluster-cidr",
     serviceCidr: "--service-cidr",
@@ -209,7 +214,7 @@ export function settingsMismatch(own: ClusterSettings, cluster: ClusterSettings)
   return undefined;
 }
 
-export function membershipOf({ clusterId, memberId, members }: MemberGrant): AssignedMembership {
+export function membershipOf({ clusterId, memberId, members }: BaseJoinResponse): AssignedMembership {
   return {
     clusterId: parseHexId(clusterId),
     memberId: parseHexId(memberId),

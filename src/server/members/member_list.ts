@@ -15,7 +15,7 @@ export function listMembers(
     // `missing` describes how long the member has been disconnected. `clone` is another host that was rejected for
     // using the member's key.
     const { address, roundTripMs, missing, connected, clone } = connections.find(({ id }) => id === member.id) ?? {};
-    const fullDisk = fullDisks.get(member.id);
+    const fullDiskDirectory = fullDisks.get(member.id);
     return {
       ...memberToJson(member),
       isLeader: member.id === leaderId,
@@ -24,15 +24,15 @@ export function listMembers(
       ...(roundTripMs === undefined ? {} : { roundTripMs }),
       ...(missing === undefined ? {} : { missingSince: rfc3339(clock.now() - missing.forMs) }),
       ...(missing?.wasEverConnected === false ? { missingSinceStart: true } : {}),
-      ...(fullDisk === undefined ? {} : { fullDisk }),
+      ...(fullDiskDirectory === undefined ? {} : { fullDisk: fullDiskDirectory }),
       ...(clone && { clone: { address: clone.address, refusedAt: rfc3339(clock.now() - clone.agoMs) } }),
     };
   });
   const voting = members.filter(({ role }) => role !== "learner");
   const quorum = Math.floor(voting.length / 2) + 1;
-  const connected = voting.filter((member) => member.connected);
+  const connectedVoters = voting.filter((member) => member.connected);
   // A member with a full disk still votes and confirms reads, but does not acknowledge writes. It therefore does not
   // count towards `tolerates`, the number of further failures that the cluster survives.
-  const tolerates = Math.max(0, connected.filter(({ fullDisk }) => fullDisk === undefined).length - quorum);
-  return { clusterId: formatHexId(clusterId), members, tolerates, hasQuorum: connected.length >= quorum };
+  const tolerates = Math.max(0, connectedVoters.filter(({ fullDisk }) => fullDisk === undefined).length - quorum);
+  return { clusterId: formatHexId(clusterId), members, tolerates, hasQuorum: connectedVoters.length >= quorum };
 }

@@ -18,16 +18,16 @@ const member = (id: bigint, name: string): Member => ({
 });
 
 function recordingLog(lines: string[]): Log {
-  const line =
+  const recorderFor =
     (level: string) =>
     (message: string, fields: object = {}) => {
       lines.push(`${level} ${message} ${JSON.stringify(fields)}`);
     };
   const log: Log = {
-    debug: line("debug"),
-    info: line("info"),
-    warn: line("warn"),
-    error: line("error"),
+    debug: recorderFor("debug"),
+    info: recorderFor("info"),
+    warn: recorderFor("warn"),
+    error: recorderFor("error"),
     with: () => log,
   };
   return log;
@@ -57,7 +57,7 @@ test("each leader change is logged once", async () => {
   const clock = new VirtualClock();
   const lines: string[] = [];
   const shutdown = new AbortController();
-  const store = { status: () => currentStatus, members: () => members, wasRemoved: () => wasRemoved, connections };
+  const store = { status: () => currentStatus, members: () => members, appearsRemoved: () => wasRemoved, connections };
   const done = logLeaderChanges(store, { clock, log: recordingLog(lines) }, shutdown.signal);
   await clock.advance(10_000);
   expect(lines.splice(0)).toEqual(['info the cluster has a leader {"leader":"two","term":2}']);
@@ -83,7 +83,7 @@ test("each leader change is logged once", async () => {
   await done;
 });
 
-test("a server is still a member after a power failure during the rebuild of its store", async () => {
+test("a server still finds its store after a power failure interrupts the store's rebuild", async () => {
   const disk = new SimulatedDisk({ random: new SeededRandom(1) });
   await disk.makeDirectory("/data");
   expect(await containsStore(disk, "/data/store")).toBe(false);
@@ -93,7 +93,7 @@ test("a server is still a member after a power failure during the rebuild of its
   expect(await disk.exists("/data/store/snapshot")).toBe(true);
 });
 
-test("a server is still a member after a power failure during the installation of a snapshot", async () => {
+test("a server still finds its store after a power failure interrupts the installation of a snapshot", async () => {
   const disk = new SimulatedDisk({ random: new SeededRandom(1) });
   await disk.makeDirectory("/data/store");
   await disk.writeFileAtomic("/data/store/members.json", new Uint8Array(1));

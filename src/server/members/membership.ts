@@ -3,9 +3,9 @@
  * members authenticate each other by their peer keys.
  */
 
-import type { ClusterService, MemberGrant } from "../../api/cluster_service.ts";
+import type { BaseJoinResponse, ClusterService } from "../../api/cluster_service.ts";
 import type { Client } from "../../client/client.ts";
-import { checkVersion } from "../../client/stored_formats.ts";
+import { checkVersionSupportsFormats } from "../../client/stored_formats.ts";
 import { nextAlignedTick, sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
@@ -18,7 +18,7 @@ import { type BackupSource, streamBackupArchive } from "../datastore/backup_arch
 import type { KeyRing } from "../datastore/encryption.ts";
 import { rejectCopiedKey } from "../records/copied_keys.ts";
 import { claimName } from "../records/names.ts";
-import { ownMemberDetails, settingsMismatch, settingsOf } from "./join.ts";
+import { describeSettingsMismatch, ownMemberDetails, settingsOf } from "./join.ts";
 import { checkJoinToken, createJoinToken } from "./join_tokens.ts";
 import { listMembers } from "./member_list.ts";
 
@@ -40,12 +40,13 @@ export function createClusterService(options: ClusterServiceOptions): ClusterSer
       const token = await checkJoinToken(options, tokenText);
       const joiningNode = await readJoiningNode();
       token.requireRole(joiningNode.role);
-      if (joiningNode.role !== "witness") await checkVersion(options.client, joiningNode.version);
+      if (joiningNode.role !== "witness") await checkVersionSupportsFormats(options.client, joiningNode.version);
       const { nodeName: name, publicKey, peerAddresses, clientUrls } = joiningNode;
       const role = joiningNode.role === "witness" ? "witness" : "learner";
       // Check before adding the member, so that a rejected server leaves no unused member behind.
-      const difference = joiningNode.settings && settingsMismatch(joiningNode.settings, settingsOf(config));
-      if (difference !== undefined) throw new StatusError(409, "Conflict", difference, {});
+      const mismatchMessage =
+        joiningNode.settings && describeSettingsMismatch(joiningNode.settings, settingsOf(config));
+      if (mismatchMessage !== undefined) throw new StatusError(409, "Conflict", mismatchMessage, {});
       await rejectCopiedKey(store, { name, publicKey }, options.clock);
       const sources = { store, cluster: store, servers: memberServers(store, config.nodeIp) };
       const add = () => store.memberAdd({ name, publicKey, peerAddresses, clientUrls, role });
@@ -54,7 +55,7 @@ export function createClusterService(options: ClusterServiceOptions): ClusterSer
         member: name,
         id: formatHexId(member.id),
       });
-      const memberGrant: MemberGrant = {
+      const memberGrant: BaseJoinResponse = {
         clusterId: formatHexId(store.status().clusterId),
         memberId: formatHexId(member.id),
         members: store.members().map(memberToJson),
@@ -114,13 +115,13 @@ export async function maintainMembership(
   env: Pick<Env, "clock" | "log">,
   signal: AbortSignal,
 ): Promise<void> {
-  const self = ownMemberDetails(config);
+  const ownDetails = ownMemberDetails(config);
   while (!signal.aborted) {
     const { memberId } = store.status();
     const memberRecord = store.members().find(({ id }) => id === memberId);
     try {
       if (memberRecord === undefined) return;
-      if (!hasDetails(memberRecord, self)) await store.memberUpdate(memberId, self);
+      if (!matchesOwnDetails(memberRecord, ownDetails)) await store.memberUpdate(memberId, ownDetails);
       else if (memberRecord.role !== "learner") return;
       else await store.memberPromote(memberId);
     } catch (error) {
@@ -132,7 +133,7 @@ export async function maintainMembership(
 
 /** Logs each new leader, and the absence of a leader, until `signal` is aborted. */
 export async function logLeaderChanges(
-  store: Pick<ClusterStore, "status" | "members" | "wasRemoved" | "connections">,
+  store: Pick<ClusterStore, "status" | "members" | "appearsRemoved" | "connections">,
   { clock, log }: Pick<Env, "clock" | "log">,
   signal: AbortSignal,
 ): Promise<void> {
@@ -147,7 +148,7 @@ export async function logLeaderChanges(
     const isStable = currentLeader === previousLeader || leaderId !== 0n;
     previousLeader = currentLeader;
     // Log nothing here if this server was removed from the cluster, because removal.ts reports that.
-    if (currentLeader !== loggedLeader && isStable && !store.wasRemoved()) {
+    if (currentLeader !== loggedLeader && isStable && !store.appearsRemoved()) {
       loggedLeader = currentLeader;
       if (leaderId !== 0n) log.info("the cluster has a leader", { leader: nameOf(leaderId), term });
       else {
@@ -161,11 +162,11 @@ export async function logLeaderChanges(
   }
 }
 
-function hasDetails(member: Member, self: ReturnType<typeof ownMemberDetails>): boolean {
+function matchesOwnDetails(member: Member, ownDetails: ReturnType<typeof ownMemberDetails>): boolean {
   return (
-    member.name === self.name &&
-    member.peerAddresses.join() === self.peerAddresses.join() &&
-    member.clientUrls.join() === self.clientUrls.join()
+    member.name === ownDetails.name &&
+    member.peerAddresses.join() === ownDetails.peerAddresses.join() &&
+    member.clientUrls.join() === ownDetails.clientUrls.join()
   );
 }
 

@@ -8,7 +8,7 @@ test("a removal is confirmed only if the other members keep rejecting this membe
   const clock = new VirtualClock();
   let isRejected = true;
   let isConfirmed = false;
-  const member = { connections, wasRemoved: () => isRejected, hasAppliedRemoval: () => false };
+  const member = { connections, appearsRemoved: () => isRejected, hasAppliedRemoval: () => false };
   const removal = untilRemoved(member, { clock }, new AbortController().signal).then((result) => {
     isConfirmed = result;
   });
@@ -25,10 +25,10 @@ test("a removal is confirmed only if the other members keep rejecting this membe
   expect(isConfirmed).toBe(true);
 });
 
-test("a member that has applied its own removal confirms it after two seconds", async () => {
+test("a removal is confirmed after only two seconds if the member has applied it from the Raft log", async () => {
   const clock = new VirtualClock();
   let isConfirmed = false;
-  const member = { connections, wasRemoved: () => true, hasAppliedRemoval: () => true };
+  const member = { connections, appearsRemoved: () => true, hasAppliedRemoval: () => true };
   const removal = untilRemoved(member, { clock }, new AbortController().signal).then((result) => {
     isConfirmed = result;
   });
@@ -57,7 +57,7 @@ test("a delayed check does not shorten the interval before the next check", asyn
   const appearsRemoved = () => clock.monotonicMs() < appearsRemovedUntilMs;
   const shutdown = new AbortController();
   const removal = untilRemoved(
-    { connections, wasRemoved: appearsRemoved, hasAppliedRemoval: appearsRemoved },
+    { connections, appearsRemoved, hasAppliedRemoval: appearsRemoved },
     { clock: delayingClock },
     shutdown.signal,
   );

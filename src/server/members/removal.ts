@@ -27,7 +27,7 @@ const requiredChecksOnceApplied = 2;
 
 /** Resolves with true once this member's removal is confirmed, and with false if `signal` is aborted. Never throws. */
 export async function untilRemoved(
-  member: Pick<ClusterStore, "wasRemoved" | "hasAppliedRemoval" | "connections">,
+  member: Pick<ClusterStore, "appearsRemoved" | "hasAppliedRemoval" | "connections">,
   { clock }: Pick<Env, "clock">,
   signal: AbortSignal,
 ): Promise<boolean> {
@@ -39,7 +39,7 @@ export async function untilRemoved(
     else
       await nextAlignedTick(clock, member.connections().length > 0 ? checkEveryMs : singleMemberCheckEveryMs, signal);
     if (signal.aborted) return false;
-    checks = member.wasRemoved() ? checks + 1 : 0;
+    checks = member.appearsRemoved() ? checks + 1 : 0;
   }
   return true;
 }
@@ -48,7 +48,10 @@ export async function untilRemoved(
  * Returns the error to exit with if this host is a clone, and undefined otherwise. A peer reports `hasOurKey` if it is
  * already connected to another host with this member's key.
  */
-export function cloneError(member: Pick<ClusterStore, "connections">, dataDir: string): ConfigError | undefined {
+export function errorIfHostIsClone(
+  member: Pick<ClusterStore, "connections">,
+  dataDir: string,
+): ConfigError | undefined {
   if (!member.connections().some(({ hasOurKey }) => hasOurKey)) return undefined;
   return new ConfigError(
     `This host is a clone: another host with a copy of ${dataDir} is already connected to the cluster. To add this ` +

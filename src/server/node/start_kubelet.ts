@@ -109,7 +109,7 @@ export async function startKubelet(
   const kubelet = createKubelet({
     traffic: traffic && (() => traffic.report()),
     client: access.kubeletClient,
-    serverClient: config.agent ? undefined : access.client,
+    adminClient: config.agent ? undefined : access.client,
     pods,
     networkClient: access.proxyClient,
     runtime: await withImageVolumes({ access, pods, runtime, trash }, config, env, lifecycle),
@@ -152,7 +152,7 @@ export async function startKubelet(
     clusterDomain: config.clusterDomain,
     settings: config.node,
     // Ignore errors from the proxy, because its metrics are briefly unavailable while its process is being replaced.
-    apiClientMetrics: async () => [
+    extraMetrics: async () => [
       ...access.requestMetrics(),
       ...httpMetricFamilies((await httpMetrics?.().catch(() => undefined)) ?? {}),
     ],
@@ -201,7 +201,10 @@ async function withImageVolumes(
  * statistics and passes all other requests to the kubelet.
  */
 export function startNodeStats(
-  { link: kubelet, forgetUsage }: { readonly link: KubeletLink; readonly forgetUsage: (namespace: string) => void },
+  {
+    link: kubelet,
+    forgetUsage: forgetNamespaceUsage,
+  }: { readonly link: KubeletLink; readonly forgetUsage: (namespace: string) => void },
   { access, pods, runtime, httpRoutes, httpMetrics }: KubeletDependencies,
   { dataDir, localStoragePath }: Config,
   env: ServerEnv,
@@ -209,7 +212,7 @@ export function startNodeStats(
 ): KubeletLink {
   // Forget a deleted namespace's statistics. They are keyed by name, so a new namespace of that name would show them.
   const namespaces = new Informer(namespaceKind, { ...env, client: access.client });
-  namespaces.on({ delete: ({ metadata }) => forgetUsage(metadata.name) });
+  namespaces.on({ delete: ({ metadata }) => forgetNamespaceUsage(metadata.name) });
   lifecycle.run("namespace informer", namespaces.run(lifecycle.stopSignal));
   if (env.consoleApp === undefined) return kubelet;
   const stats = new NodeStatsRecorder({
@@ -228,7 +231,7 @@ export function startNodeStats(
   });
   namespaces.on({ delete: ({ metadata }) => stats.forget(metadata.name) });
   lifecycle.run("node statistics", stats.run(lifecycle.stopSignal));
-  return stats.link;
+  return stats.kubeletWithStatsRoutes;
 }
 
 /** Enforces NetworkPolicies for this node's pods, in this node's kernel. */
@@ -240,7 +243,7 @@ function startNetworkPolicies(
   env: ServerEnv,
   lifecycle: Lifecycle,
 ): PolicyController {
-  const { clock, random, log, policyLink: link } = env;
+  const { clock, random, log, policyFirewall: link } = env;
   const policies = new PolicyController({
     client: access.policyClient,
     clock,

@@ -53,13 +53,13 @@ export async function startNode(
   let httpRoutes: HttpState | undefined;
   if (!config.disable.includes("proxy")) {
     const proxyConnection = await env.connectProxy();
-    const link = withHttpObserver(proxyConnection, (state) => {
+    const proxyLink = withHttpObserver(proxyConnection, (state) => {
       httpRoutes = state;
     });
-    httpMetrics = link.httpMetrics;
+    httpMetrics = proxyLink.httpMetrics;
     lifecycle.onStop(() => proxyConnection.close());
-    const proxyEnv = { ...env, listeningPorts: portsOfOtherProcesses(env.listeningPorts, link) };
-    proxy = startProxy(access, pods, link, config, proxyEnv, lifecycle);
+    const proxyEnv = { ...env, listeningPorts: portsOfOtherProcesses(env.listeningPorts, proxyLink) };
+    proxy = startProxy(access, pods, proxyLink, config, proxyEnv, lifecycle);
     if (!config.disable.includes("load-balancer")) announceAddresses(access, config, proxyEnv, lifecycle);
   }
   if (pods === undefined) return undefined;
@@ -98,14 +98,20 @@ export async function startNode(
     reclaimBuilds,
     ...volumes,
   };
-  const { requestHandler, imageExchange, ready, forgetUsage } = await startKubelet(
+  const { requestHandler, imageExchange, ready, forgetNamespaceUsage } = await startKubelet(
     kubeletDependencies,
     config,
     env,
     lifecycle,
   );
   exchange = imageExchange;
-  const kubelet = startNodeStats({ link: requestHandler, forgetUsage }, kubeletDependencies, config, env, lifecycle);
+  const kubelet = startNodeStats(
+    { link: requestHandler, forgetUsage: forgetNamespaceUsage },
+    kubeletDependencies,
+    config,
+    env,
+    lifecycle,
+  );
   if (!config.disable.includes("local-storage")) startLocalStorage(access, volumes.trash, config, env, lifecycle);
   return { kubelet, images: imageExchange, pods, runtime, ready };
 }

@@ -76,7 +76,7 @@ export function announceAddresses(access: NodeAccess, config: Config, env: Serve
   const announcer = runAddressAnnouncer(
     {
       client: access.client,
-      addressManager: env.addressLink,
+      addressManager: env.addressManager,
       clock: env.clock,
       random: env.random,
       log: env.log.with({ area: "load-balancer" }),

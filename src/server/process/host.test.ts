@@ -109,7 +109,7 @@ test("only one node can lock a network namespace, and the error names the holder
   await (await lockNetwork("/srv/second", name))();
 });
 
-test("runningNodeDataDir returns the lock holder's data directory, and ignores impostors", async () => {
+test("runningNodeDataDir returns the lock holder's data directory, unless the holder's response cannot be verified", async () => {
   const name = `\0wherry-test-${crypto.randomUUID()}`;
   expect(await runningNodeDataDir(name)).toBeUndefined();
   const release = await lockNetwork(directory, name);

@@ -13,7 +13,7 @@ import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
 
 /** Whether a setting must not be saved, because it is secret or applies to one start only. */
-export const isTransient = (name: string) =>
+export const isTransientSetting = (name: string) =>
   ["token", "server", "recover"].includes(name) || name.startsWith("restore");
 
 export interface StartInfo extends Pick<InstallationRecord, "role" | "executable" | "version"> {
@@ -28,7 +28,7 @@ export interface StartInfo extends Pick<InstallationRecord, "role" | "executable
 export async function recordStart({ dataDir, ...start }: StartInfo, { disk, log }: Pick<Env, "disk" | "log">) {
   // An upgrade first tests the new version from a temporary path. Do not record that path as the node's executable.
   if (start.executable?.endsWith("/upgrade/next/wherry") === true) return;
-  const settings = Object.fromEntries(Object.entries(start.settings).filter(([name]) => !isTransient(name)));
+  const settings = Object.fromEntries(Object.entries(start.settings).filter(([name]) => !isTransientSetting(name)));
   const previousRecord = await readInstallationRecord(disk, dataDir).catch(() => undefined);
   for (const [name, value] of Object.entries(previousRecord?.settings ?? {}))
     if (!(name in settings) && name !== "data-dir")

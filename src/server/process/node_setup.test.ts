@@ -50,7 +50,7 @@ test("only the first start saves its flags for the systemd service", async () =>
 });
 
 test.each(["/var/lib/wherry", "/srv/w"])(
-  "the service is still set up after a failed first start in %s",
+  "if the first start in %s fails, the next start saves its flags for the systemd service",
   async (dataDir) => {
     const disk = await diskWith({ [unitPath]: unitFileText(), [environmentFile]: "" });
     await start(disk, ["--data-dir", dataDir, "--log-level", "warn"], { fails: true });

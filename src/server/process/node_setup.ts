@@ -15,16 +15,16 @@ import {
   type SystemdService,
 } from "../../additions/installation/service.ts";
 import {
+  clusterCreationProblem,
   containsNode,
-  isInService,
-  newClusterProblem,
+  isInSystemdService,
   saveSettings,
   writeDataDirPointer,
 } from "../../additions/installation/service_setup.ts";
 import type { Disk } from "../../env/disk.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import { flagAndEnvSettings, givenSettings, type ServerCommand, type SettingSources } from "../config/settings.ts";
-import { isTransient } from "./installation.ts";
+import { isTransientSetting } from "./installation.ts";
 
 export interface SetupOptions {
   readonly disk: Disk;
@@ -60,9 +60,9 @@ const without = (settings: Settings, isExcluded: (name: string) => boolean): Set
 function inheritedFrom(service: SystemdService, dataDir: string, ownSettings: Settings): Settings {
   // Transient settings apply to one start only, and depend on each other, as --server and --token do. If the command
   // line has any of them, inherit none of them from the service.
-  const replacesTransient = Object.keys(ownSettings).some(isTransient);
+  const replacesTransient = Object.keys(ownSettings).some(isTransientSetting);
   return {
-    ...without(service.explicitSettings, (name) => replacesTransient && isTransient(name)),
+    ...without(service.explicitSettings, (name) => replacesTransient && isTransientSetting(name)),
     "data-dir": dataDir,
   };
 }
@@ -74,7 +74,7 @@ function inheritedFrom(service: SystemdService, dataDir: string, ownSettings: Se
 export async function readNodeSetup(options: SetupOptions): Promise<NodeSetup> {
   const { disk, kind, command, sources, executable, resolvePath } = options;
   const commandSettings = givenSettings(command, sources);
-  const isStartedBySystemd = isInService((await readText(disk, "/proc/self/cgroup")) ?? "", kind);
+  const isStartedBySystemd = isInSystemdService((await readText(disk, "/proc/self/cgroup")) ?? "", kind);
   const service = await readService(disk, kind);
   const assignedDir = service?.settings["data-dir"] ?? (await readDataDirPointer(disk, kind));
   const serviceDir = assignedDir ?? kind.defaultDataDir;
@@ -103,7 +103,7 @@ export async function readNodeSetup(options: SetupOptions): Promise<NodeSetup> {
     if (flags.config !== undefined) flags.config = resolvePath(flags.config);
     if (dockerHost && kind.command === "up" && !commandSettings["docker-host"] && !settings["docker-host"])
       flags["docker-host"] = dockerHost;
-    const unsavedSettings = without(flags, (name) => isTransient(name) || settings[name] === flags[name]);
+    const unsavedSettings = without(flags, (name) => isTransientSetting(name) || settings[name] === flags[name]);
     const names = Object.keys(unsavedSettings).join(",");
     if (names === "") return;
     if (!environmentFiles.includes(kind.environmentFile))
@@ -124,7 +124,7 @@ export async function readNodeSetup(options: SetupOptions): Promise<NodeSetup> {
         : undefined,
     findStartProblem: async (start) =>
       isStartedBySystemd && !start.agent && start.server === undefined && start.restoreArguments === undefined
-        ? newClusterProblem(disk, start.dataDir)
+        ? clusterCreationProblem(disk, start.dataDir)
         : undefined,
     beforeStart: async (start, log) => {
       if (setsUpService)

@@ -5,7 +5,11 @@
 import { existsSync, lstatSync, readdirSync, readFileSync, realpathSync } from "node:fs";
 import { rm, rmdir } from "node:fs/promises";
 import { dirname, join } from "node:path";
-import { keepFile, keptEntriesIn, removablePathsIn } from "../../additions/installation/data_directory.ts";
+import {
+  keepListFileName,
+  preexistingEntriesIn,
+  removablePathsIn,
+} from "../../additions/installation/data_directory.ts";
 import type { DiskReader } from "../../additions/installation/files.ts";
 import { defaultDockerHost, findLocalNode, isSamePath } from "../../additions/installation/local_node.ts";
 import { readInstallationRecord } from "../../additions/installation/record.ts";
@@ -79,16 +83,16 @@ export async function describeHostRemoval(node: LocalNode): Promise<string[]> {
  * Removes the host's nodes and services. A service is disabled before its data is deleted, and the executable is
  * removed last, so that a failed uninstall can be repeated.
  */
-export async function cleanHost(node: LocalNode, print: (line: string) => Promise<void>): Promise<void> {
+export async function uninstallFromHost(node: LocalNode, print: (line: string) => Promise<void>): Promise<void> {
   for (const dataDir of await dataDirsToRemove(node)) {
     const services = await servicesOf(realDisk, dataDir);
     for (const { unit } of services) await stopService(unit);
     if ((await describeNodeRemoval({ dataDir })).length > 0) await removeNode({ ...node, dataDir }, print);
-    for (const kind of services) {
-      for (const line of await clearServiceSettings(realDisk, kind, !node.removesBinary)) await print(line);
+    for (const service of services) {
+      for (const line of await clearServiceSettings(realDisk, service, !node.removesBinary)) await print(line);
       // Ignore the error if the directory is not empty. The node service and the witness service share the directory,
       // and the administrator may have files there too.
-      await rmdir(dirname(kind.pointerFile)).catch(() => undefined);
+      await rmdir(dirname(service.pointerFile)).catch(() => undefined);
     }
   }
   if (!node.removesBinary) return;
@@ -146,17 +150,21 @@ export async function removeNode(
   const storage = join(dataDir, "storage");
   const storageEntryCount = existsSync(storage) ? readdirSync(storage).length : undefined;
   if (storageEntryCount === 0) await removeEmptyDirectory(storage);
-  const unrelatedEntries = readdirSync(dataDir).filter((name) => !["storage", poolImageName, keepFile].includes(name));
+  const unrelatedEntries = readdirSync(dataDir).filter(
+    (name) => !["storage", poolImageName, keepListFileName].includes(name),
+  );
   if (storageEntryCount && readdirSync(storage).some((name) => name !== trashDirectoryName))
     await print(`Volume data was kept in ${storage}. Delete that directory if you no longer need it.`);
   for (const path of customPaths.filter((path) => existsSync(path) && readdirSync(path).length > 0))
     await print(`Volume data was kept in ${path}. Delete it if you no longer need it.`);
-  const preexistingEntries = (await keptEntriesIn(realDisk, dataDir)).filter((name) => unrelatedEntries.includes(name));
+  const preexistingEntries = (await preexistingEntriesIn(realDisk, dataDir)).filter((name) =>
+    unrelatedEntries.includes(name),
+  );
   if (preexistingEntries.length > 0)
     await print(
       `These entries existed before the node, and were kept. They may still contain some of its files: ${preexistingEntries.join(", ")}.`,
     );
-  else await rm(join(dataDir, keepFile), { force: true });
+  else await rm(join(dataDir, keepListFileName), { force: true });
   if (unrelatedEntries.length > 0)
     await print(
       `Removed the node's data; ${dataDir} was kept because it contains files that Wherry did not create: ${unrelatedEntries.join(", ")}.`,
@@ -211,7 +219,7 @@ async function removeFromHost(
         `These Docker volumes were kept: ${volumes.join(", ")}. Delete them with "docker volume rm" if you no longer need them.`,
       );
   }
-  const keepsProxyDirectory = (await keptEntriesIn(realDisk, dataDir)).includes("proxy");
+  const keepsProxyDirectory = (await preexistingEntriesIn(realDisk, dataDir)).includes("proxy");
   await stopProxy(join(dataDir, "proxy"), {
     clock,
     log,
@@ -299,7 +307,7 @@ async function removeContainers(runtime: ContainerRuntime, docker: DockerVolumes
   await Promise.all(
     containers.map(async ({ id, state }) => {
       if (state === "running") await runtime.stopContainer(id, containerGraceSeconds);
-      await docker.removeContainerOnly(id);
+      await docker.removeContainerKeepingVolumes(id);
       await runtime.removeContainer(id);
     }),
   );

@@ -99,7 +99,7 @@ test("a node survives a closed log pipe, and exits with 0 on SIGTERM", async () 
   expect(await node.exited).toBe(0);
 });
 
-test("a port conflict is reported with the port, and the data directory is unlocked", async () => {
+test("a port conflict fails the start with an error that names the port, and leaves the data directory unlocked", async () => {
   const port = await freePort();
   const other = createServer();
   await new Promise<void>((resolve) => other.listen(port, "127.0.0.1", resolve));

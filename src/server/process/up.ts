@@ -84,7 +84,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
     return 0;
   }
   delayJitDuringStartup(realClock);
-  const ownSources = {
+  const processSources = {
     argv,
     environment: process.env,
     readYaml: (path: string) => parseYaml(readFileSync(path, "utf8")),
@@ -96,8 +96,8 @@ export async function up(argv: readonly string[], version: string): Promise<numb
   let sources: ConfigSources;
   try {
     const host = { disk: realDisk, executable: process.execPath, resolvePath };
-    setup = await readNodeSetup({ ...host, kind: nodeService, command: upCommand, sources: ownSources });
-    sources = { ...ownSources, inherited: setup.inherited };
+    setup = await readNodeSetup({ ...host, kind: nodeService, command: upCommand, sources: processSources });
+    sources = { ...processSources, inherited: setup.inherited };
     config = await waitForAddress(() => readConfig(sources), realClock, print);
     const warning = await protectExistingEntries(realDisk, config.dataDir);
     if (warning !== undefined) print(`warning: ${warning}`);
@@ -196,7 +196,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
     exit.resolve(1);
   });
 
-  const addressLink = new LoadBalancerAddresses(env.log.with({ area: "load-balancer" }));
+  const addressManager = new LoadBalancerAddresses(env.log.with({ area: "load-balancer" }));
   const podNetwork = createPodNetwork(
     env.log.with({ area: "pod-network" }),
     defaultPrivateAddress,
@@ -230,7 +230,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
           dockerHost,
           clusterUid,
           dataDir: config.dataDir,
-          podsLimits: async () => podsCgroupLimitsOf(config.node, await readHostInfo(config.dataDir)),
+          getAllPodsLimits: async () => podsCgroupLimitsOf(config.node, await readHostInfo(config.dataDir)),
           clock: env.clock,
           log: env.log.with({ area: "docker" }),
         }),
@@ -246,18 +246,18 @@ export async function up(argv: readonly string[], version: string): Promise<numb
       }),
       git: async () =>
         (await import("../../additions/sources/git/real/host_git.ts")).hostGit({ environment: process.env }),
-      builderHost: async () => {
+      loadBuilderHost: async () => {
         const { dockerBuilderHost } = await import("../../additions/builds/node/real/docker_builder.ts");
         return dockerBuilderHost({ dockerHost, dataDir: config.dataDir, clock: env.clock });
       },
       collectTransferGarbage: transferGarbageCollector(),
       restoreFiles: realRestoreFiles,
       readDeployInput: isolatedReader({ ...selfCommand("read-deploy-input"), clock: env.clock }),
-      addressLink,
+      addressManager,
       openFloatingAddress: async (address) =>
         (await import("../../env/real/net/floating_address.ts")).FloatingAddress.open(address, env.clock, env.log),
       guard,
-      policyLink: new KernelPolicies(),
+      policyFirewall: new KernelPolicies(),
       shutdownInhibitor: createShutdownInhibitor({ clock: env.clock, log: env.log.with({ area: "power" }) }),
       podFiles: realPodFiles,
       plugins: createPluginSockets(env),

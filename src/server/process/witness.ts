@@ -5,7 +5,7 @@ import { parse as parseYaml } from "yaml";
 import { protectExistingEntries, UnusableDirectory } from "../../additions/installation/data_directory.ts";
 import { type Settings, witnessService } from "../../additions/installation/service.ts";
 import { installationOfProcess } from "../../additions/upgrade/real/this_process.ts";
-import { type JoiningMember, MemberGrant } from "../../api/cluster_service.ts";
+import { BaseJoinResponse, type JoiningMember } from "../../api/cluster_service.ts";
 import { loadPeerIdentity } from "../../api/credentials.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
@@ -21,7 +21,7 @@ import { upgradeBlockedReason } from "../config/upgrade_flags.ts";
 import { readWitnessConfig, type WitnessConfig, witnessCommand } from "../config/witness_config.ts";
 import { linkWithFallbackAddresses } from "../members/fallback_addresses.ts";
 import { JoinError, membershipOf, requestJoin } from "../members/join.ts";
-import { cloneError, untilRemoved, witnessRemovedError } from "../members/removal.ts";
+import { errorIfHostIsClone, untilRemoved, witnessRemovedError } from "../members/removal.ts";
 import { checkTokenAfterJoin, saveCaHash } from "../members/token_flag.ts";
 import { serveWitnessCall } from "../rpc/witness_link.ts";
 import { DataDirectoryInUse, hostAddress, hostName, lockDataDirectory, resolvePath, waitForAddress } from "./host.ts";
@@ -29,7 +29,7 @@ import { recordStart } from "./installation.ts";
 import { type NodeSetup, readNodeSetup } from "./node_setup.ts";
 
 /** Runs a witness until SIGTERM or SIGINT. Returns the exit code, which has the same meaning as for `wherry up`. */
-export async function witness(argv: readonly string[], version: string): Promise<number> {
+export async function runWitness(argv: readonly string[], version: string): Promise<number> {
   const print = (line: string) => void process.stderr.write(`${line}\n`);
   if (argv.includes("--help") || argv.includes("-h")) {
     process.stdout.write(serverHelp(witnessCommand, process.stdout.columns));
@@ -99,7 +99,7 @@ export async function witness(argv: readonly string[], version: string): Promise
   let runningWitness: Witness | undefined;
   const exitAsRemoved = () => {
     const reason =
-      (runningWitness && cloneError(runningWitness, config.dataDir)) ?? witnessRemovedError(config.dataDir);
+      (runningWitness && errorIfHostIsClone(runningWitness, config.dataDir)) ?? witnessRemovedError(config.dataDir);
     print(`error: ${reason.message}`);
     exit.resolve(2);
   };
@@ -173,6 +173,6 @@ async function join(
         'To get a token, run "wherry token create --role witness" on that server',
     );
   return membershipOf(
-    await requestJoin({ server, token, role: "witness", joiningNode, responseSchema: MemberGrant }, env, signal),
+    await requestJoin({ server, token, role: "witness", joiningNode, responseSchema: BaseJoinResponse }, env, signal),
   );
 }

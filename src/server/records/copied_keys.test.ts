@@ -13,7 +13,7 @@ const data = Object.fromEntries(Object.entries(tokenSecret.stringData ?? {}).map
  * Tries to join with the key of the existing member "two" (ID 2), which stays connected for `connectedMs`. Returns the
  * join's error message. If the join gets past the check for a copied key, the fake store makes it fail with "passed".
  */
-async function join(
+async function tryJoin(
   nodeName: string,
   existingRole: Member["role"],
   connectedMs: number,
@@ -39,22 +39,22 @@ async function join(
 }
 
 test.each(["voter", "learner", "witness"] as const)("a join does not replace a connected %s", async (role) => {
-  expect(await join("two", role, Number.POSITIVE_INFINITY)).toContain("which is connected");
-  expect(await join("copy", role, Number.POSITIVE_INFINITY)).toContain('the key of the member "two"');
+  expect(await tryJoin("two", role, Number.POSITIVE_INFINITY)).toContain("which is connected");
+  expect(await tryJoin("copy", role, Number.POSITIVE_INFINITY)).toContain('the key of the member "two"');
 });
 
 test("a join does not replace the server that receives it", async () => {
-  expect(await join("two", "voter", 0, 2n)).toContain("which is connected");
+  expect(await tryJoin("two", "voter", 0, 2n)).toContain("which is connected");
 });
 
 test("a disconnected member is replaced only by a join with the same name", async () => {
-  expect(await join("copy", "voter", 0)).toContain("but another name");
-  expect(await join("copy", "witness", 0)).toContain("but another name");
+  expect(await tryJoin("copy", "voter", 0)).toContain("but another name");
+  expect(await tryJoin("copy", "witness", 0)).toContain("but another name");
   // A learner can be replaced under another name, because it never finished joining.
-  expect(await join("copy", "learner", 0)).toContain("passed");
-  expect(await join("two", "voter", 0)).toContain("passed");
+  expect(await tryJoin("copy", "learner", 0)).toContain("passed");
+  expect(await tryJoin("two", "voter", 0)).toContain("passed");
 });
 
 test("a member that lost its data can rejoin once its old connection times out", async () => {
-  expect(await join("two", "voter", 3000)).toContain("passed");
+  expect(await tryJoin("two", "voter", 3000)).toContain("passed");
 });

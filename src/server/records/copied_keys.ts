@@ -5,7 +5,7 @@
 import { type Clock, sleep } from "../../env/clock.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { ClusterStore } from "../../store/cluster.ts";
-import type { Applicant } from "./names.ts";
+import type { NameApplicant } from "./names.ts";
 
 /**
  * How long to wait for the member's old connection to close. This is long enough for a dead connection to be detected.
@@ -19,7 +19,7 @@ const pollMs = 250;
  */
 export async function rejectCopiedKey(
   cluster: Pick<ClusterStore, "members" | "connections" | "status">,
-  { name, publicKey }: Pick<Applicant, "name" | "publicKey">,
+  { name, publicKey }: Pick<NameApplicant, "name" | "publicKey">,
   clock: Clock,
 ): Promise<void> {
   const member = cluster.members().find((candidate) => candidate.publicKey === publicKey);

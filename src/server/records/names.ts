@@ -11,7 +11,7 @@ import { readAgent } from "../agent_hub/registry.ts";
 import { dnsNameSchema } from "../config/settings.ts";
 
 /** A node that requests a name, because it is joining or being renamed. */
-export interface Applicant {
+export interface NameApplicant {
   readonly name: string;
   readonly role: JoinRole;
   /** The key as the node's record stores it: PEM for an agent, and a SHA-256 hash for a member. */
@@ -40,7 +40,7 @@ const locksPrefix = "/wherry/name-locks/";
 const lockSeconds = 40;
 
 /** Returns why the applicant cannot have the name, or undefined if it can. It does no I/O. */
-function nameProblem({ name, role, publicKey }: Applicant, holders: NameHolders): string | undefined {
+function nameProblem({ name, role, publicKey }: NameApplicant, holders: NameHolders): string | undefined {
   const { members, agentKey, isExternalServer, hasNode } = holders;
   const advice = `choose another --${role === "witness" ? "name" : "node-name"}`;
   const nameTakenMessage = (holder: string, holderKind: string) =>
@@ -75,7 +75,7 @@ function nameProblem({ name, role, publicKey }: Applicant, holders: NameHolders)
  * Reads the current holders of the name with linearizable reads, and calls `nameProblem`. Throws StoreError if a read
  * fails.
  */
-export async function readNameProblem(sources: NameSources, applicant: Applicant): Promise<string | undefined> {
+export async function readNameProblem(sources: NameSources, applicant: NameApplicant): Promise<string | undefined> {
   const { store, cluster, servers } = sources;
   const { name } = applicant;
   // These reads are linearizable, so the local member list is also up to date once they finish.
@@ -95,7 +95,11 @@ export async function readNameProblem(sources: NameSources, applicant: Applicant
  * Locks the applicant's name, and calls `write` to record the applicant under that name. Throws StoreError with the
  * code InvalidArgument if the name is in use, or Unavailable if another applicant holds the lock.
  */
-export async function claimName<T>(sources: NameSources, applicant: Applicant, write: () => Promise<T>): Promise<T> {
+export async function claimName<T>(
+  sources: NameSources,
+  applicant: NameApplicant,
+  write: () => Promise<T>,
+): Promise<T> {
   const { store } = sources;
   const check = async () => {
     const problem = await readNameProblem(sources, applicant);

@@ -9,7 +9,7 @@ import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { AgentRegistry, PodCidrClaim } from "../agent_hub/registry.ts";
 
 export interface PodCidrsOptions {
-  readonly registry: Pick<AgentRegistry, "readPodCidrs" | "claimPodCidr">;
+  readonly registry: Pick<AgentRegistry, "readPodCidrClaims" | "claimPodCidr">;
   /** Returns a client with administrator rights. */
   readonly client: () => Client;
   readonly clusterCidr: string;
@@ -50,22 +50,22 @@ export class PodCidrs {
     for (let attempt = 0; attempt < maxAttempts; attempt++) {
       // Read the claims first, and then the Nodes. A Node is created before its claim, so the Node of a new claim is
       // sure to be listed. In the opposite order, the Node could be missed and its claim would look stale.
-      const claims = await registry.readPodCidrs();
+      const claims = await registry.readPodCidrClaims();
       const { items } = await client().list(nodeKind);
-      const nodes = new Map(items.map(({ metadata, spec }) => [metadata.name, spec.podCIDR]));
+      const cidrsByNodeName = new Map(items.map(({ metadata, spec }) => [metadata.name, spec.podCIDR]));
       // Ignore stale claims. An agent's claim is never stale. Any other claim is stale in two cases:
       // - The Node has a different CIDR. A Node's CIDR cannot change, so the claim belongs to an earlier Node with the
       //   same name.
       // - The claim's name matches neither a Node nor a server.
       const liveClaims = claims.filter(({ name: claimant, podCidr, isAgent }) => {
-        const nodeCidr = nodes.get(claimant);
-        return isAgent || (nodeCidr ? nodeCidr === podCidr : nodes.has(claimant) || isServer(claimant));
+        const nodeCidr = cidrsByNodeName.get(claimant);
+        return isAgent || (nodeCidr ? nodeCidr === podCidr : cidrsByNodeName.has(claimant) || isServer(claimant));
       });
       const takenCidrs = new Set([
         ...liveClaims.flatMap((existing) => (existing.name === name ? [] : [existing.podCidr])),
-        ...[...nodes].flatMap(([other, podCidr]) => (other === name || !podCidr ? [] : [podCidr])),
+        ...[...cidrsByNodeName].flatMap(([other, podCidr]) => (other === name || !podCidr ? [] : [podCidr])),
       ]);
-      const nodeCidr = writeAgentClaim === undefined ? nodes.get(name) : undefined;
+      const nodeCidr = writeAgentClaim === undefined ? cidrsByNodeName.get(name) : undefined;
       const claimedCidr = liveClaims.find(
         (existing) => existing.name === name && !takenCidrs.has(existing.podCidr),
       )?.podCidr;

@@ -48,7 +48,7 @@ export class TestNodes {
   readonly #servers = new Map<string, Rpc>();
   readonly #handlers = new Map<string, NodeRpcServer>();
   readonly #listeners = new Map<string, SimulatedHttp>();
-  readonly #stops = new Map<string, () => void>();
+  readonly #stopFunctions = new Map<string, () => void>();
 
   constructor() {
     for (const name of this.urls.keys()) this.#startServer(name);
@@ -68,7 +68,7 @@ export class TestNodes {
 
   /** Cuts the node's connections, and refuses new ones. */
   stop(name: string): void {
-    requireEntry(this.#stops, name)();
+    requireEntry(this.#stopFunctions, name)();
   }
 
   /**
@@ -145,7 +145,7 @@ export class TestNodes {
     this.#servers.set(nodeName, rpc);
     this.#handlers.set(nodeName, rpc.handlers);
     this.#listeners.set(nodeName, http);
-    this.#stops.set(nodeName, () => (nodeName === "n1" ? shutdown.abort() : http.closeAll()));
+    this.#stopFunctions.set(nodeName, () => (nodeName === "n1" ? shutdown.abort() : http.closeAll()));
   }
 
   /**
@@ -183,7 +183,7 @@ export class TestNodes {
       serve: (header, stream) => serveStreamFromServer(header, stream, testKubelet(name), handlers),
     });
     this.#handlers.set(name, handlers);
-    this.#stops.set(name, () => tunnel.close("stopped"));
+    this.#stopFunctions.set(name, () => tunnel.close("stopped"));
     return new Tunnel({ connection: serverEnd, clock, isDialer: false, serve: rejectUnexpectedCall });
   }
 
@@ -191,7 +191,7 @@ export class TestNodes {
     const member: Member = { id: 9n, name: "w", role: "witness", publicKey: "", peerAddresses: [], clientUrls: [] };
     const lost = Promise.withResolvers<never>();
     lost.promise.catch(() => undefined);
-    this.#stops.set("w", () => lost.reject(new Error("the connection was lost")));
+    this.#stopFunctions.set("w", () => lost.reject(new Error("the connection was lost")));
     return {
       members: () => [member],
       connections: () => [],

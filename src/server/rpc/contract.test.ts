@@ -5,7 +5,7 @@ import type { Download, Operation } from "../../additions/rpc/operation.ts";
 import { upgradeOperation } from "../../additions/upgrade/node_protocol.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { bytesOf, neverAborted, TestNodes } from "./cluster.test_support.ts";
-import { confirmQuorum } from "./server_operations.ts";
+import { confirmQuorumOperation } from "./server_operations.ts";
 
 /**
  * What a transport supports, in addition to the upgrade operation:
@@ -203,8 +203,8 @@ describe.each([...transports])("$title", ({ node, nodeToStop, features }) => {
 test("a call to all servers is not blocked by a dead or silent server", async () => {
   const nodes = new TestNodes();
   nodes.urls.set("dead", "https://dead");
-  nodes.handlers("n2").handle(confirmQuorum, neverResolve);
-  const outcomes = Array.fromAsync(nodes.server().callServers(confirmQuorum, {}, 2000));
+  nodes.handlers("n2").handle(confirmQuorumOperation, neverResolve);
+  const outcomes = Array.fromAsync(nodes.server().callServers(confirmQuorumOperation, {}, 2000));
   expect(await nodes.clock.complete(outcomes, 2100)).toMatchObject([
     { nodeName: "dead", ok: false, error: { code: 503 } },
     { nodeName: "old", ok: true },

@@ -33,7 +33,7 @@ function fakeServer(frames: readonly Uint8Array[], respond: () => Response = () 
     close: () => undefined,
     closed: Promise.resolve({ code: 1000, reason: "" }),
   };
-  const link = legacyKubeletClient({
+  const kubeletClient = legacyKubeletClient({
     nodeName: "n2",
     server: "https://192.0.2.8:6443",
     tls: async () => ({}),
@@ -51,7 +51,7 @@ function fakeServer(frames: readonly Uint8Array[], respond: () => Response = () 
     },
     connect: () => Promise.reject(new Error("not tried here")),
   });
-  return { link, sent, urls };
+  return { kubeletClient, sent, urls };
 }
 
 test("exec through another server relays all streams and the exit code", async () => {
@@ -60,8 +60,12 @@ test("exec through another server relays all streams and the exit code", async (
     reason: "NonZeroExitCode",
     details: { causes: [{ reason: "ExitCode", message: "3" }] },
   };
-  const { link, sent, urls } = fakeServer([frame(1, "out"), frame(2, "err"), frame(3, JSON.stringify(status))]);
-  const stream = await link.exec(execRequest);
+  const { kubeletClient, sent, urls } = fakeServer([
+    frame(1, "out"),
+    frame(2, "err"),
+    frame(3, JSON.stringify(status)),
+  ]);
+  const stream = await kubeletClient.exec(execRequest);
   await stream.writeStdin(new TextEncoder().encode("in"));
   stream.endStdin();
   await stream.resize(80, 24);
@@ -80,8 +84,8 @@ test("exec through another server relays all streams and the exit code", async (
 });
 
 test("an interrupted stream is reported as an error", async () => {
-  const { link } = fakeServer([frame(1, "half")]);
-  const stream = await link.exec(execRequest);
+  const { kubeletClient } = fakeServer([frame(1, "half")]);
+  const stream = await kubeletClient.exec(execRequest);
   const read = async () => {
     for await (const _ of stream.output);
   };
@@ -90,14 +94,14 @@ test("an interrupted stream is reported as an error", async () => {
 });
 
 test("logs are streamed, and an error keeps its code and reason", async () => {
-  const { link, urls } = fakeServer([], () => new Response("one\ntwo\n"));
+  const { kubeletClient, urls } = fakeServer([], () => new Response("one\ntwo\n"));
   let logText = "";
-  for await (const chunk of await link.logs(logRequest, new AbortController().signal)) logText += text(chunk);
+  for await (const chunk of await kubeletClient.logs(logRequest, new AbortController().signal)) logText += text(chunk);
   expect(logText).toBe("one\ntwo\n");
   expect(urls[0]).toEndWith("/pods/web/log?container=c&previous=true&tailLines=2");
   const body = JSON.stringify({ kind: "Status", reason: "BadRequest", message: "no such container", code: 400 });
   const rejectingServer = fakeServer([], () => new Response(body, { status: 400 }));
-  const error = await rejectingServer.link
+  const error = await rejectingServer.kubeletClient
     .logs(logRequest, new AbortController().signal)
     .catch((cause: unknown) => cause);
   expect(error).toBeInstanceOf(StatusError);
@@ -109,7 +113,7 @@ test("connection failures become 503 errors, and API errors keep their message",
   const refuseConnection = () => Promise.reject(new Error("dial tcp 192.0.2.8:6443: connect: connection refused"));
   const body = JSON.stringify({ kind: "Status", reason: "BadRequest", message: "no such container", code: 400 });
   const options = { nodeName: "n2", server: "https://192.0.2.8:6443", tls: async () => ({}) };
-  const link = legacyKubeletClient({
+  const kubeletClient = legacyKubeletClient({
     ...options,
     httpClient: { fetch: refuseConnection },
     webSocketClient: { connect: (url) => Promise.reject(new WebSocketRejected(url, 400, body)) },
@@ -121,9 +125,11 @@ test("connection failures become 503 errors, and API errors keep their message",
     reason: "ServiceUnavailable",
     message: 'cannot reach the server of node "n2": dial tcp 192.0.2.8:6443: connect: connection refused',
   };
-  expect(await link.logs(logRequest, signal).catch((cause: unknown) => cause)).toMatchObject(unreachableError);
-  expect(await link.serve("GET", "/pods", signal).catch((cause: unknown) => cause)).toMatchObject(unreachableError);
-  expect(await link.exec(execRequest).catch((cause: unknown) => cause)).toMatchObject({
+  expect(await kubeletClient.logs(logRequest, signal).catch((cause: unknown) => cause)).toMatchObject(unreachableError);
+  expect(await kubeletClient.serve("GET", "/pods", signal).catch((cause: unknown) => cause)).toMatchObject(
+    unreachableError,
+  );
+  expect(await kubeletClient.exec(execRequest).catch((cause: unknown) => cause)).toMatchObject({
     code: 400,
     reason: "BadRequest",
     message: "no such container",

@@ -15,7 +15,7 @@ import {
   WebSocketRejected,
 } from "../../env/http.ts";
 import { describeError } from "../../env/log.ts";
-import { readStatus } from "../../kinds/meta/read_status.ts";
+import { parseStatusError } from "../../kinds/meta/read_status.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { isRecord } from "../../lib/record.ts";
 
@@ -101,7 +101,7 @@ export function legacyKubeletClient(options: LegacyKubeletOptions): KubeletLink 
 }
 
 function statusErrorOf(code: number, text: string): StatusError {
-  const status = readStatus(code, text);
+  const status = parseStatusError(code, text);
   return status.reason === "" ? new StatusError(status.code, "InternalError", status.message, status.details) : status;
 }
 

@@ -12,7 +12,7 @@ import {
   type NodeOperationRequest,
   nodeOperationPath,
 } from "../../additions/wherry_api/storage/node_operations.ts";
-import { imagePath } from "../../api/image_service.ts";
+import { imageRoutePath } from "../../api/image_service.ts";
 import { Client } from "../../client/client.ts";
 import { httpTransport } from "../../client/http_transport.ts";
 import { abortAfter, rfc3339 } from "../../env/clock.ts";
@@ -22,14 +22,14 @@ import { describeError } from "../../env/log.ts";
 import type { KeyPair, Pki } from "../../env/pki.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { podKind } from "../../kinds/core/pod.ts";
-import { readStatus } from "../../kinds/meta/read_status.ts";
+import { parseStatusError } from "../../kinds/meta/read_status.ts";
 import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
 import type { Dialer } from "../../node/host.ts";
 import { legacyKubeletClient } from "./legacy_kubelet.ts";
 import { type NodeLink, nodeUnreachableError, type ServerAddress } from "./node_link.ts";
 import {
   adoptEncryptionKeys,
-  confirmQuorum,
+  confirmQuorumOperation,
   downloadImage,
   offerImage,
   readHistory,
@@ -51,7 +51,7 @@ export interface ApiUser {
   readonly group: string | undefined;
 }
 
-const certificateDays = 1 / 24;
+const certificateValidityDays = 1 / 24;
 const renewAfterMs = 600_000;
 const dialTimeoutMs = 10_000;
 const maxStatusBytes = 64 * 1024;
@@ -118,13 +118,15 @@ export class LegacyServerClient {
       return readHistory.result.parse(await json(get(historyPath, query, signal)));
     });
     operations.handle(offerImage, async (query, { signal }) =>
-      offerImage.result.parse(await json(get(imagePath, query, signal))),
+      offerImage.result.parse(await json(get(imageRoutePath, query, signal))),
     );
-    operations.serve(downloadImage, async (query, signal) => bodyChunks((await get(imagePath, query, signal)).body));
+    operations.serve(downloadImage, async (query, signal) =>
+      bodyChunks((await get(imageRoutePath, query, signal)).body),
+    );
     operations.handle(readPollTimesOperation, async (_, { signal }) =>
       readPollTimesOperation.result.parse(await json(get("/wherry/v1/source-checks", {}, signal))),
     );
-    operations.handle(confirmQuorum, async (_, { signal }) => {
+    operations.handle(confirmQuorumOperation, async (_, { signal }) => {
       await (await this.#client(server, signal)).get(namespaceKind, { name: "default" });
       return {};
     });
@@ -145,7 +147,7 @@ export class LegacyServerClient {
         throw nodeUnreachableError(name, describeError(error));
       });
     if (response.ok) return response;
-    throw readStatus(response.status, await readBodyText(response.body, maxStatusBytes));
+    throw parseStatusError(response.status, await readBodyText(response.body, maxStatusBytes));
   }
 
   async #client({ url }: ServerAddress, signal: AbortSignal): Promise<Client> {
@@ -183,7 +185,7 @@ export class LegacyServerClient {
       commonName: `system:wherry:server:${nodeName}`,
       organizations: ["system:wherry:servers", "system:masters"],
       usages: ["client"],
-      validDays: certificateDays,
+      validDays: certificateValidityDays,
     });
     this.#certificate = { tls: { ...pair, caPem: ca.certificatePem }, issuedMs };
     return this.#certificate.tls;

@@ -13,7 +13,7 @@ import type { HttpClient, HttpHandler } from "../../env/http.ts";
 import { describeError } from "../../env/log.ts";
 import type { KeyPair } from "../../env/pki.ts";
 import type { AgentTunnels } from "../agent_hub/tunnels.ts";
-import type { AgentVolumeCalls } from "../agent_hub/volume_calls.ts";
+import type { AgentVolumeCallAuthorizer } from "../agent_hub/volume_calls.ts";
 import type { Servers } from "../members/membership.ts";
 import { kubeletViaTunnel } from "../tunnel/kubelet_stream.ts";
 import { callOperationViaTunnel } from "../tunnel/operation_stream.ts";
@@ -35,7 +35,7 @@ export interface RpcOptions {
   readonly cluster: Parameters<typeof witnessLink>[0] | undefined;
   readonly tunnels: Pick<AgentTunnels, "newestTunnelTo" | "forwardingUrlFor">;
   /** Lets an agent call other nodes while it runs a volume operation for this server. */
-  readonly volumeCalls: Pick<AgentVolumeCalls, "runWithDelegation">;
+  readonly volumeCalls: Pick<AgentVolumeCallAuthorizer, "runWithDelegation">;
   /** This node's kubelet, once it runs. */
   readonly kubelet: () => KubeletLink | undefined;
   readonly stopSignal: AbortSignal;
@@ -54,7 +54,7 @@ export interface Rpc {
   /** Returns an HTTP client that sends API requests as `user` to the server at `url`. */
   apiClientFor(url: string, user: ApiUser): HttpClient;
   /** Whether the named server currently runs an earlier release. Throws 503 if that server does not respond. */
-  runsOlderRelease(name: string): Promise<boolean>;
+  runsEarlierRelease(name: string): Promise<boolean>;
   /** Wraps the `inner` handler with the route that serves RPC calls from other servers. */
   withRpcRoute(inner: HttpHandler, api: Pick<ApiHandler, "fetchAs">): HttpHandler;
 }
@@ -107,7 +107,7 @@ export function openRpc(options: RpcOptions, env: RpcEnv): Rpc {
       if (server !== undefined) return links.api(server, user);
       return { fetch: () => Promise.reject(new Error("it is no longer a server of this cluster")) };
     },
-    async runsOlderRelease(name) {
+    async runsEarlierRelease(name) {
       const server = serverNamed(name);
       if (server === undefined) return false;
       return links.runsEarlierRelease(server).catch((error: unknown) => {

@@ -9,7 +9,7 @@ import { rpcVersionHeader } from "../../api/cluster_service.ts";
 import type { Env } from "../../env/env.ts";
 import { type HttpClient, readBodyText } from "../../env/http.ts";
 import { describeError } from "../../env/log.ts";
-import { readStatus } from "../../kinds/meta/read_status.ts";
+import { parseStatusError } from "../../kinds/meta/read_status.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { Tunnel } from "../../protocols/tunnel/tunnel.ts";
 import { tunnelProtocol } from "../tunnel/agent_protocol.ts";
@@ -156,7 +156,7 @@ export class ServerLinks {
     const response = await httpClient.fetch(url.href, { ...init, headers, tls: { caPem } });
     if (response.status !== 401) return response;
     credentials.recordClockOffset(server.name, response.headers);
-    throw readStatus(401, await readBodyText(response.body, maxStatusBytes));
+    throw parseStatusError(401, await readBodyText(response.body, maxStatusBytes));
   }
 
   /** Opens a tunnel for one stream. */
@@ -169,7 +169,7 @@ export class ServerLinks {
       const request = { url: url.href, method: "GET", headers, body: null, tls: { caPem }, signal };
       const { status, headers: received, body, upgradedConnection } = await httpRelay.send(request);
       if (status === 401) credentials.recordClockOffset(server.name, received);
-      if (upgradedConnection === undefined) throw readStatus(status, await readBodyText(body, maxStatusBytes));
+      if (upgradedConnection === undefined) throw parseStatusError(status, await readBodyText(body, maxStatusBytes));
       return upgradedConnection;
     });
     const serve = () => Promise.reject(new Error("only the caller opens streams"));

@@ -75,7 +75,7 @@ export const adoptEncryptionKeys = {
 } as const;
 
 /** Succeeds if the server completes a consistent read. */
-export const confirmQuorum = {
+export const confirmQuorumOperation = {
   name: "quorum",
   allowed: "servers",
   isAlwaysAvailable: true,

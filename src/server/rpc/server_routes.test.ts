@@ -6,7 +6,7 @@ import type { Operation } from "../../additions/rpc/operation.ts";
 import { nodeOperationPath } from "../../additions/wherry_api/storage/node_operations.ts";
 import { token as adminToken } from "../../api/http/http.test_support.ts";
 import { bodyChunks } from "../../env/http.ts";
-import { readStatus } from "../../kinds/meta/read_status.ts";
+import { parseStatusError } from "../../kinds/meta/read_status.ts";
 import { Tunnel } from "../../protocols/tunnel/tunnel.ts";
 import { kubeletViaTunnel } from "../tunnel/kubelet_stream.ts";
 import { neverAborted, TestNodes } from "./cluster.test_support.ts";
@@ -42,7 +42,7 @@ test("an operation that arrives through the API runs with the rights of its orig
     const caller = createNodeRpcClient(async ({ nodeName, operation: name, signal }) => {
       const url = `https://n1${nodeOperationPath(nodeName, name)}`;
       const response = await nodes.httpClient.fetch(url, { ...init, method: "POST", body: "{}", signal });
-      if (!response.ok) throw readStatus(response.status, await response.text());
+      if (!response.ok) throw parseStatusError(response.status, await response.text());
       return bodyChunks(response.body);
     }, nodes.clock);
     return (nodeName: string, allowed: "admins" | "servers") =>
@@ -96,7 +96,7 @@ test("calls and streams work while either server's clock is wrong, and after it 
       }
 });
 
-test("a certificate that is not yet valid is reported with the caller's time", async () => {
+test("the error for a certificate that is not yet valid includes the time on the calling server's clock", async () => {
   const { nodes, call } = start();
   nodes.httpClient.fetch = () => Promise.reject(new Error("certificate is not yet valid"));
   expect(await call("n2")).toContain("The calling server's clock says");
@@ -118,17 +118,17 @@ test("a credential for logs cannot be used for exec", async () => {
 
 test("calls keep working while a server is upgraded and rolled back", async () => {
   const { nodes, call, lastSent } = start();
-  for (const runsOlderRelease of [true, false, true, false]) {
-    if (runsOlderRelease) nodes.serversOnEarlierRelease.add("old");
+  for (const runsEarlierRelease of [true, false, true, false]) {
+    if (runsEarlierRelease) nodes.serversOnEarlierRelease.add("old");
     else nodes.serversOnEarlierRelease.delete("old");
     expect(await call("old")).toBe("old");
-    expect(lastSent().url.includes("/wherry/v1/rpc")).toBe(!runsOlderRelease);
-    expect(await nodes.server().runsOlderRelease("old")).toBe(runsOlderRelease);
+    expect(lastSent().url.includes("/wherry/v1/rpc")).toBe(!runsEarlierRelease);
+    expect(await nodes.server().runsEarlierRelease("old")).toBe(runsEarlierRelease);
   }
   const schemes = nodes.sentRequests.map(({ init }) => new Headers(init.headers).get("authorization")?.split(" ")[0]);
   expect(new Set(schemes)).toEqual(new Set([undefined, "Wherry-RPC"]));
   for (const name of ["n1", "n2", "a3", "w", "removed"])
-    expect(await nodes.server().runsOlderRelease(name)).toBe(false);
+    expect(await nodes.server().runsEarlierRelease(name)).toBe(false);
 });
 
 test("a call fails if the target's URL is not HTTPS or belongs to a different server", async () => {
@@ -142,7 +142,7 @@ test("a call fails if the target's URL is not HTTPS or belongs to a different se
   }
 });
 
-test("a forwarded API request gets only the permissions of the user and group that it is sent as", async () => {
+test("a forwarded API request has only the permissions of the specified user and group", async () => {
   const { nodes, run } = start();
   for (const server of ["https://n2", "https://old"]) {
     const status = async (group: string | undefined, headers = {}) => {

@@ -54,19 +54,17 @@ export function openSources(
   };
   let sharedContext: Promise<Omit<SourceContext, "clientAs">> | undefined;
   const loadContext = () => {
-    sharedContext ??= import("../../additions/sources/stored_source.ts").then(
-      async ({ deriveSigningKey: signingKey }) => ({
-        git: await git(),
-        clock,
-        random,
-        log,
-        client: api.admin,
-        signingKey: signingKey(api.ca.privateKeyPem),
-        inputReader: env.readDeployInput,
-        disownDeployments,
-        isAllowed: (user, permission) => api.core.authorizer.decide({ identity: user, ...permission }).allowed,
-      }),
-    );
+    sharedContext ??= import("../../additions/sources/stored_source.ts").then(async ({ deriveSigningKey }) => ({
+      git: await git(),
+      clock,
+      random,
+      log,
+      client: api.admin,
+      signingKey: deriveSigningKey(api.ca.privateKeyPem),
+      inputReader: env.readDeployInput,
+      disownDeployments,
+      isAllowed: (user, permission) => api.core.authorizer.decide({ identity: user, ...permission }).allowed,
+    }));
     return sharedContext;
   };
   let poller: Poller | undefined;

@@ -7,7 +7,7 @@ import { disableCommitStatus, enableCommitStatus } from "../../additions/sources
 import type { SourceContext } from "../../additions/sources/context.ts";
 import { SourceError } from "../../additions/sources/source_error.ts";
 import { SourceService } from "../../additions/sources/source_service.ts";
-import { publicSource, type StoredSource } from "../../additions/sources/stored_source.ts";
+import { type StoredSource, toApiSource } from "../../additions/sources/stored_source.ts";
 import { WebhookChange } from "../../additions/sources/webhooks/webhook.ts";
 import { disableWebhook, enableWebhook } from "../../additions/sources/webhooks/webhook_settings.ts";
 import { jsonResponse, methodNotAllowed } from "../../api/http/respond.ts";
@@ -25,7 +25,7 @@ export async function serveProviderSettings(
   const service = new SourceService(context, { ...identity, groups: [...identity.groups] });
   const [name = "", setting] = new URL(request.url).pathname.split("/").slice(4);
   const loadSource = () => service.getForUpdate(name);
-  const sourceResponse = (source: StoredSource) => jsonResponse(200, publicSource(source));
+  const sourceResponse = (source: StoredSource) => jsonResponse(200, toApiSource(source));
   try {
     switch (`${request.method} ${setting}`) {
       case "POST webhook": {

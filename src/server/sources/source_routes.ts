@@ -12,7 +12,7 @@ import type { Poller } from "../../additions/sources/poller.ts";
 import { Approval, NewSource, SourceChange, sourceInspectionPath } from "../../additions/sources/source.ts";
 import { SourceError } from "../../additions/sources/source_error.ts";
 import { SourceService } from "../../additions/sources/source_service.ts";
-import { publicSource, type StoredSource } from "../../additions/sources/stored_source.ts";
+import { type StoredSource, toApiSource } from "../../additions/sources/stored_source.ts";
 import { authorize } from "../../api/authorization.ts";
 import { jsonResponse, methodNotAllowed, pathNotFound } from "../../api/http/respond.ts";
 import { describeIssues, type JsonBodyOptions, readJson } from "../../api/http/wherry/json_body.ts";
@@ -71,11 +71,11 @@ export async function serveSources(options: SourceRouteOptions, request: Request
     if (name === "" && request.method === "GET") {
       const sources = await service.list();
       const pollTimes = sources.length === 0 ? {} : await lastPollTimes(options);
-      return jsonResponse(200, { items: sources.map((source) => publicSource(source, pollTimes[source.uid])) });
+      return jsonResponse(200, { items: sources.map((source) => toApiSource(source, pollTimes[source.uid])) });
     }
     const source = await handleSourceRequest(options, service, request, name, action);
     const pollTimes = request.method === "GET" ? await lastPollTimes(options) : {};
-    return jsonResponse(name === "" ? 201 : 200, publicSource(source, pollTimes[source.uid]));
+    return jsonResponse(name === "" ? 201 : 200, toApiSource(source, pollTimes[source.uid]));
   } catch (error) {
     if (!(error instanceof SourceError)) throw error;
     // A hazard is a risky change that a user must approve before it is deployed.

@@ -64,7 +64,11 @@ export const AgentSettings = z.object({
 });
 export type AgentSettings = z.infer<typeof AgentSettings>;
 
-export const AgentVolumeCall = z.object({ nodeName: z.string(), operation: z.string(), body: z.unknown().optional() });
+export const AgentOperationCall = z.object({
+  nodeName: z.string(),
+  operation: z.string(),
+  body: z.unknown().optional(),
+});
 
 export const AgentCertificate = z.object({ certificatePem: z.string() });
 

@@ -28,7 +28,7 @@ const ResponseHead = z.object({ status: z.int().min(200).max(599), headers: Head
  */
 const maxRequestBytes = 4 * 1024 * 1024;
 /** A response up to this length is sent in a single write, which also ends the stream. */
-const shortResponseBytes = 64 * 1024;
+const maxBufferedResponseBytes = 64 * 1024;
 const bodylessStatuses: ReadonlySet<number> = new Set([204, 205, 304]);
 
 export type TunnelRequestInit = Pick<RequestInit, "method" | "headers" | "body" | "signal">;
@@ -56,7 +56,7 @@ export async function fetchViaTunnel(
   // A write error need not be rethrown, because `stream.peerReply` below rejects in that case too.
   stream.writeLast(bytes).catch(cancel);
   try {
-    const reply = ResponseHead.parse(await stream.replied);
+    const reply = ResponseHead.parse(await stream.peerReply);
     if (bodylessStatuses.has(reply.status)) {
       cancel();
       return new Response(null, reply);
@@ -88,7 +88,8 @@ export async function serveHttpStream(
   const body = length === 0 ? null : Buffer.concat(chunks);
   const response = await handle(new Request(origin + path, { method, headers, body, signal: stream.signal }));
   try {
-    const isShort = Number(response.headers.get("content-length") ?? Number.POSITIVE_INFINITY) <= shortResponseBytes;
+    const isShort =
+      Number(response.headers.get("content-length") ?? Number.POSITIVE_INFINITY) <= maxBufferedResponseBytes;
     await (isShort ? sendBuffered(response, stream) : sendStreamed(response, stream));
   } finally {
     notifyWritten(response);

@@ -10,7 +10,7 @@ import type {
   LogRequest,
 } from "../../additions/wherry_api/node/kubelet_request_handler.ts";
 import { describeError } from "../../env/log.ts";
-import { readStatus } from "../../kinds/meta/read_status.ts";
+import { parseStatusError } from "../../kinds/meta/read_status.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { Tunnel } from "../../protocols/tunnel/tunnel.ts";
 import type { TunnelStream } from "../../protocols/tunnel/tunnel_stream.ts";
@@ -68,7 +68,7 @@ function failureOf(error: unknown): z.infer<typeof Outcome> {
 /** Returns the outcome's exit code, or throws its failure if it has one. */
 function unwrapOutcome(outcome: unknown): number | undefined {
   const { failure, exitCode } = Outcome.parse(outcome);
-  if (failure !== undefined) throw readStatus(500, failure);
+  if (failure !== undefined) throw parseStatusError(500, failure);
   return exitCode;
 }
 
@@ -85,7 +85,7 @@ export function kubeletViaTunnel(tunnel: Tunnel, nodeName: string): KubeletLink 
         );
   const waitUntilAccepted = async (stream: TunnelStream) => {
     try {
-      unwrapOutcome(await stream.replied);
+      unwrapOutcome(await stream.peerReply);
       return stream;
     } catch (error) {
       stream.reset("the request failed");

@@ -10,15 +10,15 @@ import { errorResponse } from "../../api/http/respond.ts";
 import { operationResponse } from "../../api/http/wherry/volume_route.ts";
 import { bodyChunks, readBodyText } from "../../env/http.ts";
 import { describeError } from "../../env/log.ts";
-import { readStatus } from "../../kinds/meta/read_status.ts";
+import { parseStatusError } from "../../kinds/meta/read_status.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { Tunnel } from "../../protocols/tunnel/tunnel.ts";
-import { AgentVolumeCall } from "./agent_protocol.ts";
+import { AgentOperationCall } from "./agent_protocol.ts";
 import { fetchViaTunnel } from "./http_stream.ts";
 
 /** `access` states whether the caller has the rights of an administrator or of a server. */
-const Call = AgentVolumeCall.extend({ access: z.enum(["admins", "servers"]) });
-const maxStatusBytes = 64 * 1024;
+const Call = AgentOperationCall.extend({ access: z.enum(["admins", "servers"]) });
+const maxErrorBodyBytes = 64 * 1024;
 
 /** Returns the body of an operation's response. Throws StatusError if the request failed. */
 export async function operationBody(
@@ -28,7 +28,7 @@ export async function operationBody(
   try {
     const response = await pendingResponse;
     if (response.ok) return bodyChunks(response.body);
-    throw readStatus(response.status, await readBodyText(response.body, maxStatusBytes));
+    throw parseStatusError(response.status, await readBodyText(response.body, maxErrorBodyBytes));
   } catch (error) {
     if (error instanceof StatusError) throw error;
     throw new StatusError(503, "ServiceUnavailable", `cannot reach node "${nodeName}": ${describeError(error)}`);

@@ -14,7 +14,7 @@ import { formatsConfigMap, requiredRelease } from "../../client/stored_formats.t
 import { type Clock, sleep } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
-import { versionInKubelet } from "../../lib/version.ts";
+import { wherryVersionFromKubeletVersion } from "../../lib/version.ts";
 import { keyBytes } from "../../store/bytes.ts";
 import { formatHexId } from "../../store/membership/members_file.ts";
 import type { Store } from "../../store/store.ts";
@@ -82,7 +82,7 @@ function createClusterAdapter(
       const nodes = new Map<string, UpgradeNode>([[nodeName, { name: nodeName, role: "server" }]]);
       for (const { metadata, status } of (await client.listAll(nodeKind)).items) {
         const { name } = metadata;
-        if (nodes.has(name) || versionInKubelet(status.nodeInfo?.kubeletVersion) === undefined) continue;
+        if (nodes.has(name) || wherryVersionFromKubeletVersion(status.nodeInfo?.kubeletVersion) === undefined) continue;
         nodes.set(name, { name, role: servers.urlOf(name) === undefined ? "agent" : "server" });
       }
       for (const { name, role } of cluster?.members() ?? [])

@@ -3,7 +3,7 @@
 import type { NodeRpcClient } from "../../additions/rpc/operation.ts";
 import type { MountCheck } from "../../additions/volumes/pool/pool_storage.ts";
 import { runReplicaController } from "../../additions/volumes/replication/controller.ts";
-import { snapshotTogether } from "../../additions/volumes/replication/group_snapshot.ts";
+import { takeGroupSnapshot } from "../../additions/volumes/replication/group_snapshot.ts";
 import type { NodeContext } from "../../additions/volumes/replication/node_context.ts";
 import { NodeReplicas } from "../../additions/volumes/replication/node_replicas.ts";
 import { createRoundTimeSource } from "../../additions/volumes/replication/snapshot_names.ts";
@@ -23,7 +23,7 @@ import type { VolumeContext } from "./volume_context.ts";
 
 export function startReplication(
   { client, handlers, nodeRpc, clock, config, env, fence, runtime, lifecycle }: VolumeContext,
-  { volumes, beforeMount }: { volumes: Informer<PersistentVolume>; beforeMount: MountCheck[] },
+  { volumes, beforeMount: mountChecks }: { volumes: Informer<PersistentVolume>; beforeMount: MountCheck[] },
   trash: Trash,
 ): void {
   const podsDir = new KubeletRoot(config.dataDir).podsDir;
@@ -46,7 +46,7 @@ export function startReplication(
     trash,
     log,
     events: new EventRecorder({ client, clock, log, component: "volume-replication", host: config.nodeName }),
-    snapshotTogether: (specs) => snapshotTogether(snapshotDependencies, specs),
+    takeGroupSnapshot: (specs) => takeGroupSnapshot(snapshotDependencies, specs),
     // Provides a strictly increasing timestamp for each round of replication.
     nextRoundTimeMs: createRoundTimeSource(clock),
     isInUse: (name) => isLocalVolumeInUse(env.podFiles, podsDir, name),
@@ -54,7 +54,7 @@ export function startReplication(
       (await trash.list()).some(({ reason, volume }) => reason === "deleted" && volume.metadata.name === name),
   };
   const replicas = new NodeReplicas(context, volumes, handlers);
-  beforeMount.push((volume) => replicas.beforeMount(volume));
+  mountChecks.push((volume) => replicas.beforeMount(volume));
   // This node holds a lease on each replicated volume with automatic failover. If the lease expires, `fence` freezes
   // the volume's pods. Let replication decide when the lease may be renewed, and when automatic failover may be enabled
   // ("armed").

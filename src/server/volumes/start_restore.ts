@@ -13,7 +13,7 @@ import {
 } from "../../additions/volumes/restore/cluster_plan.ts";
 import { completeClusterRestore } from "../../additions/volumes/restore/cluster_restore.ts";
 import type { Target } from "../../additions/volumes/restore/operations.ts";
-import { servePaths } from "../../additions/volumes/restore/paths/host_path_restorer.ts";
+import { serveHostPathRestore } from "../../additions/volumes/restore/paths/host_path_restorer.ts";
 import { findPathUse } from "../../additions/volumes/restore/paths/path_use.ts";
 import { serveRestore } from "../../additions/volumes/restore/serve.ts";
 import { applyTakeover, planTakeover } from "../../additions/volumes/restore/takeover.ts";
@@ -50,7 +50,7 @@ export function registerRestoreHandlers(context: VolumeContext, trash: Trash): v
     baseDirectory: localStoragePath,
     directories: env.storageDirectories,
   });
-  servePaths(handlers, {
+  serveHostPathRestore(handlers, {
     ...{ nodeName, restic, files, clock, random, trash, log },
     protectedDirectories: async () => [
       dataDir,
@@ -83,10 +83,10 @@ export async function resumeClusterRestore(
   { dataDir, nodeName }: Config,
   env: ServerEnv,
   lifecycle: Lifecycle,
-): Promise<{ readonly restoreFinished: Promise<void> }> {
+): Promise<{ readonly backupsMayStart: Promise<void> }> {
   const { disk, clock } = env;
   const path = `${dataDir}/${clusterPlanFile}`;
-  if (!(await disk.exists(path))) return { restoreFinished: Promise.resolve() };
+  if (!(await disk.exists(path))) return { backupsMayStart: Promise.resolve() };
   const log = env.log.with({ area: "restore" });
   const save = (plan: ClusterPlan) => disk.writeFileAtomic(path, encodeClusterPlan(plan), { mode: 0o600 });
   const plan = await readClusterPlan(disk, path);
@@ -132,5 +132,5 @@ export async function resumeClusterRestore(
     () => restoreEnded.abort(),
     () => restoreEnded.abort(),
   );
-  return { restoreFinished: sleep(clock, maxBackupDelayMs, restoreEnded.signal) };
+  return { backupsMayStart: sleep(clock, maxBackupDelayMs, restoreEnded.signal) };
 }

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { type ProtectionInput, volumeProtection } from "../../additions/diagnosis/storage/volume_protection.ts";
 import { formatPrometheusText } from "../../lib/prometheus_text.ts";
-import { volumeFamilies } from "./volume_metrics.ts";
+import { volumeMetricFamilies } from "./volume_metrics.ts";
 
 test("a lagging replicated volume without a backup reports the expected metrics", () => {
   const copiedAt = "2026-12-19T12:00:00Z";
@@ -28,7 +28,7 @@ test("a lagging replicated volume without a backup reports the expected metrics"
   };
   // Safe cast: no other fields are read.
   const rows = volumeProtection({ volumes: [volume] } as unknown as ProtectionInput);
-  const lines = formatPrometheusText(volumeFamilies(rows, Date.parse(copiedAt) + 90_000)).split("\n");
+  const lines = formatPrometheusText(volumeMetricFamilies(rows, Date.parse(copiedAt) + 90_000)).split("\n");
   const labels = 'namespace="shop",persistentvolumeclaim="data",persistentvolume="pv1"';
   expect(lines).toContain(`wherry_volume_backup_last_success_timestamp_seconds{${labels}} 0`);
   expect(lines).toContain(`wherry_volume_replica_lag_seconds{${labels}} 90`);

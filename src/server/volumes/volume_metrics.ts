@@ -15,7 +15,7 @@ import { configMapKind } from "../../kinds/core/config_map.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import { timeMs } from "../../kinds/meta/timestamp.ts";
-import { copyAgeMs, replicaStates, replicationParameters } from "../../kinds/storage/replicated.ts";
+import { estimateReplicationLagMs, replicaStates, replicationParameters } from "../../kinds/storage/replicated.ts";
 import { formatPrometheusText, type Labels, type MetricFamily } from "../../lib/prometheus_text.ts";
 
 /** Limits how long a scrape waits, because an external etcd may not respond. */
@@ -43,8 +43,8 @@ async function readMetrics(client: Client, nowMs: number): Promise<string> {
   });
   const statuses = parseItemStatuses(items[0]?.data);
   return formatPrometheusText([
-    ...(volumes.length === 0 ? [] : volumeFamilies(volumeProtection({ volumes, claims }), nowMs)),
-    ...itemFamilies(statuses),
+    ...(volumes.length === 0 ? [] : volumeMetricFamilies(volumeProtection({ volumes, claims }), nowMs)),
+    ...backupItemMetrics(statuses),
   ]);
 }
 
@@ -52,7 +52,7 @@ async function readMetrics(client: Client, nowMs: number): Promise<string> {
  * Returns the metrics of the backup items other than volumes: bind mounts, host paths, database dumps and images. The
  * values come from the stored results of the last backup, so that a scrape does not need to list every pod.
  */
-function itemFamilies(statuses: ItemStatuses): MetricFamily[] {
+function backupItemMetrics(statuses: ItemStatuses): MetricFamily[] {
   const includedItems = Object.entries(statuses).filter(([, { lastAttempt }]) => lastAttempt.result !== "excluded");
   const gauge = (name: string, help: string, valueFor: (status: ItemStatuses[string]) => number): MetricFamily => ({
     name,
@@ -82,7 +82,7 @@ function itemFamilies(statuses: ItemStatuses): MetricFamily[] {
  * Returns the per-volume metrics. Each row describes one volume. `row.record` holds the replication status of a
  * replicated volume.
  */
-export function volumeFamilies(rows: readonly VolumeProtection[], nowMs: number): MetricFamily[] {
+export function volumeMetricFamilies(rows: readonly VolumeProtection[], nowMs: number): MetricFamily[] {
   const gauge = (
     name: string,
     help: string,
@@ -111,8 +111,8 @@ export function volumeFamilies(rows: readonly VolumeProtection[], nowMs: number)
       "wherry_volume_replica_lag_seconds",
       "Age of the standby copy once copying has stalled, and 0 while copies arrive on time. Absent without a copy.",
       ({ record }) => {
-        const ageMs = record && copyAgeMs(record, nowMs);
-        return ageMs === undefined ? undefined : Math.round(ageMs / 1000);
+        const lagMs = record && estimateReplicationLagMs(record, nowMs);
+        return lagMs === undefined ? undefined : Math.round(lagMs / 1000);
       },
     ),
     gauge(

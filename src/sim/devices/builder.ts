@@ -39,11 +39,11 @@ export class SimBuilderHost implements BuilderHost {
 
   /** Whether a builder has been started and not removed. */
   get hasBuilder(): boolean {
-    return this.#builder?.removed.signal.aborted === false;
+    return this.#builder?.removalController.signal.aborted === false;
   }
 
   /** Returns the reason why this host cannot build. A simulated host can always build. */
-  async problem(): Promise<string | undefined> {
+  async whyCannotBuild(): Promise<string | undefined> {
     return undefined;
   }
 
@@ -65,7 +65,7 @@ interface BuildState extends Omit<SimImage, "inputs"> {
 }
 
 class SimBuilder implements Builder {
-  readonly removed = new AbortController();
+  readonly removalController = new AbortController();
   readonly #clock: Clock;
   readonly #onBuild: (build: RecordedBuild) => void;
   readonly #files = new Map<string, string>();
@@ -117,8 +117,8 @@ class SimBuilder implements Builder {
     const inputs = createHash("sha256").update(JSON.stringify(state.inputs)).digest("hex");
     this.#result = { inputs, command, environment, volumes };
     // In an image config, Docker represents a set as an object whose values are empty objects.
-    const asSet = (keys: readonly string[]) => Object.fromEntries(keys.map((key) => [key, {}]));
-    const declared = portsAndVolumes({ ExposedPorts: asSet(ports), Volumes: asSet(volumes) });
+    const toDockerSet = (keys: readonly string[]) => Object.fromEntries(keys.map((key) => [key, {}]));
+    const declared = portsAndVolumes({ ExposedPorts: toDockerSet(ports), Volumes: toDockerSet(volumes) });
     return { digest: idOfImage(this.#result), architecture: "amd64", sizeBytes: 1_000_000, ...declared };
   }
 
@@ -188,7 +188,7 @@ class SimBuilder implements Builder {
     }
   }
 
-  async saveResult(): Promise<AsyncIterable<Uint8Array>> {
+  async exportBuiltImage(): Promise<AsyncIterable<Uint8Array>> {
     await this.#simulateWork(stepMs);
     if (this.#result === undefined) throw new Error("nothing was built");
     return imageArchive("result:latest", this.#result);
@@ -201,11 +201,11 @@ class SimBuilder implements Builder {
   }
 
   async remove(): Promise<void> {
-    this.removed.abort(new Error("the builder was removed"));
+    this.removalController.abort(new Error("the builder was removed"));
   }
 
   async #simulateWork(durationMs: number): Promise<void> {
-    await sleep(this.#clock, durationMs, this.removed.signal);
-    this.removed.signal.throwIfAborted();
+    await sleep(this.#clock, durationMs, this.removalController.signal);
+    this.removalController.signal.throwIfAborted();
   }
 }

@@ -12,7 +12,7 @@ async function decode(bytes: ByteStream): Promise<FileTree> {
   return JSON.parse(Buffer.concat(await Array.fromAsync(bytes)).toString());
 }
 
-export function simDirectoryCopies(files: SimPodFiles): DirectoryCopier {
+export function simDirectoryCopier(files: SimPodFiles): DirectoryCopier {
   return {
     async recordBaseline(path) {
       const baselineTree = readTree(files, path);

@@ -191,9 +191,14 @@ export class SimDocker implements SimDaemon {
   }
 
   /** Makes calls of `operation` fail with the given probability, after hanging for `hangMs`. */
-  setFailureRate(verb: RuntimeOperation, probability: number, code: RuntimeErrorCode = "Unknown", hangMs = 0): void {
-    if (probability === 0) this.#faultsByOperation.delete(verb);
-    else this.#faultsByOperation.set(verb, { probability, code, hangMs });
+  setFailureRate(
+    operation: RuntimeOperation,
+    probability: number,
+    code: RuntimeErrorCode = "Unknown",
+    hangMs = 0,
+  ): void {
+    if (probability === 0) this.#faultsByOperation.delete(operation);
+    else this.#faultsByOperation.set(operation, { probability, code, hangMs });
   }
 
   /** Multiplies all latencies by `factor`. */
@@ -204,15 +209,15 @@ export class SimDocker implements SimDaemon {
   // The SimDaemon interface
 
   /** Simulates a call's latency, between `fromMs` and `toMs`, and then throws any injected failure. */
-  async simulateCall(verb: RuntimeOperation, fromMs: number, toMs: number): Promise<void> {
+  async simulateCall(operation: RuntimeOperation, fromMs: number, toMs: number): Promise<void> {
     const latency = (fromMs + this.#random.fraction() * (toMs - fromMs)) * this.#latencyFactor;
     if (!this.#available) throw new RuntimeError("Unavailable", "the simulated runtime is unavailable");
     await sleep(this.#clock, latency);
     if (!this.#available) throw new RuntimeError("Unavailable", "the simulated runtime became unavailable");
-    const fault = this.#faultsByOperation.get(verb);
+    const fault = this.#faultsByOperation.get(operation);
     if (fault === undefined || this.#random.fraction() >= fault.probability) return;
     await sleep(this.#clock, fault.hangMs);
-    throw new RuntimeError(fault.code, `the simulated runtime failed to ${verb}`);
+    throw new RuntimeError(fault.code, `the simulated runtime failed to ${operation}`);
   }
 
   newId(): string {

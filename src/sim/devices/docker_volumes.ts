@@ -7,7 +7,7 @@ export const volumeDirectory = (volume: string) => `/var/lib/docker/volumes/${vo
 
 export class SimDockerVolumes implements DockerVolumes {
   /** The names of the named (not anonymous) volumes. */
-  readonly names = new Set<string>();
+  readonly namedVolumes = new Set<string>();
   /** The anonymous volumes that were kept when their containers were removed. */
   readonly keptAnonymousVolumes: string[] = [];
   readonly #docker: SimDocker;
@@ -54,21 +54,21 @@ export class SimDockerVolumes implements DockerVolumes {
   }
 
   async exists(volume: string): Promise<boolean> {
-    return this.names.has(volume);
+    return this.namedVolumes.has(volume);
   }
 
   async ensure(volume: string): Promise<string> {
-    this.names.add(volume);
+    this.namedVolumes.add(volume);
     await this.#files.makeDirectory(volumeDirectory(volume), 0o755);
     return volumeDirectory(volume);
   }
 
   async remove(volume: string): Promise<void> {
-    this.names.delete(volume);
+    this.namedVolumes.delete(volume);
     await this.#files.removeTree(volumeDirectory(volume));
   }
 
-  async removeContainerOnly(id: string): Promise<void> {
+  async removeContainerKeepingVolumes(id: string): Promise<void> {
     this.keptAnonymousVolumes.push(`anonymous-${id}`);
   }
 }

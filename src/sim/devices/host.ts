@@ -117,7 +117,7 @@ export class SimPodFiles implements PodFiles {
     return this.mounts.has(path);
   }
 
-  async applyFsGroup(path: string, group: number, _lazily: boolean): Promise<void> {
+  async applyFsGroup(path: string, group: number, _onRootMismatch: boolean): Promise<void> {
     this.fsGroups.set(path, group);
   }
 

@@ -41,12 +41,12 @@ export class SimAddresses implements HostAddressManager {
    * replies.
    */
   async poll(targets: readonly string[], neighbours: readonly string[] = []): Promise<ArpObservations> {
-    const addresses = this.#observedAddresses;
+    const repliedAddresses = this.#observedAddresses;
     this.#observedAddresses = new Set();
     for (const { address, addresses: other } of this.#reachableHosts())
       for (const target of [...targets, ...neighbours])
         if (target === address || other.held.includes(target)) this.#observedAddresses.add(target);
-    return { addresses, probed: new Set(targets) };
+    return { repliedAddresses, probed: new Set(targets) };
   }
 
   close(): void {}

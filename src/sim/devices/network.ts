@@ -176,12 +176,12 @@ export class SimulatedHost implements PeerHost {
    * random.
    */
   kill(): void {
-    for (const network of [...this.#openNetworks]) network.end(this.#random.chance(0.5) ? "flush" : "reset");
+    for (const network of [...this.#openNetworks]) network.shutDown(this.#random.chance(0.5) ? "flush" : "reset");
   }
 
   /** The host disappears without closing its connections. */
   cutPower(): void {
-    for (const network of [...this.#openNetworks]) network.end("silence");
+    for (const network of [...this.#openNetworks]) network.shutDown("silence");
   }
 
   breakConnections(): void {

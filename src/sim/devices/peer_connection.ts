@@ -36,7 +36,7 @@ export interface NetworkFabric {
 }
 
 /** The process that owns one end of a connection. */
-export interface EndOwner {
+export interface ConnectionOwner {
   readonly peerHost: PeerHost;
   readonly publicKey: string;
   deliver(from: string, frame: Uint8Array): void;
@@ -54,7 +54,7 @@ interface InFlightFrame {
  * considers the connection open.
  */
 export class ConnectionEnd {
-  readonly owner: EndOwner;
+  readonly owner: ConnectionOwner;
   readonly #fabric: NetworkFabric;
   #other: ConnectionEnd | undefined;
   #isOpen = true;
@@ -65,12 +65,12 @@ export class ConnectionEnd {
   #lastDueMs = 0;
   #heartbeatTimeout: Timer | undefined;
 
-  private constructor(fabric: NetworkFabric, owner: EndOwner) {
+  private constructor(fabric: NetworkFabric, owner: ConnectionOwner) {
     this.#fabric = fabric;
     this.owner = owner;
   }
 
-  static pair(fabric: NetworkFabric, one: EndOwner, other: EndOwner): [ConnectionEnd, ConnectionEnd] {
+  static pair(fabric: NetworkFabric, one: ConnectionOwner, other: ConnectionOwner): [ConnectionEnd, ConnectionEnd] {
     const [a, b] = [new ConnectionEnd(fabric, one), new ConnectionEnd(fabric, other)];
     a.#other = b;
     b.#other = a;

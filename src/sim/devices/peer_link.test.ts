@@ -38,11 +38,11 @@ async function startThreeHosts(seed: number) {
    * The events of each direction, such as "n1>n2". An event is the number of a received frame, "found" (connected) or
    * "lost" (disconnected).
    */
-  const received = new Map<string, (number | "lost" | "found")[]>();
-  const getOrCreateEvents = (from: string, at: Name): (number | "lost" | "found")[] => {
-    const pair = `${nameOf.get(from)}>${at}`;
-    const list = received.get(pair) ?? [];
-    received.set(pair, list);
+  const eventsByDirection = new Map<string, (number | "lost" | "found")[]>();
+  const getOrCreateEvents = (from: string, to: Name): (number | "lost" | "found")[] => {
+    const pair = `${nameOf.get(from)}>${to}`;
+    const list = eventsByDirection.get(pair) ?? [];
+    eventsByDirection.set(pair, list);
     return list;
   };
   const start = async (name: Name) => {
@@ -86,8 +86,8 @@ async function startThreeHosts(seed: number) {
     hosts,
     start,
     running,
-    eventsFor: (pair: string) => received.get(pair) ?? [],
-    numbers: (pair: string) => (received.get(pair) ?? []).filter((entry) => typeof entry === "number"),
+    eventsFor: (pair: string) => eventsByDirection.get(pair) ?? [],
+    numbers: (pair: string) => (eventsByDirection.get(pair) ?? []).filter((entry) => typeof entry === "number"),
     sentCount: () => frameNumber,
     connected,
     allConnected: () => names.every((one) => names.every((other) => one === other || connected(one, other))),

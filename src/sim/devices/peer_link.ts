@@ -11,7 +11,7 @@ import {
 } from "../../env/peer_link.ts";
 import type { CertificateInfo } from "../../env/pki.ts";
 import { backoffDelayMs } from "../../lib/backoff.ts";
-import { ConnectionEnd, type EndOwner, type NetworkFabric, type PeerHost } from "./peer_connection.ts";
+import { ConnectionEnd, type ConnectionOwner, type NetworkFabric, type PeerHost } from "./peer_connection.ts";
 
 /** The timeout of a connection attempt. */
 const dialTimeoutMs = 1000;
@@ -43,7 +43,7 @@ interface DialState {
  * The connections of one process to its Raft peers. It dials and rejects peers as the real implementation does, but
  * replaces TLS with a comparison of keys.
  */
-export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
+export class SimulatedPeerNetwork implements PeerNetwork, ConnectionOwner {
   readonly peerHost: PeerHost;
   readonly port: number;
   readonly publicKey: string;
@@ -52,7 +52,7 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
   readonly #fabric: PeerFabric;
   readonly #options: PeerLinkOptions;
   readonly #handler: PeerHandler;
-  readonly #onEnd: () => void;
+  readonly #onShutDown: () => void;
   readonly #hasPrivateKey: boolean;
   readonly #targets = new Map<string, PeerTarget>();
   readonly #dials = new Map<string, DialState>();
@@ -68,7 +68,7 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
     port: number,
     options: PeerLinkOptions,
     handler: PeerHandler,
-    onEnd: () => void,
+    onShutDown: () => void,
   ) {
     const info: CertificateInfo = JSON.parse(options.identity.certificatePem);
     this.publicKey = info.publicKeySha256;
@@ -79,7 +79,7 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
     this.port = port;
     this.#options = options;
     this.#handler = handler;
-    this.#onEnd = onEnd;
+    this.#onShutDown = onShutDown;
   }
 
   setPeers(peers: readonly PeerTarget[]): void {
@@ -128,21 +128,21 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
   }
 
   async close(): Promise<void> {
-    this.end("flush");
+    this.shutDown("flush");
   }
 
   /**
    * Shuts the link down. The handler gets no more events. `mode` sets what the peers receive: the frames in flight and
    * then EOF ("flush"), only EOF ("reset"), or nothing ("silence").
    */
-  end(mode: "flush" | "reset" | "silence"): void {
+  shutDown(mode: "flush" | "reset" | "silence"): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
     for (const dial of this.#dials.values()) dial.timer?.cancel();
     this.#dials.clear();
     for (const { end } of this.#connections.values()) end.close(mode);
     this.#connections.clear();
-    this.#onEnd();
+    this.#onShutDown();
   }
 
   /** Resets all connections. Both sides are notified and keep running. */

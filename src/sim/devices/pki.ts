@@ -3,7 +3,7 @@ import { utf8ToBytes } from "@noble/hashes/utils.js";
 import type { Clock } from "../../env/clock.ts";
 import type {
   CertificateInfo,
-  CertificateRequest,
+  CertificateTemplate,
   CsrIdentity,
   KeyPair,
   PeerIdentity,
@@ -29,7 +29,7 @@ export class SimulatedPki implements Pki {
     return this.#createKeyPair({ commonName, validDays, usages: [] });
   }
 
-  async issue(_ca: KeyPair, request: CertificateRequest): Promise<KeyPair> {
+  async issue(_ca: KeyPair, request: CertificateTemplate): Promise<KeyPair> {
     return this.#createKeyPair(request);
   }
 
@@ -42,7 +42,7 @@ export class SimulatedPki implements Pki {
     return privateKeyPem;
   }
 
-  async issueForKey(_ca: KeyPair, publicKeyPem: string, request: CertificateRequest): Promise<string> {
+  async issueForKey(_ca: KeyPair, publicKeyPem: string, request: CertificateTemplate): Promise<string> {
     return this.#createKeyPair(request, publicKeyPem).certificatePem;
   }
 
@@ -104,7 +104,7 @@ export class SimulatedPki implements Pki {
     return (await this.inspect(certificatePem)).publicKeySha256 === privateKeyPem;
   }
 
-  #createKeyPair(request: CertificateRequest, key = `${request.commonName} ${this.#clock.now()}`): KeyPair {
+  #createKeyPair(request: CertificateTemplate, key = `${request.commonName} ${this.#clock.now()}`): KeyPair {
     const info: CertificateInfo = {
       commonName: request.commonName,
       organizations: request.organizations ?? [],

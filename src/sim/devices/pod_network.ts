@@ -10,7 +10,7 @@ import type {
 export class SimPodNetwork implements PodNetwork {
   readonly #clock: Clock;
   /** The address of each attached pod, by UID. */
-  readonly attached = new Map<string, string>();
+  readonly addressByPodUid = new Map<string, string>();
   config: NodeNetworkConfig | undefined;
   routes: readonly NodeRoute[] = [];
   /** Fault injection: the number of upcoming calls that fail. */
@@ -34,8 +34,8 @@ export class SimPodNetwork implements PodNetwork {
 
   /** Returns the addresses of the attached pods whose network namespace still exists. */
   liveAttachments(): ReadonlyMap<string, string> {
-    for (const uid of [...this.attached.keys()]) if (!this.#hasNetns(uid)) this.attached.delete(uid);
-    return this.attached;
+    for (const uid of [...this.addressByPodUid.keys()]) if (!this.#hasNetns(uid)) this.addressByPodUid.delete(uid);
+    return this.addressByPodUid;
   }
 
   async #simulateCall(action: string): Promise<void> {
@@ -68,20 +68,20 @@ export class SimPodNetwork implements PodNetwork {
     await this.#simulateCall("attach");
     if (this.config === undefined) throw new Error("attach before prepareNode");
     if (pid === 0) throw new Error(`the pod ${podUid} has no process to attach`);
-    for (const [other, otherAddress] of this.attached)
+    for (const [other, otherAddress] of this.addressByPodUid)
       if (otherAddress === address && other !== podUid && this.#hasNetns(other))
         throw new Error(`${address} belongs to ${other}, not to ${podUid}`);
-    this.attached.set(podUid, address);
+    this.addressByPodUid.set(podUid, address);
   }
 
   async detach(podUid: string): Promise<void> {
     await this.#simulateCall("detach");
-    this.attached.delete(podUid);
+    this.addressByPodUid.delete(podUid);
   }
 
   async tearDownNode(): Promise<void> {
     await this.#simulateCall("remove the node");
-    this.attached.clear();
+    this.addressByPodUid.clear();
     this.config = undefined;
   }
 }

@@ -7,13 +7,13 @@ import {
   checkNotNearlyFull,
   checkRestoreFits,
   defaultHeadroomBytes,
-  noSpaceForCopy,
+  noSpaceForCopyError,
   planBudget,
 } from "../../additions/volumes/pool/budget.ts";
 import {
-  type Budget,
   checkVolumeOrSnapshotName,
   type Pool,
+  type PoolBudget,
   type PoolDamage,
   PoolError,
   type PoolSpace,
@@ -37,7 +37,7 @@ const isEqual = (first: Contents, other: Contents) => JSON.stringify(first) === 
 
 export class SimPool implements Pool {
   /** Set this to simulate a node that cannot have a pool. */
-  unsupported: string | undefined;
+  whyUnsupported: string | undefined;
   /** Set to make the pool's disk disappear. */
   isMissing = false;
   /** Set to make every operation that needs space fail. */
@@ -95,20 +95,20 @@ export class SimPool implements Pool {
   }
 
   async unsupportedReason(): Promise<string | undefined> {
-    return this.unsupported;
+    return this.whyUnsupported;
   }
 
   setEvictionLimits(): void {}
 
   async ensureHeadroom(): Promise<PoolSpace> {
     this.#requirePool();
-    this.#checkSpace();
+    this.#requireNotFull();
     const input = this.#measureSpace();
     checkNotNearlyFull(input);
     return input.space;
   }
 
-  async budget(): Promise<Budget> {
+  async budget(): Promise<PoolBudget> {
     this.#requirePool();
     return planBudget(this.#measureSpace());
   }
@@ -131,7 +131,7 @@ export class SimPool implements Pool {
   }
 
   async volumes(): Promise<string[]> {
-    return this.#checkInitialized() ? [...(await this.#files.list(`${this.root}/volumes`))] : [];
+    return this.#isInitializedAndPresent() ? [...(await this.#files.list(`${this.root}/volumes`))] : [];
   }
 
   directoryOf(volume: string): string {
@@ -154,7 +154,7 @@ export class SimPool implements Pool {
   }
 
   async hasData(volume: string): Promise<boolean> {
-    return this.#checkInitialized() && this.#files.directories.has(this.dataPath(volume));
+    return this.#isInitializedAndPresent() && this.#files.directories.has(this.dataPath(volume));
   }
 
   async setLimit(volume: string, limitBytes: number): Promise<void> {
@@ -175,7 +175,7 @@ export class SimPool implements Pool {
   }
 
   async remove(volume: string): Promise<void> {
-    if (!this.#checkInitialized()) return;
+    if (!this.#isInitializedAndPresent()) return;
     this.#contentsAtLastSync.delete(volume);
     this.nestedSubvolumesByVolume.delete(volume);
     await this.#files.removeTree(this.directoryOf(volume));
@@ -191,7 +191,7 @@ export class SimPool implements Pool {
   }
 
   async snapshots(volume: string): Promise<Snapshot[]> {
-    return this.#checkInitialized() ? this.#listSnapshots(volume) : [];
+    return this.#isInitializedAndPresent() ? this.#listSnapshots(volume) : [];
   }
 
   async snapshotBytes(volume: string, name: string): Promise<{ totalBytes: number; exclusiveBytes: number }> {
@@ -209,7 +209,7 @@ export class SimPool implements Pool {
   }
 
   async deleteSnapshot(volume: string, name: string): Promise<void> {
-    if (this.#checkInitialized()) await this.#files.removeTree(this.#snapshotDirectory(volume, name));
+    if (this.#isInitializedAndPresent()) await this.#files.removeTree(this.#snapshotDirectory(volume, name));
   }
 
   async renameSnapshot(volume: string, name: string, newName: string): Promise<void> {
@@ -282,7 +282,7 @@ export class SimPool implements Pool {
     const changed = Object.entries(stream.contents).filter(([path, text]) => parent?.[path] !== text);
     const measured = this.#measureSpace();
     if (sizeOf(Object.fromEntries(changed)) >= planBudget(measured).availableForCopiesBytes)
-      throw noSpaceForCopy(volume, measured);
+      throw noSpaceForCopyError(volume, measured);
     if (isReplacement) void this.#files.removeTree(this.#snapshotDirectory(volume, name));
     return this.#storeSnapshot(volume, name, stream.id, stream.contents);
   }
@@ -290,14 +290,14 @@ export class SimPool implements Pool {
   /** Replaces the volume's data with a clone of `snapshot`. The old data is preserved in a snapshot named `keepAs`. */
   async clone(volume: string, snapshot: string, options: { keepAs: string; limitBytes: number }): Promise<void> {
     this.#requireSnapshot(volume, snapshot);
-    this.#checkSpace();
+    this.#requireNotFull();
     this.#snapshotBeforeReplacing(volume, options.keepAs);
     this.#replaceDirectory(this.dataPath(volume), this.#contents(this.snapshotPath(volume, snapshot)));
     await this.setLimit(volume, options.limitBytes);
   }
 
   async convertDataToSnapshot(volume: string, keepAs: string): Promise<void> {
-    if (!this.#checkInitialized()) return;
+    if (!this.#isInitializedAndPresent()) return;
     this.#snapshotBeforeReplacing(volume, keepAs);
     await this.#files.removeTree(this.dataPath(volume));
   }
@@ -321,12 +321,12 @@ export class SimPool implements Pool {
   }
 
   async discardStage(volume: string): Promise<void> {
-    if (this.#checkInitialized()) await this.#files.removeTree(`${this.directoryOf(volume)}/stage`);
+    if (this.#isInitializedAndPresent()) await this.#files.removeTree(`${this.directoryOf(volume)}/stage`);
   }
 
   /** Reads the volume's replication epoch, which is stored in a file next to the volume's data. */
   async readEpoch(volume: string): Promise<number | undefined> {
-    const text = this.#checkInitialized() ? this.#files.text(`${this.directoryOf(volume)}/epoch`) : undefined;
+    const text = this.#isInitializedAndPresent() ? this.#files.text(`${this.directoryOf(volume)}/epoch`) : undefined;
     return text === undefined ? undefined : Number(text);
   }
 
@@ -337,7 +337,7 @@ export class SimPool implements Pool {
 
   /** Reads the list of snapshots that the volume's data descends from. */
   async readLineage(volume: string): Promise<string | undefined> {
-    return this.#checkInitialized() ? this.#files.text(`${this.directoryOf(volume)}/lineage`) : undefined;
+    return this.#isInitializedAndPresent() ? this.#files.text(`${this.directoryOf(volume)}/lineage`) : undefined;
   }
 
   async writeLineage(volume: string, text: string): Promise<void> {
@@ -346,9 +346,9 @@ export class SimPool implements Pool {
   }
 
   #initialize(): void {
-    if (this.unsupported !== undefined) throw new PoolError("Unsupported", this.unsupported);
+    if (this.whyUnsupported !== undefined) throw new PoolError("Unsupported", this.whyUnsupported);
     if (this.#isInitialized) this.#requirePool();
-    this.#checkSpace();
+    this.#requireNotFull();
     this.#isInitialized = true;
   }
 
@@ -357,7 +357,7 @@ export class SimPool implements Pool {
   }
 
   /** Whether the pool has been initialized. Throws if the disk of an initialized pool is missing. */
-  #checkInitialized(): boolean {
+  #isInitializedAndPresent(): boolean {
     if (this.#isInitialized) this.#requirePool();
     return this.#isInitialized;
   }
@@ -390,7 +390,7 @@ export class SimPool implements Pool {
     return { space, volumes, headroomBytes: defaultHeadroomBytes };
   }
 
-  #checkSpace(): void {
+  #requireNotFull(): void {
     if (this.isFull) throw new PoolError("NoSpace", `the pool at ${this.root} is full`);
   }
 
@@ -442,7 +442,7 @@ export class SimPool implements Pool {
 
   #storeSnapshot(volume: string, name: string, id: string, contents: Contents): Snapshot {
     this.#checkSnapshotNameUnused(volume, name);
-    this.#checkSpace();
+    this.#requireNotFull();
     const snapshot = { name, id, createdAtMs: Math.floor(this.#now() / 1000) * 1000 };
     this.#replaceDirectory(this.snapshotPath(volume, name), contents);
     const info = JSON.stringify({ ...snapshot, sequence: this.#sequence++ });

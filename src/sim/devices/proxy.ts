@@ -38,7 +38,7 @@ export class SimulatedProxy implements ProxyLink {
   }
 
   /** The endpoint that the next connection to a ClusterIP would reach. Undefined if it would be refused. */
-  endpointOf(address: string, port: number, protocol: "TCP" | "UDP" = "TCP"): EndpointAddress | undefined {
+  pickNextEndpoint(address: string, port: number, protocol: "TCP" | "UDP" = "TCP"): EndpointAddress | undefined {
     const endpoints = this.listener(address, port, protocol)?.endpoints ?? [];
     return endpoints[this.#roundRobinIndex++ % endpoints.length];
   }

@@ -156,7 +156,7 @@ class SimRepository implements ResticRepository {
     if (!this.#restic.isUnreadable(directory)) return this.#save(root, tree, options);
     const [skipped] = Object.keys(tree);
     const readable = filterTree(tree, (path) => path !== skipped);
-    return { ...(await this.#save(root, readable, options)), unreadable: `${skipped}: input/output error` };
+    return { ...(await this.#save(root, readable, options)), readError: `${skipped}: input/output error` };
   }
 
   async backUpStream(fileName: string, input: AsyncIterable<Uint8Array>, options: BackupOptions) {
@@ -165,7 +165,7 @@ class SimRepository implements ResticRepository {
     if (text !== "") return this.#save(fileName, text, options);
     if ((await this.#restic.version()) < "0.17")
       throw new ResticError("Failed", `restic backup failed on ${this.#location}: no data read`);
-    return { ...(await this.#save(fileName, text, options)), unreadable: "no data read" };
+    return { ...(await this.#save(fileName, text, options)), readError: "no data read" };
   }
 
   async forget(snapshotIds: readonly string[]): Promise<void> {

@@ -58,7 +58,7 @@ export class SimulatedWitnessRegisters {
   }
 
   /** The handler through which the other Raft members send messages to the witnesses. */
-  get registers(): WitnessMessageHandler {
+  get messageHandler(): WitnessMessageHandler {
     return createWitnessHandler((id) => this.#registerOf(id));
   }
 }

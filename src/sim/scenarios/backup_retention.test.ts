@@ -38,7 +38,7 @@ async function startWithDatabase(sim: Simulation) {
   };
   const directoryOf = (claim: string) =>
     [...node.files.directories.keys()].findLast((path) => /^\/[^.]*$/.test(path) && path.endsWith(`_default_${claim}`));
-  const install = async (text: string) => {
+  const installWithData = async (text: string) => {
     await wherry("apply -f -", manifest);
     await wherry("wait --for=condition=Ready pod/db");
     await node.files.writeFile(`${directoryOf("data")}/file`, Buffer.from(text), 0o644);
@@ -54,17 +54,18 @@ async function startWithDatabase(sim: Simulation) {
     await wherry(`restore /mnt/backups/${archive} -n default --volume data --new-name copy`);
     return node.files.text(`${directoryOf("copy")}/file`);
   };
-  await install("orders");
-  return { node, run, wherry, install, changeSchedule, files, archives, restoreAndReadFile };
+  await installWithData("orders");
+  return { node, run, wherry, installWithData, changeSchedule, files, archives, restoreAndReadFile };
 }
 
 test("after a PVC is re-created, the last backup of its old data is kept until the user passes --release", () =>
   simulate(1, async (sim) => {
-    const { wherry, install, changeSchedule, files, archives, restoreAndReadFile } = await startWithDatabase(sim);
+    const { wherry, installWithData, changeSchedule, files, archives, restoreAndReadFile } =
+      await startWithDatabase(sim);
     await changeSchedule("@yearly --to /mnt/backups --keep 1");
     const [first] = await archives();
     await wherry("delete pod/db pvc/data");
-    await install("empty");
+    await installWithData("empty");
     for (const flags of ["--volumes", "--volumes", "--no-volumes", "--no-volumes"]) await changeSchedule(flags);
     expect(await archives()).toHaveLength(3);
     expect(await wherry("backup schedule")).toContain(

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { Client } from "../../client/client.ts";
-import { startControllers } from "../../control/controllers.ts";
+import { runAllControllers } from "../../control/controllers.ts";
 import { isPodActive, isPodReady } from "../../control/pod_state.ts";
 import { startScheduler } from "../../control/scheduler/scheduler.ts";
 import { rfc3339 } from "../../env/clock.ts";
@@ -470,7 +470,7 @@ test("the controllers and the scheduler stop promptly when aborted during their 
       ...sim,
     };
     const running = [
-      startControllers({ ...context, clusterCidr: "10.42.0.0/16" }, shutdown.signal),
+      runAllControllers({ ...context, clusterCidr: "10.42.0.0/16" }, shutdown.signal),
       startScheduler(context, shutdown.signal),
     ];
     await clock.advance(500);
@@ -479,7 +479,7 @@ test("the controllers and the scheduler stop promptly when aborted during their 
     await clock.complete(Promise.all(running), 1000, "the shutdown");
     const aborted = new AbortController();
     aborted.abort();
-    await clock.complete(startControllers({ ...context, clusterCidr: "10.42.0.0/16" }, aborted.signal), 1000);
+    await clock.complete(runAllControllers({ ...context, clusterCidr: "10.42.0.0/16" }, aborted.signal), 1000);
     await clock.complete(startScheduler(context, aborted.signal), 1000);
   }));
 

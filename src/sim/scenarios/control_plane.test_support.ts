@@ -4,7 +4,7 @@ import { Client } from "../../client/client.ts";
 import { Informers } from "../../client/informers.ts";
 import type { Transport } from "../../client/transport.ts";
 import { runFakeNode } from "../../control/cluster.test_support.ts";
-import { startControllers } from "../../control/controllers.ts";
+import { runAllControllers } from "../../control/controllers.ts";
 import type { ApiServiceContext } from "../../control/extensions/api_service.ts";
 import { findFreePodCidr } from "../../control/nodes/node_ipam.ts";
 import { startScheduler } from "../../control/scheduler/scheduler.ts";
@@ -64,7 +64,7 @@ export async function startControlPlane(sim: Simulation, options: ControlPlaneOp
   };
   const cluster = { kinds, allocatePodCidr, clusterCidr: "10.42.0.0/16", clusterCaPem: "fake CA certificate" };
   const onlyApi = options.onlyApi ?? false;
-  startControllers(
+  runAllControllers(
     { ...controllerContext, ...cluster, onlyApi, ...(checkExtension ? { checkExtension } : {}) },
     sim.signal,
   );
@@ -94,7 +94,7 @@ export async function startControlPlane(sim: Simulation, options: ControlPlaneOp
       sim.signal.addEventListener("abort", () => heartbeats.abort(), { once: true });
       runFakeNode(
         { client, informers, clock },
-        { nodeName: name, binds: false, readyAfterMs: options.readyAfterMs ?? (() => 1000) },
+        { nodeName: name, bindsPods: false, readyAfterMs: options.readyAfterMs ?? (() => 1000) },
       );
       const copy = mutableCopy(await complete(client.get(nodeKind, { name: node.metadata.name })));
       const time = rfc3339(clock.now());
@@ -106,7 +106,7 @@ export async function startControlPlane(sim: Simulation, options: ControlPlaneOp
         conditions: [{ type: "Ready", status: "True", lastHeartbeatTime: time, lastTransitionTime: time }],
       };
       await complete(client.updateStatus(nodeKind, copy));
-      const renewLease = async () => {
+      const runLeaseRenewals = async () => {
         const leaseKey = { namespace: "kube-node-lease", name };
         await client.create(leaseKind, { metadata: leaseKey, spec: { holderIdentity: name } });
         while (!heartbeats.signal.aborted) {
@@ -115,7 +115,7 @@ export async function startControlPlane(sim: Simulation, options: ControlPlaneOp
           await sleep(clock, 10_000, heartbeats.signal);
         }
       };
-      renewLease().catch((error: unknown) =>
+      runLeaseRenewals().catch((error: unknown) =>
         log.warn("a fake node stopped renewing its Lease", { error: String(error) }),
       );
       return () => heartbeats.abort();

@@ -36,7 +36,7 @@ async function deployDatabase(sim: Simulation, nodes: SimulatedNode[], parameter
     for (const deadlineMs = clock.monotonicMs() + 120_000; !(await condition()); await sleep(clock, 200))
       if (clock.monotonicMs() > deadlineMs) throw new Error(`not ${description}: ${JSON.stringify(await records())}`);
   };
-  const untilAll = (description: string, condition: (record: ReplicaRecord) => unknown) =>
+  const untilBothVolumes = (description: string, condition: (record: ReplicaRecord) => unknown) =>
     until(description, async () => (await records().catch(() => [])).filter(condition).length === 2);
   const hasWritingPod = ({ docker, freezer }: SimulatedNode) =>
     [...docker.containers.values()].some(
@@ -63,12 +63,12 @@ async function deployDatabase(sim: Simulation, nodes: SimulatedNode[], parameter
     spec: { selector: { matchLabels: labels }, template: { metadata: { labels }, spec: pod } },
   });
   await until("running", () => hasWritingPod(holder));
-  await untilAll("given a standby", (record) => record.standby !== undefined);
+  await untilBothVolumes("given a standby", (record) => record.standby !== undefined);
   for (const node of [standby, third]) await patchNode(node, { unschedulable: false });
   const volumeNames = (await volumes()).map(({ metadata }) => metadata.name).sort();
   const counters = ({ pool }: SimulatedNode, snapshot?: string) =>
     volumeNames.map((name) => Number(pool.read(name, snapshot)?.counter ?? 0));
-  const state = { isIdle: false };
+  const state = { writesPaused: false };
   // Simulates the database until the simulation ends: increments the counter in both volumes on any node where the pod
   // runs.
   const write = async () => {
@@ -76,17 +76,20 @@ async function deployDatabase(sim: Simulation, nodes: SimulatedNode[], parameter
       for (const node of nodes.filter(hasWritingPod)) {
         const [first = 0, second] = counters(node);
         expect(second).toBe(first);
-        if (!state.isIdle)
+        if (!state.writesPaused)
           for (const name of volumeNames) node.pool.write(name, "counter", `${first + 1}`, { sync: true });
       }
   };
   // Waits until both volumes have an up-to-date replica. If the StorageClass sets `failoverAfter`, also waits until
   // automatic failover is enabled (`armed`).
   const untilProtected = () =>
-    untilAll("protected", (record) => record.state === "Protected" && record.armed === "failoverAfter" in parameters);
+    untilBothVolumes(
+      "protected",
+      (record) => record.state === "Protected" && record.armed === "failoverAfter" in parameters,
+    );
   return {
     ...{ sim, holder, standby, third, volumeNames, state, counters, volumes, records, patchNode },
-    ...{ until, untilAll, untilProtected, write },
+    ...{ until, untilBothVolumes, untilProtected, write },
     wait: (ms: number) => sleep(clock, ms),
     untilRunningOn: (node: SimulatedNode) => until(`running on ${node.name}`, () => hasWritingPod(node)),
     wherry: (...argv: string[]) => runWherry(sim, third, argv),

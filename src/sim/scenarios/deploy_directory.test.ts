@@ -22,24 +22,27 @@ async function runExpectingFailure(shop: Shop, line: string): Promise<string> {
   return stderr;
 }
 
-scenario("deploy keeps the domain and the variables, and a rollback restores them", async (shop, cluster) => {
-  await cluster.writeProjectFiles(projectDir, dockerfile());
-  await shop.mustRun(`deploy ${hostFlag} --dry-run`);
-  expect(cluster.node.builder.builds).toEqual([]);
-  await shop.mustRun(`deploy ${hostFlag} -e LEVEL=one`);
-  const containers = await shop.containerIds();
-  expect(await shop.run("deploy")).toMatchObject({ code: 0, stdout: "https://shop.example.com\n" });
-  expect(await shop.containerIds()).toEqual(containers);
-  expect(await shop.releaseOutcomes()).toEqual(["1 deployed"]);
-  await shop.mustRun("deploy -e LEVEL=two");
-  expect(await shop.levelEnvByService()).toEqual({ web: "two" });
-  await shop.mustRun("rollback shop");
-  await shop.mustRun("deploy");
-  expect(await shop.levelEnvByService()).toEqual({ web: "one" });
-  await shop.mustRun("deploy --no-host -e LEVEL-");
-  expect(await shop.levelEnvByService()).toEqual({});
-  expect(await shop.mustRun("get ingress -n shop -o name")).not.toContain("web");
-});
+scenario(
+  "a repeated deploy keeps the earlier domain and variables, and a rollback restores the variables",
+  async (shop, cluster) => {
+    await cluster.writeProjectFiles(projectDir, dockerfile());
+    await shop.mustRun(`deploy ${hostFlag} --dry-run`);
+    expect(cluster.node.builder.builds).toEqual([]);
+    await shop.mustRun(`deploy ${hostFlag} -e LEVEL=one`);
+    const containers = await shop.containerIds();
+    expect(await shop.run("deploy")).toMatchObject({ code: 0, stdout: "https://shop.example.com\n" });
+    expect(await shop.containerIds()).toEqual(containers);
+    expect(await shop.releaseOutcomes()).toEqual(["1 deployed"]);
+    await shop.mustRun("deploy -e LEVEL=two");
+    expect(await shop.levelEnvByService()).toEqual({ web: "two" });
+    await shop.mustRun("rollback shop");
+    await shop.mustRun("deploy");
+    expect(await shop.levelEnvByService()).toEqual({ web: "one" });
+    await shop.mustRun("deploy --no-host -e LEVEL-");
+    expect(await shop.levelEnvByService()).toEqual({});
+    expect(await shop.mustRun("get ingress -n shop -o name")).not.toContain("web");
+  },
+);
 
 scenario("deploy leaves the old version running after a failed build or a crash", async (shop, cluster) => {
   await cluster.writeProjectFiles(projectDir, project(1));
@@ -83,7 +86,7 @@ scenario("deploy always requires --name for a second directory with the same bas
 });
 
 scenario(
-  "deploy rejects an app that a Git source manages, and does not drop its domain or variables once the source is removed",
+  "deploy rejects an app that a Git source manages; after the source is removed, it keeps the domain and requires the source's variables",
   async (shop, cluster) => {
     await cluster.writeProjectFiles(projectDir, dockerfile());
     await shop.mustRun(`source add ${await cluster.push("shop", dockerfile())} ${hostFlag} -e LEVEL=git`);

@@ -20,7 +20,7 @@ setDefaultTimeout(simulationTimeoutMs);
 await loadLazyModules();
 
 const setScheduleCommand = "backup schedule @daily --to /mnt/backups";
-const reason = "scheduled backups do not run with an external etcd";
+const rejectionMessage = "scheduled backups do not run with an external etcd";
 const schedule: BackupSchedule = {
   ...{ version: 1, configuredAt: "2026-01-01T00:00:00Z", schedule: "@daily", to: "/mnt/backups" },
   ...{ keep: 3, encryption: { passphrase: "correct horse" } },
@@ -51,7 +51,7 @@ test.each([setScheduleCommand, "create -f -", "apply -f -", "apply --server-side
   (line) =>
     simulate(1, async (sim) => {
       const { wherry, readScheduleAndState } = await boot(sim);
-      expect(await wherry(line, secret)).toEqual({ code: 1, text: expect.stringContaining(reason) });
+      expect(await wherry(line, secret)).toEqual({ code: 1, text: expect.stringContaining(rejectionMessage) });
       expect(await readScheduleAndState()).toEqual([undefined, undefined]);
     }),
 );
@@ -65,8 +65,8 @@ test.each([setScheduleCommand, "create -f -"])(
       expect(await wherry(line, secret).finally(() => admission.mockRestore())).toMatchObject({ code: 0 });
       await sim.clock.advance(65_000);
       for (const command of ["backup schedule --keep 9", "status"])
-        expect(await wherry(command)).toEqual({ code: 1, text: expect.stringContaining(reason) });
-      expect((await wherry("backup schedule")).text).toContain(reason);
+        expect(await wherry(command)).toEqual({ code: 1, text: expect.stringContaining(rejectionMessage) });
+      expect((await wherry("backup schedule")).text).toContain(rejectionMessage);
       expect(await wherry("label secret wherry-backup -n kube-system a=b")).toMatchObject({ code: 0 });
       expect(await wherry("backup schedule --off")).toMatchObject({ code: 0 });
       expect(await readScheduleAndState()).toEqual([undefined, undefined]);

@@ -36,13 +36,13 @@ function deployment(replicas = 1, labels: Readonly<Record<string, string>> = com
 async function boot(sim: Simulation, { isEarlierRelease = false } = {}) {
   const { clock } = sim;
   const node = new SimulatedNode(sim);
-  const { client, docker: engine } = node;
+  const { client, docker: dockerDaemon } = node;
   // Every image declares the VOLUME /data.
-  const docker = new SimDockerVolumes(engine, node.files, () => "/data/");
-  const { names: volumes, keptAnonymousVolumes } = docker;
+  const dockerVolumes = new SimDockerVolumes(dockerDaemon, node.files, () => "/data/");
+  const { namedVolumes: volumes, keptAnonymousVolumes } = dockerVolumes;
   const complete = <T>(work: Promise<T>) => clock.complete(work, 60_000);
   const start = async ({ hasImageVolumes }: { hasImageVolumes: boolean }) => {
-    node.dockerVolumes = hasImageVolumes ? docker : undefined;
+    node.dockerVolumes = hasImageVolumes ? dockerVolumes : undefined;
     await complete(node.start());
     await complete(node.server.ready);
   };
@@ -51,7 +51,7 @@ async function boot(sim: Simulation, { isEarlierRelease = false } = {}) {
     let names: string[] = [];
     for (let step = 0; step < 24; step++) {
       await clock.advance(500);
-      names = docker
+      names = dockerVolumes
         .containers()
         .flatMap(({ state, volumes }) => (state === "running" ? volumes.map(({ name }) => name) : []));
       expect(new Set(names).size).toBe(names.length);
@@ -104,7 +104,7 @@ test("each replica keeps its volume until the PVCs are deleted", async () => {
   });
 });
 
-test("a pod does not start while its volume is locked by the hold annotation or is missing", async () => {
+test("a pod does not start while its PersistentVolume is missing or has the hold annotation", async () => {
   await simulate(1, async (sim) => {
     const { client, complete, settleAndListMounts } = await boot(sim);
     await complete(client.create(deploymentKind, deployment()));

@@ -66,10 +66,10 @@ test("a partitioned node releases the address, and another node takes it over", 
     await clock.runUntil(() => namesOfNodesWithAddress(nodes) !== "", 1500, "a node to claim the address");
     // Wait until all nodes have seen which node holds the address.
     await clock.advance(1000);
-    const partitionedNode = namesOfNodesWithAddress(nodes);
-    const otherNodes = nodes.filter(({ name }) => name !== partitionedNode);
+    const partitionedNodeName = namesOfNodesWithAddress(nodes);
+    const otherNodes = nodes.filter(({ name }) => name !== partitionedNodeName);
     first.sharedNetwork.network.partition(
-      [partitionedNode],
+      [partitionedNodeName],
       otherNodes.map(({ name }) => name),
     );
     await clock.advance(2000);

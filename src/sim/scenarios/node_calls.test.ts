@@ -27,9 +27,9 @@ test("calls between nodes use no bearer tokens, and a server outage breaks only 
         return fetch(port, request, peer);
       };
     }
-    const read = async (node: SimulatedNode, file: string) =>
+    const readPkiFile = async (node: SimulatedNode, file: string) =>
       new TextDecoder().decode(await node.disk.readFile(`/var/lib/wherry/pki/${file}`)).trim();
-    const headers = { authorization: `Bearer ${await read(first, "admin.token")}` };
+    const headers = { authorization: `Bearer ${await readPkiFile(first, "admin.token")}` };
     const send = async (path: string, method = "GET") => {
       const response = await run(first.http.fetch(6443, new Request(`https://n1:6443${path}`, { method, headers })));
       return { code: response.status, text: await run(response.text()) };
@@ -39,9 +39,9 @@ test("calls between nodes use no bearer tokens, and a server outage breaks only 
       expect(await send(`/api/v1/namespaces/default/pods/${name}/log`)).toMatchObject({ code: 200 });
       expect((await send(`/api/v1/nodes/${name}/proxy/pods`)).text).toContain(`"nodeName":"${name}"`);
     }
-    const before = await read(first, "encryption.keys");
+    const before = await readPkiFile(first, "encryption.keys");
     expect(await send("/wherry/v1/encryption-keys", "POST")).toMatchObject({ code: 200 });
-    const keys = new Set(await Promise.all([first, second, third].map((node) => read(node, "encryption.keys"))));
+    const keys = new Set(await Promise.all([first, second, third].map((node) => readPkiFile(node, "encryption.keys"))));
     expect([keys.size, keys.has(before)]).toEqual([1, false]);
 
     second.kill();

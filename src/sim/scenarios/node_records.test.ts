@@ -1,7 +1,7 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import { readArchive } from "../../additions/backup/archive.ts";
 import { declaredTaintsAnnotation } from "../../additions/wherry_api/node/declared_taints.ts";
-import { MemberGrant } from "../../api/cluster_service.ts";
+import { BaseJoinResponse } from "../../api/cluster_service.ts";
 import { describeCredentials } from "../../cli/backup/restored_credentials.ts";
 import { bodyChunks } from "../../env/http.ts";
 import { describeError } from "../../env/log.ts";
@@ -63,7 +63,7 @@ async function startCluster(sim: Simulation, size: 1 | 3) {
     createNode,
     admin: n1.client,
     startAgent: async (number: number, ...flags: string[]) => startNode(await createAgent(sim, n1, number, { flags })),
-    outcome: (work: Promise<unknown>) => complete(work.then(() => "ok", describeError)),
+    okOrErrorMessage: (work: Promise<unknown>) => complete(work.then(() => "ok", describeError)),
     /**
      * Creates another host with a copy of the agent's identity files. To the servers, the copy looks like the original
      * host with a new address.
@@ -77,7 +77,7 @@ async function startCluster(sim: Simulation, size: 1 | 3) {
         );
       return copy;
     },
-    async runOn(agent: SimulatedNode) {
+    async runPodOn(agent: SimulatedNode) {
       const spec = { nodeName: agent.name, containers: [{ name: "main", image: "nginx:1" }] };
       await complete(n1.client.create(podKind, { metadata: { namespace: "default", name: "db" }, spec }));
       await clock.runUntil(() => agent.runningContainerIds().length === 1, 30_000, "the pod");
@@ -93,9 +93,9 @@ async function startCluster(sim: Simulation, size: 1 | 3) {
 describe("a cloned agent", () => {
   test("is rejected while the original is connected or restarting", () =>
     simulate(1, async (sim) => {
-      const { startAgent, copyOf, runOn, fetchAgents, startNode } = await startCluster(sim, 1);
+      const { startAgent, copyOf, runPodOn, fetchAgents, startNode } = await startCluster(sim, 1);
       const original = await startAgent(1);
-      await runOn(original);
+      await runPodOn(original);
       const clone = await copyOf(original);
       const startCloneAndGetError = async (ms: number) => {
         const starting = clone.start().catch((error: Error) => error);
@@ -120,9 +120,9 @@ describe("a cloned agent", () => {
 
   test("is rejected even by a server that the original cannot reach", () =>
     simulate(2, async (sim) => {
-      const { servers, startAgent, copyOf, runOn, network, complete, startNode } = await startCluster(sim, 3);
+      const { servers, startAgent, copyOf, runPodOn, network, complete, startNode } = await startCluster(sim, 3);
       const original = await startAgent(1);
-      await runOn(original);
+      await runPodOn(original);
       const clone = await copyOf(original);
       network.partition(["a1"], ["n3"]);
       network.partition([clone.name], ["n1", "n2"]);
@@ -221,23 +221,23 @@ describe("pod CIDRs", () => {
 describe("node names", () => {
   test("a single server with the same name as an agent fails to start, and the error suggests --node-name", () =>
     simulate(34, async (sim) => {
-      const { n1, startAgent, outcome } = await startCluster(sim, 1);
+      const { n1, startAgent, okOrErrorMessage } = await startCluster(sim, 1);
       await startAgent(1);
       n1.kill();
       Object.assign(n1.config, { nodeName: "a1" });
-      expect(await outcome(n1.start())).toContain("start this server with another --node-name first");
+      expect(await okOrErrorMessage(n1.start())).toContain("start this server with another --node-name first");
     }));
 
   test("a server can be renamed only to an unused name", () =>
     simulate(6, async (sim) => {
-      const { n1, servers, startAgent, outcome, startNode } = await startCluster(sim, 3);
+      const { n1, servers, startAgent, okOrErrorMessage, startNode } = await startCluster(sim, 3);
       await startAgent(1);
       const names = async () => (await fetchMembers(n1, sim)).members.map(({ name }) => name).sort();
       for (const server of servers.slice(2)) {
         server.kill();
         for (const nodeName of ["a1", "n2"]) {
           Object.assign(server.config, { nodeName });
-          expect(await outcome(server.start())).toContain('Cannot rename the server "n3"');
+          expect(await okOrErrorMessage(server.start())).toContain('Cannot rename the server "n3"');
           expect(await names()).toEqual(["n1", "n2", "n3"]);
         }
         Object.assign(server.config, { nodeName: "n9" });
@@ -306,9 +306,9 @@ describe("node names", () => {
         version: "0.2.0",
       };
       const response = await http("/wherry/v1/join", { method: "POST", body: JSON.stringify(joinRequest) }, joinToken);
-      expect(await memberNameAfterStartAs("w", membershipOf(MemberGrant.parse(await complete(response.json()))))).toBe(
-        "w",
-      );
+      expect(
+        await memberNameAfterStartAs("w", membershipOf(BaseJoinResponse.parse(await complete(response.json())))),
+      ).toBe("w");
       for (const name of ["a1", "n2"]) expect(await memberNameAfterStartAs(name)).toBe("w");
       await complete(markRejoinRequired(disk, "/w"));
       expect(await memberNameAfterStartAs("a1")).toBe("w");
@@ -320,7 +320,10 @@ describe("node names", () => {
 describe("--token", () => {
   test("a join token is never used as the admin token, and cannot be used to start a new cluster", () =>
     simulate(9, async (sim) => {
-      const { createNode, joinFlags, joinToken, startNode, http, outcome, complete } = await startCluster(sim, 1);
+      const { createNode, joinFlags, joinToken, startNode, http, okOrErrorMessage, complete } = await startCluster(
+        sim,
+        1,
+      );
       const second = await startNode(createNode(...joinFlags));
       const statusWith = async (token: string) => (await http("/api/v1/secrets", {}, token, second)).status;
       for (const token of [joinToken, joinToken.slice(0, -1), `"${joinToken}"`]) {
@@ -333,7 +336,7 @@ describe("--token", () => {
       await complete(second.disk.writeFileAtomic(`${dataDir}/pki/admin.token`, new TextEncoder().encode(joinToken)));
       await startNode(second);
       expect(await statusWith(joinToken)).toBe(401);
-      expect(await outcome(createNode("--token", joinToken).start())).toContain("--server is missing");
+      expect(await okOrErrorMessage(createNode("--token", joinToken).start())).toContain("--server is missing");
     }));
 
   test("a --token that is not a join token becomes the admin token, unless --server is set", () =>
@@ -350,7 +353,7 @@ describe("--token", () => {
       expect(node.token).not.toBe(token);
     }));
 
-  test("a member with a mismatched token starts with a warning", () =>
+  test("a node that has already joined still starts with a wrong --token, and records a warning", () =>
     simulate(31, async (sim) => {
       const { startAgent, createNode, joinFlags, joinToken, startNode, http, complete } = await startCluster(sim, 1);
       const [worker, second] = [await startAgent(1), await startNode(createNode(...joinFlags))];
@@ -365,9 +368,9 @@ describe("--token", () => {
         }
     }));
 
-  test("an agent that is given another cluster's server does not start", () =>
+  test("an agent fails to start if --server points to a different cluster", () =>
     simulate(11, async (sim) => {
-      const { startAgent, createNode, joinToken, startNode, outcome } = await startCluster(sim, 1);
+      const { startAgent, createNode, joinToken, startNode, okOrErrorMessage } = await startCluster(sim, 1);
       const [worker, other] = [await startAgent(1), await startNode(createNode())];
       const server = `https://${other.address}:6443`;
       const foreignToken = joinToken.replace(/^w1\.\w+/, `w1.${"0".repeat(64)}`);
@@ -378,17 +381,17 @@ describe("--token", () => {
       ] as const) {
         node.kill();
         Object.assign(node.config, { server, token });
-        expect(await outcome(node.start())).toContain("a different cluster than the one");
+        expect(await okOrErrorMessage(node.start())).toContain("a different cluster than the one");
       }
     }));
 });
 
 test("an agent cannot publish an address that is already in use", () =>
   simulate(32, async (sim) => {
-    const { n1, startAgent, admin, complete, outcome } = await startCluster(sim, 1);
+    const { n1, startAgent, admin, complete, okOrErrorMessage } = await startCluster(sim, 1);
     const [worker, other] = [await startAgent(1), await startAgent(2)];
-    const publish = (address: string, type = "InternalIP", client = worker.server.client, name = "a1") =>
-      outcome(
+    const publishAddress = (address: string, type = "InternalIP", client = worker.server.client, name = "a1") =>
+      okOrErrorMessage(
         client.patch(
           nodeKind,
           { name },
@@ -399,22 +402,22 @@ test("an agent cannot publish an address that is already in use", () =>
       );
     for (const type of ["InternalIP", "ExternalIP", "Hostname"])
       for (const address of [n1.address, other.address, `::ffff:${n1.address}`, "10.42.0.7", "10.43.0.10", "127.0.0.1"])
-        expect(await publish(address, type)).toContain("cannot use the address");
-    expect(await publish("192.0.2.200")).toBe("ok");
+        expect(await publishAddress(address, type)).toContain("cannot use the address");
+    expect(await publishAddress("192.0.2.200")).toBe("ok");
     // Agents behind different NAT gateways may have the same private address. An agent may therefore reuse another
     // Node's private address if that Node has the roaming annotation.
     const annotate = { metadata: { annotations: { "wherry.io/wireguard-roaming": "true" } } };
     other.kill();
-    expect(await publish("192.168.1.10", "InternalIP", admin, "a2")).toBe("ok");
-    expect(await publish("192.168.1.10")).toContain('node "a2" has it');
+    expect(await publishAddress("192.168.1.10", "InternalIP", admin, "a2")).toBe("ok");
+    expect(await publishAddress("192.168.1.10")).toContain('node "a2" has it');
     await complete(admin.patch(nodeKind, { name: "a2" }, mergePatch, annotate));
-    expect(await publish("192.168.1.10")).toBe("ok");
-    expect(await publish(other.address, "InternalIP", admin, "a2")).toBe("ok");
-    expect(await publish(other.address)).toContain('node "a2" has it');
+    expect(await publishAddress("192.168.1.10")).toBe("ok");
+    expect(await publishAddress(other.address, "InternalIP", admin, "a2")).toBe("ok");
+    expect(await publishAddress(other.address)).toContain('node "a2" has it');
     // Simulate DHCP giving a2's address to a1 while a2 is powered off. Node a2 still lists the address, but a1 may
     // publish it because a1 connects from it.
-    expect(await publish(worker.address, "InternalIP", admin, "a2")).toBe("ok");
-    expect(await publish(worker.address)).toBe("ok");
+    expect(await publishAddress(worker.address, "InternalIP", admin, "a2")).toBe("ok");
+    expect(await publishAddress(worker.address)).toBe("ok");
     expect((await complete(admin.get(nodeKind, { name: "a1" }))).status.addresses?.[0]?.address).toBe(worker.address);
   }));
 
@@ -446,7 +449,7 @@ test("the kubelet port rejects an agent's certificate", () =>
 
 test("an agent cannot remove an administrator's taint by declaring the same taint", () =>
   simulate(12, async (sim) => {
-    const { startAgent, admin, complete, outcome } = await startCluster(sim, 1);
+    const { startAgent, admin, complete, okOrErrorMessage } = await startCluster(sim, 1);
     const { client } = (await startAgent(1)).server;
     const node = { name: "a1" };
     const taints = [{ key: "quarantine", effect: "NoSchedule" }];
@@ -454,12 +457,16 @@ test("an agent cannot remove an administrator's taint by declaring the same tain
     for (const remover of [client, admin]) {
       await complete(client.patch(nodeKind, node, mergePatch, { metadata, spec: { taints } }));
       await complete(remover.patch(nodeKind, node, mergePatch, { spec: { taints: [] } }));
-      await outcome(client.patch(nodeKind, node, mergePatch, { metadata }));
+      await okOrErrorMessage(client.patch(nodeKind, node, mergePatch, { metadata }));
       await complete(admin.patch(nodeKind, node, mergePatch, { spec: { taints } }));
       for (const subresource of [undefined, "status"])
-        await outcome(client.patch(nodeKind, node, mergePatch, { metadata }, subresource ? { subresource } : {}));
-      expect(await outcome(client.patch(nodeKind, node, mergePatch, { spec: { taints: [] } }))).toContain("taints");
-      expect(await outcome(client.delete(nodeKind, node))).toContain("forbidden");
+        await okOrErrorMessage(
+          client.patch(nodeKind, node, mergePatch, { metadata }, subresource ? { subresource } : {}),
+        );
+      expect(await okOrErrorMessage(client.patch(nodeKind, node, mergePatch, { spec: { taints: [] } }))).toContain(
+        "taints",
+      );
+      expect(await okOrErrorMessage(client.delete(nodeKind, node))).toContain("forbidden");
       await complete(admin.patch(nodeKind, node, mergePatch, { spec: { taints: [] } }));
     }
   }));

@@ -170,13 +170,13 @@ test("the volumes of a deleted workload are rolled back together or not at all",
 test("a provisioning failure is reported as an event with the cause", () =>
   simulate(2, async (sim) => {
     const { node, waitUntilRunning, createClaimAndPod, waitForEvent } = await boot(sim);
-    node.pool.unsupported = "install the package btrfs-progs";
+    node.pool.whyUnsupported = "install the package btrfs-progs";
     await createClaimAndPod("shared", { accessModes: ["ReadWriteMany"] });
     await createClaimAndPod("tiny", { resources: { requests: { storage: "1Ki" } } });
     await createClaimAndPod("block", { volumeMode: "Block" });
     await createClaimAndPod("data");
     for (const text of ["not ReadWriteMany", "at least 8Mi", "not Block", "btrfs-progs"]) await waitForEvent(text);
-    node.pool.unsupported = undefined;
+    node.pool.whyUnsupported = undefined;
     await waitUntilRunning("data");
     expect(await node.pool.volumes()).toHaveLength(1);
   }));

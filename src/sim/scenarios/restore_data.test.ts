@@ -7,7 +7,7 @@ import type { ResticRepository, Snapshot } from "../../additions/volumes/backup/
 import { tagsOf } from "../../additions/volumes/backup/tags.ts";
 import type { RestoreSource } from "../../additions/volumes/restore/context.ts";
 import type { RestoreFiles } from "../../additions/volumes/restore/files.ts";
-import { planData } from "../../additions/volumes/restore/plan_data.ts";
+import { planDataRestore } from "../../additions/volumes/restore/plan_data.ts";
 import { BackupDataReader } from "../../additions/volumes/restore/restore_data.ts";
 import { restoreNamespace } from "../../additions/volumes/restore/restore_namespace.ts";
 import { runPlan } from "../../additions/volumes/restore/run_plan.ts";
@@ -278,7 +278,7 @@ test("an in-place restore of a PVC survives a failure and a power cut", async ()
       await runPlan(
         context,
         data,
-        await planData(context, data, { namespace, claim: "data-db-0", inPlace }, undefined),
+        await planDataRestore(context, data, { namespace, claim: "data-db-0", inPlace }, undefined),
       );
     };
     expect(await complete(restore(false).catch(String))).toContain("Add --in-place");

@@ -399,22 +399,24 @@ test.each(restoreCommands)("%s does not merge into a namespace that was re-creat
   }),
 );
 
-test.each(restoreCommands)("%s does not give the old users access to newer objects", (command) =>
-  simulate(1, async (sim) => {
-    const { wherry, runExpectingFailure, remove, backUp } = await startBackedUpProject(sim, claimVolume("data"));
-    await wherry("create rolebinding alice -n shop --clusterrole edit --user alice");
-    await wherry("create secret generic password -n shop --from-literal a=b");
-    await backUp();
-    await remove("namespace/shop");
-    await wherry("create namespace shop");
-    await wherry("create secret generic password -n shop --from-literal a=b");
-    await wherry("create secret generic payroll -n shop --from-literal a=b");
-    expect(await runExpectingFailure(command)).toContain(
-      "secrets/payroll. These old users would get access to them: User alice",
-    );
-    await wherry("delete secret payroll -n shop");
-    expect(await wherry(command)).toContain("rolebindings/alice");
-  }),
+test.each(restoreCommands)(
+  "%s does not restore RoleBindings that would expose objects in the re-created namespace",
+  (command) =>
+    simulate(1, async (sim) => {
+      const { wherry, runExpectingFailure, remove, backUp } = await startBackedUpProject(sim, claimVolume("data"));
+      await wherry("create rolebinding alice -n shop --clusterrole edit --user alice");
+      await wherry("create secret generic password -n shop --from-literal a=b");
+      await backUp();
+      await remove("namespace/shop");
+      await wherry("create namespace shop");
+      await wherry("create secret generic password -n shop --from-literal a=b");
+      await wherry("create secret generic payroll -n shop --from-literal a=b");
+      expect(await runExpectingFailure(command)).toContain(
+        "secrets/payroll. These old users would get access to them: User alice",
+      );
+      await wherry("delete secret payroll -n shop");
+      expect(await wherry(command)).toContain("rolebindings/alice");
+    }),
 );
 
 test("a restore with --new-name does not merge into another team's namespace, but can be repeated for the same copy", () =>
@@ -611,7 +613,7 @@ async function startTwoBackedUpServices(sim: Simulation) {
   return shop;
 }
 
-test("if the last group's data is damaged, no group is changed", () =>
+test("a restore changes no group if the backup data of the last group is damaged", () =>
   simulate(1, async (sim) => {
     const { node, runExpectingFailure, contentsAfterRestart } = await startTwoBackedUpServices(sim);
     const open = node.restic.open.bind(node.restic);

@@ -103,7 +103,7 @@ async function boot(sim: Simulation) {
   };
 }
 
-test("restored PVCs are bound to their original volumes again, however they were first bound", async () => {
+test("restored PVCs are bound to their original volumes again, no matter how they were first bound", async () => {
   await simulate(1, async (sim) => {
     const { client, complete, create, claimStates, backUpAndDeleteNamespace } = await boot(sim);
     const owner = await complete(client.create(configMapKind, { metadata: { namespace, name: "owner" } }));
@@ -200,7 +200,7 @@ test("a PVC is not bound to a different volume if its original volume is unavail
   });
 });
 
-test("a re-created PVC is left unchanged, with a warning that names its original volume", async () => {
+test("a restore leaves a PVC unchanged if the user has already re-created it, and names the original volume in a warning", async () => {
   await simulate(1, async (sim) => {
     const { client, complete, create, claimStates, backUpAndDeleteNamespace } = await boot(sim);
     await create([], [claim("data", { storageClassName: "retain" })]);

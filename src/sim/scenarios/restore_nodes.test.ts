@@ -84,7 +84,7 @@ async function startAndBackUp(sim: Simulation, items: readonly { kind: string }[
     expect(result).toMatchObject({ code: 0 });
     return result.stdout;
   };
-  const write = async (node: SimulatedNode, text: string) => {
+  const writeToVolumes = async (node: SimulatedNode, text: string) => {
     for (const { file } of mountsOf(node)) await node.files.writeFile(file, Buffer.from(text), 0o644);
   };
   const restoreStore = async (flags = "") => {
@@ -97,9 +97,9 @@ async function startAndBackUp(sim: Simulation, items: readonly { kind: string }[
   await wherry("label node a1 disk=ssd");
   await wherry("apply -f -", JSON.stringify({ apiVersion: "v1", kind: "List", items }));
   await clock.advance(15_000);
-  await write(agent, "saved");
+  await writeToVolumes(agent, "saved");
   await wherry(`backup now --to /mnt/backups ${flag}`);
-  return { server, agent, complete, run, wherry, write, restoreStore };
+  return { server, agent, complete, run, wherry, writeToVolumes, restoreStore };
 }
 
 const pinnedToAgent = [
@@ -126,7 +126,7 @@ test("a new host runs the workloads that were tied to a replaced node", () =>
     expect(containerData(spare)).toEqual(allSaved);
   }));
 
-test("a pod with a backed-up host path does not start while its --map-node target has not joined", () =>
+test("a pod with a backed-up host path does not start until the node named in --map-node has joined", () =>
   simulate(1, async (sim) => {
     const { server, agent, complete, wherry } = await startAndBackUp(sim, pinnedToAgent.slice(-1));
     for (const node of [server, agent]) node.cutPower();
@@ -153,20 +153,20 @@ test.each([0, 90_000])(
 
 test("a volume that was moved after the backup keeps its newer data", () =>
   simulate(1, async (sim) => {
-    const { server, agent, wherry, write, restoreStore } = await startAndBackUp(sim, app("db"));
+    const { server, agent, wherry, writeToVolumes, restoreStore } = await startAndBackUp(sim, app("db"));
     await wherry("volume move db --to n1");
     await sim.clock.advance(10_000);
-    await write(server, "newer");
+    await writeToVolumes(server, "newer");
     await restoreStore();
     await sim.clock.advance(180_000);
     expect([containerData(server), containerData(agent)]).toEqual([["db newer"], []]);
   }));
 
 test.each(["--volumes", "--no-volumes"])(
-  "a pod restored from a %s backup does not start until the newer pod on the same volume has stopped",
+  "after restoring a %s backup, the restored pod waits until the pod created since the backup has stopped using the volume",
   (flag) =>
     simulate(1, async (sim) => {
-      const { server, agent, wherry, write, restoreStore } = await startAndBackUp(
+      const { server, agent, wherry, writeToVolumes, restoreStore } = await startAndBackUp(
         sim,
         app("db", {}, "Deployment"),
         flag,
@@ -175,7 +175,7 @@ test.each(["--volumes", "--no-volumes"])(
       await sim.clock.advance(40_000);
       await wherry("scale deployment db --replicas 1");
       await sim.clock.advance(10_000);
-      await write(agent, "newer");
+      await writeToVolumes(agent, "newer");
       // Delay the kill, to simulate a process that outlives SIGKILL because it waits for a slow disk.
       const kill = agent.docker.kill.bind(agent.docker);
       agent.docker.kill = (id) => void sim.clock.schedule(60_000, () => kill(id));
@@ -222,12 +222,12 @@ test.each([1, 2])(
   "a node that was down during the restore keeps a deleted claim's data in its trash (deletions: %i)",
   (deletions) =>
     simulate(1, async (sim) => {
-      const { server, agent, complete, wherry, write, restoreStore } = await startAndBackUp(sim, app("db"));
+      const { server, agent, complete, wherry, writeToVolumes, restoreStore } = await startAndBackUp(sim, app("db"));
       const objects = JSON.stringify({ apiVersion: "v1", kind: "List", items: app("db") });
       for (let count = 0; count < deletions; count++) {
         await wherry("apply -f -", objects);
         await sim.clock.advance(15_000);
-        await write(agent, "newer");
+        await writeToVolumes(agent, "newer");
         await wherry("delete -f -", objects);
         await sim.clock.advance(60_000);
       }
@@ -248,8 +248,8 @@ test.each([1, 2])(
 
 test("a node that was partitioned during the restore keeps the trashed data of a claim", () =>
   simulate(1, async (sim) => {
-    const { server, agent, wherry, write, restoreStore } = await startAndBackUp(sim, app("db"));
-    await write(agent, "newer");
+    const { server, agent, wherry, writeToVolumes, restoreStore } = await startAndBackUp(sim, app("db"));
+    await writeToVolumes(agent, "newer");
     await wherry("delete statefulset/db pvc/db");
     await sim.clock.advance(180_000);
     server.sharedNetwork.network.partition([agent.name], [server.name]);
@@ -280,13 +280,13 @@ test.each(["newer", "saved"])(
   "if a PVC was re-created after the backup, its pod waits until the user chooses the %s data",
   (choice) =>
     simulate(1, async (sim) => {
-      const { agent, run, wherry, write, restoreStore } = await startAndBackUp(sim, app("db"));
+      const { agent, run, wherry, writeToVolumes, restoreStore } = await startAndBackUp(sim, app("db"));
       const objects = JSON.stringify({ apiVersion: "v1", kind: "List", items: app("db") });
       await wherry("delete -f -", objects);
       await sim.clock.advance(60_000);
       await wherry("apply -f -", objects);
       await sim.clock.advance(15_000);
-      await write(agent, "newer");
+      await writeToVolumes(agent, "newer");
       await restoreStore();
       await sim.clock.advance(180_000);
       expect(containerData(agent)).toEqual([]);
@@ -307,13 +307,13 @@ test.each(["newer", "saved"])(
 
 test("a volume that moved to the agent after the backup stays there, if --map-node says that the agent will return", () =>
   simulate(1, async (sim) => {
-    const { server, agent, complete, wherry, write, restoreStore } = await startAndBackUp(sim, app("db"));
+    const { server, agent, complete, wherry, writeToVolumes, restoreStore } = await startAndBackUp(sim, app("db"));
     await wherry(`volume move db --to ${server.name}`);
     await sim.clock.advance(60_000);
     await wherry("backup now --to /mnt/backups --volumes");
     await wherry("volume move db --to a1");
     await sim.clock.advance(60_000);
-    await write(agent, "newer");
+    await writeToVolumes(agent, "newer");
     await complete(agent.stop());
     await complete(server.files.removeTree(`${dataDir}/kubelet`));
     await restoreStore(" --map-node a1=a1");

@@ -81,22 +81,22 @@ function createHost(sim: Simulation, name: string, previousNode?: SimulatedNode)
     expect(result).toMatchObject({ code: 0 });
     return result.stdout + result.stderr;
   };
-  const containers = (name = "db") =>
+  const runningContainers = (name = "db") =>
     [...node.docker.containers.values()].filter(({ state, config }) => state === "running" && config.name === name);
-  const files = () =>
-    containers().flatMap(({ config }) =>
+  const dataFilePaths = () =>
+    runningContainers().flatMap(({ config }) =>
       ["/data", "/wal", "/index"].map(
         (path) => `${config.mounts.find(({ containerPath }) => containerPath === path)?.hostPath}/file`,
       ),
     );
   /** The contents of the file in each of the database's three directories. Empty while the database is not running. */
-  const fileContents = () => files().map((path) => node.files.text(path));
+  const fileContents = () => dataFilePaths().map((path) => node.files.text(path));
   /** Advances the clock until the database runs, for at most `ms`, and returns the file contents that it sees. */
   const waitForFileContents = async (ms: number) => {
     for (let waited = 0; waited < ms && fileContents().length === 0; waited += 10) await clock.advance(10);
     return fileContents();
   };
-  const write = async (text: string, paths = files()) => {
+  const write = async (text: string, paths = dataFilePaths()) => {
     for (const path of paths) await node.files.writeFile(path, Buffer.from(text), 0o644);
   };
   const start = () => clock.complete(node.start(), 60_000);
@@ -104,7 +104,7 @@ function createHost(sim: Simulation, name: string, previousNode?: SimulatedNode)
     node.cutPower();
     node.docker.restart();
   };
-  return { node, run, wherry, containers, fileContents, waitForFileContents, write, start, cutPower };
+  return { node, run, wherry, runningContainers, fileContents, waitForFileContents, write, start, cutPower };
 }
 
 async function startShop(sim: Simulation) {
@@ -116,9 +116,9 @@ async function startShop(sim: Simulation) {
   return host;
 }
 
-async function backUpShopAndReplaceHost(sim: Simulation, backup = "backup now --to /mnt/backups --volumes") {
+async function backUpShopAndReplaceHost(sim: Simulation, backupCommand = "backup now --to /mnt/backups --volumes") {
   const old = await startShop(sim);
-  await old.wherry(backup);
+  await old.wherry(backupCommand);
   await sim.clock.advance(60_000);
   old.cutPower();
   return createHost(sim, "spare", old.node);
@@ -129,14 +129,16 @@ const allSaved = ["saved", "saved", "saved"];
 test("a group is restored from the last backup that contains it, despite power cuts", () =>
   simulate(1, async (sim) => {
     const old = await startShop(sim);
-    const [first] = (await old.wherry("backup now --to /mnt/backups --volumes")).split(" ");
+    const [firstBackupPath] = (await old.wherry("backup now --to /mnt/backups --volumes")).split(" ");
     await sim.clock.advance(2000);
     await old.wherry("backup now --to /mnt/backups --no-volumes");
     old.cutPower();
     const { node, wherry, waitForFileContents, start, cutPower } = createHost(sim, "spare", old.node);
     const output = await wherry("restore /mnt/backups");
-    const origins = output.split("\n").filter((line) => line.endsWith(`(${first?.replace(/.*\//, "")})`));
-    expect(origins.map((line) => line.split(":")[0]?.trim()).sort()).toEqual([
+    const linesFromFirstBackup = output
+      .split("\n")
+      .filter((line) => line.endsWith(`(${firstBackupPath?.replace(/.*\//, "")})`));
+    expect(linesFromFirstBackup.map((line) => line.split(":")[0]?.trim()).sort()).toEqual([
       `bind mount ${bindMountPath} of default`,
       "image nginx",
       "volume default/index",
@@ -202,7 +204,7 @@ test.each(["moved away", "accepted"])(
     }),
 );
 
-test("a bind mount without a backup is not created empty", () =>
+test("a bind mount that has no backup blocks its pod, instead of being re-created as an empty directory", () =>
   simulate(1, async (sim) => {
     const schedule = "backup schedule @daily --to /mnt/backups --no-bind-mounts";
     const { node, run, wherry, waitForFileContents, start } = await backUpShopAndReplaceHost(sim, schedule);
@@ -234,7 +236,7 @@ test("the server can finish a restore whose plan file was written by an older Wh
 
 test("an in-place restore stops every pod that mounts the data, in any namespace, and they stay stopped after a power cut", () =>
   simulate(1, async (sim) => {
-    const { node, run, wherry, containers, waitForFileContents, write, start, cutPower } = await startShop(sim);
+    const { node, run, wherry, runningContainers, waitForFileContents, write, start, cutPower } = await startShop(sim);
     const mount = { name: "part", mountPath: "/part", readOnly: true };
     const spec = {
       terminationGracePeriodSeconds: 1,
@@ -253,7 +255,7 @@ test("an in-place restore stops every pod that mounts the data, in any namespace
     void runWherry(sim, node, command.split(" "), { killAfterMs: 60_000 });
     for (let waited = 0; node.files.text(`${bindMountPath}/file`) === "live" && waited < 60_000; waited += 5)
       await sim.clock.advance(5);
-    expect([containers(), containers("reader")]).toEqual([[], []]);
+    expect([runningContainers(), runningContainers("reader")]).toEqual([[], []]);
     cutPower();
     await sim.clock.advance(70_000);
     await start();

@@ -40,7 +40,7 @@ scenario(
 );
 
 scenario(
-  "a domain stays on its service when another is added, and keeps the old port while the new version crashes",
+  "a domain keeps routing to its service after a second service is added, and to the old port while a new version crashes",
   async (shop, cluster) => {
     const web = service("web", { image: undefined, build: "." });
     const url = await cluster.push("shop", { Dockerfile: dockerfile(1), ...composeFile(web) });

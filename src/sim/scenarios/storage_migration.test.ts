@@ -16,7 +16,7 @@ import { componentIdentity, inProcessTransport } from "../../server/api/in_proce
 import { type Simulation, simulate } from "../simulation.ts";
 import { startControlPlane } from "./control_plane.test_support.ts";
 
-const name = "boats.example.com";
+const crdName = "boats.example.com";
 const schema = { openAPIV3Schema: { type: "object", "x-kubernetes-preserve-unknown-fields": true } };
 const versionsWith = (storageVersion: string) =>
   ["v1", "v2", "v3"].map((version) => ({ name: version, served: true, storage: version === storageVersion, schema }));
@@ -32,7 +32,7 @@ async function setUpOutdatedBoats(sim: Simulation) {
   const spec = { group: "example.com", scope: "Namespaced", names: { plural: "boats", kind: "Boat" } };
   await complete(
     client.create(customResourceDefinitionKind, {
-      metadata: { name },
+      metadata: { name: crdName },
       spec: { ...spec, versions: versionsWith("v1") },
     }),
   );
@@ -43,7 +43,7 @@ async function setUpOutdatedBoats(sim: Simulation) {
     await complete(client.create(boats, { metadata: { namespace: "default", name: boat } }));
   const setStorageVersion = (version: string) =>
     complete(
-      client.patch(customResourceDefinitionKind, { name }, "application/merge-patch+json", {
+      client.patch(customResourceDefinitionKind, { name: crdName }, "application/merge-patch+json", {
         spec: { versions: versionsWith(version) },
       }),
     );
@@ -52,7 +52,7 @@ async function setUpOutdatedBoats(sim: Simulation) {
   return {
     ...plane,
     setStorageVersion,
-    getCrd: () => complete(client.get(customResourceDefinitionKind, { name })),
+    getCrd: () => complete(client.get(customResourceDefinitionKind, { name: crdName })),
     createMigration: (resource = "boats") =>
       complete(
         client.create(storageVersionMigrationKind, {
@@ -63,7 +63,7 @@ async function setUpOutdatedBoats(sim: Simulation) {
     status: () => migrations.get(undefined, "m")?.status ?? {},
     waitForState: (state: MigrationState) =>
       clock.runUntil(() => isInState(migrations.get(undefined, "m")?.status ?? {}, state), 15 * 60_000, state),
-    async storedVersions() {
+    async objectVersionsInStore() {
       const { kvs } = await complete(store.range({ key: keyBytes(prefix), end: prefixEnd(prefix) }));
       return kvs.map(
         ({ value }) =>
@@ -101,25 +101,25 @@ const isPatchOf = ({ verb, name: patched }: ApiCall, boat: string) => verb === "
 
 test("the next leader finishes an interrupted migration and trims the CRD's stored versions", () =>
   simulate(1, async (sim) => {
-    const { createMigration, startController, waitForState, status, storedVersions, getCrd, clock } =
+    const { createMigration, startController, waitForState, status, objectVersionsInStore, getCrd, clock } =
       await setUpOutdatedBoats(sim);
-    expect(await storedVersions()).toEqual(["v1", "v1", "v1"]);
+    expect(await objectVersionsInStore()).toEqual(["v1", "v1", "v1"]);
     const stop: () => void = startController((call) => {
       if (isPatchOf(call, "b")) stop();
     });
     await createMigration();
     await clock.advance(60_000);
-    expect([await storedVersions(), isInState(status(), "Running")]).toEqual([["v2", "v1", "v1"], true]);
+    expect([await objectVersionsInStore(), isInState(status(), "Running")]).toEqual([["v2", "v1", "v1"], true]);
     expect((await getCrd()).status.storedVersions).toEqual(["v1", "v2"]);
     startController();
     await waitForState("Succeeded");
-    expect([await storedVersions(), isInState(status(), "Running")]).toEqual([["v2", "v2", "v2"], false]);
+    expect([await objectVersionsInStore(), isInState(status(), "Running")]).toEqual([["v2", "v2", "v2"], false]);
     expect((await getCrd()).status.storedVersions).toEqual(["v2"]);
   }));
 
 test("if the storage version changes during a migration, the objects are rewritten again", () =>
   simulate(1, async (sim) => {
-    const { createMigration, startController, waitForState, setStorageVersion, storedVersions, getCrd } =
+    const { createMigration, startController, waitForState, setStorageVersion, objectVersionsInStore, getCrd } =
       await setUpOutdatedBoats(sim);
     startController();
     await createMigration();
@@ -127,7 +127,10 @@ test("if the storage version changes during a migration, the objects are rewritt
     await sim.clock.advance(1000);
     await setStorageVersion("v3");
     await waitForState("Succeeded");
-    expect([await storedVersions(), (await getCrd()).status.storedVersions]).toEqual([["v3", "v3", "v3"], ["v3"]]);
+    expect([await objectVersionsInStore(), (await getCrd()).status.storedVersions]).toEqual([
+      ["v3", "v3", "v3"],
+      ["v3"],
+    ]);
   }));
 
 test.each([403, 503])(

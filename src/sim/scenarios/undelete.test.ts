@@ -61,7 +61,7 @@ const statefulSet = (replicas: number, storageClassName = "local-path"): Statefu
 });
 
 /** Starts `serverCount` servers, and returns helpers that install, delete and undelete the test namespace. */
-async function boot(sim: Simulation, serverCount = 1, flags: readonly string[] = []) {
+async function startCluster(sim: Simulation, serverCount = 1, flags: readonly string[] = []) {
   const { clock } = sim;
   const complete = <T>(work: Promise<T>) => clock.complete(work, 300_000);
   const start = async (each: SimulatedNode) => {
@@ -133,7 +133,7 @@ async function boot(sim: Simulation, serverCount = 1, flags: readonly string[] =
 test("a namespace comes back with its objects and data after a key rotation and a power cut", () =>
   simulate(1, async (sim) => {
     const { node, client, api, complete, start, install, waitForPodFile, deleteNamespace, undelete, deletions } =
-      await boot(sim);
+      await startCluster(sim);
     await install("orders");
     const owner = await complete(
       client.create(configMapKind, { metadata: { namespace, name: "owner" }, data: labels }),
@@ -165,7 +165,7 @@ test("a namespace comes back with its objects and data after a key rotation and 
 
 test("objects deleted right after their namespace (as `kubectl delete -f` does) are undeleted too", () =>
   simulate(1, async (sim) => {
-    const { client, complete, install, waitForPodFile, undelete } = await boot(sim);
+    const { client, complete, install, waitForPodFile, undelete } = await startCluster(sim);
     await install("orders");
     await complete(
       Promise.all([client.delete(namespaceKind, shop), client.delete(statefulSetKind, { namespace, name: "db" })]),
@@ -176,7 +176,7 @@ test("objects deleted right after their namespace (as `kubectl delete -f` does) 
 
 test("an undelete overwrites a re-created claim only with --replace, and repeating it swaps the data back", () =>
   simulate(1, async (sim) => {
-    const { client, clock, complete, install, waitForPodFile, undelete } = await boot(sim);
+    const { client, clock, complete, install, waitForPodFile, undelete } = await startCluster(sim);
     await install("old");
     await complete(client.delete(persistentVolumeClaimKind, firstClaim));
     await complete(client.delete(podKind, { namespace, name: "db-0" }));
@@ -195,7 +195,7 @@ test("an undelete overwrites a re-created claim only with --replace, and repeati
 test("an undelete needs --id to choose among deletions, and fails for a purged volume", () =>
   simulate(1, async (sim) => {
     const { client, clock, context, complete, install, waitForPodFile, deleteNamespace, undelete, deletions } =
-      await boot(sim);
+      await startCluster(sim);
     for (const text of ["first", "second"]) {
       await install(text);
       await deleteNamespace();
@@ -229,7 +229,7 @@ test("an undelete that is interrupted at any write is finished by repeating it",
       waitForPodFile,
       deleteNamespace,
       undelete: retryUndelete,
-    } = await boot(sim);
+    } = await startCluster(sim);
     await install("orders");
     for (let allowedWrites = 0, isDone = false; !isDone; allowedWrites++) {
       await deleteNamespace();
@@ -258,7 +258,8 @@ test("an undelete that is interrupted at any write is finished by repeating it",
 
 test("a claim can be undeleted even if the namespace's objects could not be saved", () =>
   simulate(1, async (sim) => {
-    const { client, clock, complete, install, waitForPodFile, deleteNamespace, undelete, deletions } = await boot(sim);
+    const { client, clock, complete, install, waitForPodFile, deleteNamespace, undelete, deletions } =
+      await startCluster(sim);
     const quota = { metadata: { namespace: "kube-system", name: "none" }, spec: { hard: { secrets: "0" } } };
     await complete(client.create(resourceQuotaKind, quota));
     await install("orders");
@@ -275,7 +276,7 @@ test("a claim can be undeleted even if the namespace's objects could not be save
 
 test("data that a restore replaced can be swapped back in", () =>
   simulate(1, async (sim) => {
-    const { node, client, complete, install, waitForPodFile, undelete } = await boot(sim);
+    const { node, client, complete, install, waitForPodFile, undelete } = await startCluster(sim);
     await install("replaced");
     const [volume] = (await complete(client.list(persistentVolumeKind))).items;
     if (volume === undefined) throw new Error("a volume was expected");
@@ -298,7 +299,7 @@ test("data that a restore replaced can be swapped back in", () =>
 
 test("a retained volume is bound again", () =>
   simulate(1, async (sim) => {
-    const { client, complete, install, waitForPodFile, deleteNamespace, undelete } = await boot(sim);
+    const { client, complete, install, waitForPodFile, deleteNamespace, undelete } = await startCluster(sim);
     const retain = { metadata: { name: "retain" }, provisioner: "rancher.io/local-path", reclaimPolicy: "Retain" };
     await complete(client.create(storageClassKind, retain));
     await install("orders", statefulSet(1, "retain"));
@@ -309,7 +310,10 @@ test("a retained volume is bound again", () =>
 
 test("volumes on three nodes can be undeleted after a leader change and a node outage", () =>
   simulate(1, async (sim) => {
-    const { node, nodes, client, clock, complete, start, install, waitForPodFile, undelete } = await boot(sim, 3);
+    const { node, nodes, client, clock, complete, start, install, waitForPodFile, undelete } = await startCluster(
+      sim,
+      3,
+    );
     await install("orders");
     await complete(client.delete(namespaceKind, shop));
     await clock.advance(50);
@@ -330,7 +334,7 @@ test("volumes on three nodes can be undeleted after a leader change and a node o
 
 test("under disk pressure the trash is emptied before a pod is evicted", () =>
   simulate(1, async (sim) => {
-    const { node, client, clock, complete, install, deleteNamespace, deletions } = await boot(sim);
+    const { node, client, clock, complete, install, deleteNamespace, deletions } = await startCluster(sim);
     await install("old");
     await deleteNamespace();
     await install("new");
@@ -346,7 +350,7 @@ test("under disk pressure the trash is emptied before a pod is evicted", () =>
 
 test("an undelete lists the objects that were too large to save, and saved objects expire", () =>
   simulate(1, async (sim) => {
-    const { client, clock, complete, deleteNamespace, undelete, deletions } = await boot(sim, 1, [
+    const { client, clock, complete, deleteNamespace, undelete, deletions } = await startCluster(sim, 1, [
       "--trash-retention=10m",
     ]);
     await complete(client.create(namespaceKind, { metadata: { name: namespace } }));
@@ -364,7 +368,7 @@ test("an undelete lists the objects that were too large to save, and saved objec
 
 test("an undeleted claim cannot use volumeName to take a retained volume from an earlier namespace of the same name", () =>
   simulate(1, async (sim) => {
-    const { client, clock, complete, install, deleteNamespace, deletions, undelete } = await boot(sim);
+    const { client, clock, complete, install, deleteNamespace, deletions, undelete } = await startCluster(sim);
     await install("orders");
     const { spec } = await complete(client.get(persistentVolumeClaimKind, firstClaim));
     const volume = { name: spec.volumeName ?? "" };

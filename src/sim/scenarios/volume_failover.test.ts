@@ -23,8 +23,8 @@ import { nodeKind } from "../../kinds/core/node.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { mutableCopy } from "../../kinds/kind.ts";
-import { readStatus } from "../../kinds/meta/read_status.ts";
-import { copyAgeMs, type ReplicaRecord } from "../../kinds/storage/replicated.ts";
+import { parseStatusError } from "../../kinds/meta/read_status.ts";
+import { estimateReplicationLagMs, type ReplicaRecord } from "../../kinds/storage/replicated.ts";
 import { startThreeServers } from "../fleet.ts";
 import { simulationTimeoutMs } from "../limits.test_support.ts";
 import type { SimulatedNode } from "../node.ts";
@@ -63,7 +63,7 @@ async function createFixture(sim: Simulation, nodes: SimulatedNode[], ledger: Le
     const url = `https://${third.name}:6443${nodeOperationPath(nodeName, operation)}`;
     const init = { method: "POST", headers, body: JSON.stringify(body), signal };
     const response = await third.http.fetch(6443, new Request(url, init));
-    if (!response.ok) throw readStatus(response.status, await response.text());
+    if (!response.ok) throw parseStatusError(response.status, await response.text());
     return bodyChunks(response.body);
   }, clock);
   const cluster = { client: third.client, nodeRpc, clock };
@@ -171,7 +171,10 @@ test("an idle volume causes no replication writes, and its copy's age is still k
     powerOff(holder);
     await until("showing the time of the last copy", () => record().copiedAt);
     await wait(40_000);
-    for (const ageMs of [copyAgeMs(record(), sim.clock.now()), await readReplicationLagMs(cluster, await volume())])
+    for (const ageMs of [
+      estimateReplicationLagMs(record(), sim.clock.now()),
+      await readReplicationLagMs(cluster, await volume()),
+    ])
       expect(ageMs).toBeWithin(40_000, 62_000);
     expect(record()).toMatchObject({ epoch: 1, state: "Protected" });
   }));
@@ -325,9 +328,12 @@ test("a power cut of either node at each step of a drain loses nothing", () =>
     expect(ledger.losses).toEqual([]);
   }));
 
-test("a power cut at any step of a failover loses no additional data", () =>
+test("a power cut at any step of a failover loses no more data than the failover itself", () =>
   runLedgerScenario(automaticFailover, async ({ ledger, holder, standby, until, untilWritingOn, wait, cluster }) => {
-    const restartAfter = async (node: SimulatedNode, method: "clone" | "writeEpoch" | "convertDataToSnapshot") => {
+    const runUntilPowerCutAfter = async (
+      node: SimulatedNode,
+      method: "clone" | "writeEpoch" | "convertDataToSnapshot",
+    ) => {
       powerOffAfter(node, method);
       // Ignore a failed start, because the power may be cut before the node is ready.
       if (!node.isRunning) void node.start().catch(() => undefined);
@@ -336,10 +342,10 @@ test("a power cut at any step of a failover loses no additional data", () =>
       await wait(3000);
     };
     powerOff(holder);
-    for (const method of ["clone", "writeEpoch"] as const) await restartAfter(standby, method);
+    for (const method of ["clone", "writeEpoch"] as const) await runUntilPowerCutAfter(standby, method);
     await standby.start();
     await untilWritingOn(standby);
-    for (const method of ["convertDataToSnapshot", "writeEpoch"] as const) await restartAfter(holder, method);
+    for (const method of ["convertDataToSnapshot", "writeEpoch"] as const) await runUntilPowerCutAfter(holder, method);
     await holder.start();
     await ledger.converge();
     expect(ledger.losses).toHaveLength(1);

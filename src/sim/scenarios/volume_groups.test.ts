@@ -26,7 +26,7 @@ setDefaultTimeout(simulationTimeoutMs);
 type Fixture = Parameters<Parameters<typeof runDatabaseScenario>[1]>[0];
 
 /** Saves the node's pool, and returns a function that restores it to this state. */
-function saveDisk({ files, pool }: SimulatedNode): () => void {
+function savePoolState({ files, pool }: SimulatedNode): () => void {
   const tree = readTree(files, pool.root);
   return () => {
     void files.removeTree(pool.root);
@@ -167,8 +167,8 @@ test("a failover promotes only as many workloads as fit on the standby", () =>
 test("a server that cannot store a copy neither becomes nor stays the standby", () =>
   runDatabaseScenario(
     { maxLoss: "20s" },
-    async ({ holder, standby, third, volumeNames, wherry, records, untilAll, patchNode }) => {
-      third.pool.unsupported = "btrfs-progs is missing";
+    async ({ holder, standby, third, volumeNames, wherry, records, untilBothVolumes, patchNode }) => {
+      third.pool.whyUnsupported = "btrfs-progs is missing";
       const moved = await wherry("volume", "move", "data", "--to", third.name);
       expect([moved.code, moved.stderr]).toEqual([1, expect.stringContaining("btrfs-progs")]);
       await patchNode(standby, { taints: [{ key: "reserved", effect: "NoSchedule" }] });
@@ -180,16 +180,16 @@ test("a server that cannot store a copy neither becomes nor stays the standby", 
       // Simulate an earlier release, which made a node the standby without checking that it can store a copy.
       for (const name of volumeNames)
         await changeRecord(third.client, name, 0, (record) => withStandby(record, third.name));
-      await untilAll("replaced", (record) => record.state === "Protected" && record.standby === standby.name);
+      await untilBothVolumes("replaced", (record) => record.state === "Protected" && record.standby === standby.name);
     },
   ));
 
 test("`volume list` shows the copy's real age after the standby's disk is reverted to an older state", () =>
-  runDatabaseScenario({}, async ({ holder, standby, wait, untilAll, until, wherry }) => {
-    const restoreDisk = saveDisk(standby);
+  runDatabaseScenario({}, async ({ holder, standby, wait, untilBothVolumes, until, wherry }) => {
+    const restoreDisk = savePoolState(standby);
     await wait(130_000);
     powerOff(holder);
-    await untilAll("showing the time of the last copy", ({ copiedAt }) => copiedAt);
+    await untilBothVolumes("showing the time of the last copy", ({ copiedAt }) => copiedAt);
     powerOff(standby);
     restoreDisk();
     await standby.start();
@@ -208,7 +208,7 @@ test("reverting the holder's disk to an older state causes a conflict, and resol
       holder,
       standby,
       wait,
-      untilAll,
+      untilBothVolumes,
       untilProtected,
       until,
       wherry,
@@ -217,13 +217,13 @@ test("reverting the holder's disk to an older state causes a conflict, and resol
       retainedSnapshots,
     }) => {
       for (const chosen of [holder, standby]) {
-        const restoreDisk = saveDisk(holder);
+        const restoreDisk = savePoolState(holder);
         await wait(21_000);
         powerOff(holder);
         restoreDisk();
         const [restoredCounter = 0] = counters(holder);
         await holder.start();
-        await untilAll("in conflict", ({ state }) => state === "Conflict");
+        await untilBothVolumes("in conflict", ({ state }) => state === "Conflict");
         const promoted = await wherry("volume", "promote", "data", "--to", chosen.name, "--yes");
         expect([promoted.code, promoted.stdout]).toEqual([0, expect.stringContaining("wal")]);
         expect(promoted.stdout).toContain("newer than the data on the holder");
@@ -244,7 +244,7 @@ test("reverting the holder's disk to an older state causes a conflict, and resol
 test("a restarted holder enables failover only after a fresh copy, and idle volumes fail over to a restarted standby", () =>
   runDatabaseScenario(
     automaticFailover,
-    async ({ holder, standby, wait, records, untilProtected, untilAll, state, untilRunningOn }) => {
+    async ({ holder, standby, wait, records, untilProtected, untilBothVolumes, state, untilRunningOn }) => {
       await holder.stop();
       await wait(30_000);
       const receive = spyOn(standby.pool, "receive").mockRejectedValue(new Error("the network is slow"));
@@ -252,9 +252,9 @@ test("a restarted holder enables failover only after a fresh copy, and idle volu
       for (let count = 0; count < 30; count++, await wait(400))
         expect((await records()).map(({ armed }) => armed)).toEqual([false, false]);
       receive.mockRestore();
-      state.isIdle = true;
+      state.writesPaused = true;
       await untilProtected();
-      await untilAll("idle", ({ idleCopy }) => idleCopy);
+      await untilBothVolumes("idle", ({ idleCopy }) => idleCopy);
       const snapshot = spyOn(holder.pool, "snapshot");
       await wait(40_000);
       expect(snapshot).not.toHaveBeenCalled();
@@ -265,17 +265,17 @@ test("a restarted holder enables failover only after a fresh copy, and idle volu
     },
   ));
 
-test("promoting an outdated standby is manual, and needs --allow-mixed if its copies differ in age", () =>
+test("an outdated standby must be promoted manually, with --allow-mixed if its copies differ in age", () =>
   runDatabaseScenario(
     automaticFailover,
-    async ({ holder, standby, volumeNames, wait, untilAll, wherry, records, patchNode }) => {
-      const restoreDisk = saveDisk(standby);
+    async ({ holder, standby, volumeNames, wait, untilBothVolumes, wherry, records, patchNode }) => {
+      const restoreDisk = savePoolState(standby);
       await wait(50_000);
       powerOff(holder);
       powerOff(standby);
       restoreDisk();
       await standby.start();
-      await untilAll("behind", ({ state, reason }) => state === "Behind" && reason?.includes("maxLoss"));
+      await untilBothVolumes("behind", ({ state, reason }) => state === "Behind" && reason?.includes("maxLoss"));
       const promote = (...flags: string[]) => wherry("volume", "promote", "data", "--yes", ...flags);
       await patchNode(standby, { taints: [{ key: "reserved", effect: "NoSchedule" }] });
       expect((await promote()).stderr).toContain("taint");
@@ -291,8 +291,8 @@ test("promoting an outdated standby is manual, and needs --allow-mixed if its co
   ));
 
 test("deleting the holder's Node does not promote a copy that is older than maxLoss", () =>
-  runDatabaseScenario(automaticFailover, async ({ holder, standby, third, wait, until, untilAll, records }) => {
-    const restoreDisk = saveDisk(standby);
+  runDatabaseScenario(automaticFailover, async ({ holder, standby, third, wait, until, untilBothVolumes, records }) => {
+    const restoreDisk = savePoolState(standby);
     await wait(50_000);
     powerOff(holder);
     powerOff(standby);
@@ -305,7 +305,7 @@ test("deleting the holder's Node does not promote a copy that is older than maxL
       ),
     );
     await started;
-    await untilAll("decided", (record) => record.state === "Behind" || record.holder === standby.name);
+    await untilBothVolumes("decided", (record) => record.state === "Behind" || record.holder === standby.name);
     const behind = { holder: holder.name, reason: expect.stringContaining("maxLoss") };
     expect(await records()).toMatchObject([behind, behind]);
   }));
@@ -322,16 +322,26 @@ test("deleting the holder's Node does not prevent a failover to a current copy",
 test("a standby with a full disk is replaced, and a nested btrfs subvolume on a former holder is reported", () =>
   runDatabaseScenario(
     { maxLoss: "20s" },
-    async ({ holder, standby, third, volumeNames, untilAll, until, wherry, untilRunningOn, retainedSnapshots }) => {
+    async ({
+      holder,
+      standby,
+      third,
+      volumeNames,
+      untilBothVolumes,
+      until,
+      wherry,
+      untilRunningOn,
+      retainedSnapshots,
+    }) => {
       standby.pool.isFull = true;
-      await untilAll("behind", ({ state, reason }) => state === "Behind" && reason?.includes("is full"));
-      await untilAll("replaced", (record) => record.state === "Protected" && record.standby === third.name);
+      await untilBothVolumes("behind", ({ state, reason }) => state === "Behind" && reason?.includes("is full"));
+      await untilBothVolumes("replaced", (record) => record.state === "Protected" && record.standby === third.name);
       await until("cleaned up", async () => (await standby.pool.volumes()).length === 0);
       standby.pool.isFull = false;
       const [name = ""] = volumeNames;
       holder.pool.nestedSubvolumesByVolume.set(name, ["inner"]);
       powerOff(holder);
-      await untilAll("showing the time of the last copy", ({ copiedAt }) => copiedAt);
+      await untilBothVolumes("showing the time of the last copy", ({ copiedAt }) => copiedAt);
       expect(await wherry("volume", "promote", "data", "--yes")).toMatchObject({ code: 0 });
       expect((await wherry("volume", "promote", "wal", "--yes")).stdout).toContain("already promoted");
       await untilRunningOn(third);

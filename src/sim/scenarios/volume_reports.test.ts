@@ -42,10 +42,10 @@ test("`status` suggests promoting the former standby if the holder dies before t
     await untilRunningOn(standby);
   }));
 
-test("a drain evicts no pod if its volumes cannot move, and a rollback waits until the standby has the rolled-back data", () =>
+test("a drain evicts no pod whose volumes cannot move; `volume rollback` returns only after the standby has the restored data", () =>
   runDatabaseScenario(
     {},
-    async ({ holder, standby, third, volumeNames, state, counters, wherry, patchNode, until, untilAll }) => {
+    async ({ holder, standby, third, volumeNames, state, counters, wherry, patchNode, until, untilBothVolumes }) => {
       const podName = async () => (await wherry("get", "pods", "-o", "name")).stdout;
       const before = await podName();
       const expectDrainRejected = async (cause: string) => {
@@ -60,10 +60,10 @@ test("a drain evicts no pod if its volumes cannot move, and a rollback waits unt
       for (const node of [standby, third])
         await patchNode(node, { taints: [{ key: "reserved", effect: "NoSchedule" }] });
       await expectDrainRejected("untolerated taint");
-      await untilAll("protected", (record) => record.state === "Protected");
+      await untilBothVolumes("protected", (record) => record.state === "Protected");
 
       await wherry("volume", "snapshot", "create", "data", "good");
-      state.isIdle = true;
+      state.writesPaused = true;
       for (const name of volumeNames) holder.pool.write(name, "counter", "9999", { sync: true });
       const standbyCounters = async () =>
         counters(standby, (await standby.pool.snapshots(volumeNames[0] ?? "")).at(-1)?.name);
@@ -73,15 +73,15 @@ test("a drain evicts no pod if its volumes cannot move, and a rollback waits unt
     },
   ));
 
-test("status does not promise a failover unless it is enabled for all of a pod's volumes", () =>
+test("`status` reports an automatic failover only if it is enabled for all of a pod's volumes", () =>
   runDatabaseScenario(
     automaticFailover,
-    async ({ holder, standby, third, volumeNames, wherry, wait, patchNode, untilAll }) => {
+    async ({ holder, standby, third, volumeNames, wherry, wait, patchNode, untilBothVolumes }) => {
       powerOff(holder);
       await wait(1000);
       await changeRecord(third.client, volumeNames[1] ?? "", 0, (record) => ({ ...record, armed: false }));
       await patchNode(standby, { unschedulable: true });
-      await untilAll("blocked", ({ failoverBlocked }) => failoverBlocked !== undefined);
+      await untilBothVolumes("blocked", ({ failoverBlocked }) => failoverBlocked !== undefined);
       await wait(20_000);
       await patchNode(standby, { unschedulable: false });
       await wait(5000);
@@ -127,7 +127,7 @@ test("an in-place restore succeeds only after the standby has the restored data"
   runDatabaseScenario(
     automaticFailover,
     async ({ holder, standby, volumeNames, state, counters, wherry, until, untilProtected }) => {
-      state.isIdle = true;
+      state.writesPaused = true;
       expect(await wherry("backup", "now", "--to", "/mnt/backups", "--volumes")).toMatchObject({ code: 0 });
       const standbyCounters = async () =>
         counters(standby, (await standby.pool.snapshots(volumeNames[0] ?? "")).at(-1)?.name);

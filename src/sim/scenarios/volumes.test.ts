@@ -281,16 +281,16 @@ describe("a pod", () => {
       await createPod("early", ["missing"]);
       await settle();
       expect((await pod("goes")).spec.nodeName).toBe("b");
-      const errorMessage = async (name: string) => (await pod(name)).status.conditions?.[0]?.message;
-      expect(await errorMessage("waits")).toBe(
+      const schedulingErrorOf = async (name: string) => (await pod(name)).status.conditions?.[0]?.message;
+      expect(await schedulingErrorOf("waits")).toBe(
         "0/2 nodes are available: 2 node(s) had volume node affinity conflict. no new claims to deallocate, preemption: 0/2 nodes are available: 2 Preemption is not helpful for scheduling.",
       );
-      expect(await errorMessage("early")).toBe(
+      expect(await schedulingErrorOf("early")).toBe(
         '0/2 nodes are available: persistentvolumeclaim "missing" not found. not found',
       );
       await createClaim("missing", "1Gi");
       await settle();
-      expect(await errorMessage("early")).toBe(
+      expect(await schedulingErrorOf("early")).toBe(
         "0/2 nodes are available: pod has unbound immediate PersistentVolumeClaims. not found",
       );
       await createVolume("late", "1Gi", onNode("a"));

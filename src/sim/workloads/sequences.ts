@@ -35,7 +35,7 @@ export class ViolationList<Name extends string> {
     return this.#found;
   }
 
-  get isFatal(): boolean {
+  get hasFatalViolation(): boolean {
     return this.#found.some(({ name }) => !this.#nonFatalInvariants.includes(name));
   }
 

@@ -48,8 +48,8 @@ describe("membership changes", () => {
     cluster = await createCluster(1);
     const [onlyMember] = cluster.machines;
     if (onlyMember === undefined) throw new Error("expected one node");
-    const rejected = onlyMember.store.memberRemove(onlyMember.store.status().memberId).catch((error) => error.code);
-    expect(await cluster.wait(rejected)).toBe("InvalidArgument");
+    const errorCode = onlyMember.store.memberRemove(onlyMember.store.status().memberId).catch((error) => error.code);
+    expect(await cluster.wait(errorCode)).toBe("InvalidArgument");
     await cluster.wait(put(onlyMember.store, "a", "1"));
     await cluster.wait(put(onlyMember.store, "a", "2"));
     onlyMember.kill();
@@ -89,11 +89,11 @@ describe("membership changes", () => {
       const [removedMember, other] = cluster.followers();
       if (removedMember === undefined || other === undefined) throw new Error("expected two followers");
       const id = idOf(leader.store, removedMember.name);
-      expect(removedMember.store.wasRemoved()).toBe(false);
+      expect(removedMember.store.appearsRemoved()).toBe(false);
       if (howRemoved === "while it was offline") removedMember.kill();
       await cluster.wait((howRemoved === "by itself" ? removedMember : leader).store.memberRemove(id));
       if (howRemoved !== "while it was offline") {
-        await cluster.until(() => removedMember.store.wasRemoved());
+        await cluster.until(() => removedMember.store.appearsRemoved());
         removedMember.kill();
       }
       await cluster.clock.advance(2000);
@@ -103,11 +103,11 @@ describe("membership changes", () => {
         other.kill();
         await cluster.wait(removedMember.start());
         await cluster.clock.advance(20_000);
-        expect(removedMember.store.wasRemoved()).toBe(false);
+        expect(removedMember.store.appearsRemoved()).toBe(false);
         await cluster.wait(other.start());
       } else await cluster.wait(removedMember.start());
-      await cluster.until(() => removedMember.store.wasRemoved());
-      expect(leader.store.wasRemoved()).toBe(false);
+      await cluster.until(() => removedMember.store.appearsRemoved());
+      expect(leader.store.appearsRemoved()).toBe(false);
 
       // The error must not suggest --recover, which would create a second cluster beside the healthy one.
       await cluster.clock.advance(10_000);
@@ -128,7 +128,7 @@ describe("membership changes", () => {
       await cluster.wait(cluster.restart(newcomer));
       let wasMissingFromOwnList = false;
       await cluster.until(() => {
-        expect(newcomer.store.wasRemoved()).toBe(false);
+        expect(newcomer.store.appearsRemoved()).toBe(false);
         const names = newcomer.store.members().map(({ name }) => name);
         wasMissingFromOwnList ||= names.length > 0 && !names.includes(newcomer.name);
         return names.includes(newcomer.name);
@@ -138,17 +138,17 @@ describe("membership changes", () => {
 
   test("a member rejoins if the cluster re-adds its key under a new ID", async () => {
     cluster = await createCluster(3);
-    const old = cluster.leader();
+    const readdedMember = cluster.leader();
     const [follower] = cluster.followers();
     if (follower === undefined) throw new Error("expected followers");
-    const { publicKeySha256: publicKey } = old.identity;
-    const member = { name: old.name, publicKey, peerAddresses: [old.peerAddress], clientUrls: [] };
+    const { publicKeySha256: publicKey } = readdedMember.identity;
+    const member = { name: readdedMember.name, publicKey, peerAddresses: [readdedMember.peerAddress], clientUrls: [] };
     await cluster.wait(follower.store.memberAdd({ ...member, role: "learner" }));
     await cluster.until(() => {
-      if (old.isUp) expect(old.store.wasRemoved()).toBe(false);
-      return old.failure !== undefined;
+      if (readdedMember.isUp) expect(readdedMember.store.appearsRemoved()).toBe(false);
+      return readdedMember.failure !== undefined;
     });
-    expect(old.failure?.message).toContain("it is rejoining the cluster");
+    expect(readdedMember.failure?.message).toContain("it is rejoining the cluster");
   });
 
   test('a follower\'s self-removal does not fail with "no such member" if the leader crashes', async () => {
@@ -176,8 +176,8 @@ describe("membership changes", () => {
   test("removing an unknown member fails", async () => {
     cluster = await createCluster(3);
     const [follower] = cluster.followers();
-    const rejected = follower?.store.memberRemove(77n).catch(String);
-    expect(await cluster.wait(rejected ?? Promise.resolve())).toMatch(
+    const errorMessage = follower?.store.memberRemove(77n).catch(String);
+    expect(await cluster.wait(errorMessage ?? Promise.resolve())).toMatch(
       /^StoreError: Cannot remove member 0*4d: no such member/,
     );
   });

@@ -5,7 +5,7 @@ import type { Command } from "../replication/command.ts";
 import type { PeerResponse } from "../replication/peer_message.ts";
 import { type LeaderRequest, type Replica, randomId } from "../replication/replica.ts";
 import { StoreError } from "../store.ts";
-import { placeholderPublicKey } from "../witness/register.ts";
+import { registerWitnessPublicKey } from "../witness/register.ts";
 import type { RenameGuard } from "./peer_discovery.ts";
 
 /** The maximum number of entries by which a learner may lag when it is promoted. */
@@ -31,7 +31,7 @@ export interface MemberChangesOptions {
 }
 
 /** Returns the client URLs to store for a member. A witness has none, because it serves no clients. */
-const urlsOf = ({ role }: Member, urls: readonly string[]) => (role === "witness" ? [] : urls);
+const clientUrlsToStore = ({ role }: Member, urls: readonly string[]) => (role === "witness" ? [] : urls);
 
 /** Proposes membership changes, and validates them on the leader. `ClusterStore` documents the guarantees. */
 export class MemberChanges {
@@ -45,7 +45,7 @@ export class MemberChanges {
 
   async add(member: NewMember): Promise<Member> {
     if (member.publicKey === "") throw new StoreError("InvalidArgument", "A member needs a public key");
-    if (member.publicKey === placeholderPublicKey && !this.#options.hasWitnessRegister)
+    if (member.publicKey === registerWitnessPublicKey && !this.#options.hasWitnessRegister)
       throw new StoreError(
         "InvalidArgument",
         "Cannot add a register-backed witness: this member has no register configured",
@@ -156,7 +156,7 @@ export class MemberChanges {
   async #update(current: Member, { name, peerAddresses, clientUrls }: MemberDetails): Promise<void> {
     const { guardRename = (_renamed, write) => write() } = this.#options;
     const write = async (member: Member) => void (await this.#replica.propose({ type: "memberUpdate", member }));
-    const withNewAddresses = { ...current, peerAddresses, clientUrls: urlsOf(current, clientUrls) };
+    const withNewAddresses = { ...current, peerAddresses, clientUrls: clientUrlsToStore(current, clientUrls) };
     const addressesOf = (member: Member) => JSON.stringify([member.peerAddresses, member.clientUrls]);
     if (addressesOf(withNewAddresses) !== addressesOf(current)) await write(withNewAddresses);
     if (name !== current.name)
@@ -193,7 +193,11 @@ export class MemberChanges {
       throw new StoreError("InvalidArgument", "There is no member with this key: join with a token");
     const role = old.role === "witness" ? "witness" : "learner";
     // The name is kept. Renaming takes a separate update.
-    const details = { name: old.name, peerAddresses: member.peerAddresses, clientUrls: urlsOf(old, member.clientUrls) };
+    const details = {
+      name: old.name,
+      peerAddresses: member.peerAddresses,
+      clientUrls: clientUrlsToStore(old, member.clientUrls),
+    };
     const { id: memberId } = await this.#replace(old, { ...details, publicKey, role });
     // The "place" response tells the member its new ID and its peers.
     return { type: "place", clusterId: this.#replica.clusterId, memberId, members: members.list() };

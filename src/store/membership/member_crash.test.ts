@@ -45,8 +45,8 @@ async function startAndCatchUp(
     await start();
     await machine.store.ready;
     const { memberId } = machine.store.status();
-    const own = machine.store.members().find(({ id }) => id === memberId);
-    if (own?.role === "learner") await machine.store.memberPromote(memberId);
+    const ownMember = machine.store.members().find(({ id }) => id === memberId);
+    if (ownMember?.role === "learner") await machine.store.memberPromote(memberId);
     await machine.store.range(allKeys);
     await Promise.all(Array.from({ length: 20 }, (_, at) => put(machine, `new${at}`)));
     done = true;

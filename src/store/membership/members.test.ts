@@ -500,14 +500,14 @@ describe("a multi-member store", () => {
       const [rolledBack, other] = cluster.followers();
       if (rolledBack === undefined || other === undefined) throw new Error("expected followers");
       for (let at = 0; at < 20; at++) await cluster.wait(put(leader.store, `k${at}`, "x".repeat(100)));
-      const image = rolledBack.disk.copy(new SeededRandom(seed));
+      const oldDiskImage = rolledBack.disk.copy(new SeededRandom(seed));
       for (let at = 0; at < 40; at++) await cluster.wait(put(leader.store, `k${at}`, "y".repeat(100)));
       const oldMemberId = rolledBack.store.status().memberId;
       // The last write is only on the leader's disk and on the disk that is rolled back.
       other.pause();
       await cluster.wait(put(leader.store, "last", "1"));
       rolledBack.kill();
-      rolledBack.disk.restoreFrom(image);
+      rolledBack.disk.restoreFrom(oldDiskImage);
       await cluster.wait(rolledBack.start());
       await cluster.until(() => rolledBack.failure !== undefined);
       expect(rolledBack.failure?.message).toMatch("disk has lost writes that it had acknowledged");

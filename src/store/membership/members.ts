@@ -84,7 +84,7 @@ export class Members {
       case "memberAdd":
         if (this.#members.has(change.member.id) || this.byPublicKey(change.member.publicKey) !== undefined)
           throw new StoreError("InvalidArgument", `Cannot add member ${change.member.name}: it is already a member`);
-        if (change.member.role === "witness") this.#checkWitness();
+        if (change.member.role === "witness") this.#checkCanAddWitness();
         this.#members.set(change.member.id, change.member);
         return;
       case "memberPromote": {
@@ -131,7 +131,7 @@ export class Members {
    * Throws unless a witness (a voter without data) may be added. A cluster may have only one witness, and needs two
    * data members first. With a single data member, a witness would only be another point of failure.
    */
-  #checkWitness(): void {
+  #checkCanAddWitness(): void {
     const countWithRole = (role: Member["role"]) => this.list().filter((member) => member.role === role).length;
     if (countWithRole("witness") > 0)
       throw new StoreError("InvalidArgument", "Cannot add a witness: the cluster already has one. Remove it first");

@@ -13,18 +13,18 @@ export interface KnownMembers {
 }
 
 /** A cluster or member ID in hexadecimal. */
-export const IdText = z.string().regex(/^[0-9a-f]{1,16}$/);
+export const HexId = z.string().regex(/^[0-9a-f]{1,16}$/);
 
 /** The JSON form of a member. */
-export const MemberText = z.object({
-  id: IdText,
+export const MemberJson = z.object({
+  id: HexId,
   name: z.string(),
   publicKey: z.string(),
   peerAddresses: z.array(z.string()),
   clientUrls: z.array(z.string()),
   role: z.enum(["voter", "learner", "witness"]),
 });
-export type MemberText = z.infer<typeof MemberText>;
+export type MemberJson = z.infer<typeof MemberJson>;
 
 export function formatHexId(id: bigint): string {
   return id.toString(16);
@@ -34,18 +34,18 @@ export function parseHexId(text: string): bigint {
   return BigInt(`0x${text}`);
 }
 
-export function memberToJson({ id, peerAddresses, clientUrls, ...rest }: Member): MemberText {
+export function memberToJson({ id, peerAddresses, clientUrls, ...rest }: Member): MemberJson {
   // An earlier release stored client URLs for witnesses (voters without data). Drop them, because a witness serves no
   // clients.
   const urls = rest.role === "witness" ? [] : [...clientUrls];
   return { id: formatHexId(id), ...rest, peerAddresses: [...peerAddresses], clientUrls: urls };
 }
 
-export function memberFromJson(member: MemberText): Member {
+export function memberFromJson(member: MemberJson): Member {
   return { ...member, id: parseHexId(member.id) };
 }
 
-const MembersFile = z.object({ version: z.literal(1), clusterId: IdText, members: z.array(MemberText) });
+const MembersFile = z.object({ version: z.literal(1), clusterId: HexId, members: z.array(MemberJson) });
 
 const pathOf = (directory: string) => `${directory}/members.json`;
 

@@ -241,7 +241,7 @@ export class PeerDiscovery {
    * Saves all known members, including those not yet in the applied list. Called just before this member shuts down in
    * order to rejoin the cluster.
    */
-  saveKnown(): Promise<void> {
+  saveKnownMembers(): Promise<void> {
     return this.#write(this.#knownMembers());
   }
 

@@ -3,8 +3,8 @@ import fc from "fast-check";
 import { IntervalIndex } from "./interval_index.ts";
 
 test("finds the intervals containing a key after any sequence of additions and removals", () => {
-  const name = fc.string({ unit: fc.constantFrom("a", "b", "c"), maxLength: 4 });
-  const step = fc.record({ low: name, high: name, remove: fc.boolean(), key: name });
+  const arbitraryKey = fc.string({ unit: fc.constantFrom("a", "b", "c"), maxLength: 4 });
+  const step = fc.record({ low: arbitraryKey, high: arbitraryKey, remove: fc.boolean(), key: arbitraryKey });
   fc.assert(
     fc.property(fc.array(step, { maxLength: 200, size: "max" }), (steps) => {
       const index = new IntervalIndex<{ low: string; high: string }>();

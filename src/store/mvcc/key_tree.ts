@@ -27,9 +27,9 @@ function lowerBound(keys: readonly string[], key: string): number {
   let low = 0;
   let high = keys.length;
   while (low < high) {
-    const middle = (low + high) >> 1;
-    if ((keys[middle] ?? "") < key) low = middle + 1;
-    else high = middle;
+    const splitIndex = (low + high) >> 1;
+    if ((keys[splitIndex] ?? "") < key) low = splitIndex + 1;
+    else high = splitIndex;
   }
   return low;
 }
@@ -39,9 +39,9 @@ function childIndexOf(keys: readonly string[], key: string): number {
   let low = 1;
   let high = keys.length;
   while (low < high) {
-    const middle = (low + high) >> 1;
-    if ((keys[middle] ?? "") <= key) low = middle + 1;
-    else high = middle;
+    const splitIndex = (low + high) >> 1;
+    if ((keys[splitIndex] ?? "") <= key) low = splitIndex + 1;
+    else high = splitIndex;
   }
   return low - 1;
 }
@@ -180,9 +180,9 @@ export class KeyTree<V> {
    * then probably go to the right leaf too, so the left leaf is kept almost full.
    */
   #splitLeaf(leaf: Leaf<V>, isAppending: boolean): void {
-    const middle = isAppending ? maxNodeKeys - 2 : maxNodeKeys >> 1;
-    const keys = leaf.keys.splice(middle);
-    const values = leaf.values.splice(middle);
+    const splitIndex = isAppending ? maxNodeKeys - 2 : maxNodeKeys >> 1;
+    const keys = leaf.keys.splice(splitIndex);
+    const values = leaf.values.splice(splitIndex);
     const right: Leaf<V> = { keys, values, liveCount: this.#countLive(values), children: undefined };
     leaf.liveCount -= right.liveCount;
     this.#insertNode(leaf, right, isAppending);
@@ -199,10 +199,10 @@ export class KeyTree<V> {
       branch.keys.splice(slot, 0, separator);
       branch.children.splice(slot, 0, rightNode);
       if (branch.keys.length <= maxNodeKeys) return;
-      const middle = isAppending ? maxNodeKeys - 2 : maxNodeKeys >> 1;
-      separator = branch.keys[middle] ?? "";
-      const keys = branch.keys.splice(middle);
-      const children = branch.children.splice(middle);
+      const splitIndex = isAppending ? maxNodeKeys - 2 : maxNodeKeys >> 1;
+      separator = branch.keys[splitIndex] ?? "";
+      const keys = branch.keys.splice(splitIndex);
+      const children = branch.children.splice(splitIndex);
       leftNode = branch;
       rightNode = { keys, children, liveCount: sumLive(children) };
       branch.liveCount -= rightNode.liveCount;

@@ -1,7 +1,7 @@
 import type { Clock, Timer } from "../../env/clock.ts";
 import { StoreError } from "../store.ts";
 import { DeadlineHeap } from "./deadline_heap.ts";
-import type { LeaseLookup } from "./txn.ts";
+import type { TxnLeases } from "./txn.ts";
 
 interface Lease {
   readonly id: bigint;
@@ -41,7 +41,7 @@ export interface LeaseProposals {
  * A checkpoint is scheduled only if the lease has at least this much time left. The checkpoint is written when half of
  * the remaining time has passed. The threshold is high so that an idle store rarely writes.
  */
-const minCheckpointSeconds = 600;
+const minRemainingSecondsForCheckpoint = 600;
 const retryMs = 1000;
 /**
  * The minimum interval between expiry checks. Together with `maxRevocationsPerCheck`, it limits revocations to about
@@ -57,7 +57,7 @@ const maxCheckpointsPerCheck = 1000;
  * `checkpoint`, `moveKey` and `restore`. The leader times the leases on its monotonic clock and proposes their
  * revocation. A new leader gives each lease its full TTL, or the time remaining at its last checkpoint.
  */
-export class Leases implements LeaseLookup {
+export class Leases implements TxnLeases {
   readonly #clock: Clock;
   readonly #proposals: LeaseProposals;
   readonly #leases = new Map<bigint, Lease>();
@@ -97,7 +97,7 @@ export class Leases implements LeaseLookup {
       checkpointResetProposal: undefined,
     };
     this.#leases.set(id, lease);
-    if (this.#isLeader) this.#start(lease, this.#clock.monotonicMs());
+    if (this.#isLeader) this.#startCountdown(lease, this.#clock.monotonicMs());
   }
 
   /** Replaces all leases with those of a snapshot. */
@@ -133,7 +133,7 @@ export class Leases implements LeaseLookup {
   startTimers(): void {
     this.#isLeader = true;
     const now = this.#clock.monotonicMs();
-    for (const lease of this.#leases.values()) this.#start(lease, now);
+    for (const lease of this.#leases.values()) this.#startCountdown(lease, now);
   }
 
   /** Stops the timers when this member loses leadership or shuts down. */
@@ -146,7 +146,7 @@ export class Leases implements LeaseLookup {
     this.#wakesAtMs = Number.POSITIVE_INFINITY;
   }
 
-  #start(lease: Lease, now: number): void {
+  #startCountdown(lease: Lease, now: number): void {
     const seconds = lease.remainingSeconds > 0 ? lease.remainingSeconds : lease.ttlSeconds;
     lease.expiresAtMs = now + seconds * 1000;
     lease.isRevoking = false;
@@ -158,7 +158,7 @@ export class Leases implements LeaseLookup {
   #scheduleCheckpoint(lease: Lease, now: number): void {
     const remainingMs = lease.expiresAtMs - now;
     lease.checkpointAtMs =
-      remainingMs >= minCheckpointSeconds * 1000 ? now + remainingMs / 2 : Number.POSITIVE_INFINITY;
+      remainingMs >= minRemainingSecondsForCheckpoint * 1000 ? now + remainingMs / 2 : Number.POSITIVE_INFINITY;
     this.#scheduleCheck(lease, Math.min(lease.expiresAtMs, lease.checkpointAtMs));
   }
 

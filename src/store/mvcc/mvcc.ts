@@ -460,6 +460,6 @@ function comparatorFor(sort: NonNullable<RangeRequest["sort"]>): (a: Version, b:
 }
 
 function withoutValue(version: KeyValue): KeyValue {
-  const { key, createRevision, modRevision, version: number, lease } = version;
-  return { key, value: noBytes, createRevision, modRevision, version: number, lease };
+  const { key, createRevision, modRevision, version: versionNumber, lease } = version;
+  return { key, value: noBytes, createRevision, modRevision, version: versionNumber, lease };
 }

@@ -19,7 +19,7 @@ const overheadBytesPerVersion = 500;
 export function* hashFrozenView(
   frozen: FrozenView,
   { revision, compactRevision }: StatePoint,
-  bytesPerSlice: number,
+  bytesPerYield: number,
 ): Generator<undefined, StateHash> {
   const writer = new ByteWriter(64 * 1024);
   let hash = 0;
@@ -38,12 +38,12 @@ export function* hashFrozenView(
       // Hash the value in place, to avoid copying large values.
       hash = crc32(version.value, hash);
       bytesSinceYield += version.value.length + overheadBytesPerVersion;
-      if (bytesSinceYield >= bytesPerSlice) {
+      if (bytesSinceYield >= bytesPerYield) {
         bytesSinceYield = 0;
         yield;
       }
     }
-    if (bytesSinceYield >= bytesPerSlice) {
+    if (bytesSinceYield >= bytesPerYield) {
       bytesSinceYield = 0;
       yield;
     }

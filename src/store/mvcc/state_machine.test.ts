@@ -85,7 +85,7 @@ function fill(machine: TestStateMachine, compactions: readonly number[]): void {
 }
 
 describe("The state hash", () => {
-  test("is not affected by restoring a snapshot or by unfreed compacted versions", async () => {
+  test("is not affected by restoring a snapshot, or by compacted versions that are still in memory", async () => {
     const machineA = new TestStateMachine();
     fill(machineA, [100, 250, 399]);
     const hash = await machineA.hash();
@@ -210,17 +210,17 @@ describe("A large compaction", () => {
     expect(() => mvcc.checkRevision(mvcc.revision - 11)).toThrow("compacted");
     expect(mvcc.hasGarbage).toBe(true);
     expect(mvcc.bytesInUse).toBeGreaterThan(bytesBefore / 2);
-    const contentsAfterFirst = machine.contents();
+    const contentsAfterFirstCompaction = machine.contents();
     expect(mvcc.range(allKeys).kvs.map(({ modRevision }) => modRevision)).toEqual(modRevisions);
     // A second compaction may start before the first has finished.
     machine.apply(txn(put("k1", "again")));
     machine.apply({ type: "compact", revision: mvcc.revision - 10 });
-    const contentsAfterSecond = machine.contents();
+    const contentsAfterSecondCompaction = machine.contents();
     await machine.clock.advance(1);
     expect(mvcc.hasGarbage).toBe(false);
-    expect(machine.contents()).toEqual(contentsAfterSecond);
-    expect(contentsAfterSecond).toEqual([
-      ...(Array.isArray(contentsAfterFirst) ? contentsAfterFirst.slice(1) : []),
+    expect(machine.contents()).toEqual(contentsAfterSecondCompaction);
+    expect(contentsAfterSecondCompaction).toEqual([
+      ...(Array.isArray(contentsAfterFirstCompaction) ? contentsAfterFirstCompaction.slice(1) : []),
       expect.anything(),
     ]);
     expect(mvcc.bytesInUse).toBeLessThan(bytesBefore / 100);
@@ -246,7 +246,7 @@ describe("A large compaction", () => {
 });
 
 describe("Alarms", () => {
-  const setAlarmRaised = (raised: boolean, kind: "NOSPACE" | "CORRUPT", member = 1n): Command => ({
+  const alarmCommand = (raised: boolean, kind: "NOSPACE" | "CORRUPT", member = 1n): Command => ({
     type: "alarm",
     raised,
     alarm: kind,
@@ -257,7 +257,7 @@ describe("Alarms", () => {
     const machine = new TestStateMachine();
     machine.apply({ type: "leaseGrant", id: 7n, ttlSeconds: 60 });
     machine.apply(txn(put("a", "1", 7n), put("b", "1")));
-    machine.apply(setAlarmRaised(true, "NOSPACE"));
+    machine.apply(alarmCommand(true, "NOSPACE"));
     expect(machine.apply(txn(put("a", "2")))).toBe("NoSpace");
     const nested: Operation = { type: "txn", request: { compare: [], success: [], failure: [put("c", "1")] } };
     expect(machine.apply(txn(nested))).toBe("NoSpace");
@@ -265,17 +265,17 @@ describe("Alarms", () => {
     expect(machine.apply(txn(remove("b")))).toBe("txn");
     expect(machine.apply({ type: "leaseRevoke", id: 7n })).toBe("done");
     expect(machine.apply({ type: "compact", revision: 3 })).toBe("done");
-    machine.apply(setAlarmRaised(true, "NOSPACE", 2n));
-    machine.apply(setAlarmRaised(false, "NOSPACE"));
+    machine.apply(alarmCommand(true, "NOSPACE", 2n));
+    machine.apply(alarmCommand(false, "NOSPACE"));
     expect(machine.apply(txn(put("a", "2")))).toBe("NoSpace");
-    machine.apply(setAlarmRaised(false, "NOSPACE", 2n));
+    machine.apply(alarmCommand(false, "NOSPACE", 2n));
     expect(machine.apply(txn(put("a", "2")))).toBe("txn");
   });
 
   test("CORRUPT rejects deletions too, and is stored in snapshots", () => {
     const machine = new TestStateMachine();
     machine.apply(txn(put("a", "1")));
-    machine.apply(setAlarmRaised(true, "CORRUPT", unknownFaultyMember));
+    machine.apply(alarmCommand(true, "CORRUPT", unknownFaultyMember));
     const other = new TestStateMachine();
     other.load(machine.snapshot());
     for (const each of [machine, other]) expect(each.apply(txn(remove("a")))).toBe("Corrupt");
@@ -293,12 +293,12 @@ describe("Alarms", () => {
     });
     const machine = new TestStateMachine();
     for (const id of [1n, 2n, 3n]) machine.apply({ type: "memberAdd", member: member(id) });
-    for (const id of [1n, 2n, 3n]) machine.apply(setAlarmRaised(true, "CORRUPT", id));
+    for (const id of [1n, 2n, 3n]) machine.apply(alarmCommand(true, "CORRUPT", id));
     machine.apply({ type: "memberRemove", id: 1n });
     machine.apply({ type: "memberReplace", id: 2n, member: { ...member(4n), publicKey: "key 2" } });
     expect(machine.state.alarms.list()).toEqual([{ alarm: "CORRUPT", member: 3n }]);
-    machine.apply(setAlarmRaised(true, "CORRUPT", 1n));
-    machine.apply(setAlarmRaised(false, "CORRUPT", 3n));
+    machine.apply(alarmCommand(true, "CORRUPT", 1n));
+    machine.apply(alarmCommand(false, "CORRUPT", 3n));
     expect(machine.apply(txn(put("a", "1")))).toBe("txn");
   });
 

@@ -10,7 +10,7 @@ import {
 import { type Mvcc, type Span, spanContains, spanOf, type Version } from "./mvcc.ts";
 
 /** The lease operations that a transaction needs. */
-export interface LeaseLookup {
+export interface TxnLeases {
   has(id: bigint): boolean;
   /** Moves a key from one lease to another. 0n means no lease. */
   moveKey(key: string, from: bigint, to: bigint): void;
@@ -134,7 +134,7 @@ interface ChosenPath {
  * see the state before the transaction. The chosen operations are then validated and run in order, and each sees the
  * effects of the earlier ones. If it throws a StoreError, nothing has changed.
  */
-export function applyTxn(mvcc: Mvcc, leases: LeaseLookup, request: TxnRequest): TxnResponse {
+export function applyTxn(mvcc: Mvcc, leases: TxnLeases, request: TxnRequest): TxnResponse {
   const path = choosePath(mvcc, request);
   checkChosenOperations(mvcc, leases, request, path);
   return executeBranch(mvcc, leases, request, path);
@@ -200,7 +200,7 @@ function matches(compare: Compare, version: Version | undefined): boolean {
  * Validates the chosen operations. Puts are checked before ranges, because etcd reports the put's error if both are
  * invalid.
  */
-function checkChosenOperations(mvcc: Mvcc, leases: LeaseLookup, request: TxnRequest, path: ChosenPath): void {
+function checkChosenOperations(mvcc: Mvcc, leases: TxnLeases, request: TxnRequest, path: ChosenPath): void {
   forEachChosen(request, path, (operation) => {
     if (operation.type === "put") checkPut(mvcc, leases, operation);
   });
@@ -218,7 +218,7 @@ function forEachChosen(request: TxnRequest, path: ChosenPath, visit: (operation:
   });
 }
 
-function checkPut(mvcc: Mvcc, leases: LeaseLookup, put: Extract<Operation, { readonly type: "put" }>): void {
+function checkPut(mvcc: Mvcc, leases: TxnLeases, put: Extract<Operation, { readonly type: "put" }>): void {
   if ((put.ignoreValue || put.ignoreLease) && mvcc.newest(keyText(put.key)) === undefined)
     throw new StoreError(
       "KeyNotFound",
@@ -232,7 +232,7 @@ function checkPut(mvcc: Mvcc, leases: LeaseLookup, put: Extract<Operation, { rea
     );
 }
 
-function executeBranch(mvcc: Mvcc, leases: LeaseLookup, request: TxnRequest, path: ChosenPath): TxnResponse {
+function executeBranch(mvcc: Mvcc, leases: TxnLeases, request: TxnRequest, path: ChosenPath): TxnResponse {
   const operations = path.succeeded ? request.success : request.failure;
   const results = operations.map((operation, at) => executeOperation(mvcc, leases, operation, path.nested[at]));
   return { revision: mvcc.pendingRevision, succeeded: path.succeeded, results };
@@ -240,7 +240,7 @@ function executeBranch(mvcc: Mvcc, leases: LeaseLookup, request: TxnRequest, pat
 
 function executeOperation(
   mvcc: Mvcc,
-  leases: LeaseLookup,
+  leases: TxnLeases,
   operation: Operation,
   nested: ChosenPath | undefined,
 ): OperationResult {

@@ -52,7 +52,7 @@ describe("WatchHub", () => {
     const all = hub.watch();
     const ab = hub.watch({ from: "a", to: "c" });
     const bc = hub.watch({ from: "b", to: "d" });
-    const none = hub.watch({ from: "c", to: "a" });
+    const emptyRange = hub.watch({ from: "c", to: "a" });
     const singleKey = hub.watch({ key: keyBytes("b"), end: new Uint8Array(0) });
     await flushMicrotasks();
     hub.put("a", "b", "c");
@@ -61,7 +61,7 @@ describe("WatchHub", () => {
     expect(ab.received).toEqual(["2 a,b"]);
     expect(bc.received).toEqual(["2 b,c", "3 c"]);
     expect(singleKey.received).toEqual(["2 b"]);
-    expect(none.received).toEqual([]);
+    expect(emptyRange.received).toEqual([]);
   });
 
   test("shares event arrays between watchers of the same range", async () => {
@@ -133,8 +133,8 @@ describe("WatchHub", () => {
     const hub = new TestHub();
     hub.put("a");
     const watcher = hub.watch();
-    const ahead = hub.watch({ startRevision: 9 });
-    const behind = hub.watch({ startRevision: 3 });
+    const fromRevision9 = hub.watch({ startRevision: 9 });
+    const fromRevision3 = hub.watch({ startRevision: 3 });
     await flushMicrotasks();
     hub.put("a");
     const restoredStore = new Mvcc();
@@ -146,8 +146,8 @@ describe("WatchHub", () => {
     hub.watchHub.resyncAfterRestore();
     await flushMicrotasks();
     expect(watcher.received).toEqual(["3 a", "4 b", "5 c", "6 d"]);
-    expect(behind.received).toEqual(watcher.received);
-    expect(ahead.received).toEqual([]);
+    expect(fromRevision3.received).toEqual(watcher.received);
+    expect(fromRevision9.received).toEqual([]);
     hub.put("e");
     expect(watcher.received.at(-1)).toBe("7 e");
     const compactedStore = new Mvcc();
@@ -160,18 +160,18 @@ describe("WatchHub", () => {
     hub.watchHub.resyncAfterRestore();
     await flushMicrotasks();
     expect(watcher.endReasons.map(({ code }) => code)).toEqual(["Compacted"]);
-    expect(ahead.endReasons.map(({ compactRevision }) => compactRevision)).toEqual([15]);
+    expect(fromRevision9.endReasons.map(({ compactRevision }) => compactRevision)).toEqual([15]);
   });
 
   test("allows listeners to create and cancel watches", async () => {
     const hub = new TestHub();
     const nestedRevisions: string[] = [];
-    const other = hub.watch();
-    const first = hub.watch(
+    const cancelledWatcher = hub.watch();
+    const cancellingWatcher = hub.watch(
       {},
       {
         events: (revision) => {
-          other.watch.cancel();
+          cancelledWatcher.watch.cancel();
           hub.watch(
             { startRevision: revision },
             { events: (nestedRevision) => nestedRevisions.push(`${nestedRevision}`) },
@@ -181,12 +181,12 @@ describe("WatchHub", () => {
     );
     await flushMicrotasks();
     hub.put("a");
-    first.watch.cancel();
+    cancellingWatcher.watch.cancel();
     await flushMicrotasks();
     hub.put("b");
     expect(nestedRevisions).toEqual(["2", "3"]);
     // This watcher was registered first, so it got the event before it was cancelled.
-    expect(other.received).toEqual(["2 a"]);
+    expect(cancelledWatcher.received).toEqual(["2 a"]);
   });
 
   test("calls only the matching watcher out of 10,000", async () => {

@@ -204,7 +204,7 @@ function deliver(group: WatcherGroup, revision: number, versions: readonly Versi
     const { filter, previous } = watcher.request;
     let events: readonly WatchEvent[];
     if (previous === true) {
-      eventsWithPrevious ??= versions.map((version) => eventOf(version, compactRevision));
+      eventsWithPrevious ??= versions.map((version) => eventWithPreviousValue(version, compactRevision));
       events = eventsWithPrevious;
     } else {
       eventsWithoutPrevious ??= versions.map((version) => ({ type: version.deleted ? "delete" : "put", kv: version }));
@@ -223,7 +223,7 @@ function deliver(group: WatcherGroup, revision: number, versions: readonly Versi
  * Builds a watch event with the key's previous value. A compacted previous value is omitted even if it is still in
  * memory, so that all members send the same event.
  */
-function eventOf(version: Version, compactRevision: number): WatchEvent {
+function eventWithPreviousValue(version: Version, compactRevision: number): WatchEvent {
   const type = version.deleted ? "delete" : "put";
   let previousVersion = version.modRevision > compactRevision ? version.previous : undefined;
   // If the key changed twice in this revision, use the version from before the revision.

@@ -155,7 +155,7 @@ describe("A full disk", () => {
     const concurrentWrites = await Promise.allSettled(
       Array.from({ length: 30 }, (_, at) => put(store, `m${at}`, bytes("w".repeat(400)))),
     );
-    const names = [
+    const acceptedNames = [
       ...acknowledged,
       ...concurrentWrites.flatMap((result, at) => (result.status === "fulfilled" ? [`m${at}`] : [])),
     ];
@@ -164,7 +164,7 @@ describe("A full disk", () => {
     for (const result of concurrentWrites) if (result.status === "rejected") expect(result.reason.code).toBe("NoSpace");
     const keys = async (from: Store) =>
       (await from.range({ ...allKeys, keysOnly: true })).kvs.map((kv) => new TextDecoder().decode(kv.key));
-    expect(await keys(store)).toEqual(["first", ...names].sort());
+    expect(await keys(store)).toEqual(["first", ...acceptedNames].sort());
 
     disk.capacityBytes = Number.POSITIVE_INFINITY;
     await clock.advance(1000);
@@ -172,7 +172,7 @@ describe("A full disk", () => {
     await put(store, "last", bytes("1"));
     await store.close();
     const reopened = await open(disk);
-    expect(await keys(reopened)).toEqual(["first", "last", ...names].sort());
+    expect(await keys(reopened)).toEqual(["first", "last", ...acceptedNames].sort());
     await reopened.close();
   });
 
@@ -194,7 +194,7 @@ describe("A full disk", () => {
     await store.close();
   });
 
-  test("makes the first start fail, but does not affect a later start", async () => {
+  test("makes the first start fail, but the store starts once space is freed", async () => {
     const disk = new SimulatedDisk({ random: new SeededRandom(5), capacityBytes: 100 });
     let failed = false;
     await open(disk).catch(() => {
@@ -207,7 +207,7 @@ describe("A full disk", () => {
     await store.close();
   });
 
-  test("is also reported (as NOSPACE) if only the quota is exceeded, and deletes are still allowed", async () => {
+  test("is reported with NOSPACE when the quota is exceeded, even if the disk has space, and deletes still work", async () => {
     const logged: string[] = [];
     const record = (message: string) => logged.push(message);
     const disk = new SimulatedDisk({ random: new SeededRandom(5) });

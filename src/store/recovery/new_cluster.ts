@@ -94,11 +94,12 @@ export function keyVersionsAt({ state, versions }: LoadedSnapshot, revision: num
       `Revision ${revision} is not available: the store holds revisions ${oldestRevision} to ${state.revision}`,
     );
   const leaseIds = new Set(state.leases.map(({ id }) => id));
-  const heads: Version[] = [];
+  const versionsAtRevision: Version[] = [];
   for (const [at, version] of versions.entries()) {
     if (versions[at + 1]?.name === version.name) continue;
     const oldVersion = versionAt(version, revision);
-    if (oldVersion !== undefined && (oldVersion.lease === 0n || leaseIds.has(oldVersion.lease))) heads.push(oldVersion);
+    if (oldVersion !== undefined && (oldVersion.lease === 0n || leaseIds.has(oldVersion.lease)))
+      versionsAtRevision.push(oldVersion);
   }
-  return heads;
+  return versionsAtRevision;
 }

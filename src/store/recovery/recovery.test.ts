@@ -22,7 +22,7 @@ const optionsOf = (disk: SimulatedDisk, seed = 3) => ({
   directory,
   segmentBytes: 8192,
 });
-const open = (disk: SimulatedDisk, recover?: "snapshot") =>
+const openStore = (disk: SimulatedDisk, recover?: "snapshot") =>
   openEmbeddedStore({ ...optionsOf(disk), snapshotBytes: 6000, compaction: "off", recover });
 
 /** Performs the test's nth write, whose value starts with n. Each write adds one log entry and one revision. */
@@ -55,7 +55,7 @@ const writeCount = 77;
 
 async function createPopulatedDisk(): Promise<SimulatedDisk> {
   const disk = new SimulatedDisk({ random: new SeededRandom(5) });
-  const store = await open(disk);
+  const store = await openStore(disk);
   for (let writeNumber = 1; writeNumber <= writeCount; writeNumber++) await put(store, writeNumber);
   expect(await contents(store)).toEqual(expectedAfter(writeCount));
   await store.close();
@@ -68,9 +68,9 @@ const segments = async (disk: SimulatedDisk) =>
 
 /** Corrupts the record that holds this write. */
 async function damageWrite(disk: SimulatedDisk, writeNumber: number): Promise<void> {
-  const mark = bytes(`${writeNumber}:v`);
+  const valuePrefix = bytes(`${writeNumber}:v`);
   for (const path of await segments(disk)) {
-    const at = Buffer.from(await disk.readFile(path)).indexOf(mark);
+    const at = Buffer.from(await disk.readFile(path)).indexOf(valuePrefix);
     if (at > 0) return disk.flipBit(path, at, 2);
   }
   throw new Error(`Write ${writeNumber} is not in the log`);
@@ -87,14 +87,14 @@ describe("A damaged single-member store", () => {
     const revision = (await readSnapshot(disk, directory))?.state.revision ?? 0;
     expect(revision).toBeGreaterThan(10);
     disk.flipBit(snapshotFiles[0], 500, 1);
-    await expect(open(disk)).rejects.toThrow("damaged at byte");
-    const store = await open(disk, "snapshot");
+    await expect(openStore(disk)).rejects.toThrow("damaged at byte");
+    const store = await openStore(disk, "snapshot");
     expect(await contents(store)).toEqual(expectedAfter(writeCount));
     expect(store.status().revision).toBe(writeCount + 1);
     expect(await disk.list("/data")).toEqual(["store", "store.damaged-1"]);
     await put(store, writeCount + 1);
     await store.close();
-    const reopened = await open(disk);
+    const reopened = await openStore(disk);
     expect(await contents(reopened)).toEqual(expectedAfter(writeCount + 1));
     await reopened.close();
   });
@@ -105,14 +105,14 @@ describe("A damaged single-member store", () => {
     for (const damagedWrite of [writeCount, writeCount - 1, writeCount - 2]) {
       const disk = intact.copy(new SeededRandom(1));
       await damageWrite(disk, damagedWrite);
-      await expect(open(disk)).rejects.toThrow("damaged at byte");
+      await expect(openStore(disk)).rejects.toThrow("damaged at byte");
       const { lost, lastIndex, revision, damagedDirectory } = await runRecovery(disk);
       expect(lastIndex).toBeGreaterThanOrEqual(index);
       // Each write is one entry.
       const lastEntry = lastIndex + (writeCount - damagedWrite) + 1;
       expect(lost).toEqual({ from: lastIndex + 1, through: damagedWrite === writeCount ? undefined : lastEntry });
       expect(revision).toBeGreaterThan(100_000_000);
-      const store = await open(disk);
+      const store = await openStore(disk);
       expect(await contents(store)).toEqual(expectedAfter(damagedWrite - 1));
       // A watch from an older revision ends with Compacted.
       const endReasons: StoreError[] = [];
@@ -128,7 +128,7 @@ describe("A damaged single-member store", () => {
       const damagedCopy = disk.copy(new SeededRandom(1));
       await damagedCopy.rename(directory, "/data/other");
       await damagedCopy.rename(damagedDirectory, directory);
-      await expect(open(damagedCopy)).rejects.toThrow("damaged at byte");
+      await expect(openStore(damagedCopy)).rejects.toThrow("damaged at byte");
     }
   });
 
@@ -138,7 +138,7 @@ describe("A damaged single-member store", () => {
     if (oldest === undefined) throw new Error("expected a log");
     disk.flipBit(oldest, firstRecordOffset + 36, 1);
     expect((await runRecovery(disk)).lost).toBeUndefined();
-    const store = await open(disk);
+    const store = await openStore(disk);
     expect(await contents(store)).toEqual(expectedAfter(writeCount));
     expect(store.status().revision).toBe(writeCount + 1);
     await store.close();
@@ -147,14 +147,14 @@ describe("A damaged single-member store", () => {
   test("does not reuse a term", async () => {
     const disk = await createPopulatedDisk();
     // Each restart begins a new term.
-    for (let run = 0; run < 3; run++) await (await open(disk)).close();
-    const store = await open(disk);
+    for (let run = 0; run < 3; run++) await (await openStore(disk)).close();
+    const store = await openStore(disk);
     const { term } = store.status();
     await put(store, writeCount + 1);
     await store.close();
     await damageWrite(disk, writeCount);
     await runRecovery(disk);
-    const reopened = await open(disk);
+    const reopened = await openStore(disk);
     expect(reopened.status().term).toBeGreaterThan(term);
     await reopened.close();
   });
@@ -166,7 +166,7 @@ describe("A damaged single-member store", () => {
     const { lost } = await runRecovery(withoutLog);
     expect(lost?.through).toBeUndefined();
     expect(lost?.from).toBeGreaterThan(1);
-    const store = await open(withoutLog);
+    const store = await openStore(withoutLog);
     await put(store, 1);
     await store.close();
 
@@ -214,7 +214,7 @@ describe("A damaged single-member store", () => {
           if (!(error instanceof DiskError || error instanceof StoreError)) throw error;
         });
         interruptedDisk.restorePower();
-        const store = await open(interruptedDisk, "snapshot").catch((error: unknown) => {
+        const store = await openStore(interruptedDisk, "snapshot").catch((error: unknown) => {
           throw new Error(`cut at ${powerCutAt}, seed ${seed}`, { cause: error });
         });
         expect([powerCutAt, seed, await contents(store)]).toEqual([powerCutAt, seed, expectedAfter(writeCount - 2)]);
@@ -234,7 +234,7 @@ describe("An intact store", () => {
     const before = disk.bytesWritten;
     await completeRecovery(disk, directory);
     expect(disk.bytesWritten).toBe(before);
-    const store = await open(disk, "snapshot");
+    const store = await openStore(disk, "snapshot");
     expect(await contents(store)).toEqual(expectedAfter(writeCount));
     await store.close();
     expect(await disk.list("/data")).toEqual(["store"]);

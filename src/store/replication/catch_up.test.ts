@@ -35,10 +35,10 @@ test("applying a large backlog yields to the event loop every 1,000 entries or 1
   await store.close();
 
   const { apply } = StateMachine.prototype;
-  let [entries, size, peakEntries, peakBytes] = [0, 0, 0, 0];
+  let [entriesThisTick, bytesThisTick, peakEntries, peakBytes] = [0, 0, 0, 0];
   StateMachine.prototype.apply = function (this: StateMachine, entry) {
-    entries++;
-    size += entry.data.length;
+    entriesThisTick++;
+    bytesThisTick += entry.data.length;
     return apply.call(this, entry);
   };
   try {
@@ -49,8 +49,8 @@ test("applying a large backlog yields to the event loop every 1,000 entries or 1
     });
     // Called after each event-loop tick, so it measures the work done without yielding.
     const recordTickAndCheckOpen = () => {
-      [peakEntries, peakBytes] = [Math.max(peakEntries, entries), Math.max(peakBytes, size)];
-      [entries, size] = [0, 0];
+      [peakEntries, peakBytes] = [Math.max(peakEntries, entriesThisTick), Math.max(peakBytes, bytesThisTick)];
+      [entriesThisTick, bytesThisTick] = [0, 0];
       return isOpen;
     };
     await clock.runUntil(recordTickAndCheckOpen, 1000);

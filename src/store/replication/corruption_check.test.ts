@@ -61,7 +61,7 @@ describe("the corruption check", () => {
   const hashSpy = spyOn(StateMachine.prototype, "hashAt");
   afterAll(() => hashSpy.mockRestore());
   /** Starts counting state hash computations. The returned function gives the count so far. */
-  function countHashes(): () => number {
+  function startCountingHashes(): () => number {
     const before = hashSpy.mock.calls.length;
     return () => hashSpy.mock.calls.length - before;
   }
@@ -152,7 +152,7 @@ describe("the corruption check", () => {
     cluster = await createCluster(2, 1, { corruptionCheckIntervalMs: 300, snapshotBytes: 20_000 });
     cluster.network.setLatency("n1", "n2", [1, 400]);
     const leader = cluster.leader();
-    const hashCount = countHashes();
+    const hashCount = startCountingHashes();
     for (let at = 0; at < 400; at++) {
       await cluster.wait(put(leader.store, `k${at % 7}`, "x".repeat(100)));
       if (at % 20 === 19) await cluster.wait(leader.store.compact(leader.store.status().revision - 10));
@@ -167,7 +167,7 @@ describe("the corruption check", () => {
 
   test("does not run while nothing is written", async () => {
     const [testCluster] = await startThreeMembers();
-    const hashCount = countHashes();
+    const hashCount = startCountingHashes();
     await testCluster.clock.advance(60_000);
     const before = hashCount();
     await testCluster.clock.advance(60 * 60_000);

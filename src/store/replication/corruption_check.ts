@@ -32,7 +32,7 @@ export function corruptAlarmChanges(
 ): AlarmChange[] {
   const inconsistentIds = inconsistentMembers(hashes, memberCount);
   const alarmedIds = activeAlarms.filter(({ alarm }) => alarm === "CORRUPT").map(({ member }) => member);
-  const isConsistent = (member: bigint) =>
+  const wasCheckedConclusively = (member: bigint) =>
     !inconsistentIds.includes(unknownFaultyMember) &&
     (member === unknownFaultyMember ? hashes.size === memberCount : hashes.has(member));
   const change = (member: bigint, isRaised: boolean): AlarmChange => ({
@@ -44,7 +44,7 @@ export function corruptAlarmChanges(
   return [
     ...inconsistentIds.filter((member) => !alarmedIds.includes(member)).map((member) => change(member, true)),
     ...alarmedIds
-      .filter((member) => !inconsistentIds.includes(member) && isConsistent(member))
+      .filter((member) => !inconsistentIds.includes(member) && wasCheckedConclusively(member))
       .map((member) => change(member, false)),
   ];
 }

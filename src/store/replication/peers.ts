@@ -4,7 +4,7 @@ import type { PeerLink, PeerLinkOptions, PeerNetwork } from "../../env/peer_link
 import type { Message } from "../../raft/types.ts";
 import type { Member, MemberConnection } from "../cluster.ts";
 import { StoreError } from "../store.ts";
-import { placeholderPublicKey, RegisterWitnessTransport, type WitnessMessageHandler } from "../witness/register.ts";
+import { RegisterWitnessTransport, registerWitnessPublicKey, type WitnessMessageHandler } from "../witness/register.ts";
 import { decodeFrame, encodeFrame, type PeerFrame, type PeerRequest, type PeerResponse } from "./peer_message.ts";
 
 /** Receives frames and connection events from peers. Each method is called synchronously. */
@@ -59,7 +59,7 @@ export class Peers {
   /** A witness that is implemented by external storage (a register) instead of a process. */
   readonly #registerWitness: RegisterWitnessTransport | undefined;
   /** The member ID of `#registerWitness`, if the cluster has such a witness. */
-  #registerId: bigint | undefined;
+  #registerWitnessId: bigint | undefined;
   #isClosed = false;
   readonly #keysById = new Map<bigint, string>();
   readonly #idsByKey = new Map<string, bigint>();
@@ -128,8 +128,8 @@ export class Peers {
 
   /** Replaces the set of peers. */
   setMembers(members: readonly Member[]): void {
-    this.#registerId = members.find(({ publicKey }) => publicKey === placeholderPublicKey)?.id;
-    const nonPeerKeys = ["", placeholderPublicKey, this.#selfKey];
+    this.#registerWitnessId = members.find(({ publicKey }) => publicKey === registerWitnessPublicKey)?.id;
+    const nonPeerKeys = ["", registerWitnessPublicKey, this.#selfKey];
     const others = members.filter(({ publicKey }) => !nonPeerKeys.includes(publicKey));
     this.#voterKeys = new Set(others.filter(({ role }) => role !== "learner").map(({ publicKey }) => publicKey));
     this.#witnessKeys = new Set(others.filter(({ role }) => role === "witness").map(({ publicKey }) => publicKey));
@@ -156,7 +156,8 @@ export class Peers {
 
   /** Returns false and drops the frame if the peer is not connected or its send queue is full. */
   sendFrame(to: bigint, frame: PeerFrame): boolean {
-    if (to === this.#registerId) return frame.kind === "raft" && this.#registerWitness?.send(frame.message) === true;
+    if (to === this.#registerWitnessId)
+      return frame.kind === "raft" && this.#registerWitness?.send(frame.message) === true;
     const key = this.#keysById.get(to);
     return key !== undefined && this.#network.send(key, encodeFrame(frame));
   }
@@ -173,9 +174,9 @@ export class Peers {
       };
       return { id, connected, address, roundTripMs, missing, ...(hasOurKey && { hasOurKey }), ...(clone && { clone }) };
     });
-    if (this.#registerId === undefined) return connections;
+    if (this.#registerWitnessId === undefined) return connections;
     const connected = this.#registerWitness?.isReachable === true;
-    return [...connections, { id: this.#registerId, connected, address: undefined, roundTripMs: undefined }];
+    return [...connections, { id: this.#registerWitnessId, connected, address: undefined, roundTripMs: undefined }];
   }
 
   /**

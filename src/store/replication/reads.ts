@@ -14,13 +14,13 @@ interface ReadBatch {
 }
 
 /** Batches concurrent reads into one ReadIndex request (Raft thesis §6.4), and retries lost requests. */
-export class Reads {
+export class ReadIndexBatcher {
   readonly #requestIndex: (context: number) => boolean;
   /** The batch that new reads join. */
   #openBatch: ReadBatch | undefined;
   readonly #pending = new InFlightMap<ReadBatch>();
   /** Batches that have received their read index, and are waiting for this member to apply the log up to it. */
-  #confirmed: { readonly index: number; readonly read: ReadBatch }[] = [];
+  #confirmed: { readonly index: number; readonly batch: ReadBatch }[] = [];
   #nextContext = 1;
 
   /** `requestIndex` sends a ReadIndex request to Raft. It returns false if there is no leader. */
@@ -39,32 +39,32 @@ export class Reads {
 
   /** Sends the current batch to Raft. */
   flush(tick: number): void {
-    const read = this.#openBatch;
-    if (read === undefined) return;
+    const batch = this.#openBatch;
+    if (batch === undefined) return;
     this.#openBatch = undefined;
-    this.#pending.add(read.context, read);
-    if (this.#requestIndex(read.context)) read.sentAtTick = tick;
+    this.#pending.add(batch.context, batch);
+    if (this.#requestIndex(batch.context)) batch.sentAtTick = tick;
   }
 
   /** Sends the requests that were waiting for a leader. */
   onLeaderFound(tick: number): void {
-    for (const read of this.#pending.list())
-      if (read.sentAtTick === undefined && this.#requestIndex(read.context)) read.sentAtTick = tick;
+    for (const batch of this.#pending.list())
+      if (batch.sentAtTick === undefined && this.#requestIndex(batch.context)) batch.sentAtTick = tick;
   }
 
   /** Retries requests that have had no response for `retryTicks` ticks, and fails those past their deadline. */
   tick(tick: number, retryTicks: number, nowMs: number): void {
-    for (const read of this.#pending.list()) {
-      if (read.deadlineMs <= nowMs) {
-        this.#pending.delete(read.context);
-        read.reject(new StoreError("Unavailable", "There is no leader, or the leader is unreachable: try again"));
-      } else if (read.sentAtTick === undefined || tick - read.sentAtTick >= retryTicks) {
-        if (this.#requestIndex(read.context)) read.sentAtTick = tick;
+    for (const batch of this.#pending.list()) {
+      if (batch.deadlineMs <= nowMs) {
+        this.#pending.delete(batch.context);
+        batch.reject(new StoreError("Unavailable", "There is no leader, or the leader is unreachable: try again"));
+      } else if (batch.sentAtTick === undefined || tick - batch.sentAtTick >= retryTicks) {
+        if (this.#requestIndex(batch.context)) batch.sentAtTick = tick;
       }
     }
-    const isExpired = ({ read }: { readonly read: ReadBatch }) => read.deadlineMs <= nowMs;
-    for (const { read } of this.#confirmed.filter(isExpired))
-      read.reject(
+    const isExpired = ({ batch }: { readonly batch: ReadBatch }) => batch.deadlineMs <= nowMs;
+    for (const { batch } of this.#confirmed.filter(isExpired))
+      batch.reject(
         new StoreError("Unavailable", "This member lags behind the others: try again, or use another server"),
       );
     this.#confirmed = this.#confirmed.filter((confirmed) => !isExpired(confirmed));
@@ -76,20 +76,20 @@ export class Reads {
 
   onReadStates(states: readonly ReadState[], appliedIndex: number): void {
     for (const { context, index } of states) {
-      const read = this.#pending.get(context);
-      if (read === undefined) continue;
+      const batch = this.#pending.get(context);
+      if (batch === undefined) continue;
       this.#pending.delete(context);
-      this.#confirmed.push({ index, read });
+      this.#confirmed.push({ index, batch });
     }
     if (this.#confirmed.length === 0) return;
-    for (const { index, read } of this.#confirmed) if (index <= appliedIndex) read.resolve();
+    for (const { index, batch } of this.#confirmed) if (index <= appliedIndex) batch.resolve();
     this.#confirmed = this.#confirmed.filter(({ index }) => index > appliedIndex);
   }
 
   rejectAll(reason: StoreError): void {
-    for (const read of this.#pending.list()) read.reject(reason);
+    for (const batch of this.#pending.list()) batch.reject(reason);
     this.#pending.clear();
-    for (const { read } of this.#confirmed) read.reject(reason);
+    for (const { batch } of this.#confirmed) batch.reject(reason);
     this.#confirmed = [];
     this.#openBatch?.reject(reason);
     this.#openBatch = undefined;

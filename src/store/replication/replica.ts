@@ -22,7 +22,7 @@ import { lostQuorumText, rejectedByPeersText, roundedDuration } from "./lost_quo
 import type { PeerFrame, PeerRequest, PeerResponse } from "./peer_message.ts";
 import type { Peers } from "./peers.ts";
 import { type Proposal, ProposalDeduplicator, Proposals, type Rejection } from "./proposals.ts";
-import { Reads } from "./reads.ts";
+import { ReadIndexBatcher } from "./reads.ts";
 import { TickMonitor } from "./tick_monitor.ts";
 import { type EntryVersions, ownVersions, PeerVersions } from "./versions.ts";
 
@@ -136,7 +136,7 @@ export class Replica {
   readonly #log: Log;
   readonly #proposals = new Proposals();
   readonly #deduplicator = new ProposalDeduplicator();
-  readonly #reads: Reads;
+  readonly #reads: ReadIndexBatcher;
   /** Set only if lease reads are enabled. */
   readonly #tickMonitor: TickMonitor | undefined;
   readonly #snapshotTransfer: SnapshotTransfer;
@@ -202,7 +202,7 @@ export class Replica {
     );
     this.state.restore(snapshot.state, snapshot.versions);
     if (options.reads === "lease") this.#tickMonitor = new TickMonitor(options.clock, tickMs);
-    this.#reads = new Reads((context) => {
+    this.#reads = new ReadIndexBatcher((context) => {
       this.#dropLeaseIfTicksLag();
       return this.raft.readIndex(context);
     });
@@ -340,7 +340,7 @@ export class Replica {
    * Throws Unavailable if this is a follower with no disk space for new entries. Such a follower cannot apply new
    * entries, so requests would only wait until they time out.
    */
-  #checkSpace(): void {
+  #checkOwnDiskSpace(): void {
     if (this.#isDroppingEntries && this.wal.isFull && this.raft.role !== "leader") throw this.#diskFullError();
   }
 
@@ -377,11 +377,11 @@ export class Replica {
       this.#options.directory,
       others.map(({ id }) => id),
     );
-    if (hasChanged) this.#rejectIfDiskFull();
+    if (hasChanged) this.#rejectProposalsIfQuorumLacksSpace();
   }
 
   /** Throws Unavailable if so many disks are full that nothing can commit. */
-  #checkPeersSpace(): void {
+  #checkQuorumHasDiskSpace(): void {
     const fullMemberIds = this.#fullDisks.votersBlockingQuorum(this.raft.conf);
     if (fullMemberIds.length === 0) return;
     const memberDescriptions = fullMemberIds.map(
@@ -394,9 +394,9 @@ export class Replica {
   }
 
   /** Fails the pending proposals if full disks prevent them from committing. */
-  #rejectIfDiskFull(): void {
+  #rejectProposalsIfQuorumLacksSpace(): void {
     try {
-      this.#checkPeersSpace();
+      this.#checkQuorumHasDiskSpace();
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
       this.#proposals.rejectAll(error);
@@ -440,8 +440,8 @@ export class Replica {
   /** Resolves when the command is committed and applied locally. Retries automatically while that is safe. */
   async propose(command: Command): Promise<Outcome> {
     this.checkHasLeader();
-    this.#checkSpace();
-    this.#checkPeersSpace();
+    this.#checkOwnDiskSpace();
+    this.#checkQuorumHasDiskSpace();
     const number = this.#nextProposalNumber++;
     const data = encodeProposal({ session: this.#session, number, command });
     const limit = Math.min(this.#options.maxRequestBytes, this.wal.maxEntryBytes - entryOverhead);
@@ -484,7 +484,7 @@ export class Replica {
    * because they may have been lost. The leader ignores duplicates. If no leader is known, as is usual after a broken
    * connection, the resend is postponed until there is a leader.
    */
-  #resendOffers(): void {
+  #resendForwardedProposals(): void {
     const { term, leader } = this.raft;
     if (!this.#hasReconnected || leader === noMember) return;
     this.#hasReconnected = false;
@@ -582,7 +582,7 @@ export class Replica {
    */
   readBarrier(): Promise<void> {
     this.checkHasLeader();
-    this.#checkSpace();
+    this.#checkOwnDiskSpace();
     return this.waitForReadIndex();
   }
 
@@ -617,7 +617,7 @@ export class Replica {
     }
     try {
       this.#dropLeaseIfTicksLag();
-      this.#resendOffers();
+      this.#resendForwardedProposals();
       this.#submitProposals();
       this.#reads.flush(this.#ticks);
       while (this.#campaignIfAlone() || this.raft.hasReady(this.#applyTimer === undefined)) {
@@ -758,9 +758,9 @@ export class Replica {
       for (const { data } of message.entries) walBytes += data.length + entryOverhead;
       // Drop entries for which there is no space. The leader resends them, as it does after packet loss.
       if (walBytes > 0) {
-        const wasDiskFull = this.#isDroppingEntries;
+        const wasDroppingEntries = this.#isDroppingEntries;
         this.#isDroppingEntries = this.#walSpace.isFullFor(walBytes);
-        if (this.#isDroppingEntries && !wasDiskFull) {
+        if (this.#isDroppingEntries && !wasDroppingEntries) {
           // Fail the pending requests, because they are waiting for entries that this member cannot store.
           this.#reads.rejectAll(this.#diskFullError());
           this.#proposals.rejectAll(this.#diskFullError());
@@ -790,7 +790,7 @@ export class Replica {
         return;
       case "disk":
         this.#fullDisks.receive(from, frame);
-        this.#rejectIfDiskFull();
+        this.#rejectProposalsIfQuorumLacksSpace();
         return;
       case "proposalRefused":
         if ((frame.session ?? this.#session) === this.#session)
@@ -907,7 +907,7 @@ export class Replica {
     this.#isMarkingRejoin = true;
     const { disk, directory } = this.#options;
     void this.#discovery
-      .saveKnown()
+      .saveKnownMembers()
       .then(() => markRejoinRequired(disk, directory))
       .then(
         () => this.#fail(new RejoinRequiredError(reason)),

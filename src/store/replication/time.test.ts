@@ -39,7 +39,7 @@ describe("Disk usage", () => {
   test("shrinks within a few writes after most keys are deleted and compacted", async () => {
     const { disk, clock, open } = setup("off", 1000);
     const store = await open();
-    const snapshotBytes = async () => {
+    const totalSnapshotBytes = async () => {
       const names = (await disk.list("/data")).filter((name) => name.startsWith("snapshot"));
       const sizes = names.map(async (name) => (await disk.readFile(`/data/${name}`)).length);
       return (await Promise.all(sizes)).reduce((sum, size) => sum + size, 0);
@@ -48,7 +48,7 @@ describe("Disk usage", () => {
     for (let at = 0; at < 30; at++)
       await store.txn({ compare: [], success: [{ type: "put", key: bytes(`k${at}`), value }], failure: [] });
     await clock.advance(100);
-    expect(await snapshotBytes()).toBeGreaterThan(400_000);
+    expect(await totalSnapshotBytes()).toBeGreaterThan(400_000);
     const deleteAll: Operation = { type: "deleteRange", key: Uint8Array.of(0), end: Uint8Array.of(0) };
     const { revision } = await store.txn({ compare: [], success: [deleteAll], failure: [] });
     await put(store, "one");
@@ -57,7 +57,7 @@ describe("Disk usage", () => {
       await put(store, "one");
       await clock.advance(100);
     }
-    expect(await snapshotBytes()).toBeLessThan(2000);
+    expect(await totalSnapshotBytes()).toBeLessThan(2000);
     expect(store.status().bytesOnDisk).toBe(disk.usedBytes());
     await store.close();
   });
@@ -117,12 +117,12 @@ describe("A lease", () => {
     await put(store, "a", id);
     disk.capacityBytes = 0;
     const value = new Uint8Array(1_000_000);
-    const fill = () =>
+    const tryLargeWrite = () =>
       store.txn({ compare: [], success: [{ type: "put", key: bytes("fill"), value }], failure: [] }).then(
         () => true,
         () => false,
       );
-    while (await fill());
+    while (await tryLargeWrite());
     await clock.advance(20_000);
     disk.capacityBytes = Number.POSITIVE_INFINITY;
     await clock.advance(5000);

@@ -82,7 +82,7 @@ function encodeSnapshotHeader(memberId: bigint): Uint8Array {
  * Encodes a snapshot in chunks of about 128 KiB, so that the caller can yield to the event loop between chunks.
  * `newestVersions` holds each key's newest version, in key order.
  */
-export function* encodeSnapshot(state: SnapshotState, heads: Iterable<Version>): Generator<Uint8Array, void> {
+export function* encodeSnapshot(state: SnapshotState, newestVersions: Iterable<Version>): Generator<Uint8Array, void> {
   yield encodeSnapshotHeader(state.memberId);
   const writer = new ByteWriter(targetFrameBytes + 4096);
   const hash = createHash("sha256");
@@ -104,9 +104,9 @@ export function* encodeSnapshot(state: SnapshotState, heads: Iterable<Version>):
   yield endFrame();
   let count = 0;
   beginFrame();
-  for (const head of heads) {
+  for (const newestVersion of newestVersions) {
     let includeKey = true;
-    for (const version of retainedVersionsOf(head, state.revision, state.compactRevision)) {
+    for (const version of retainedVersionsOf(newestVersion, state.revision, state.compactRevision)) {
       writeVersion(writer, version, includeKey);
       count++;
       // If the frame is full, start a new frame. Its first version must include the key again, so that each frame can
@@ -256,8 +256,8 @@ export class SnapshotDecoder {
   }
 }
 
-function frameChecksum(number: number, frame: Uint8Array): number {
-  return crc32(frame.subarray(frameHeaderBytes), crc32(frame.subarray(0, 4), number));
+function frameChecksum(frameNumber: number, frame: Uint8Array): number {
+  return crc32(frame.subarray(frameHeaderBytes), crc32(frame.subarray(0, 4), frameNumber));
 }
 
 function writeMemberIds(writer: ByteWriter, members: readonly bigint[]): void {

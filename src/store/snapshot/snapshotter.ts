@@ -43,7 +43,7 @@ export class Snapshotter {
   /** The size of the snapshot before the last one, which is kept as a fallback. */
   #previousSnapshotBytes = 0;
   /** The size of the keys and values when the last snapshot was written. */
-  #stateBytes: number;
+  #stateBytesAtLastSnapshot: number;
   #nextShrinkAttemptMs = 0;
   #lastIndex: number;
   #inProgress: Promise<void> | undefined;
@@ -55,7 +55,7 @@ export class Snapshotter {
     this.#options = options;
     this.#logBytes = logBytes;
     this.#lastSnapshotBytes = last.bytes;
-    this.#stateBytes = last.bytes;
+    this.#stateBytesAtLastSnapshot = last.bytes;
     this.#lastIndex = last.state.index;
   }
 
@@ -103,7 +103,7 @@ export class Snapshotter {
       if (installed === undefined) return;
       const { bytes, state } = installed;
       this.#lastSnapshotBytes = bytes;
-      this.#stateBytes = bytes;
+      this.#stateBytesAtLastSnapshot = bytes;
       this.#lastIndex = state.index;
       this.#logBytes = 0;
     } finally {
@@ -132,7 +132,7 @@ export class Snapshotter {
     const isMuchSmaller = (currentBytes: number, previousBytes: number) =>
       previousBytes > shrinkFactor * Math.max(currentBytes, snapshotBytes);
     return (
-      isMuchSmaller(state.mvcc.bytesInUse, this.#stateBytes) ||
+      isMuchSmaller(state.mvcc.bytesInUse, this.#stateBytesAtLastSnapshot) ||
       isMuchSmaller(this.#lastSnapshotBytes, this.#previousSnapshotBytes)
     );
   }
@@ -140,12 +140,12 @@ export class Snapshotter {
   async #write(): Promise<void> {
     const { disk, clock, log, directory, clusterId, memberId, raft, wal, onWritten } = this.#options;
     const logBytes = this.#logBytes;
-    const previousStateBytes = this.#stateBytes;
+    const previousStateBytes = this.#stateBytesAtLastSnapshot;
     const { conf } = raft;
     const frozen = this.#options.state.freeze({ clusterId, memberId, conf });
     const { state } = frozen;
     this.#logBytes = 0;
-    this.#stateBytes = this.#options.state.mvcc.bytesInUse;
+    this.#stateBytesAtLastSnapshot = this.#options.state.mvcc.bytesInUse;
     try {
       const bytes = await writeSnapshot(disk, directory, state, frozen.heads());
       raft.recordSnapshot({ index: state.index, term: state.term, conf });
@@ -159,7 +159,7 @@ export class Snapshotter {
     } catch (error) {
       // The old snapshot and the log are intact. Retry when the log has grown further.
       this.#logBytes += Math.floor(logBytes / 2);
-      this.#stateBytes = previousStateBytes;
+      this.#stateBytesAtLastSnapshot = previousStateBytes;
       this.#nextShrinkAttemptMs = clock.monotonicMs() + shrinkRetryMs;
       log.error("cannot write a snapshot", { error: describeError(error) });
     } finally {

@@ -50,7 +50,7 @@ interface IncomingTransfer {
 const chunkBytes = 128 * 1024;
 /** The maximum number of unacknowledged bytes. */
 const windowBytes = 4 * chunkBytes;
-const resendTicks = 50;
+const silenceTimeoutTicks = 50;
 const incomingPrefix = "incoming-";
 
 /**
@@ -116,10 +116,11 @@ export class SnapshotTransfer {
   /** Fails outgoing transfers whose receiver has gone silent, for example because a frame was lost. */
   tick(): void {
     for (const [to, outgoing] of this.#outgoing) {
-      if (++outgoing.silentTicks % resendTicks !== 0) continue;
+      if (++outgoing.silentTicks % silenceTimeoutTicks !== 0) continue;
       // If all chunks were sent, the receiver may still be verifying the file, so do not fail yet. Repeat the offer
       // instead, in case the receiver's reply was lost.
-      const isAwaitingVerification = outgoing.nextOffset === outgoing.length && outgoing.silentTicks < 10 * resendTicks;
+      const isAwaitingVerification =
+        outgoing.nextOffset === outgoing.length && outgoing.silentTicks < 10 * silenceTimeoutTicks;
       if (isAwaitingVerification && this.#sendOffer(outgoing.message, outgoing.length)) outgoing.offeredAgain = true;
       else void this.#enqueue(() => this.#failOutgoing(to));
     }

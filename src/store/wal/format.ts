@@ -85,7 +85,7 @@ export function segmentSalt(bytes: Uint8Array): number {
   return bytes.length < 16 ? 0 : new DataView(bytes.buffer, bytes.byteOffset).getUint32(12, true);
 }
 
-export function recordBytes(payloadLength: number): number {
+export function recordSizeFor(payloadLength: number): number {
   return recordHeaderBytes + Math.ceil(payloadLength / recordAlignment) * recordAlignment;
 }
 
@@ -113,7 +113,7 @@ function hasDataInEverySector(record: Uint8Array, offset: number): boolean {
  */
 export function finishRecord(writer: ByteWriter, sequence: number, salt: number, offset: number): Uint8Array {
   const payloadLength = writer.length - recordHeaderBytes;
-  writer.fill(filler, recordBytes(payloadLength) - writer.length);
+  writer.fill(filler, recordSizeFor(payloadLength) - writer.length);
   const record = writer.view();
   const payload = record.subarray(recordHeaderBytes, recordHeaderBytes + payloadLength);
   const view = new DataView(record.buffer, record.byteOffset, record.byteLength);

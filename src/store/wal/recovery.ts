@@ -13,8 +13,8 @@ import {
   isZero,
   readPayload,
   recordAlignment,
-  recordBytes,
   recordHeaderBytes,
+  recordSizeFor,
   type SegmentHeader,
 } from "./format.ts";
 
@@ -174,7 +174,7 @@ function readSegment(
     if (record === undefined) throw corruptionError(path, at, "the header of a record has a wrong checksum");
     if (sequence !== undefined && record.sequence !== sequence + 1)
       throw corruptionError(path, at, `found record ${record.sequence} where record ${sequence + 1} was expected`);
-    const length = recordBytes(record.payloadLength);
+    const length = recordSizeFor(record.payloadLength);
     if (at + length > bytes.length)
       throw corruptionError(path, at, `a record of ${length} bytes extends past the end of the file`);
     const payload = readPayload(bytes, at, record);

@@ -7,7 +7,7 @@ import {
   firstRecordOffset,
   readIntactRecord,
   recordAlignment,
-  recordBytes,
+  recordSizeFor,
   segmentSalt,
 } from "./format.ts";
 import { segmentPath } from "./recovery.ts";
@@ -92,7 +92,7 @@ function intactRecords(bytes: Uint8Array, salt: number): { records: IntactRecord
       continue;
     }
     records.push({ sequence: record.sequence, batch });
-    at += recordBytes(record.payload.length);
+    at += recordSizeFor(record.payload.length);
     end = at;
   }
   return { records, hasTrailingData: bytes.subarray(end).some((byte) => byte !== 0) };

@@ -11,8 +11,8 @@ import {
   encodeSegmentHeader,
   finishRecord,
   firstRecordOffset,
-  recordBytes,
   recordHeaderBytes,
+  recordSizeFor,
   type SegmentHeader,
 } from "./format.ts";
 import { type RecoveredSegment, readSegments, replayBatches, segmentPath, zeroTornTail } from "./recovery.ts";
@@ -118,7 +118,7 @@ export class Wal {
       current = await createSegment(options, identity, 1);
       segments.push(current);
     }
-    const last = recovered[currentIndex];
+    const recoveredCurrent = recovered[currentIndex];
     const spare = segments[currentIndex + 1];
     const wal = new Wal(
       options,
@@ -126,14 +126,14 @@ export class Wal {
       segments.slice(0, currentIndex + 1),
       current,
       spare,
-      last?.end ?? firstRecordOffset,
+      recoveredCurrent?.end ?? firstRecordOffset,
       recovered.reduce((sequence, segment) => segment.lastSequence ?? sequence, 0),
     );
     // The recovered data may be only in the page cache, so sync it. Rewrite the last record first, in case the previous
     // process failed to sync it. After a failed sync, the kernel marks the pages clean and does not flush them until
     // they are written again.
-    if (last !== undefined) {
-      const { lastRecordOffset, end } = last;
+    if (recoveredCurrent !== undefined) {
+      const { lastRecordOffset, end } = recoveredCurrent;
       if (end > lastRecordOffset)
         await current.file.write(lastRecordOffset, await current.file.read(lastRecordOffset, end - lastRecordOffset));
     }
@@ -208,7 +208,7 @@ export class Wal {
   async append(batch: Batch): Promise<void> {
     if (this.#failure !== undefined) throw this.#failure;
     this.#encode(batch);
-    const length = recordBytes(this.#writer.length - recordHeaderBytes);
+    const length = recordSizeFor(this.#writer.length - recordHeaderBytes);
     if (this.#offset + length > this.#current.size) await this.#switchSegment(length);
     const record = finishRecord(this.#writer, this.#sequence + 1, this.#current.header.salt, this.#offset);
     await this.#write(record);

@@ -1,12 +1,12 @@
 import { z } from "zod";
 import { emptyWitnessRecord, type WitnessRecord, type WitnessRegister } from "../../raft/raft.ts";
-import { formatHexId, IdText, parseHexId } from "../membership/members_file.ts";
+import { formatHexId, HexId, parseHexId } from "../membership/members_file.ts";
 import { type Store, StoreError } from "../store.ts";
 
 const nonNegativeInt = z.int().min(0);
 const WitnessRecordJson = z.object({
   term: nonNegativeInt,
-  vote: IdText,
+  vote: HexId,
   lastTerm: nonNegativeInt,
   lastIndex: nonNegativeInt,
 });

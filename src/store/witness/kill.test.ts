@@ -19,13 +19,13 @@ import { freePort, until } from "../../env/real/real.test_support.ts";
 import type { AssignedMembership } from "../cluster.ts";
 import { startEmbeddedStore } from "../embedded_store.ts";
 import { silentLog } from "../log.test_support.ts";
-import { IdText, MemberText, memberFromJson, memberToJson, parseHexId } from "../membership/members_file.ts";
+import { HexId, MemberJson, memberFromJson, memberToJson, parseHexId } from "../membership/members_file.ts";
 import type { ClusterOptions } from "../membership/peer_discovery.ts";
 import { witnessFilePath } from "./record_file.ts";
 import { containsWitness, startWitness } from "./witness.ts";
 
 /** The IDs and member list that a new member needs in order to join. */
-const MemberSlotJson = z.object({ clusterId: IdText, memberId: IdText, members: z.array(MemberText) });
+const MemberSlotJson = z.object({ clusterId: HexId, memberId: HexId, members: z.array(MemberJson) });
 const ChildOptions = z.object({
   name: z.string(),
   role: z.enum(["store", "witness"]),
@@ -75,7 +75,7 @@ async function runMember({ name, role, directory, port, identity, run, slot: slo
     await store.memberPromote(memberId).catch(() => sleep(realClock, 50));
   report("ready");
   commands.on("line", (line) => {
-    const command = z.object({ add: MemberText.optional(), keys: z.boolean().optional() }).parse(JSON.parse(line));
+    const command = z.object({ add: MemberJson.optional(), keys: z.boolean().optional() }).parse(JSON.parse(line));
     void (async () => {
       if (command.add !== undefined) {
         const { role, ...member } = memberFromJson(command.add);
@@ -162,8 +162,8 @@ class MemberProcess {
     return new Promise((resolve) => this.#waiters.push({ event, resolve }));
   }
 
-  async request(event: string, command: unknown): Promise<unknown> {
-    const response = this.#waitFor(event);
+  async request(responseEvent: string, command: unknown): Promise<unknown> {
+    const response = this.#waitFor(responseEvent);
     this.#child?.stdin.write(`${JSON.stringify(command)}\n`);
     this.#child?.stdin.flush();
     return JSON.parse(await response);

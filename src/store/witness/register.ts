@@ -23,12 +23,12 @@ export function createWitnessHandler<Version>(
  * The placeholder public key of a register-backed witness. No private key matches it, so no peer can impersonate the
  * witness.
  */
-export const placeholderPublicKey = "register";
+export const registerWitnessPublicKey = "register";
 
 /** The `memberAdd` argument that adds a register-backed witness. */
 export const registerBackedMember: NewMember = {
   name: "register",
-  publicKey: placeholderPublicKey,
+  publicKey: registerWitnessPublicKey,
   peerAddresses: [],
   clientUrls: [],
   role: "witness",

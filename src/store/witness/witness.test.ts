@@ -277,7 +277,7 @@ describe("two data members and a witness", () => {
   });
 });
 
-describe("two data members and a register-backed witness", () => {
+describe("two data members and a witness that is only a shared compare-and-swap register", () => {
   let cluster: StoreCluster | undefined;
   afterEach(async () => {
     await cluster?.close();

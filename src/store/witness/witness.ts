@@ -48,7 +48,7 @@ export interface Witness {
    * Whether the other members reject this witness's connections, which suggests that the witness was removed without
    * being notified. If the witness is notified, it stops with a `WitnessRemoved` error instead.
    */
-  wasRemoved(): boolean;
+  appearsRemoved(): boolean;
   /** Always returns false, because a witness has no log in which its removal could be applied. */
   hasAppliedRemoval(): boolean;
   close(): Promise<void>;
@@ -206,7 +206,7 @@ class WitnessProcess implements Witness {
     return this.#peers?.connections() ?? [];
   }
 
-  wasRemoved(): boolean {
+  appearsRemoved(): boolean {
     return this.#peers?.isRejectedByPeers === true;
   }
 

@@ -20,7 +20,7 @@ import { type BuildJob, copyImage, type NodeBuildStatus, prepareBuild, removeIma
 import { type BuildOutcome, BuildSpec } from "../protocol.ts";
 import { coordinateBuild, removeOldImages } from "./coordinator.ts";
 import { buildNodeLabel } from "./placement.ts";
-import { mayImageBeRemoved } from "./retention.ts";
+import { isImagePossiblyGone } from "./retention.ts";
 
 let clock: VirtualClock;
 let client: Client;
@@ -119,7 +119,7 @@ test("builds on the idle node with the most free memory, and copies the image to
   expect(["server1", "server2", "tainted"].map(versionsOn)).toEqual([[1], [1], []]);
 });
 
-test("waits for a busy node if the idle node has no memory or disk space", async () => {
+test("waits for a busy node instead of using an idle node that reports no free memory", async () => {
   await addNode("server1", { freeMemoryBytes: 0 });
   await addNode("agent", { freeMemoryBytes: 0, builds: 1 });
   await build();
@@ -143,7 +143,7 @@ test("reports a node that dies during the build", async () => {
   expect(await build()).toMatchObject({ failure: { reason: "NodeLost" } });
 });
 
-test("fails if no server can store an agent's image", async () => {
+test("fails if an agent has built the image but no server can copy it", async () => {
   await addNode("server1");
   await addNode("agent");
   nodes.stop("server1");
@@ -219,9 +219,9 @@ test("lists an old image in the built-images ConfigMap until every node has remo
   for (const version of [1, 2, 3, 4, 5, 6, 7]) await build(version);
   const record = await client.get(configMapKind, { namespace: "kube-system", name: "wherry-built-images-shop" });
   expect(record.data?.web?.split("\n")).toHaveLength(7);
-  const isRemoved = (version: number) =>
-    mayImageBeRemoved(client, { namespace: "shop", name: "web", image: imageOf(version) });
-  expect([await isRemoved(1), await isRemoved(2)]).toEqual([true, false]);
+  const isPossiblyGone = (version: number) =>
+    isImagePossiblyGone(client, { namespace: "shop", name: "web", image: imageOf(version) });
+  expect([await isPossiblyGone(1), await isPossiblyGone(2)]).toEqual([true, false]);
 });
 
 test("a build does not wait for the search for unused images", async () => {

@@ -6,15 +6,15 @@ import { matchesSelector } from "../../../kinds/meta/label_selector.ts";
 import type { NetworkPolicy } from "../../../kinds/networking/network_policy.ts";
 import type { DeepReadonly } from "../../../kinds/schema.ts";
 import { blockedDnsProtocols } from "../../../policy/dns_access.ts";
-import { type PolicyInputs, restricts, rulesOf } from "../../../policy/policy_plan.ts";
-import { nftRulesFor, type PolicyRule, type RuleSets } from "../../../policy/rule_text.ts";
+import { type PolicyInputs, restrictsDirection, rulesOf } from "../../../policy/policy_plan.ts";
+import { type NftSetProvider, nftRulesFor, type PolicyRule } from "../../../policy/rule_text.ts";
 import type { EgressPolicy } from "../operations.ts";
 
 /**
  * Stubs for `nftRulesFor`. They are never called, because `withoutPodTargets` removes everything that needs an nftables
  * set.
  */
-const noSets: RuleSets = { setNameForPeer: () => "", setNameForPort: () => "" };
+const stubRuleSets: NftSetProvider = { setNameForPeer: () => "", setNameForPort: () => "" };
 
 /** Returns undefined if no policy restricts the egress of a pod without labels. */
 export function egressPolicyOf(
@@ -23,13 +23,13 @@ export function egressPolicyOf(
   namespaces: PolicyInputs["namespaces"],
 ): EgressPolicy | undefined {
   const matchingPolicies = policies.filter(
-    ({ spec }) => restricts(spec, "egress") && matchesSelector(spec?.podSelector ?? {}, {}),
+    ({ spec }) => restrictsDirection(spec, "egress") && matchesSelector(spec?.podSelector ?? {}, {}),
   );
   if (matchingPolicies.length === 0) return undefined;
   const rules = matchingPolicies.flatMap(({ spec }) => rulesOf(spec, "egress")).flatMap(withoutPodTargets);
   const blocked = blockedDnsProtocols(matchingPolicies, clusterDns, namespaces);
   return {
-    rules: [...new Set(rules.flatMap((rule) => nftRulesFor("egress", rule, "", noSets)))],
+    rules: [...new Set(rules.flatMap((rule) => nftRulesFor("egress", rule, "", stubRuleSets)))],
     dnsProtocols: (["tcp", "udp"] as const).filter((protocol) => !blocked.includes(protocol)),
   };
 }

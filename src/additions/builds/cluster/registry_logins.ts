@@ -25,12 +25,12 @@ export async function readRegistryLogins(client: Client, namespace: string, spec
   const names = (account?.imagePullSecrets ?? []).flatMap(({ name }) => name || []);
   const found = await Promise.all(names.map((name) => findObject(client, secretKind, namespace, name)));
   const secrets = found.filter((secret) => secret !== undefined);
-  const mentioned = possibleImageReferences(spec).map(repositoryOf);
+  const mentionedRepositories = possibleImageReferences(spec).map(repositoryOf);
   const scopes = credentialScopes(secrets)
     .filter((scope) => !scope.includes("*"))
     .sort();
   const logins = new Map<string, RegistryLogin>();
-  for (const repository of [mentioned, scopes].flatMap((list) => list.slice(0, maxRepositories))) {
+  for (const repository of [mentionedRepositories, scopes].flatMap((list) => list.slice(0, maxRepositories))) {
     const [registry = ""] = repository.split("/");
     const [credentials] = logins.has(registry) ? [] : credentialsForRepository(repository, secrets);
     if (credentials === undefined) continue;

@@ -77,7 +77,7 @@ export async function recordFailedBuildImage(client: Client, build: RecordedBuil
  * Whether a previously built image may already be gone. True if the record no longer lists the image. Also true if the
  * image is listed but is old and unused, because some nodes may already have removed it.
  */
-export async function mayImageBeRemoved(client: Client, build: RecordedBuild): Promise<boolean> {
+export async function isImagePossiblyGone(client: Client, build: RecordedBuild): Promise<boolean> {
   const { images } = await readRecord(client, build);
   if (!oldImagesOf(images).includes(build.image)) return !images.includes(build.image);
   return (await findUnused(client, build.namespace, [build.image])).unused.length > 0;

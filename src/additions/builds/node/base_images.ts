@@ -23,7 +23,7 @@ function expand(word: string, variables: ReadonlyMap<string, string>): string {
 /**
  * Returns the values of the `ARG`s that are declared before the first `FROM`. Only these can be used in `FROM` lines.
  */
-function globalArguments(dockerfile: string, args: BuildSpec["args"]): Map<string, string> {
+function globalBuildArgs(dockerfile: string, args: BuildSpec["args"]): Map<string, string> {
   const [preamble = ""] = dockerfile.split(/^[ \t]*FROM[ \t]/im, 1);
   const [overrides, variables] = [new Map(Object.entries(args)), new Map<string, string>()];
   for (const [, name = "", value = ""] of preamble.matchAll(argumentPattern))
@@ -34,7 +34,7 @@ function globalArguments(dockerfile: string, args: BuildSpec["args"]): Map<strin
 /** Returns the words that may be image references. This is a text search, not a parser, so it can miss a reference. */
 export function possibleImageReferences({ dockerfile, args, contexts }: BuildSpec): string[] {
   const text = dockerfile.replace(/^\uFEFF/, "");
-  const variables = globalArguments(text, args);
+  const variables = globalBuildArgs(text, args);
   const words = [
     ...[...text.matchAll(imageMentionPattern)].map(([, word = ""]) => expand(word, variables)),
     ...contexts.flatMap(({ image }) => image ?? []),

@@ -14,7 +14,7 @@ export class BuildLog {
   readonly #masker: SecretMasker;
   #partialLine = "";
   #unread = "";
-  #length = 0;
+  #totalLength = 0;
   #tail = "";
 
   /** `secrets` are in base64. */
@@ -53,10 +53,10 @@ export class BuildLog {
     this.#tail += lines;
     if (this.#tail.length > maxTailLength)
       this.#tail = this.#tail.slice(this.#tail.indexOf("\n", this.#tail.length - maxTailLength) + 1);
-    if (this.#length > maxLogLength) return;
-    this.#length += lines.length;
+    if (this.#totalLength > maxLogLength) return;
+    this.#totalLength += lines.length;
     this.#unread += this.#clean(lines);
-    if (this.#length > maxLogLength)
+    if (this.#totalLength > maxLogLength)
       this.#unread += `The log has reached its limit of ${formatBytes(maxLogLength)}. Further output is not shown.\n`;
   }
 

@@ -7,7 +7,7 @@ import type { BuildSpec, BuiltImage } from "../protocol.ts";
 
 export interface BuilderHost {
   /** Returns why this host cannot build and how to fix that, or undefined if it can build. */
-  problem(): Promise<string | undefined>;
+  whyCannotBuild(): Promise<string | undefined>;
   /** Starts a builder, and removes any earlier one. It does not wait for the builder's daemon. */
   start(settings: BuilderSettings): Promise<Builder>;
 }
@@ -43,7 +43,7 @@ export interface Builder {
   /** Runs BuildKit. Returns undefined if the build fails; the output then has the reason. */
   build(spec: BuildSpec, onOutput: (bytes: Uint8Array) => void): Promise<BuildResult | undefined>;
   /** Exports the image of the last `build`. The caller must verify the archive. */
-  saveResult(): Promise<AsyncIterable<Uint8Array>>;
+  exportBuiltImage(): Promise<AsyncIterable<Uint8Array>>;
   /**
    * Deletes the built image and the cached copies of the context. Then shrinks the cache to `keepBytes` by deleting the
    * least recently used entries.

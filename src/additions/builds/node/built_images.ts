@@ -1,6 +1,6 @@
 /** Serves, copies and removes Wherry-built images on this node. Requests for any other image are rejected. */
 import { badRequest } from "../../../kinds/meta/status_error.ts";
-import { verifiedArchive } from "../../../lib/images/archive.ts";
+import { copyAndVerifyArchive } from "../../../lib/images/archive.ts";
 import type { ContainerRuntime } from "../../../node/container/runtime.ts";
 import { repositoryOf } from "../../../node/images/pull_secrets.ts";
 import type { NodeRpcClient } from "../../rpc/operation.ts";
@@ -39,14 +39,14 @@ function requireBuiltImageName(name: string): string {
 
 export class BuiltImages {
   readonly #runtime: Runtime;
-  readonly #caller: NodeRpcClient;
+  readonly #nodeRpc: NodeRpcClient;
   readonly #checkDisk: DiskCheck;
   /** The image that this node has built or copied last, by repository. */
   readonly #latest = new Map<string, string>();
 
-  constructor(runtime: Runtime, caller: NodeRpcClient, checkDisk: DiskCheck) {
+  constructor(runtime: Runtime, nodeRpc: NodeRpcClient, checkDisk: DiskCheck) {
     this.#runtime = runtime;
-    this.#caller = caller;
+    this.#nodeRpc = nodeRpc;
     this.#checkDisk = checkDisk;
   }
 
@@ -70,9 +70,9 @@ export class BuiltImages {
   async copy(image: string, from: string, signal: AbortSignal): Promise<void> {
     this.markLatest(requireBuiltImageName(image));
     if ((await this.#runtime.imageStatus(image)) !== undefined) return;
-    const archive = await this.#caller.stream(from, downloadBuiltImage, { image }, signal);
+    const archive = await this.#nodeRpc.stream(from, downloadBuiltImage, { image }, signal);
     await this.#runtime.loadImage(
-      verifiedArchive(withDiskSpaceChecks(archive, this.#checkDisk), { rename: image }),
+      copyAndVerifyArchive(withDiskSpaceChecks(archive, this.#checkDisk), { rename: image }),
       signal,
     );
   }

@@ -4,7 +4,7 @@ import { describeError, type Log } from "../../../env/log.ts";
 import { childAbortController } from "../../../lib/abort.ts";
 import { wholeMebibytes } from "../../../lib/byte_size.ts";
 import { humanDuration } from "../../../lib/duration.ts";
-import { verifiedArchive } from "../../../lib/images/archive.ts";
+import { copyAndVerifyArchive } from "../../../lib/images/archive.ts";
 import type { ContainerRuntime } from "../../../node/container/runtime.ts";
 import type { ImageExchange } from "../../../node/images/exchange.ts";
 import { checkedArchive } from "../context/checked_archive.ts";
@@ -72,7 +72,7 @@ export async function executeBuild(options: ExecuteOptions, build: BuildHandle):
     builder.remove().catch((error) => options.log.warn("cannot remove the builder", { error: describeError(error) }));
   const timer = clock.schedule(settings.timeoutMs, () => stop.abort(timeoutError(options)));
   const watchController = childAbortController(stop.signal);
-  const watcher = watchResources(options, stop, watchController.signal, sendLog).then(removeBuilder);
+  const builderRemoved = watchResources(options, stop, watchController.signal, sendLog).then(removeBuilder);
   let isCacheUsable = true;
   try {
     stop.signal.throwIfAborted();
@@ -100,7 +100,7 @@ export async function executeBuild(options: ExecuteOptions, build: BuildHandle):
   } finally {
     timer.cancel();
     watchController.abort();
-    await watcher;
+    await builderRemoved;
     buildLog.end();
     sendLog();
     if (!isCacheUsable) await caches.delete(job.namespaceUid);
@@ -160,7 +160,7 @@ async function buildAndStore(
     const image = builtImageName(job.namespace, job.spec.name, digest);
     report({ type: "storing", image });
     if ((await runtime.imageStatus(image)) === undefined)
-      await runtime.loadImage(verifiedArchive(await builder.saveResult(), { rename: image }), stop.signal);
+      await runtime.loadImage(copyAndVerifyArchive(await builder.exportBuiltImage(), { rename: image }), stop.signal);
     return { image, ...details };
   } finally {
     // Prune to half of the cache limit, because the cache directory also holds base images, which BuildKit does not

@@ -42,7 +42,7 @@ function fakeBuilder(): Builder {
       const result = { digest: "a".repeat(64), architecture: "amd64", sizeBytes: 1, ports: [], volumes: [] };
       return Promise.race([finished.then(() => result), removed.promise]).finally(() => buildFinishers.delete(name));
     },
-    saveResult: () => Promise.reject(new Error("the node has the image already")),
+    exportBuiltImage: () => Promise.reject(new Error("the node has the image already")),
     prune: async () => {},
     wasOomKilled: async () => false,
     async remove() {
@@ -64,7 +64,7 @@ beforeEach(() => {
   queue = new BuildQueue({
     nodeName: "n1",
     settings: { memoryBytes: undefined, timeoutMs: 120_000, cacheBytes: gibibyte },
-    builderHost: { problem: async () => undefined, start: async () => fakeBuilder() },
+    builderHost: { whyCannotBuild: async () => undefined, start: async () => fakeBuilder() },
     caches: {
       open: async (uid) => caches.add(uid) && uid,
       delete: async (uid) => void caches.delete(uid),

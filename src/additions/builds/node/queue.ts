@@ -6,7 +6,13 @@ import type { BuildJob, NodeBuildStatus, Progress } from "../operations.ts";
 import { type BuildOutcome, type BuiltImage, buildFailedError, type ContextPiece } from "../protocol.ts";
 import { ContextUpload, uploadClosedError } from "./context_upload.ts";
 import { type BuildHandle, type ExecuteOptions, executeBuild, toBuildError } from "./execute.ts";
-import { freeMemoryBytes, lowDiskError, lowMemoryError, minMemoryBytes, resourceShortageError } from "./resources.ts";
+import {
+  lowDiskError,
+  lowMemoryError,
+  memoryHeadroomBytes,
+  minMemoryBytes,
+  resourceShortageError,
+} from "./resources.ts";
 
 const maxBuilds = 32;
 /** The maximum number of builds per namespace, so that one namespace cannot fill the queue. */
@@ -38,9 +44,9 @@ export class BuildQueue {
     // one starts.
     const shortage = this.#builds.size === 0 ? resourceShortageError(nodeName, resources) : undefined;
     return {
-      problem: (await builderHost.problem()) ?? this.#queueProblem(namespace),
+      problem: (await builderHost.whyCannotBuild()) ?? this.#queueProblem(namespace),
       builds: this.#activeBuilds().length,
-      freeMemoryBytes: shortage === undefined ? freeMemoryBytes(resources) : 0,
+      freeMemoryBytes: shortage === undefined ? memoryHeadroomBytes(resources) : 0,
     };
   }
 
@@ -119,7 +125,7 @@ export class BuildQueue {
     const resources = await measureResources();
     const shortage = resourceShortageError(nodeName, resources);
     if (shortage !== undefined) throw shortage;
-    if (freeMemoryBytes(resources) < minMemoryBytes) throw lowMemoryError(nodeName);
+    if (memoryHeadroomBytes(resources) < minMemoryBytes) throw lowMemoryError(nodeName);
   }
 
   #activeBuilds(): BuildHandle[] {

@@ -34,7 +34,7 @@ function thresholdOf({ thresholds }: NodeResources, signal: Signal, capacity: nu
  * The memory that a build can use before it must stop. Negative if the node is already too close to its eviction
  * threshold.
  */
-export function freeMemoryBytes(node: NodeResources): number {
+export function memoryHeadroomBytes(node: NodeResources): number {
   return node.availableMemoryBytes - thresholdOf(node, "memory.available", node.memoryBytes) - memoryMarginBytes;
 }
 
@@ -52,7 +52,7 @@ export function memoryLimitOf(node: NodeResources, configuredBytes: number | und
   const wanted = configuredBytes ?? node.memoryBytes / 2;
   // The node stops a build that uses up the headroom. Keep the limit one more margin below that, so that the build
   // reaches its own limit first.
-  const free = Math.max(minMemoryBytes, freeMemoryBytes(node) - memoryMarginBytes);
+  const free = Math.max(minMemoryBytes, memoryHeadroomBytes(node) - memoryMarginBytes);
   return { bytes: Math.floor(Math.min(wanted, free) / mebibyte) * mebibyte, isCappedByFreeMemory: free < wanted };
 }
 
@@ -95,5 +95,5 @@ export function diskShortageError(nodeName: string, node: NodeResources, pending
 
 /** Returns the failure with which a build must stop, if the node is close to an eviction threshold. */
 export function resourceShortageError(nodeName: string, node: NodeResources): BuildFailed | undefined {
-  return diskShortageError(nodeName, node) ?? (freeMemoryBytes(node) < 0 ? lowMemoryError(nodeName) : undefined);
+  return diskShortageError(nodeName, node) ?? (memoryHeadroomBytes(node) < 0 ? lowMemoryError(nodeName) : undefined);
 }

@@ -28,7 +28,7 @@ export class MountCollector {
    * The mount paths of the volumes that start with the image's content. As in Docker, the node copies the files that
    * the image has at the mount path into the volume.
    */
-  readonly fill: string[] = [];
+  readonly pathsToFillFromImage: string[] = [];
   /** The tmpfs options, by mount path. */
   readonly tmpfs: Record<string, string[]> = {};
   /** The device permissions, such as "rwm", by path in the container. */

@@ -55,8 +55,10 @@ export async function mountsOf(
   for (const kind of ["configs", "secrets"] as const)
     for (const file of spec[kind] ?? []) await mountConfigOrSecret(context, collector, { service, kind }, file);
   // `fill` lists the volumes that the node must first fill with the image's files.
-  const { mounts, mountRecords, fill, tmpfs, devices } = collector;
-  const settings = Object.entries({ fill, tmpfs, devices }).filter(([, value]) => Object.keys(value).length > 0);
+  const { mounts, mountRecords, pathsToFillFromImage, tmpfs, devices } = collector;
+  const settings = Object.entries({ fill: pathsToFillFromImage, tmpfs, devices }).filter(
+    ([, value]) => Object.keys(value).length > 0,
+  );
   return { mounts, mountRecords, settings: Object.fromEntries(settings) };
 }
 

@@ -36,7 +36,8 @@ export async function mountVolume(
   const { source, target, read_only: readOnly, volume: volumeOptions } = volume;
   const { service } = serviceNames;
   // As in Docker, have the node fill the volume with the image's files at this path.
-  if (volumeOptions?.nocopy !== true && volumeOptions?.subpath === undefined) collector.fill.push(target);
+  if (volumeOptions?.nocopy !== true && volumeOptions?.subpath === undefined)
+    collector.pathsToFillFromImage.push(target);
   const subPath = volumeOptions?.subpath === undefined ? {} : { subPath: volumeOptions.subpath };
   if (source === undefined) {
     // An anonymous volume outlives its container, as a named volume does, so it gets a PVC too.

@@ -1,6 +1,6 @@
 /** Sends the web console's requests to the API server, authenticated as the signed-in user. */
 import { fieldManagerForUser } from "../../deploy/change_author.ts";
-import { takeEarlyResponse } from "./early_responses.ts";
+import { takePrefetchedResponse } from "./early_responses.ts";
 import type { ChangeRequest } from "./model/actions.ts";
 import { withQuery } from "./model/paths.ts";
 import { sessionKeyHeader, sessionKeyProtocolPrefix, sessionKeyStorageName } from "./model/session_key.ts";
@@ -72,7 +72,8 @@ export async function fetchApi(path: string, options: RequestOptions = {}): Prom
     });
   let response: Response;
   try {
-    const prefetched = method === "GET" && accept === "application/json" ? takeEarlyResponse(path, signal) : undefined;
+    const prefetched =
+      method === "GET" && accept === "application/json" ? takePrefetchedResponse(path, signal) : undefined;
     // Retry a read once, because a browser aborts all requests when the computer's network configuration changes.
     // Starting a container on that computer is enough to cause this.
     response = await (prefetched ?? send()).catch((error) =>

@@ -31,7 +31,7 @@ export interface Cluster {
   readonly objects: ClusterObjects;
   readonly apps: readonly App[];
   /** The data that shows whether clients can reach the apps, such as closed ports and TLS Secrets. */
-  readonly checks: ReachabilityEvidence;
+  readonly reachability: ReachabilityEvidence;
   readonly loaded: boolean;
   /** True once all the data for computing the apps' health has been fetched. */
   readonly isHealthKnown: boolean;
@@ -84,7 +84,7 @@ export function useCluster(namespace: string | undefined, nowMs: number): Cluste
     if (wereIngressesLoaded.current) closedRoutePoll.refresh();
     wereIngressesLoaded.current = ingresses.loaded;
   }, [ingresses.items]);
-  const checks = {
+  const reachability = {
     closedPorts,
     closedRoutes: closedRoutePoll.value?.items?.filter(
       (route) => namespace === undefined || route.namespace === namespace,
@@ -107,13 +107,13 @@ export function useCluster(namespace: string | undefined, nowMs: number): Cluste
     ingresses: ingresses.items,
   };
   const apps = useMemo(
-    () => appsOf(objects, nowMs, checks),
+    () => appsOf(objects, nowMs, reachability),
     [...Object.values(objects), nowMs, events.value, secrets.value, closedPorts, closedRoutePoll.value],
   );
   return {
     objects,
     apps,
-    checks,
+    reachability,
     isHealthKnown:
       closedPorts !== undefined &&
       (!mayHaveIngresses || (closedRoutePoll.value ?? closedRoutePoll.failure) !== undefined) &&

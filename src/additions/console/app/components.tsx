@@ -15,7 +15,7 @@ const healthStyles = {
 const degradedStyle = { tone: "warning", icon: "warning" } as const;
 
 /** A badge that shows health with an icon and text, so that it does not rely on colour alone. */
-export function Health({ health }: { readonly health: AppHealth }) {
+export function HealthBadge({ health }: { readonly health: AppHealth }) {
   const { tone, icon } = healthStyles[health];
   return (
     <Badge tone={tone}>

@@ -6,7 +6,7 @@ import { Failure } from "./components.tsx";
 import { linkTo, useNow, usePolled, useRoute } from "./hooks.ts";
 import { membersPath } from "./model/first_requests.ts";
 import type { Members } from "./model/members.ts";
-import { allowingStaleRead } from "./model/paths.ts";
+import { withStaleRead } from "./model/paths.ts";
 import { sessionKeyStorageName } from "./model/session_key.ts";
 import { homeRoute, type Route, routes } from "./routes.tsx";
 import { strings } from "./strings.ts";
@@ -98,7 +98,7 @@ interface NamespaceFilterProps {
  */
 function NamespaceFilter({ namespace, setNamespace }: NamespaceFilterProps) {
   const namespaceList = usePolled<{ readonly items: readonly { readonly metadata: { readonly name: string } }[] }>(
-    allowingStaleRead("/api/v1/namespaces"),
+    withStaleRead("/api/v1/namespaces"),
     15_000,
   );
   return (

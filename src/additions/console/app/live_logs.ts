@@ -4,7 +4,7 @@ import type { Observed } from "../../../kinds/kind.ts";
 import { fetchApi } from "./api.ts";
 import { linesOf } from "./live_objects.ts";
 import { parseTimestampedLine } from "./model/log_lines.ts";
-import { allowingStaleRead, pathOf } from "./model/paths.ts";
+import { pathOf, withStaleRead } from "./model/paths.ts";
 
 export interface LogSource {
   /** A unique key, made of the pod's UID and the container's name. */
@@ -26,7 +26,7 @@ export function sourcesOf(pods: readonly Observed<Pod>[]): LogSource[] {
         .map(({ name, state, restartCount = 0 }) => ({
           key: `${uid}/${name}`,
           label: containerStatuses.length > 1 ? `${pod}/${name}` : pod,
-          path: allowingStaleRead(`${pathOf("v1", "pods", namespace, pod)}/log?container=${name}&timestamps=true`),
+          path: withStaleRead(`${pathOf("v1", "pods", namespace, pod)}/log?container=${name}&timestamps=true`),
           restarts: restartCount,
           isRunning: state?.running !== undefined,
         }));
@@ -80,7 +80,7 @@ export class LiveLogs {
     // To avoid reading a finished log twice, remember the container's restart count at each kind of read:
     // - `restartsAtLastFollow`: when a `follow=true` read last finished, or -1 if none has.
     // - `restartsAtPreviousLog`: when the previous container's log (`previous=true`) was last requested.
-    let [restartsAtFollow, restartsAtPreviousLog] = [-1, 0];
+    let [restartsAtLastFollow, restartsAtPreviousLog] = [-1, 0];
     let lastError = "";
     while (!signal.aborted) {
       const { restarts, isRunning, label } = currentSource();
@@ -88,8 +88,8 @@ export class LiveLogs {
         // Ignore errors, because the previous container may already have been removed.
         if (restarts > restartsAtPreviousLog) await read("previous=true").catch(() => undefined);
         restartsAtPreviousLog = restarts;
-        if (isRunning || restartsAtFollow !== restarts) await read("follow=true");
-        restartsAtFollow = restarts;
+        if (isRunning || restartsAtLastFollow !== restarts) await read("follow=true");
+        restartsAtLastFollow = restarts;
       } catch (error) {
         const message = error instanceof Error ? error.message : String(error);
         if (!signal.aborted && message !== lastError) this.#onLine(label, `[${message}]`, Date.now());

@@ -4,7 +4,7 @@
 
 import { nextBackoffMs } from "../../../lib/backoff.ts";
 import { ApiFailure, fetchApi, fetchJson } from "./api.ts";
-import { allowingStaleRead, withQuery } from "./model/paths.ts";
+import { withQuery, withStaleRead } from "./model/paths.ts";
 import { type Column, keyOfRow } from "./model/table.ts";
 
 export interface LiveObject {
@@ -96,7 +96,7 @@ export class LiveObjects<T extends LiveObject> {
     let backoffMs = minBackoffMs;
     while (!signal.aborted) {
       try {
-        const list = await fetchJson<ListOrWatchPayload>(allowingStaleRead(this.#path), {
+        const list = await fetchJson<ListOrWatchPayload>(withStaleRead(this.#path), {
           signal,
           accept: acceptHeaders[this.#format].list,
         });

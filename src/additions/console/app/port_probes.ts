@@ -43,7 +43,7 @@ const checkIntervalMs = 10_000;
  * connection.
  */
 export function useClosedPorts(
-  routes: RoutingObjects,
+  routingObjects: RoutingObjects,
   isLoaded: boolean,
   nowMs: number,
 ): readonly PodPort[] | undefined {
@@ -51,9 +51,9 @@ export function useClosedPorts(
   const intervalIndex = Math.floor(nowMs / checkIntervalMs);
   useEffect(() => {
     if (!isLoaded || (document.hidden && closedPorts !== undefined)) return;
-    void probeTargetPorts(routes, { isPortClosed, monotonicMs: () => performance.now(), cache }).then((found) =>
+    void probeTargetPorts(routingObjects, { isPortClosed, monotonicMs: () => performance.now(), cache }).then((found) =>
       setClosedPorts((before) => (JSON.stringify(before) === JSON.stringify(found) ? before : found)),
     );
-  }, [isLoaded, intervalIndex, routes.services, routes.ingresses]);
+  }, [isLoaded, intervalIndex, routingObjects.services, routingObjects.ingresses]);
   return closedPorts;
 }

@@ -61,7 +61,7 @@ export const strings = {
     showApps: "Show your apps",
     measuring: "not known yet",
     notGrowing: "not growing",
-    inDuration: (days: string) => `in ${days}`,
+    inDuration: (duration: string) => `in ${duration}`,
     disks: "Disks",
     disk: "Disk",
     space: "Space",
@@ -150,8 +150,7 @@ export const strings = {
     name: "Name",
     usedAs: "Used as",
     // `usage` is a mount path, "$NAME" for a variable, "$*" for `envFrom`, or "pull" for an image pull secret.
-    use: (describeUse: string) =>
-      describeUse === "$*" ? "environment variables" : describeUse === "pull" ? "image pull secret" : describeUse,
+    use: (usage: string) => (usage === "$*" ? "environment variables" : usage === "pull" ? "image pull secret" : usage),
     missing: "missing",
     recentChanges: "Recent changes",
     object: "Object",
@@ -182,7 +181,7 @@ export const strings = {
     create: "Create",
     selectRow: (name: string) => `Select ${name}`,
     selectAll: (all: number) => `Select all ${all}`,
-    chosen: (selectedCount: number) => `${selectedCount} selected`,
+    selectedCount: (selectedCount: number) => `${selectedCount} selected`,
     verbs: {
       delete: "Delete",
       restart: "Restart",

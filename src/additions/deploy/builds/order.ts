@@ -47,11 +47,11 @@ function baseServicesOf(
   { image, build, spec }: PreparedService,
   available: readonly Pick<ServiceBuild, "service" | "image">[],
 ): Map<string, string> {
-  const mentioned = baseImagesToCopy({ ...spec, args: {}, contexts: [] }, "").map(shortImageName);
+  const referencedImages = baseImagesToCopy({ ...spec, args: {}, contexts: [] }, "").map(shortImageName);
   const bases = new Map<string, string>();
   for (const other of available) {
     const tag = shortImageName(other.image);
-    if (tag !== shortImageName(image) && mentioned.includes(tag)) bases.set(tag, other.service);
+    if (tag !== shortImageName(image) && referencedImages.includes(tag)) bases.set(tag, other.service);
   }
   for (const [name, source] of Object.entries(build.additional_contexts ?? {}))
     if (source.startsWith(servicePrefix)) bases.set(name, source.slice(servicePrefix.length));

@@ -35,16 +35,16 @@ export async function prepareBuild(
   name: string,
   { build, secrets }: Pick<ServiceBuild, "build" | "secrets">,
 ): Promise<PreparedBuild> {
-  const remote = remoteContextOf({ build })?.replace(/\/\/[^/]*@/, "//");
-  if (remote !== undefined)
+  const remoteUrlWithoutCredentials = remoteContextOf({ build })?.replace(/\/\/[^/]*@/, "//");
+  if (remoteUrlWithoutCredentials !== undefined)
     throw invalidContextError(
-      `the context ${remote} is a URL. Use a directory, and fetch the URL with ADD in the Dockerfile`,
+      `the context ${remoteUrlWithoutCredentials} is a URL. Use a directory, and fetch the URL with ADD in the Dockerfile`,
     );
   if (build.dockerfile && build.dockerfile_inline !== undefined)
     throw invalidContextError("dockerfile and dockerfile_inline are both set. Remove one of them");
   const dockerfile = await dockerfilePath(files, build);
-  const ownIgnoreFile = build.dockerfile_inline === undefined ? [`${dockerfile}.dockerignore`] : [];
-  const directories = [await contextFiles(files, build.context, ownIgnoreFile)];
+  const dockerfileIgnoreFiles = build.dockerfile_inline === undefined ? [`${dockerfile}.dockerignore`] : [];
+  const directories = [await contextFiles(files, build.context, dockerfileIgnoreFiles)];
   const contexts: BuildSpec["contexts"] = [];
   for (const [contextName, source] of Object.entries(build.additional_contexts ?? {})) {
     if (source.startsWith(servicePrefix)) continue;

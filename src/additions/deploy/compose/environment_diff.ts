@@ -21,21 +21,21 @@ export async function omitUnchangedVariables(
 ): Promise<readonly FieldChange[]> {
   const { containers = [], initContainers = [] } = podSpecOf(object) ?? {};
   const oldSecrets = new Map<string, AnyObject | undefined>();
-  const shown: FieldChange[] = [];
+  const shownChanges: FieldChange[] = [];
   for (const field of fields) {
     const [, path, container, variable] = secretRefPathPattern.exec(field.path) ?? [];
     const env = [...containers, ...initContainers].find(({ name }) => name === container)?.env;
     const key = env?.find(({ name }) => name === variable)?.valueFrom?.secretKeyRef?.key;
     const secret = manifests.find(({ kind, name }) => kind === secretKind && name === field.after)?.object;
     if (path === undefined || key === undefined || secret === undefined || field.before === undefined) {
-      shown.push(field);
+      shownChanges.push(field);
       continue;
     }
     if (!oldSecrets.has(field.before))
       oldSecrets.set(field.before, await findObject(api, resourcePath(secretKind, namespace, field.before)));
     const [before, after] = [oldSecrets.get(field.before), secret].map((one) => isRecord(one?.data) && one.data[key]);
-    if (before !== after) shown.push({ path, before: "***", after: "***" });
+    if (before !== after) shownChanges.push({ path, before: "***", after: "***" });
   }
   // If that would leave the diff empty, return the raw diff, because the workload still changes.
-  return shown.length === 0 ? fields : shown;
+  return shownChanges.length === 0 ? fields : shownChanges;
 }

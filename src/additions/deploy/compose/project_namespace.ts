@@ -9,11 +9,15 @@ import { objectName } from "../../compose/names.ts";
 import { projectNamespace, projectOfNamespace } from "../../compose/namespace.ts";
 import { composeProjectLabel } from "../../wherry_api/storage/image_volumes.ts";
 import { DeployError } from "../context.ts";
-import { derivedProjectName, isOtherProject } from "../record/project_name.ts";
+import { areDifferentProjects, derivedProjectName } from "../record/project_name.ts";
 import { ignoreForbiddenOrNotFound, readRecord } from "../record/store.ts";
 
 /** Lists the workloads and PVCs that have the Compose project's label. */
-async function labelledObjects(api: RestClient, namespace: string | undefined, project: string): Promise<AnyObject[]> {
+async function listProjectObjects(
+  api: RestClient,
+  namespace: string | undefined,
+  project: string,
+): Promise<AnyObject[]> {
   const labelSelector = `${composeProjectLabel}=${objectName(project)}`;
   const lists = [deploymentKind, daemonSetKind, jobKind, persistentVolumeClaimKind].map((kind) =>
     readAnyList(api, kind, namespace, { labelSelector }).catch(ignoreForbiddenOrNotFound),
@@ -39,21 +43,21 @@ async function exactProjectName(api: RestClient, namespace: string, name: string
  * undefined if that spelling is not known.
  */
 export async function projectNameIn(api: RestClient, namespace: string, name: string): Promise<string | undefined> {
-  return exactProjectName(api, namespace, name, await labelledObjects(api, namespace, name));
+  return exactProjectName(api, namespace, name, await listProjectObjects(api, namespace, name));
 }
 
 /**
  * Returns the first candidate namespace that has the project's deployment record, a ConfigMap that lists the deployed
  * objects. This also finds a project that has no workloads or PVCs left after `compose down`.
  */
-export async function recordedNamespace(
+export async function findNamespaceWithRecord(
   api: RestClient,
   name: string,
   candidates: readonly string[] = [projectNamespace(name), "default"],
 ): Promise<string | undefined> {
   for (const namespace of candidates) {
     const record = await readRecord(api, { type: "compose", name, namespace });
-    if (record !== undefined && !isOtherProject(record.id.name, name)) return namespace;
+    if (record !== undefined && !areDifferentProjects(record.id.name, name)) return namespace;
   }
   return undefined;
 }
@@ -65,14 +69,14 @@ export async function recordedNamespace(
  */
 export async function findProjectNamespace(api: RestClient, project: string): Promise<string> {
   const ownNamespace = projectNamespace(project);
-  const labelled = await labelledObjects(api, undefined, project);
+  const labelled = await listProjectObjects(api, undefined, project);
   const usedNamespaces = new Set<string>();
   for (const [namespace, objects] of Map.groupBy(labelled, ({ metadata }) => metadata?.namespace ?? "")) {
     // Compare the exact names, because my_app and my-app have the same label.
     const name = await exactProjectName(api, namespace, project, objects);
-    if (name === undefined || !isOtherProject(name, project)) usedNamespaces.add(namespace);
+    if (name === undefined || !areDifferentProjects(name, project)) usedNamespaces.add(namespace);
   }
-  if (usedNamespaces.size === 0 && (await recordedNamespace(api, project)) === "default") return "default";
+  if (usedNamespaces.size === 0 && (await findNamespaceWithRecord(api, project)) === "default") return "default";
   const [firstNamespace, secondNamespace] = usedNamespaces.has(ownNamespace) ? [] : [...usedNamespaces].sort();
   if (secondNamespace !== undefined)
     throw new DeployError(

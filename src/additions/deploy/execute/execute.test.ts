@@ -164,17 +164,17 @@ test("starts a new pod only after the old pod has exited, however the old pod wa
   await simulate(3, async (sim) => {
     const cluster = await startCluster(sim);
     const remove = (path: string) => cluster.run(cluster.api.json({ method: "DELETE", path }));
-    const deployDb = async (service: object) =>
+    const deployDbService = async (service: object) =>
       expect((await cluster.deploy(composeFile({ db: service }))).errors).toEqual([]);
-    await deployDb(db);
+    await deployDbService(db);
     await remove(`${paths.deployments}/db`);
-    await deployDb(db);
+    await deployDbService(db);
     await remove(`${paths.pods}/${(await cluster.listNames(paths.pods))[0]}`);
     await sim.clock.advance(20_000);
     await cluster.patch(`${paths.deployments}/db`, { spec: { replicas: 0 } });
-    await deployDb(db);
+    await deployDbService(db);
     for (const other of [{ restart: "no" }, { deploy: { mode: "global" } }])
-      for (const version of ["1", "2"]) await deployDb({ ...db, ...other, environment: { VERSION: version } });
+      for (const version of ["1", "2"]) await deployDbService({ ...db, ...other, environment: { VERSION: version } });
     await sim.clock.advance(20_000);
     expect([cluster.maxConcurrentWriters(), cluster.starts.length, cluster.runningContainers()]).toEqual([
       1,

@@ -15,7 +15,7 @@ import { failureTexts } from "../failure_text.ts";
 import { keyOf, type Manifest, refOf, type Target } from "../manifest.ts";
 import { type ApplyObjectResult, applyObject, createObject } from "../objects.ts";
 import type { Step } from "../plan/plan.ts";
-import { podTemplateOf, selects, uses } from "../plan/usage.ts";
+import { podTemplateOf, referencesObject, selects } from "../plan/usage.ts";
 import type { PreviewOptions } from "../preview_types.ts";
 import { missingAppliedByAnnotation } from "../record/membership.ts";
 import type { DeploymentRecord } from "../record/record.ts";
@@ -172,7 +172,9 @@ class Execution {
   async #restrictExposure(step: StepOf<"close">): Promise<void> {
     const applies = this.#checkedPlan.plan.steps.filter((one) => one.type === "apply");
     const finalApply = applies.find((one) => keyOfStep(one) === keyOfStep(step));
-    const areWorkloadsUpToDate = finalApply?.publishes?.every((workload) => isUpToDate(this.#checkedPlan, workload));
+    const areWorkloadsUpToDate = finalApply?.exposedWorkloads?.every((workload) =>
+      isUpToDate(this.#checkedPlan, workload),
+    );
     if (finalApply !== undefined && areWorkloadsUpToDate && (await this.#runOnce(finalApply))) return;
     await this.#write(step.manifest, { isNew: false });
   }
@@ -186,7 +188,7 @@ class Execution {
     const hasPods = podTemplateOf(manifest.object) !== undefined;
     if (hasPods && action !== "unchanged") this.#checkPrerequisites(manifest);
     if (hasPods) await this.#awaitDependencies(manifest);
-    for (const workload of step.publishes ?? []) {
+    for (const workload of step.exposedWorkloads ?? []) {
       if (this.#failedManifests.includes(workload))
         throw new Error(`it was not applied, because it would publish the previous version of ${workload.name}`);
       await waitForRollout(context, workload, this.#options.readyTimeoutMs);
@@ -217,7 +219,7 @@ class Execution {
       isNew ? undefined : liveObject(observed, manifest),
     );
     // Ignore the server's warnings, because the preview has already reported them.
-    const options = { manager, annotations, resetsVariables: true, prunesStringData: true, warn: () => undefined };
+    const options = { manager, annotations, resetsEnvSources: true, prunesStringData: true, warn: () => undefined };
     // Use create instead of apply, so that the request fails if another project has just taken this name. The deploy
     // lock cannot prevent that race, because each project has its own lock.
     if (isNew && this.#checkedPlan.isComposeProject) {
@@ -241,7 +243,8 @@ class Execution {
    * - An old object could not be deleted.
    */
   #checkPrerequisites({ object }: Manifest): void {
-    const isNeeded = (other: AnyObject) => uses(object, other) || (other.kind !== "Service" && selects(other, object));
+    const isNeeded = (other: AnyObject) =>
+      referencesObject(object, other) || (other.kind !== "Service" && selects(other, object));
     const failedPrerequisite = this.#failedManifests.find((one) => isNeeded(one.object));
     const cause = failedPrerequisite ?? this.#undeletedObject;
     if (cause !== undefined)
@@ -277,9 +280,9 @@ class Execution {
     mustRestart: boolean,
   ): Promise<boolean> {
     const { api, clock } = this.#context;
-    const hasSamePods = equalJson(fieldOf(before, "spec", "template"), fieldOf(object, "spec", "template"));
+    const isPodTemplateUnchanged = equalJson(fieldOf(before, "spec", "template"), fieldOf(object, "spec", "template"));
     const patches = [
-      mustRestart && hasSamePods ? { spec: { template: restartTemplatePatch(clock) } } : undefined,
+      mustRestart && isPodTemplateUnchanged ? { spec: { template: restartTemplatePatch(clock) } } : undefined,
       this.#checkedPlan.isComposeProject ? resumeChangeFor(object)?.patch : undefined,
     ].filter((body) => body !== undefined);
     const [path, contentType] = [resourcePath(kind, namespace, name), "application/strategic-merge-patch+json"];
@@ -318,7 +321,7 @@ function operationOf({ operation, before, object }: ApplyObjectResult): ApplyObj
 
 /** Whether the object holds registry credentials, which must be applied before the new images are pulled. */
 function isNeededToPull({ kind, object }: Manifest, pulls: readonly StepOf<"pull">[]): boolean {
-  if (kind.kind === "ServiceAccount") return pulls.some(({ manifest }) => uses(manifest.object, object));
+  if (kind.kind === "ServiceAccount") return pulls.some(({ manifest }) => referencesObject(manifest.object, object));
   return pulls.length > 0 && kind.kind === "Secret" && String(object.type).startsWith("kubernetes.io/docker");
 }
 

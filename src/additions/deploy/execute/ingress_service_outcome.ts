@@ -7,7 +7,7 @@ import { serviceKind } from "../../../kinds/core/service.ts";
 import { ingressKind } from "../../../kinds/networking/ingress.ts";
 import { fieldOf, listAt } from "../../../lib/record.ts";
 import { heldPortsCondition, portsAvailableCondition } from "../../wherry_api/networking/held_ports.ts";
-import { hostTakenReason, recordedHosts, rulesAcceptedReason } from "../../wherry_api/networking/host_record.ts";
+import { hostTakenReason, recordedHostRoles, rulesAcceptedReason } from "../../wherry_api/networking/host_record.ts";
 import type { ObjectRef } from "../manifest.ts";
 import { ignoreForbiddenOrNotFound } from "../record/store.ts";
 
@@ -44,7 +44,7 @@ async function hostsOutcome(api: RestClient, { namespace = "", name }: ObjectRef
     findObject(api, resourcePath(ingressKind, namespace, name)),
     readObject(api, namespaceKind, undefined, namespace).catch(ignoreForbiddenOrNotFound),
   ]);
-  const hostRoles = namespaceObject && recordedHosts(namespaceObject);
+  const hostRoles = namespaceObject && recordedHostRoles(namespaceObject);
   const hosts = listAt(ingress, "spec", "rules").map((rule) => String(fieldOf(rule, "host") ?? "").toLowerCase());
   // The "fallback" role is not a full grant: it covers only wildcards, hostless rules and default backends.
   const ungrantedHosts = hosts.filter((host) => host !== "" && (hostRoles?.get(host) ?? "fallback") === "fallback");

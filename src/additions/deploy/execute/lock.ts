@@ -62,11 +62,11 @@ const transitionsOf = (lease: AnyObject | undefined) => Number(fieldOf(lease, "s
  */
 export async function withLock<T>(
   context: DeployContext,
-  name: LockId | undefined,
+  lockId: LockId | undefined,
   work: (context: DeployContext) => Promise<T>,
   { takesOver = true }: LockOptions = {},
 ): Promise<T> {
-  const lock = name && new Lock(context, name);
+  const lock = lockId && new Lock(context, lockId);
   if (lock === undefined || !(await lock.acquire(takesOver))) return work(context);
   const done = new AbortController();
   const renewalLoop = lock.renewUntil(done.signal);
@@ -92,11 +92,11 @@ class Lock {
   /** The monotonic time until which the previous holder may still write. */
   #previousHolderDeadlineMs = 0;
 
-  constructor(context: DeployContext, name: LockId) {
+  constructor(context: DeployContext, lockId: LockId) {
     this.#context = context;
-    this.#id = name;
-    this.#leaseName = `wherry-deploy-${objectName(name.name)}`;
-    this.#path = resourcePath(leaseKind, name.namespace, this.#leaseName);
+    this.#id = lockId;
+    this.#leaseName = `wherry-deploy-${objectName(lockId.name)}`;
+    this.#path = resourcePath(leaseKind, lockId.namespace, this.#leaseName);
   }
 
   /** Acquires the lock. Returns false if the caller may not use Leases, or if the namespace does not exist. */
@@ -193,8 +193,8 @@ class Lock {
   #renew(): Promise<void> {
     const renew = async () => {
       const currentLease = await findObject(this.#context.api, this.#path);
-      const isSame = currentLease !== undefined && currentLease.metadata?.uid === this.#lease?.metadata?.uid;
-      if (isSame && transitionsOf(currentLease) === transitionsOf(this.#lease))
+      const isSameLease = currentLease !== undefined && currentLease.metadata?.uid === this.#lease?.metadata?.uid;
+      if (isSameLease && transitionsOf(currentLease) === transitionsOf(this.#lease))
         return this.#write(currentLease, transitionsOf(currentLease));
       const successor = holderOf(currentLease) === stopHolderIdentity ? "a stop" : "a newer deploy";
       this.#lost.abort(new LockLostError(`stopped, because ${successor} of ${this.#id.name} has taken over`));

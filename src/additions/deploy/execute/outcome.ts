@@ -24,7 +24,7 @@ import { ingressOrServiceOutcome, ingressOrServiceTimeoutMs, type Outcome } from
 export type Workload = Pick<Manifest, "kind" | "namespace" | "name" | "object">;
 
 const pollMs = 500;
-const [transientMs, timeoutMs] = [15_000, 60_000];
+const [transientProblemGraceMs, timeoutMs] = [15_000, 60_000];
 const revisionAnnotation = "deployment.kubernetes.io/revision";
 const startFailureReasons = /^(ImagePullBackOff|ErrImageNeverPull|InvalidImageName|CreateContainer(Config)?Error)$/;
 
@@ -162,7 +162,8 @@ export async function awaitOutcome(
     const nowMs = clock.monotonicMs();
     problemSinceMs = typeof outcome === "string" ? undefined : (problemSinceMs ?? nowMs);
     const mustWait = typeof outcome === "string" ? outcome === "pending" : outcome.mayBeTransient === true;
-    if (!mustWait || nowMs >= deadlineMs || nowMs - (problemSinceMs ?? nowMs) >= transientMs) return outcome;
+    if (!mustWait || nowMs >= deadlineMs || nowMs - (problemSinceMs ?? nowMs) >= transientProblemGraceMs)
+      return outcome;
     await sleep(clock, Math.min(round * 100, 2 * pollMs), context.signal);
     context.signal?.throwIfAborted();
   }

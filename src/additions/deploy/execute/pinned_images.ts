@@ -59,7 +59,7 @@ export function imagesRecordedAtStop(workload: AnyObject): LastImages | undefine
  * Returns the images that `stop` recorded, or an empty list if the workload has changed since then. `stop` records the
  * generation before it patches the workload, so an unchanged workload can be one generation ahead.
  */
-function imagesBeforeStop({ object }: LiveObject): LastImages["containers"] {
+function recordedImagesIfUnchanged({ object }: LiveObject): LastImages["containers"] {
   const recorded = imagesRecordedAtStop(object);
   return recorded !== undefined && Number(object.metadata?.generation ?? 0) <= recorded.generation + 1
     ? recorded.containers
@@ -114,7 +114,7 @@ export async function pinnedImages(
   const howToUpdate = "deploy the project again, for example with: wherry compose up -d";
   for (const workload of workloads) {
     const podImages = imagesOfPods(workload);
-    for (const { name, node, id } of podImages.length > 0 ? podImages : imagesBeforeStop(workload)) {
+    for (const { name, node, id } of podImages.length > 0 ? podImages : recordedImagesIfUnchanged(workload)) {
       const { image, imagePullPolicy } = containersOf(workload.object).find((one) => one.name === name) ?? {};
       if (image === undefined || images.has(name)) continue;
       const previousImage = await findLastRunImage(inspect, { image, imagePullPolicy }, { node, id });

@@ -61,7 +61,7 @@ export async function pullImages(
     await context.report({ type: "progress", text: `pulling ${images} for ${manifest.name}` });
   const nodes =
     live === undefined || placementOf(spec) === placementOf(oldSpec)
-      ? nodesWithReadyPods(spec, manifest, live, observed)
+      ? nodesWithReadyOldPods(spec, manifest, live, observed)
       : [];
   const results = await Promise.allSettled(
     (nodes.length === 0 ? [undefined] : nodes).map((node) =>
@@ -81,7 +81,7 @@ export async function pullImages(
  * Returns the nodes that run a ready pod of the old version. If the workload is new (for example, renamed), the old
  * pods are those that use the same volumes. The new pods usually run on these nodes, because the volumes are there.
  */
-function nodesWithReadyPods(
+function nodesWithReadyOldPods(
   spec: Spec,
   { namespace }: Manifest,
   live: AnyObject | undefined,

@@ -27,20 +27,22 @@ export function recordForProgress(
   const base = planned ?? (pending.size > 0 ? before : undefined);
   if (base === undefined) return undefined;
   const objects = new Map<string, RecordedObject>();
-  for (const one of planned?.objects ?? []) {
-    const key = keyOf(one);
-    const uid = applied.has(key) || deleted.has(key) ? applied.get(key) : one.uid;
-    objects.set(key, { ...one, uid });
+  for (const entry of planned?.objects ?? []) {
+    const key = keyOf(entry);
+    const uid = applied.has(key) || deleted.has(key) ? applied.get(key) : entry.uid;
+    objects.set(key, { ...entry, uid });
   }
-  for (const one of before?.objects ?? [])
-    if (pending.has(keyOf(one)) && !objects.has(keyOf(one))) objects.set(keyOf(one), one);
-  const pendingWorkloads = [...objects.values()].filter((one) => pending.has(keyOf(one)) && isWorkloadKind(one.kind));
+  for (const entry of before?.objects ?? [])
+    if (pending.has(keyOf(entry)) && !objects.has(keyOf(entry))) objects.set(keyOf(entry), entry);
+  const pendingWorkloads = [...objects.values()].filter(
+    (entry) => pending.has(keyOf(entry)) && isWorkloadKind(entry.kind),
+  );
   const pendingServices = (before?.services ?? []).filter(({ workload }) =>
     pendingWorkloads.some(({ name }) => name === workload),
   );
   const keepsOldEntry = ({ name, workload }: (typeof pendingServices)[number]) =>
-    pendingServices.some((one) => one.name === name && (base.id.type === "compose" || one.workload === workload));
-  const services = [...(planned?.services ?? []).filter((one) => !keepsOldEntry(one)), ...pendingServices];
+    pendingServices.some((entry) => entry.name === name && (base.id.type === "compose" || entry.workload === workload));
+  const services = [...(planned?.services ?? []).filter((entry) => !keepsOldEntry(entry)), ...pendingServices];
   return { ...base, objects: [...objects.values()], services };
 }
 

@@ -28,7 +28,11 @@ const dependsOn = (step: RunStep, other: RunStep) =>
  * Runs all stop steps, then all start steps. Always waits for every step to finish, and then throws one error that
  * describes all failures.
  */
-export async function runGroups(context: DeployContext, groups: RunPlan["groups"], perform: StepRunner): Promise<void> {
+export async function runStopsThenStarts(
+  context: DeployContext,
+  groups: RunPlan["groups"],
+  perform: StepRunner,
+): Promise<void> {
   const steps = groups.flat();
   const [stops, starts] = [steps.filter(({ type }) => type === "stop"), steps.filter(({ type }) => type === "start")];
   const stopFailures = await runSteps(stops, (step, earlier) => dependsOn(earlier, step), perform);
@@ -57,8 +61,8 @@ async function runSteps(
 ): Promise<Failure[]> {
   const results = new Map<RunStep, Promise<Failure | undefined>>();
   const run = async (step: RunStep): Promise<Failure | undefined> => {
-    const awaited = [...results].flatMap(([earlier, result]) => (waitsFor(step, earlier) ? [result] : []));
-    const cause = (await Promise.all(awaited)).find((failure) => failure !== undefined);
+    const prerequisiteResults = [...results].flatMap(([earlier, result]) => (waitsFor(step, earlier) ? [result] : []));
+    const cause = (await Promise.all(prerequisiteResults)).find((failure) => failure !== undefined);
     const messagePrefix = `${step.target.name} was not ${step.type === "stop" ? "stopped" : "started"} because`;
     if (cause !== undefined)
       return { step, isSkipped: true, text: `${messagePrefix} ${cause.step.target.name} did not ${step.type}` };

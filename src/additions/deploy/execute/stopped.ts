@@ -7,13 +7,13 @@ import { fieldOf } from "../../../lib/record.ts";
 import { stoppedKey } from "../../wherry_api/deploy/compose_label.ts";
 import type { FieldChange } from "../field_diff.ts";
 import { lastApplied } from "../patch/last_applied.ts";
-import { hasCondition, hasJobFailed } from "../workload_status.ts";
+import { hasJobFailed, isConditionTrue } from "../workload_status.ts";
 
 /** The annotation on a stopped workload that lists the images its containers last ran (see pinned_images.ts). */
 export const lastImagesAnnotation = "compose.wherry.io/last-images";
 
 /** Returns the field that prevents the workload from having pods, if any. Accepts manifests and live objects. */
-export function stoppingField(
+export function fieldThatStopsWorkload(
   workload: AnyObject,
 ): "replicas" | "parallelism" | "suspend" | "nodeSelector" | undefined {
   const spec = (...path: readonly string[]) => fieldOf(workload, "spec", ...path);
@@ -23,12 +23,12 @@ export function stoppingField(
   return spec("template", "spec", "nodeSelector", stoppedKey) === undefined ? undefined : "nodeSelector";
 }
 
-export const isStopped = (workload: AnyObject): boolean => stoppingField(workload) !== undefined;
+export const isStopped = (workload: AnyObject): boolean => fieldThatStopsWorkload(workload) !== undefined;
 
 /** Whether a Job or a pod has completed or failed. */
 export function isFinished(object: AnyObject): boolean {
   const phase = String(fieldOf(object, "status", "phase"));
-  return /^(Succeeded|Failed)$/.test(phase) || hasCondition(object, "Complete") || hasJobFailed(object);
+  return /^(Succeeded|Failed)$/.test(phase) || isConditionTrue(object, "Complete") || hasJobFailed(object);
 }
 
 export interface ResumeChange {
@@ -43,9 +43,9 @@ export interface ResumeChange {
  * that `stopPatch` added. Returns undefined if the workload was not stopped.
  */
 export function resumeChangeFor(live: AnyObject): ResumeChange | undefined {
-  if (live.kind === "Job" && stoppingField(live) === "suspend")
+  if (live.kind === "Job" && fieldThatStopsWorkload(live) === "suspend")
     return { patch: { spec: { suspend: false } }, field: { path: "spec.suspend", before: "true", after: "false" } };
-  if (stoppingField(live) === "nodeSelector")
+  if (fieldThatStopsWorkload(live) === "nodeSelector")
     return {
       patch: { spec: { template: { spec: { nodeSelector: { [stoppedKey]: null } } } } },
       field: { path: `spec.template.spec.nodeSelector.${stoppedKey}`, before: "true" },

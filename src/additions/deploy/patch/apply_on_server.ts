@@ -8,21 +8,21 @@ interface ServerSideOptions {
   /** Take ownership of fields that other managers own. */
   readonly force: boolean;
   /** Perform a dry run, which stores nothing. */
-  readonly isDry: boolean;
+  readonly isDryRun: boolean;
 }
 
 /** Server-side apply (KEP-555): the server merges the object and records which manager owns each field. */
 export async function serverSideApply(
   api: RestClient,
   { kind, namespace, name, object }: Manifest,
-  { manager = "kubectl", fieldValidation, force, isDry }: ServerSideOptions,
+  { manager = "kubectl", fieldValidation, force, isDryRun }: ServerSideOptions,
 ): Promise<AnyObject> {
-  const search = { fieldManager: manager, fieldValidation, force, dryRun: isDry ? "All" : undefined };
+  const queryParameters = { fieldManager: manager, fieldValidation, force, dryRun: isDryRun ? "All" : undefined };
   return anyObject(
     await api.json({
       method: "PATCH",
       path: resourcePath(kind, namespace, name),
-      query: query(search),
+      query: query(queryParameters),
       contentType: "application/apply-patch+yaml",
       body: object,
     }),

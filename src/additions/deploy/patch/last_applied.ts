@@ -25,7 +25,7 @@ export function withoutLastApplied(object: AnyObject): AnyObject {
  * Updates the annotation if the object already has it, so that the next `apply` compares with the latest configuration.
  * Other objects are returned unchanged.
  */
-export function updateLastApplied(object: AnyObject): AnyObject {
+export function updateLastAppliedIfPresent(object: AnyObject): AnyObject {
   return object.metadata?.annotations?.[lastAppliedAnnotation] === undefined ? object : withLastApplied(object);
 }
 

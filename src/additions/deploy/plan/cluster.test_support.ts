@@ -62,8 +62,8 @@ export class Cluster {
         return this.objects.get(path) ?? Promise.reject(new StatusError(404, "NotFound", path));
       const selector = parseLabelSelector(query.find(([name]) => name === "labelSelector")?.[1] ?? "");
       const items = [...this.objects].filter(([key, { metadata }]) => {
-        const list = key.slice(0, key.lastIndexOf("/"));
-        const isListed = [list, list.replace(/\/namespaces\/[^/]+/, "")].includes(path);
+        const collectionPath = key.slice(0, key.lastIndexOf("/"));
+        const isListed = [collectionPath, collectionPath.replace(/\/namespaces\/[^/]+/, "")].includes(path);
         return isListed && matchesLabels(selector, metadata?.labels ?? {});
       });
       return { items: items.map(([, object]) => object) };
@@ -205,9 +205,9 @@ export const dropDeploymentRecords: ScenarioStep = (cluster) => cluster.dropReco
 /** Runs the steps of `scenario` in order, and returns the plan of the last deploy. */
 export async function planAfter(scenario: readonly ScenarioStep[], cluster = new Cluster()): Promise<Plan> {
   let plan: Plan | undefined;
-  for (const event of scenario)
-    if (typeof event === "function") event(cluster);
-    else plan = await cluster.deploy(event);
+  for (const step of scenario)
+    if (typeof step === "function") step(cluster);
+    else plan = await cluster.deploy(step);
   if (plan === undefined) throw new Error("the history has no deploy");
   return plan;
 }

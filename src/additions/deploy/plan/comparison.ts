@@ -86,24 +86,26 @@ export function serviceChanges(observed: ClusterSnapshot, bundle: Bundle): Servi
     .flatMap((one) => servicesOf(one, objects))
     .filter((service) => !recorded.some((one) => serviceKey(one) === serviceKey(service)));
   const previousServices = [...adoptedServices, ...recorded];
-  const all = nextServices(bundle, observed);
+  const servicesInFiles = nextServices(bundle, observed);
   const isSame = (a: RecordedService, b: RecordedService) =>
     bundle.project === undefined ? serviceKey(a) === serviceKey(b) : a.name === b.name;
-  const removedServices = previousServices.filter(
-    (one) => !all.some(({ next }) => isSame(one, next)) && !isDeclaredInComposeFiles(bundle, one.name),
+  const servicesMissingFromFiles = previousServices.filter(
+    (one) => !servicesInFiles.some(({ next }) => isSame(one, next)) && !isDeclaredInComposeFiles(bundle, one.name),
   );
   // The record also lists services that an earlier deploy removed, marked with `isRemoved`. If a service in the files
   // reuses such a name, it counts as existing only if its workload is still in the cluster. Otherwise, it counts as
   // added, and is checked for being a renamed service.
-  const existedBefore = ({ manifest, next }: (typeof all)[number]) =>
+  const existedBefore = ({ manifest, next }: (typeof servicesInFiles)[number]) =>
     previousServices.some(
       (one) => isSame(one, next) && (!one.isRemoved || objects.some((live) => targetKey(live) === targetKey(manifest))),
     );
-  const added = all.filter((one) => !existedBefore(one)).map(({ next }) => next);
-  return all.map(({ manifest, next }) => {
+  const added = servicesInFiles.filter((one) => !existedBefore(one)).map(({ next }) => next);
+  return servicesInFiles.map(({ manifest, next }) => {
     const sameNameService = previousServices.find((one) => isSame(one, next));
     const candidates =
-      sameNameService === undefined ? removedServices : removedServices.filter(({ isRemoved }) => !isRemoved);
+      sameNameService === undefined
+        ? servicesMissingFromFiles
+        : servicesMissingFromFiles.filter(({ isRemoved }) => !isRemoved);
     const before = (added.includes(next) ? renamedFrom(next, candidates, added) : undefined) ?? sameNameService;
     return { manifest, next, before, isRenamed: before !== sameNameService };
   });
@@ -116,7 +118,7 @@ export const isDeclaredInComposeFiles = ({ declared }: Bundle, name: string): bo
  * Returns the image's repository without a trailing service name, which Compose appends to the images that it builds.
  * For the service "web", the image "shop-web:1" gives "shop-".
  */
-export function repositoryOf({ image, name }: RecordedService): string {
+export function imageRepositoryOf({ image, name }: RecordedService): string {
   const repository = image.replace(/(:[^/]*)?(@.*)?$/, "").replaceAll("_", "-");
   return repository.endsWith(`-${name}`) ? repository.slice(0, -name.length) : repository;
 }
@@ -148,7 +150,7 @@ function renamedFrom(
     const isSameWorkload = old.workload === candidate.workload && old.namespace === candidate.namespace;
     const evidence: readonly [boolean, number][] = [
       [shares(dataKeysOf), 4],
-      [repositoryOf(old) === repositoryOf(candidate), 2],
+      [imageRepositoryOf(old) === imageRepositoryOf(candidate), 2],
       [isSameWorkload, 1],
       [shares(pathsOf), 1],
       [shares(settingsOf), 1],

@@ -178,7 +178,7 @@ test.each(pruneCases)("decides whether to prune %s", async (_, change, reason) =
 });
 
 // A deployment record is a ConfigMap that describes an app's last deploy.
-test("an unchanged deploy writes nothing, and its only request outside its namespace lists the deployment records", async () => {
+test("an unchanged deploy writes nothing, and reads nothing outside its namespace except the list of deployment records", async () => {
   const cluster = new Cluster();
   const version = {
     services: `${serviceWithVolumes("db", "data:/data", "./files:/files")}, ${serviceWithPort("web")}`,

@@ -9,14 +9,14 @@ import { keyOf, refOf } from "../manifest.ts";
 import { isKind, projectOf, targetKey } from "../record/workloads.ts";
 import { type Comparison, serviceChanges } from "./comparison.ts";
 import { dataHazards, emptyVolumeNotes, reusedVolumeNotes } from "./hazards/data.ts";
-import { nodeHazards } from "./hazards/data_node.ts";
+import { volumeOnOtherNodeHazards } from "./hazards/data_node.ts";
 import { emptiedValueHazards } from "./hazards/emptied_values.ts";
-import { inUseHazards } from "./hazards/in_use.ts";
+import { missingConfigHazards } from "./hazards/in_use.ts";
 import { ownerHazards } from "./hazards/owner.ts";
 import { restrictionHazards } from "./hazards/restriction.ts";
 import { dataHandover } from "./hazards/writer.ts";
 import { oneOffHazardsForDeploy } from "./hazards/writer_one_off.ts";
-import { portHandover } from "./hazards/writer_ports.ts";
+import { planPortHandover } from "./hazards/writer_ports.ts";
 import { leftoversOf, whyNotPruned } from "./leftovers.ts";
 import { nextRecord } from "./next_record.ts";
 import type { ClusterSnapshot, KeptObject, LiveObject, Plan, PlanOptions } from "./plan.ts";
@@ -44,7 +44,7 @@ export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, op
   const deleteSteps = removalPlan.steps.filter((step) => step.type === "delete");
   const pruned = prunable.filter((one) => deleteSteps.some(({ target }) => target === one));
   // A handover lists the old objects that must be deleted before new workloads can use their data or ports.
-  const handovers = [dataHandover(comparison, leftovers, pruned), portHandover(comparison, leftovers, pruned)];
+  const handovers = [dataHandover(comparison, leftovers, pruned), planPortHandover(comparison, leftovers, pruned)];
   const steps = orderedSteps(
     comparison,
     leftovers,
@@ -56,12 +56,12 @@ export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, op
   const hazards = [
     ...ownerHazards(comparison),
     ...dataHazards(comparison),
-    ...nodeHazards(comparison),
+    ...volumeOnOtherNodeHazards(comparison),
     ...oneOffHazardsForDeploy(comparison),
     ...handovers.flatMap((one) => one.hazards),
     ...emptiedValueHazards(comparison),
     ...restrictionHazards(comparison, deleted),
-    ...inUseHazards(comparison, deleted),
+    ...missingConfigHazards(comparison, deleted),
   ];
   const kept = orphans
     .filter((one) => !deleted.includes(one))
@@ -78,7 +78,7 @@ export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, op
       ...notes,
       ...emptyVolumeNotes(comparison),
       ...reusedVolumeNotes(comparison),
-      ...sharedNameNotes(comparison),
+      ...dnsNameConflictNotes(comparison),
     ],
     kept,
     record: nextRecord(comparison, orphans, deleted),
@@ -113,7 +113,7 @@ function compare(
 }
 
 /** Warns about DNS names that also resolve to another project's Service in the same namespace. */
-function sharedNameNotes({ observed, bundle, manifestsToApply }: Comparison): string[] {
+function dnsNameConflictNotes({ observed, bundle, manifestsToApply }: Comparison): string[] {
   if (bundle.project === undefined) return [];
   const namesOf = ({ name, object }: LiveObject) => [name, ...dnsAliasesOf({ metadata: object.metadata ?? {} })];
   const projectDnsNames = new Set(manifestsToApply.filter((one) => isKind(one, "Service")).flatMap(namesOf));

@@ -67,7 +67,7 @@ export function leftoversOf(comparison: Comparison): Leftovers {
     (one) =>
       !superseded.includes(one) && servicesOf(one, []).some(({ name }) => isDeclaredInComposeFiles(bundle, name)),
   );
-  const unusedVolumes = imageVolumeClaims(projectObjects, namespace, project)
+  const unusedImageVolumeClaims = imageVolumeClaims(projectObjects, namespace, project)
     .filter(({ service, workload, path, claim }) => {
       const next = allChanges.find((one) => one.next.name === service)?.next;
       const backing = next?.mounts.find((mount) => mount.path === path)?.backing ?? { type: "imageVolume" };
@@ -78,7 +78,7 @@ export function leftoversOf(comparison: Comparison): Leftovers {
   const classified = new Set([...superseded, ...obsoleteServicesAndIngresses, ...obsoletePolicies, ...oldEnvSecrets]);
   const possibleDependents = [...inactiveProfileWorkloads, ...bundle.manifests].map(({ object }) => object);
   const orphans = projectObjects.filter((one) => {
-    if (isKind(one, "PersistentVolumeClaim") && unusedVolumes.includes(one.name)) return true;
+    if (isKind(one, "PersistentVolumeClaim") && unusedImageVolumeClaims.includes(one.name)) return true;
     const isStillNeeded = belongsToAny(
       one.object,
       isKind(one, "PersistentVolumeClaim")
@@ -120,19 +120,21 @@ export function whyNotPruned({ observed, bundle, options }: Comparison, orphan: 
     objects.some((one) => keyOf(one) === key && one.uid === uid && !one.isOrphan),
   );
   if (other !== undefined) return `the deployment ${other.id.name} also has it`;
-  const isSource = bundle.owner?.type === "source";
+  const isGitSource = bundle.owner?.type === "source";
   const appliers = appliersOf(object);
   const foreignManager = appliers
     .filter((manager) => !isRollbackManager(manager))
     .find((manager) =>
-      isSource ? !isGitManager(manager) : bundle.project === undefined && !/ \((console|deploy)\)$/.test(manager),
+      isGitSource ? !isGitManager(manager) : bundle.project === undefined && !/ \((console|deploy)\)$/.test(manager),
     );
   if (foreignManager !== undefined) return `${foreignManager} has applied it since`;
-  const entry = (isSource ? options.previous : observed.record?.objects)?.find((one) => keyOf(one) === key);
+  const entry = (isGitSource ? options.previous : observed.record?.objects)?.find((one) => keyOf(one) === key);
   // A Compose project never adopts an existing object that lacks the project's label, so every object from its previous
   // deploy is safe to prune. Plain manifests can adopt existing objects, and need the check below.
   if (bundle.project !== undefined && entry !== undefined) return undefined;
   const wasCreatedByDeployment =
     entry !== undefined && !entry.isAdopted && entry.uid !== undefined && entry.uid === uid;
-  return wasCreatedByDeployment && (isSource || appliers.length > 0) ? undefined : "this deployment did not create it";
+  return wasCreatedByDeployment && (isGitSource || appliers.length > 0)
+    ? undefined
+    : "this deployment did not create it";
 }

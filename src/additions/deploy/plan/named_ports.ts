@@ -7,7 +7,7 @@ import type { AnyObject } from "../../../client/rest/object.ts";
 import { isRecord, listAt } from "../../../lib/record.ts";
 import { imagePortName } from "../../wherry_api/deploy/image_ports.ts";
 import type { Manifest } from "../manifest.ts";
-import { containersOf, findIn, isActive, isKind } from "../record/workloads.ts";
+import { containersOf, findByKindAndName, isActive, isKind } from "../record/workloads.ts";
 import type { ClusterSnapshot } from "./plan.ts";
 import { podTemplateOf, selects } from "./usage.ts";
 
@@ -26,12 +26,12 @@ export function withNamedPort(workload: Manifest, ports: readonly unknown[]): Ma
     return workload;
   const object = structuredClone(workload.object);
   const [container] = podTemplateOf(object)?.spec.containers ?? [];
-  const listed = containerPorts(object).filter((one) => one.containerPort === containerPort);
+  const portsWithSameNumber = containerPorts(object).filter((one) => one.containerPort === containerPort);
   // Skip the port if UDP uses the same number. A strategic merge patch identifies ports only by number, so it might put
   // the name on the UDP port.
-  if (container === undefined || !listed.every(isTcp)) return workload;
+  if (container === undefined || !portsWithSameNumber.every(isTcp)) return workload;
   const namedPort = { name: imagePortName, containerPort, protocol: "TCP" };
-  if (listed[0] !== undefined) Object.assign(listed[0], namedPort);
+  if (portsWithSameNumber[0] !== undefined) Object.assign(portsWithSameNumber[0], namedPort);
   else Object.assign(container, { ports: [...(container.ports ?? []), namedPort] });
   return { ...workload, object };
 }
@@ -46,15 +46,17 @@ export function withNamedTargets(
   manifest: Manifest,
 ): Manifest {
   if (!isKind(manifest, "Service", "NetworkPolicy")) return manifest;
-  const liveOf = ({ kind, namespace, name }: Manifest) => findIn(objects, kind.kind, namespace, name)?.object;
+  const liveOf = ({ kind, namespace, name }: Manifest) =>
+    findByKindAndName(objects, kind.kind, namespace, name)?.object;
   const workload = workloads.find((one) => selects(manifest.object, one.object));
   const [live, liveWorkload] = [liveOf(manifest), workload && liveOf(workload)];
   if (workload === undefined || live === undefined || liveWorkload === undefined) return manifest;
   const [oldPort, newPort] = [namedPortOf(liveWorkload), namedPortOf(workload.object)];
   if (oldPort === undefined || newPort === undefined) return manifest;
 
-  const key = isKind(manifest, "Service") ? "targetPort" : "port";
-  const refersToPort = (object: AnyObject, port: unknown) => tcpPortEntries(object).some((one) => one[key] === port);
+  const portField = isKind(manifest, "Service") ? "targetPort" : "port";
+  const refersToPort = (object: AnyObject, port: unknown) =>
+    tcpPortEntries(object).some((one) => one[portField] === port);
   // If the manifest still refers to the old port, the new port is an addition rather than a replacement, so keep the
   // numbers.
   if (oldPort !== newPort && refersToPort(manifest.object, oldPort)) return manifest;
@@ -64,7 +66,7 @@ export function withNamedTargets(
 
   const object = structuredClone(manifest.object);
   for (const entry of tcpPortEntries(object))
-    if (entry[key] === newPort) Object.assign(entry, { [key]: imagePortName });
+    if (entry[portField] === newPort) Object.assign(entry, { [portField]: imagePortName });
   return { ...manifest, object };
 }
 

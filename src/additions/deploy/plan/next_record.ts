@@ -91,8 +91,10 @@ function volumeMappingsAfter({ observed }: Comparison, services: readonly Record
   for (const { identity, backing } of [...mounts, ...(observed.record?.data ?? [])]) {
     const isListed = data.some((one) => isSameIdentity(one.identity, identity) || isSameBacking(one.backing, backing));
     // Drop the PVC of a volume that now uses a host directory, so that later deploys do not switch back to the PVC.
-    const hasMoved = mounts.find((one) => isSameIdentity(one.identity, identity))?.backing.type === "hostPath";
-    if (identity !== undefined && backing.type === "claim" && !isListed && !hasMoved) data.push({ identity, backing });
+    const hasMovedToHostPath =
+      mounts.find((one) => isSameIdentity(one.identity, identity))?.backing.type === "hostPath";
+    if (identity !== undefined && backing.type === "claim" && !isListed && !hasMovedToHostPath)
+      data.push({ identity, backing });
   }
   return data;
 }

@@ -56,7 +56,7 @@ export type Step =
    * For a workload, the step first waits until the `depends_on` conditions are met and the pods of deleted workloads
    * have released the volumes. For a Service or an Ingress, it first waits for the rollout of `exposedWorkloads`.
    */
-  | { readonly type: "apply"; readonly manifest: Manifest; readonly publishes?: readonly Manifest[] | undefined }
+  | { readonly type: "apply"; readonly manifest: Manifest; readonly exposedWorkloads?: readonly Manifest[] | undefined }
   /**
    * Deletes the object if its UID is unchanged, and waits until it and any pods it owns are gone. If `after` is set,
    * the step is skipped unless every step for those objects has succeeded.

@@ -105,7 +105,7 @@ const recordOf = (objects: LiveObject[], fields: Partial<DeploymentRecord> = {})
   services: [dbService([mount("shop_data", "data")])],
   ...fields,
 });
-const observed = (objects: LiveObject[], fields: Partial<ClusterSnapshot> = {}): ClusterSnapshot => ({
+const snapshotOf = (objects: LiveObject[], fields: Partial<ClusterSnapshot> = {}): ClusterSnapshot => ({
   record: recordOf(objects),
   otherRecords: [],
   unreadable: [],
@@ -122,15 +122,15 @@ const prerequisitesOf = (plan: Pick<Plan, "steps">, name: string) =>
     .find(({ target }) => kindAndName(ref(target)) === name)
     ?.after?.map(kindAndName);
 const manifestOf = (one: LiveObject) => ({ ...one, source: "compose.yaml", originalObject: one.object });
-const planDown = (
+const planShopRemoval = (
   objects: LiveObject[],
   request: Partial<RemovalRequest> = {},
   fields: Partial<ClusterSnapshot> = {},
-) => planRemoval(observed(objects, fields), { namespace: "shop", project: "shop", ...request });
+) => planRemoval(snapshotOf(objects, fields), { namespace: "shop", project: "shop", ...request });
 
 describe("removing a project", () => {
   test("deletes Ingresses first, then workloads in reverse dependency order, and NetworkPolicies last", () => {
-    const plan = planDown(projectObjects);
+    const plan = planShopRemoval(projectObjects);
     expect(deletedBy(plan)).toEqual([
       "Service web-published",
       "Ingress web-routes",
@@ -148,11 +148,11 @@ describe("removing a project", () => {
   });
 
   test("keeps the deployment record while the project still has data", () => {
-    expect(planDown(projectObjects).record).toMatchObject({
+    expect(planShopRemoval(projectObjects).record).toMatchObject({
       objects: [{ name: "data" }],
       services: [{ name: "db", ports: [], mounts: [{ identity: { name: "shop_data" } }] }],
     });
-    expect(planDown(projectObjects, { volumes: true }).record).toBeUndefined();
+    expect(planShopRemoval(projectObjects, { volumes: true }).record).toBeUndefined();
   });
 
   const bind = (backing: Mount["backing"]): Mount => ({
@@ -160,11 +160,12 @@ describe("removing a project", () => {
     identity: { type: "path", source: "./data" },
   });
 
-  test("keeps a host directory in the deployment record if only other volumes are deleted", () => {
+  test("deleting a project's volumes removes a host directory from the deployment record only if the Compose file still mounts it", () => {
     const directory = bind({ type: "hostPath", path: "/srv/data", node: "n1" });
     const record = recordOf(projectObjects, { services: [dbService([directory])] });
     const mountsAfter = (declared: Mount) =>
-      planDown(projectObjects, { volumes: true, declaredMounts: [declared] }, { record }).record?.services[0]?.mounts;
+      planShopRemoval(projectObjects, { volumes: true, declaredMounts: [declared] }, { record }).record?.services[0]
+        ?.mounts;
     expect(mountsAfter({ ...mount("shop_cache", "cache"), path: "/cache" })).toEqual([directory]);
     expect(mountsAfter(directory)).toBeUndefined();
   });
@@ -176,11 +177,11 @@ describe("removing a project", () => {
       record: recordOf(projectObjects, { services: [dbService(mounts)] }),
     });
     for (const plan of [
-      planDown(projectObjects, request, withRecordedMounts([bindOnClaim])),
-      planDown(projectObjects, { ...request, declaredMounts: [bindOnClaim] }, withRecordedMounts([])),
+      planShopRemoval(projectObjects, request, withRecordedMounts([bindOnClaim])),
+      planShopRemoval(projectObjects, { ...request, declaredMounts: [bindOnClaim] }, withRecordedMounts([])),
     ])
       expect(keptBy(plan)["PersistentVolumeClaim data"]).toMatch(/bind mount/);
-    expect(deletedBy(planDown(projectObjects, request))).toContain("PersistentVolumeClaim data");
+    expect(deletedBy(planShopRemoval(projectObjects, request))).toContain("PersistentVolumeClaim data");
   });
 
   test.each([true, false])(
@@ -188,12 +189,12 @@ describe("removing a project", () => {
     (isWritable) => {
       const bind: Mount = { path: "/data", isWritable, backing: { type: "hostPath", path: "/srv/data" } };
       const record = recordOf([db], { services: [dbService([bind])] });
-      expect(planDown([db], {}, { record }).record !== undefined).toBe(isWritable);
+      expect(planShopRemoval([db], {}, { record }).record !== undefined).toBe(isWritable);
     },
   );
 
   test("removing one service deletes only what no other service needs", () => {
-    const plan = planDown(projectObjects, { workloads: [ref(db)] });
+    const plan = planShopRemoval(projectObjects, { workloads: [ref(db)] });
     expect(deletedBy(plan)).toEqual(["Deployment db", "Service db", "NetworkPolicy db-networks"]);
     expect(keptBy(plan)).toEqual({ "Secret password": "the Deployment web uses it" });
   });
@@ -201,19 +202,19 @@ describe("removing a project", () => {
   test("deletes the stored Compose files and a user-created Ingress only when the app is removed permanently (`forgets`)", () => {
     const saved = liveObject("Secret", "wherry-deploy-shop", { labels: { "wherry.io/deployed-files": "shop" } });
     const objects = [...projectObjects, saved, ingress("own", ["web"], {})];
-    const extra = deletedBy(planDown(objects, { forgets: true })).filter(
-      (one) => !deletedBy(planDown(objects)).includes(one),
+    const extra = deletedBy(planShopRemoval(objects, { forgets: true })).filter(
+      (one) => !deletedBy(planShopRemoval(objects)).includes(one),
     );
     expect(extra.sort()).toEqual(["Ingress own", "Secret wherry-deploy-shop"]);
   });
 
-  test("asks for confirmation if a Git source manages the project, and rejects a similarly named project", () => {
+  test("asks for confirmation if a Git source manages the project, and fails if the objects belong to a similarly named project", () => {
     const sourceOwnedRecord = recordOf(projectObjects, { owner: { type: "source", name: "prod" } });
-    expect(planDown(projectObjects, {}, { record: sourceOwnedRecord }).hazards).toMatchObject([
+    expect(planShopRemoval(projectObjects, {}, { record: sourceOwnedRecord }).hazards).toMatchObject([
       { id: "owner:source:prod" },
     ]);
     const similar = recordOf(projectObjects, { id: { type: "compose", name: "shop_", namespace: "shop" } });
-    expect(planDown(projectObjects, {}, { record: undefined, otherRecords: [similar] }).problems).toEqual([
+    expect(planShopRemoval(projectObjects, {}, { record: undefined, otherRecords: [similar] }).problems).toEqual([
       expect.stringContaining("belong to the project shop_"),
     ]);
   });
@@ -262,7 +263,7 @@ describe.each([
       /list/,
     ],
   ])("decides whether to delete a PVC: %s", (_, objects, request, fields, reason) => {
-    const plan = planDown(objects, { ...scope, volumes: true, ...request }, fields);
+    const plan = planShopRemoval(objects, { ...scope, volumes: true, ...request }, fields);
     expect(deletedBy(plan).includes("PersistentVolumeClaim data")).toBe(reason === undefined);
     if (reason === undefined) expect(prerequisitesOf(plan, "PersistentVolumeClaim data")).toEqual(["Deployment db"]);
     else expect(keptBy(plan)["PersistentVolumeClaim data"]).toMatch(reason);
@@ -283,13 +284,13 @@ describe("a StatefulSet with the PVC retention policy Delete", () => {
   const objects = [statefulSet, ...relatedObjects, claim("data-db-0", { labels: {} })];
 
   test("is not pruned, and neither are its Secret, NetworkPolicy and Service", () => {
-    const plan = removalSteps(observed(objects), [...relatedObjects, statefulSet]);
+    const plan = removalSteps(snapshotOf(objects), [...relatedObjects, statefulSet]);
     expect(plan.steps).toEqual([]);
     expect(Object.keys(keptBy(plan))).toHaveLength(4);
   });
 
   test("is removed from its PVCs' ownerReferences before it is deleted, so that the volumes survive", () => {
-    const plan = planDown(objects, { project: undefined, workloads: [ref(statefulSet)] });
+    const plan = planShopRemoval(objects, { project: undefined, workloads: [ref(statefulSet)] });
     expect(plan.steps[0]).toMatchObject({ type: "release", target: { name: "data-db-0" } });
     expect(deletedBy(plan)).toEqual(["StatefulSet db", "Service db"]);
   });
@@ -302,18 +303,18 @@ describe("pruning during an update", () => {
   test("keeps a Secret until the old pods are gone", () => {
     expect(
       keptBy(
-        removalSteps(observed(projectObjects.filter((one) => one !== web)), [secret], [manifestOf(updatedWorkload)]),
+        removalSteps(snapshotOf(projectObjects.filter((one) => one !== web)), [secret], [manifestOf(updatedWorkload)]),
       ),
     ).toEqual({
       "Secret password": "the Pod db-abc-1 uses it",
     });
     expect(
-      deletedBy(removalSteps(observed([updatedWorkload, secret]), [secret], [manifestOf(updatedWorkload)])),
+      deletedBy(removalSteps(snapshotOf([updatedWorkload, secret]), [secret], [manifestOf(updatedWorkload)])),
     ).toEqual(["Secret password"]);
   });
 
   test("removes an updated workload's NetworkPolicy only after the update", () => {
-    const plan = removalSteps(observed(projectObjects), [policy("db"), policy("web")], [manifestOf(db)]);
+    const plan = removalSteps(snapshotOf(projectObjects), [policy("db"), policy("web")], [manifestOf(db)]);
     expect(deletedBy(plan)).toEqual(["NetworkPolicy db-networks"]);
     expect(prerequisitesOf(plan, "NetworkPolicy db-networks")).toEqual(["Deployment db"]);
   });
@@ -324,7 +325,7 @@ test("deleting an app keeps a Service and an Ingress that also route to another 
   const canary = liveObject("Deployment", "canary", { labels: {}, spec: b.object.spec });
   const routes = [ingress("both", ["a", "b"], {}), ingress("only-a", ["a"], {}), ingress("only-b", ["b"], {})];
   const objects = [a, b, canary, service("a", "a", undefined, {}), service("b", "b", undefined, {}), ...routes];
-  const plan = planDown(objects, { project: undefined, workloads: [ref(a), ref(b)] });
+  const plan = planShopRemoval(objects, { project: undefined, workloads: [ref(a), ref(b)] });
   expect(deletedBy(plan)).toEqual(["Ingress only-a", "Deployment a", "Deployment b", "Service a"]);
   expect(Object.keys(keptBy(plan))).toEqual(["Ingress both", "Service b"]);
 });
@@ -335,7 +336,7 @@ test("deletes the stored copy of an app's manifests together with the app's last
   const otherRecords = [recordOf(apps, { id: { type: "manifests", name: "tools", namespace: "shop" } })];
   const deletesSavedFiles = (removed: typeof apps, forgets: boolean) =>
     deletedBy(
-      planDown(
+      planShopRemoval(
         [...apps, saved],
         { project: undefined, workloads: removed.map(ref), forgets },
         { record: undefined, otherRecords },

@@ -25,7 +25,7 @@ import { hazard } from "./comparison.ts";
 import type { Hazard } from "./hazard.ts";
 import type { ClusterSnapshot, KeptObject, LiveObject, Plan, RemovalRequest } from "./plan.ts";
 import { removalSteps } from "./removal_steps.ts";
-import { backendNames, belongsTo, podTemplateOf, selects, uses } from "./usage.ts";
+import { backendNames, belongsTo, podTemplateOf, referencesObject, selects } from "./usage.ts";
 
 const labelOf = (object: AnyObject, key: string) => object.metadata?.labels?.[key];
 const ofKinds = (objects: readonly LiveObject[], ...kinds: readonly string[]) =>
@@ -53,12 +53,12 @@ export function planRemoval(observed: ClusterSnapshot, request: RemovalRequest):
   const claims = request.volumes ? claimsToDelete(scope) : { deleted: [], kept: [] };
   const attached = request.keepsAttached ? { deleted: [], kept: [] } : attachedObjects(scope);
   const irreplaceable = attached.deleted.flatMap((one) => {
-    const reason = whyAttachedStays(scope, one);
+    const reason = reasonToKeepAttachedObject(scope, one);
     return reason === undefined ? [] : [{ object: refOf(one), reason }];
   });
   const candidates = [
     ...scope.workloads,
-    ...attached.deleted.filter((one) => whyAttachedStays(scope, one) === undefined),
+    ...attached.deleted.filter((one) => reasonToKeepAttachedObject(scope, one) === undefined),
     ...savedFilesSecrets(scope, observed),
     ...claims.deleted,
   ];
@@ -117,11 +117,11 @@ function attachedObjects({ request, objects, project, workloads, isEntireProject
   // The remaining candidates are the Ingresses that a user added. `compose down` keeps them. Deleting the whole app
   // removes them, except for those that also route to another app.
   if (project !== undefined && !request.forgets) return { deleted: attached, kept: [] };
-  const others = objects.filter(
+  const remainingTopLevelObjects = objects.filter(
     (one) => one.object.metadata?.ownerReferences === undefined && !workloads.includes(one),
   );
   const removedServiceNames = ofKinds(attached, "Service")
-    .filter((service) => !others.some(({ object }) => selects(service.object, object)))
+    .filter((service) => !remainingTopLevelObjects.some(({ object }) => selects(service.object, object)))
     .map(({ name }) => name);
   const isGone = (name: string) => removedServiceNames.includes(name);
   const affectedIngresses = ofKinds(objects, "Ingress").filter(
@@ -146,18 +146,18 @@ const isSettingsSecret = ({ project }: Scope, { kind, name }: Pick<ObjectRef, "k
 /**
  * Returns the reason to keep the object, if it holds something that the next deploy cannot re-create from the files.
  */
-function whyAttachedStays(scope: Scope, one: LiveObject): string | undefined {
+function reasonToKeepAttachedObject(scope: Scope, one: LiveObject): string | undefined {
   const { request, record } = scope;
   if (request.forgets) return undefined;
   const restrictions = addedRestrictions(one);
   if (restrictions.length > 0)
     return `the next deploy would not restore its access control (${restrictions.join(", ")}). To delete it, run: wherry delete ingress ${one.name} -n ${request.namespace}`;
   if (!isSettingsSecret(scope, refOf(one))) return undefined;
-  const isRolledBack = record?.objects.some((entry) => entry.isOrphan && isSettingsSecret(scope, entry));
+  const isOrphanedByRollback = record?.objects.some((entry) => entry.isOrphan && isSettingsSecret(scope, entry));
   // Keep the variables even if the project has no claims. An earlier removal may have moved its volumes to the trash,
   // and their data may need the variables after a restore.
   const hasVariables = Object.keys(settingsIn(one.object)?.variables ?? {}).length > 0;
-  return hasVariables && !isRolledBack
+  return hasVariables && !isOrphanedByRollback
     ? "the project's data may need its saved variables. The next deploy uses them"
     : undefined;
 }
@@ -231,7 +231,7 @@ function declarationsOf({ request, record }: Scope, claim: LiveObject): Mount[] 
  */
 function isClaimInScope(scope: Scope, claim: LiveObject): boolean {
   const { request, record, project, workloads } = scope;
-  if (workloads.some(({ object }) => uses(object, claim.object))) return true;
+  if (workloads.some(({ object }) => referencesObject(object, claim.object))) return true;
   if (project === undefined || projectOf(claim) !== project) return false;
   const names = request.workloads?.map(({ name }) => name);
   if (names === undefined) return true;
@@ -314,7 +314,7 @@ function nextRecord(scope: Scope, deleted: readonly LiveObject[]): DeploymentRec
   const remaining = objects.filter((one) => !deleted.includes(one));
   const claims = ofKinds(remaining, "PersistentVolumeClaim");
   const remainingWorkloads = ofKinds(remaining, "Deployment", "DaemonSet", "StatefulSet", "Job", "CronJob");
-  const stillExists = (workload: string, mount: Mount) => {
+  const keepsMountInRecord = (workload: string, mount: Mount) => {
     const { type } = mount.backing;
     if (type === "imageVolume") return claims.some(({ object }) => imageVolumeOf(object)?.service === workload);
     // Wherry never deletes a host or NFS directory, so a writable mount stays in the record. The mount is dropped only
@@ -328,7 +328,7 @@ function nextRecord(scope: Scope, deleted: readonly LiveObject[]): DeploymentRec
   };
   const services = record.services.flatMap((service) => {
     if (remainingWorkloads.some(({ name }) => name === service.workload)) return [service];
-    const mounts = service.mounts.filter((mount) => stillExists(service.workload, mount));
+    const mounts = service.mounts.filter((mount) => keepsMountInRecord(service.workload, mount));
     return mounts.length === 0 ? [] : [{ ...service, mounts, ports: [], routes: [] }];
   });
   const deletedKeys = new Set(deleted.map((one) => keyOf(refOf(one))));

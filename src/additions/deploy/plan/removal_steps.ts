@@ -6,7 +6,7 @@ import { type Manifest, refOf, type Target } from "../manifest.ts";
 import { targetKey } from "../record/workloads.ts";
 import { isExternallyExposed } from "./external_exposure.ts";
 import type { ClusterSnapshot, KeptObject, LiveObject, Step } from "./plan.ts";
-import { dependenciesOf, isOwnedBy, podTemplateOf, selects, uses } from "./usage.ts";
+import { dependenciesOf, isOwnedBy, podTemplateOf, referencesObject, selects } from "./usage.ts";
 
 export interface RemovalSteps {
   readonly steps: readonly Step[];
@@ -15,7 +15,8 @@ export interface RemovalSteps {
 
 const titleOf = ({ kind, name }: Target) => `the ${kind.kind} ${name}`;
 const hasPods = ({ object }: LiveObject) => podTemplateOf(object) !== undefined;
-const isNeededBy = (object: AnyObject, consumer: AnyObject) => uses(consumer, object) || selects(object, consumer);
+const isNeededBy = (object: AnyObject, consumer: AnyObject) =>
+  referencesObject(consumer, object) || selects(object, consumer);
 
 /**
  * Returns the steps that delete the candidates, and the candidates that must be kept. A candidate is kept if a
@@ -76,7 +77,7 @@ const hasDeleteRetentionPolicy = (owner: AnyObject) =>
  * references may not be set yet.
  */
 const deletesClaim = (owner: AnyObject, claim: AnyObject) =>
-  isOwnedBy(claim, owner) || (hasDeleteRetentionPolicy(owner) && uses(owner, claim));
+  isOwnedBy(claim, owner) || (hasDeleteRetentionPolicy(owner) && referencesObject(owner, claim));
 
 function dataOwnershipReason(observed: ClusterSnapshot, { object }: LiveObject): string | undefined {
   const ownsData =
@@ -108,7 +109,7 @@ function whyNeeded(
     unreadable.some((one) => one.kind.kind === "Pod" && one.namespace === namespace)
   )
     return "you may not list the pods that could use it";
-  const appliedConsumer = applied.find((manifest) => uses(manifest.object, object));
+  const appliedConsumer = applied.find((manifest) => referencesObject(manifest.object, object));
   if (appliedConsumer !== undefined) return `${titleOf(appliedConsumer)} uses it`;
   const appliedKeys = new Set(applied.map(targetKey));
   const isApplied = (one: LiveObject) => appliedKeys.has(targetKey(one));
@@ -118,7 +119,9 @@ function whyNeeded(
   if (selectedWorkload !== undefined) return `it applies to ${titleOf(selectedWorkload)}`;
   // The old pods of an updated workload still count as consumers. The rollout may stall, and those pods must then be
   // able to restart.
-  const consumer = [...unchanged, ...current.filter((one) => !isApplied(one))].find((one) => uses(one.object, object));
+  const consumer = [...unchanged, ...current.filter((one) => !isApplied(one))].find((one) =>
+    referencesObject(one.object, object),
+  );
   return consumer && `${titleOf(consumer)} uses it`;
 }
 

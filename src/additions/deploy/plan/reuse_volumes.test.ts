@@ -14,7 +14,7 @@ const withNamedVolume = { services: serviceWithVolumes("db", "data:/data") };
 const withRenamedVolumeKey = { services: serviceWithVolumes("db", "pg:/data"), volumes: "pg: {name: shop_data}" };
 const withBindMount = (name = "db") => ({ services: serviceWithVolumes(name, "./data:/data"), prunes: true });
 const deployedFromServer = { ...withBindMount(), node: "n1" };
-const newDb = {
+const withOldServiceNameReused = {
   services: `${serviceWithVolumes("db", "./other:/data")}, ${withBindMount("pg").services}`,
   prunes: true,
 };
@@ -39,7 +39,7 @@ const cases: [string, ScenarioStep[], string[]][] = [
   ["a renamed service, without a record", [withBindMount(), dropDeploymentRecords, withBindMount("pg")], ["db-data"]],
   [
     "a new service that takes a renamed service's old name",
-    [withBindMount(), withBindMount("pg"), newDb],
+    [withBindMount(), withBindMount("pg"), withOldServiceNameReused],
     ["db-data-2", "db-data"],
   ],
   ["a deploy from a laptop, then from a server", [withBindMount(), deployedFromServer], ["db-data"]],

@@ -16,10 +16,10 @@ import { alignWithRunningTemplate } from "../../compose/running_template.ts";
 import type { Bundle } from "../bundle.ts";
 import type { Manifest } from "../manifest.ts";
 import { lastApplied } from "../patch/last_applied.ts";
-import { portsOf } from "../record/exposure.ts";
+import { externalPortsOf } from "../record/exposure.ts";
 import type { RecordedData, RecordedMount } from "../record/record.ts";
 import { imageVolumeClaims, isSameBacking, withImageVolumes } from "../record/services.ts";
-import { findIn, hostnameLabel, isKind, projectOf, replicasOf } from "../record/workloads.ts";
+import { findByKindAndName, hostnameLabel, isKind, projectOf, replicasOf } from "../record/workloads.ts";
 import { type ServiceChange, serviceChanges } from "./comparison.ts";
 import type { ClusterSnapshot } from "./plan.ts";
 import { withBacking, withPinnedNode, withRecreateStrategy } from "./pod_mounts.ts";
@@ -73,9 +73,9 @@ export function reuseExistingVolumes(observed: ClusterSnapshot, bundle: Bundle):
         : claimBackings.flatMap((one) => (one.type === "claim" ? one.name : []));
     return claimNames.filter((name) => locator.shouldApplyClaim(name)).map((name) => withClaimName(manifest, name));
   });
-  const isFirst = (one: Manifest) =>
-    !isKind(one, claimKind) || findIn(manifests, claimKind, one.namespace, one.name) === one;
-  return { bundle: { ...bundle, manifests: manifests.filter(isFirst), services }, notes };
+  const isNotDuplicateClaim = (one: Manifest) =>
+    !isKind(one, claimKind) || findByKindAndName(manifests, claimKind, one.namespace, one.name) === one;
+  return { bundle: { ...bundle, manifests: manifests.filter(isNotDuplicateClaim), services }, notes };
 }
 
 export function describeBacking(backing: Backing): string {
@@ -107,9 +107,9 @@ const withClaimName = (claim: Manifest, name: string): Manifest =>
 function withNodeSelectorFor({ objects }: ClusterSnapshot, manifest: Manifest, from: Backing, to: Backing): Manifest {
   if (to.type === "hostPath") return withPinnedNode(manifest, to.node);
   if (from.type !== "hostPath") return manifest;
-  const live = findIn(objects, manifest.kind.kind, manifest.namespace, manifest.name);
+  const live = findByKindAndName(objects, manifest.kind.kind, manifest.namespace, manifest.name);
   const { volumes = [] } = podTemplateOf(manifest.object)?.spec ?? {};
-  const needsHost = volumes.some(({ hostPath }) => hostPath?.type) || portsOf(manifest.object).length > 0;
+  const needsHost = volumes.some(({ hostPath }) => hostPath?.type) || externalPortsOf(manifest.object).length > 0;
   const wasPinned = podTemplateOf(live?.object ?? {})?.spec.nodeSelector?.[hostnameLabel] !== undefined;
   return needsHost || wasPinned ? manifest : withPinnedNode(manifest, undefined);
 }
@@ -119,7 +119,7 @@ function keepRunningTemplate(
   manifest: Manifest,
   changes: readonly ServiceChange[],
 ): Manifest {
-  const live = findIn(objects, manifest.kind.kind, manifest.namespace, manifest.name);
+  const live = findByKindAndName(objects, manifest.kind.kind, manifest.namespace, manifest.name);
   const mounts = changes.flatMap(({ next }) => (next.workload === manifest.name ? next.mounts : []));
   const object = alignWithRunningTemplate(manifest.object, live && lastApplied(live.object), mounts);
   return object === manifest.object ? manifest : { ...manifest, object };
@@ -136,7 +136,7 @@ function keepRecreateStrategy(
   manifest: Manifest,
   changes: readonly ServiceChange[],
 ): Manifest {
-  const live = findIn(objects, "Deployment", manifest.namespace, manifest.name);
+  const live = findByKindAndName(objects, "Deployment", manifest.namespace, manifest.name);
   if (live === undefined || JSON.stringify(lastApplied(live.object)?.spec)?.includes('"strategy":') === false)
     return manifest;
   const claims = imageVolumeClaims(objects, manifest.namespace, projectOf(manifest));
@@ -202,15 +202,15 @@ class DataLocator {
     if (live === undefined) return true;
     if (imageVolumeClaims([live], namespace, project).length > 0) return false;
     const isOnClaim = ({ backing }: Pick<Mount, "backing">) => backing.type === "claim" && backing.name === claim;
-    const shared = this.#observed.otherRecords
+    const mountedNamedVolumes = this.#observed.otherRecords
       .flatMap(({ id, data = [] }) => (id.namespace === namespace ? data.filter(isOnClaim) : []))
       .concat(this.#knownData.filter(isOnClaim))
       .filter(({ identity }) => identity.type === "volume" && this.#isMounted(identity));
-    return projectOf(live) === project || shared.length === 0;
+    return projectOf(live) === project || mountedNamedVolumes.length === 0;
   }
 
   #findClaim(name: string) {
-    return findIn(this.#observed.objects, claimKind, this.#bundle.namespace, name);
+    return findByKindAndName(this.#observed.objects, claimKind, this.#bundle.namespace, name);
   }
 
   #isMounted(identity: DataIdentity): boolean {
@@ -282,7 +282,7 @@ class DataLocator {
     const isTaken = (name: string) =>
       findDataOnClaim(name) ||
       this.#findClaim(name) ||
-      findIn(this.#bundle.manifests, claimKind, this.#bundle.namespace, name);
+      findByKindAndName(this.#bundle.manifests, claimKind, this.#bundle.namespace, name);
     let number = 2;
     while (isTaken(`${backing.name.slice(0, 58)}-${number}`)) number++;
     const unused = { ...backing, name: `${backing.name.slice(0, 58)}-${number}` };

@@ -20,7 +20,7 @@ import type { Bundle } from "../bundle.ts";
 import type { Manifest } from "../manifest.ts";
 import { lastApplied } from "../patch/last_applied.ts";
 import { imageVolumeClaims } from "../record/services.ts";
-import { containersOf, findIn, isKind } from "../record/workloads.ts";
+import { containersOf, findByKindAndName, isKind } from "../record/workloads.ts";
 import { withNamedPort, withNamedTargets } from "./named_ports.ts";
 import type { ClusterSnapshot } from "./plan.ts";
 import { isOwnedBy, podTemplateOf, selects, writableVolumeKeys } from "./usage.ts";
@@ -34,7 +34,7 @@ export function withRollingUpdates(observed: ClusterSnapshot, bundle: Bundle): B
   if (bundle.project === undefined) return bundle;
   const manifests = bundle.manifests.map((manifest) => {
     if (!isKind(manifest, "Deployment")) return manifest;
-    const live = findIn(observed.objects, "Deployment", manifest.namespace, manifest.name)?.object;
+    const live = findByKindAndName(observed.objects, "Deployment", manifest.namespace, manifest.name)?.object;
     const applied = live && lastApplied(live);
     const isTemplateUnchanged = ({ object }: Manifest) =>
       equalJson(fieldOf(object, "spec", "template"), fieldOf(applied, "spec", "template"));
@@ -115,7 +115,7 @@ function servesDomain({ manifests, domain }: Bundle, workload: AnyObject): boole
  * service that is built from source. A service may declare a port without listening on it, and the probe would then
  * never pass. The Compose commands therefore check that this port is open before they enable rolling updates.
  */
-export function assumedPort(bundle: Bundle, manifest: Manifest): number | undefined {
+export function candidateProbePort(bundle: Bundle, manifest: Manifest): number | undefined {
   const port = runsBuiltImage(manifest) && isStateless(manifest.object) && portToProbe(bundle, manifest.object);
   return typeof port === "number" ? port : undefined;
 }
@@ -131,9 +131,11 @@ function wantsRollingUpdateAsBuiltService(
   live: AnyObject | undefined,
 ): boolean {
   if (!runsBuiltImage(manifest)) return false;
-  const isFromSourceOrConsole = bundle.owner?.type === "source" || bundle.overlapsVersions === "ifNew";
-  if (isFromSourceOrConsole || hasWorkingRollingUpdates(observed, live)) return true;
-  return assumedPort(bundle, manifest) === undefined || bundle.listeningWorkloads?.includes(manifest.name) === true;
+  const isFromGitSourceOrConsole = bundle.owner?.type === "source" || bundle.overlapsVersions === "ifNew";
+  if (isFromGitSourceOrConsole || hasWorkingRollingUpdates(observed, live)) return true;
+  return (
+    candidateProbePort(bundle, manifest) === undefined || bundle.listeningWorkloads?.includes(manifest.name) === true
+  );
 }
 
 /** Whether the old and the new pod may run at the same time. */
@@ -151,9 +153,9 @@ function mayUseRollingUpdate(
     (bundle.overlapsVersions === "asRunning" && hasWorkingRollingUpdates(observed, live)) ||
     wantsRollingUpdateAsBuiltService(observed, bundle, manifest, live);
   const guessedPorts: unknown[] = runsBuiltImage(manifest) ? [] : portsGuessedFrom(containersOf(object)[0]?.image);
-  const hasPort = targetPorts(bundle, object).some((port) => !guessedPorts.includes(port));
+  const hasDeclaredPort = targetPorts(bundle, object).some((port) => !guessedPorts.includes(port));
   // A service without ports may be a worker that must not run twice.
-  const isRollingByDefault = order === undefined && isWanted && hasPort;
+  const isRollingByDefault = order === undefined && isWanted && hasDeclaredPort;
   if (order !== "start-first" && !isRollingByDefault) return false;
   // Nodes create a PVC for each VOLUME path of an image. The manifest does not list these PVCs.
   const hasImplicitClaim = imageVolumeClaims(observed.objects, namespace, bundle.project).some(

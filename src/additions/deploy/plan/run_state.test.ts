@@ -6,7 +6,7 @@ import type { RunRequest } from "./run_state.ts";
 
 const shop = { namespace: "shop", project: "shop" };
 const pathOf = (name: string) => `/apis/apps/v1/namespaces/shop/deployments/${name}`;
-const stop =
+const stopService =
   (name: string): ScenarioStep =>
   ({ objects }) =>
     void Object.assign(objects.get(pathOf(name))?.spec ?? {}, { replicas: 0 });
@@ -25,57 +25,61 @@ const backup = service("backup", 'volumes: ["data:/source"]', "backup:1");
 const cases: [string, ScenarioStep[], string[], string[]][] = [
   [
     "an orphan while its successor is running",
-    [withVolume("db"), stop("db"), withVolume("pg")],
+    [withVolume("db"), stopService("db"), withVolume("pg")],
     ["db"],
     ["writer:db:pg"],
   ],
   [
     "an orphan and its successor together",
-    [withVolume("db"), stop("db"), withVolume("pg"), stop("pg")],
+    [withVolume("db"), stopService("db"), withVolume("pg"), stopService("pg")],
     ["db", "pg"],
     ["writer:db:pg"],
   ],
   [
     "a successor while the orphan is running",
-    [withVolume("db"), withVolume("pg"), stop("pg")],
+    [withVolume("db"), withVolume("pg"), stopService("pg")],
     ["pg"],
     ["writer:pg:db"],
   ],
   [
     "a successor while the orphan stays stopped",
-    [withVolume("db"), stop("db"), withVolume("pg"), stop("pg")],
+    [withVolume("db"), stopService("db"), withVolume("pg"), stopService("pg")],
     ["pg"],
     [],
   ],
   ["services that are already running", [withVolume("db"), withVolume("pg")], ["db", "pg"], []],
-  ["a service that shares a volume within its Compose file", [twoServicesOnOneVolume, stop("db")], ["db"], []],
+  ["a service that shares a volume within its Compose file", [twoServicesOnOneVolume, stopService("db")], ["db"], []],
   [
     "a service while an unrelated orphan uses its volume",
-    [{ services: `${withVolume("db").services}, ${backup}` }, withVolume("db"), stop("db")],
+    [{ services: `${withVolume("db").services}, ${backup}` }, withVolume("db"), stopService("db")],
     ["db"],
     [],
   ],
   [
     "a service while a copy runs in another project",
-    [dbOnNode, stop("db"), dbInOtherProject],
+    [dbOnNode, stopService("db"), dbInOtherProject],
     ["db"],
     ["writer:db:db"],
   ],
   [
     "a service while a copy mounts the parent directory",
-    [dbOnNode, stop("db"), { ...dbInOtherProject, services: serviceWithVolumes("db", "/srv:/data") }],
+    [dbOnNode, stopService("db"), { ...dbInOtherProject, services: serviceWithVolumes("db", "/srv:/data") }],
     ["db"],
     ["writer:db:db"],
   ],
   [
     "a service while a copy runs on another node",
-    [dbOnNode, stop("db"), { ...dbInOtherProject, node: "n2" }],
+    [dbOnNode, stopService("db"), { ...dbInOtherProject, node: "n2" }],
     ["db"],
     [],
   ],
   [
     "a service while an unrelated app mounts its directory",
-    [dbOnNode, stop("db"), { ...dbInOtherProject, services: service("tv", 'volumes: ["/srv/db:/data"]', "tv:1") }],
+    [
+      dbOnNode,
+      stopService("db"),
+      { ...dbInOtherProject, services: service("tv", 'volumes: ["/srv/db:/data"]', "tv:1") },
+    ],
     ["db"],
     [],
   ],
@@ -84,22 +88,22 @@ const cases: [string, ScenarioStep[], string[], string[]][] = [
 test.each(cases)("checks for two writers on one volume when starting %s", async (_, history, names, expected) => {
   const cluster = new Cluster();
   await planAfter(history, cluster);
-  const hazards = (allow: string[]) =>
+  const hazardIdsWhenAllowing = (allow: string[]) =>
     planRunStateOrThrow(cluster.api, { ...shop, action: "start", workloads: names, allow }).then(
       (): string[] => [],
       (error: unknown) => (error instanceof HazardError ? error.hazards.map(({ id }) => id) : Promise.reject(error)),
     );
   // The start reports the expected hazards. It succeeds once the user allows those hazards.
-  expect([await hazards([]), await hazards(expected)]).toEqual([expected, []]);
+  expect([await hazardIdsWhenAllowing([]), await hazardIdsWhenAllowing(expected)]).toEqual([expected, []]);
 });
 
 const dependentServices = {
   services: `${service("app", "depends_on: [db]")}, ${service("db")}, ${service("off", "scale: 0")}`,
 };
-const renameHistory = [withVolume("db"), stop("db"), withVolume("pg"), stop("pg")];
-const plans: [string, ScenarioStep[], Omit<RunRequest, keyof typeof shop>, string[]][] = [
+const renameHistory = [withVolume("db"), stopService("db"), withVolume("pg"), stopService("pg")];
+const planCases: [string, ScenarioStep[], Omit<RunRequest, keyof typeof shop>, string[]][] = [
   ["stop", [dependentServices], { action: "stop" }, ["stop app", "stop db"]],
-  ["start", [dependentServices, stop("app"), stop("db")], { action: "start" }, ["start db", "start app"]],
+  ["start", [dependentServices, stopService("app"), stopService("db")], { action: "start" }, ["start db", "start app"]],
   ["start, if the services are already running", [dependentServices], { action: "start" }, []],
   ["resume, after a service was renamed", renameHistory, { action: "resume" }, ["start pg"]],
   [
@@ -110,7 +114,7 @@ const plans: [string, ScenarioStep[], Omit<RunRequest, keyof typeof shop>, strin
   ],
 ];
 
-test.each(plans)("plans the steps for: %s", async (_, history, request, expected) => {
+test.each(planCases)("plans the steps for: %s", async (_, history, request, expected) => {
   const cluster = new Cluster();
   await planAfter(history, cluster);
   const { groups } = await planRunStateOrThrow(cluster.api, { ...shop, ...request });

@@ -57,7 +57,7 @@ export interface RunPlan extends Pick<Plan, "hazards" | "problems" | "notes"> {
    * The workloads that a starting service may have to wait for. A `depends_on` entry is ignored if it names a workload
    * that is not in this list.
    */
-  readonly awaited: readonly LiveObject[];
+  readonly awaitableWorkloads: readonly LiveObject[];
 }
 
 export function planRunState(observed: ClusterSnapshot, request: RunRequest): RunPlan {
@@ -84,8 +84,8 @@ export function planRunState(observed: ClusterSnapshot, request: RunRequest): Ru
   const workloadsToStart =
     action === "stop" ? [] : selectedWorkloads.filter((one) => canResume(one) || replacesPods(one));
   // Do not wait for a service that the Compose file scales to zero, because it never gets pods.
-  const awaited = selectedWorkloads.filter((one) => canResume(one) || !isStopped(one.object));
-  const newlyStartedWorkloads = workloadsToStart.filter((one) => awaited.includes(one) && !isActive(one));
+  const awaitableWorkloads = selectedWorkloads.filter((one) => canResume(one) || !isStopped(one.object));
+  const newlyStartedWorkloads = workloadsToStart.filter((one) => awaitableWorkloads.includes(one) && !isActive(one));
   const stop = (target: LiveObject): RunStep => ({ type: "stop", target, images: podsOf(target).flatMap(imagesOf) });
   const start = (target: LiveObject): RunStep => ({ type: "start", target, replacesPods: replacesPods(target) });
   return {
@@ -95,7 +95,7 @@ export function planRunState(observed: ClusterSnapshot, request: RunRequest): Ru
         .map((group) => group.map(stop)),
       ...inStartOrder(workloadsToStart).map((group) => group.map(start)),
     ],
-    awaited,
+    awaitableWorkloads,
     hazards: [
       ...hazardsOfStarting(observed, newlyStartedWorkloads),
       ...oneOffHazards(observed.objects, newlyStartedWorkloads),

@@ -85,13 +85,13 @@ function workloadsExposedBy({ bundle, manifestsToApply, liveOf }: Comparison, ma
  * Otherwise they could expose an old version that has no authentication.
  */
 function applyStepsWithPublishingLast(comparison: Comparison, manifests: readonly Manifest[]): Step[] {
-  const steps = manifests.map((manifest) => ({ manifest, publishes: workloadsExposedBy(comparison, manifest) }));
+  const steps = manifests.map((manifest) => ({ manifest, exposedWorkloads: workloadsExposedBy(comparison, manifest) }));
   // Adding 0.5 sorts a Service or Ingress directly after the last workload that it exposes.
-  const position = ({ manifest, publishes }: (typeof steps)[number]) =>
-    Math.max(manifests.indexOf(manifest), ...publishes.map((one) => manifests.indexOf(one) + 0.5));
+  const position = ({ manifest, exposedWorkloads }: (typeof steps)[number]) =>
+    Math.max(manifests.indexOf(manifest), ...exposedWorkloads.map((one) => manifests.indexOf(one) + 0.5));
   return steps
     .toSorted((a, b) => position(a) - position(b))
-    .map((step) => (step.publishes.length === 0 ? applyStep(step.manifest) : { type: "apply", ...step }));
+    .map((step) => (step.exposedWorkloads.length === 0 ? applyStep(step.manifest) : { type: "apply", ...step }));
 }
 
 /** Returns the step that closes the ports or routes that the manifest removes, or undefined if it removes none. */

@@ -56,7 +56,7 @@ const isInSameNamespace = ({ metadata: a }: AnyObject, { metadata: b }: AnyObjec
  * Whether `consumer` (a workload, Ingress or ServiceAccount) references `object`, which is a Secret, ConfigMap,
  * PVC or ServiceAccount.
  */
-export function uses(consumer: AnyObject, object: AnyObject): boolean {
+export function referencesObject(consumer: AnyObject, object: AnyObject): boolean {
   if (!isInSameNamespace(consumer, object)) return false;
   const name = nameOf(object);
   const template = podTemplateOf(consumer);
@@ -170,7 +170,7 @@ export function backendNames(ingress: AnyObject): string[] {
 export function belongsTo(object: AnyObject, workload: AnyObject): boolean {
   if (object.kind === "Ingress") return backendNames(object).includes(nameOf(workload));
   if (podTemplateOf(object) !== undefined) return nameOf(object) === nameOf(workload);
-  return selects(object, workload) || uses(workload, object);
+  return selects(object, workload) || referencesObject(workload, object);
 }
 
 export const belongsToAny = (object: AnyObject, workloads: readonly AnyObject[]): boolean =>

@@ -39,11 +39,11 @@ export async function readCompose(input: DeployInput, paths: readonly string[]):
     }
     return failedRead(withFileLocation(withRelativePaths(error.message).replace(/:$/, ""), texts));
   });
-  const included = [...files.texts].flatMap(([path, text]) => (/\.ya?ml$/.test(path) ? [text] : []));
+  const includedYamlTexts = [...files.texts].flatMap(([path, text]) => (/\.ya?ml$/.test(path) ? [text] : []));
   const missingRequiredFiles = [...files.missingTexts].filter((path) => result.problem?.includes(path));
   return {
     ...result,
-    variables: variablesIn([...texts.values(), ...included], files.texts.get(envFile) ?? ""),
+    variables: variablesIn([...texts.values(), ...includedYamlTexts], files.texts.get(envFile) ?? ""),
     missingFiles: [...missingRequiredFiles, ...files.missingMounts],
     requestedPaths: files.requestedPaths,
     // If the project builds an image, report no unused files, because the build may read any of them.
@@ -78,20 +78,20 @@ async function convert(input: DeployInput, project: Project, source: string, fil
     { files, directories: files },
     { images, host: input.host, port: input.port, tls: input.tls },
   );
-  const isBuilt = ({ service }: ServiceBuild) => Object.hasOwn(images, service);
+  const isBuiltHere = ({ service }: ServiceBuild) => Object.hasOwn(images, service);
   return {
     objects: objects.map((object) => ({ source, object })),
     project: project.name,
     services,
     declared,
     generalNotes,
-    builds: builds.filter(isBuilt).map(withProjectRelativePaths),
+    builds: builds.filter(isBuiltHere).map(withProjectRelativePaths),
     domain,
     inactiveGuests: inactiveGuests(project),
     notes: [
       ...notes.map(withRelativePaths),
       ...builds
-        .filter((build) => !isBuilt(build))
+        .filter((build) => !isBuiltHere(build))
         .map(({ image }) => `${image} is not built here, so the nodes use the image that they have or can pull`),
     ],
     variables: [],
@@ -129,7 +129,9 @@ function withFileLocation(message: string, texts: ReadonlyMap<string, string>): 
   const field = /^(?:services|volumes|networks|configs|secrets)\.[^\s:,]+/.exec(message)?.[0];
   if (field === undefined) return message;
   const topLevelEntry = /^[^.]+\.[^.[]+/.exec(field)?.[0] ?? field;
-  const all = [...texts].map(([source, text]) => ({ source, lines: fieldLines(text)[0] ?? {} }));
-  const file = all.findLast(({ lines }) => field in lines) ?? all.find(({ lines }) => topLevelEntry in lines);
+  const filesWithFieldLines = [...texts].map(([source, text]) => ({ source, lines: fieldLines(text)[0] ?? {} }));
+  const file =
+    filesWithFieldLines.findLast(({ lines }) => field in lines) ??
+    filesWithFieldLines.find(({ lines }) => topLevelEntry in lines);
   return file === undefined ? message : `${locationOf(file, field)}: ${message}`;
 }

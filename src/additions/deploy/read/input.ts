@@ -55,7 +55,7 @@ export interface DeployInput extends DomainOptions {
   readonly namespace?: string | undefined;
 }
 
-export interface ReadObject {
+export interface ParsedObject {
   /** The file that the object comes from. */
   readonly source: string;
   readonly object: AnyObject;
@@ -81,7 +81,7 @@ export interface Variable {
 export interface ReadResult {
   /** Why the files cannot be deployed. If set, `objects` is empty. */
   readonly problem?: string | undefined;
-  readonly objects: readonly ReadObject[];
+  readonly objects: readonly ParsedObject[];
   /** The Compose project's name, before it is normalized to a label value. */
   readonly project?: string | undefined;
   /** Undefined if no files could be selected. */

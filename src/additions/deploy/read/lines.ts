@@ -1,6 +1,6 @@
 /** Maps field paths to lines, so that an error about a field can name its line. */
 import { isMap, isNode, isScalar, isSeq, LineCounter, parseAllDocuments } from "yaml";
-import { withLineFeeds } from "../../../lib/yaml/text.ts";
+import { normalizeLineEndings } from "../../../lib/yaml/text.ts";
 
 const maxPaths = 2000;
 
@@ -10,10 +10,10 @@ const maxPaths = 2000;
  */
 export function fieldLines(text: string): Record<string, number>[] {
   const lineCounter = new LineCounter();
-  return parseAllDocuments(withLineFeeds(text), { lineCounter, uniqueKeys: false }).map(({ contents }) => {
+  return parseAllDocuments(normalizeLineEndings(text), { lineCounter, uniqueKeys: false }).map(({ contents }) => {
     const lines = new Map<string, number>();
     // Traverse breadth first, so that `maxPaths` drops the deepest fields.
-    const pendingNodes: [path: string, start: unknown, node: unknown][] = [["", contents, contents]];
+    const pendingNodes: [path: string, positionNode: unknown, node: unknown][] = [["", contents, contents]];
     for (const [path, positionNode, node] of pendingNodes) {
       if (lines.size >= maxPaths) break;
       if (isNode(positionNode) && positionNode.range) lines.set(path, lineCounter.linePos(positionNode.range[0]).line);

@@ -4,11 +4,11 @@ import { yamlDocuments } from "../../../lib/yaml/documents.ts";
 import { DeployError } from "../context.ts";
 import { locationOf } from "../location.ts";
 import { serverFields } from "../manifest.ts";
-import type { ReadObject } from "./input.ts";
+import type { ParsedObject } from "./input.ts";
 import { fieldLines, itemLines } from "./lines.ts";
 
 /** Parses the objects in a YAML or JSON file, expanding Lists. Throws DeployError if any object is malformed. */
-export async function readManifests(source: string, text: string): Promise<ReadObject[]> {
+export async function readManifests(source: string, text: string): Promise<ParsedObject[]> {
   const documents = await yamlDocuments(text).catch((error: unknown) => {
     // The YAML library throws ReferenceError for an undefined alias and for too many aliases.
     if (error instanceof ReferenceError) throw new DeployError(`${source} is not valid YAML: ${error.message}`);
@@ -26,7 +26,7 @@ export async function readManifests(source: string, text: string): Promise<ReadO
   });
 }
 
-function validateManifest(source: string, value: unknown, lines: Record<string, number>): ReadObject {
+function validateManifest(source: string, value: unknown, lines: Record<string, number>): ParsedObject {
   const errorAt = (field: string, cause: string) =>
     new DeployError(`${locationOf({ source, lines }, field)}: ${cause}`);
   if (!isRecord(value) || (value.apiVersion === undefined && value.kind === undefined))

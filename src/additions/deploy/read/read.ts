@@ -1,6 +1,6 @@
 import { DeployError } from "../context.ts";
 import { readCompose, readDockerfileApp } from "./compose.ts";
-import { type DeployInput, failedRead, limits, type ReadObject, type ReadResult, treeProblem } from "./input.ts";
+import { type DeployInput, failedRead, limits, type ParsedObject, type ReadResult, treeProblem } from "./input.ts";
 import { readManifests } from "./manifests.ts";
 import { selectInput } from "./select.ts";
 import { decodeUtf8 } from "./text.ts";
@@ -35,7 +35,7 @@ async function readAllManifests(
     throw new DeployError(
       "a domain, a port or a TLS mode cannot be added to manifests. Add an Ingress to them instead",
     );
-  const objects: ReadObject[] = [];
+  const objects: ParsedObject[] = [];
   for (const path of paths)
     objects.push(...(await readManifests(path, decodeUtf8(path, files.get(path)?.bytes ?? new Uint8Array()))));
   if (objects.length === 0) throw new DeployError(`there are no objects in ${paths.join(", ")}`);
@@ -48,7 +48,7 @@ async function readAllManifests(
   };
 }
 
-function checkSize(objects: readonly ReadObject[]): void {
+function checkSize(objects: readonly ParsedObject[]): void {
   if (objects.length > limits.objects)
     throw new DeployError(`the files define ${objects.length} objects, and the limit is ${limits.objects}: split them`);
   let bytes = 0;

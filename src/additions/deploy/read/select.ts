@@ -41,29 +41,30 @@ export function selectInput({ files, paths = [], type, isDockerfileApp, host }: 
   // Ignore the Dockerfile if the caller has ruled it out: either `isDockerfileApp` is false, or it is unset and the
   // caller requires a specific `type`.
   if (dockerfile === undefined || !(isDockerfileApp ?? type === undefined)) return selectFiles(files, paths, type);
-  const dockerfileApp = (skipped?: string): Selection => ({
+  const selectDockerfile = (skippedPath?: string): Selection => ({
     type: "compose",
     paths: [dockerfile],
-    notes: skipped === undefined ? [] : [`${skipped} is skipped, because this app is deployed from ${dockerfile}`],
+    notes:
+      skippedPath === undefined ? [] : [`${skippedPath} is skipped, because this app is deployed from ${dockerfile}`],
     isDockerfileApp: true,
   });
   if (pathIsDockerfile || isDockerfileApp)
-    return dockerfileApp(composeFileNames.map((name) => posix.join(path, name)).find((name) => files.has(name)));
+    return selectDockerfile(composeFileNames.map((name) => posix.join(path, name)).find((name) => files.has(name)));
   try {
     const selection = selectFiles(files, paths);
     const [first = ""] = selection.paths;
     // The user gave a domain (`host`), which manifests do not support. Assume that they want to deploy the Dockerfile.
-    if (selection.type === "manifests" && host) return dockerfileApp(first);
+    if (selection.type === "manifests" && host) return selectDockerfile(first);
     if (!selection.isGuessed) return selection;
     // The Compose file was guessed from its `services` key, but unrelated files such as Symfony's config/services.yaml
     // have that key too. If the file has none of these other Compose keys, assume that the guess is wrong and deploy
     // the Dockerfile.
-    if (!/\b(image|build|extends|include)["']?\s*:/.test(decodeLeniently(files, first))) return dockerfileApp();
+    if (!/\b(image|build|extends|include)["']?\s*:/.test(decodeLeniently(files, first))) return selectDockerfile();
     // Do not publish a guessed Compose file on a domain, because the file may describe a test or development setup.
     if (host) throw new DeployError(`both ${dockerfile} and ${first} could be deployed: give one of them as the path`);
     return { ...selection, notes: [`${first} is deployed. To deploy ${dockerfile} instead, give it as the path`] };
   } catch (error) {
-    if (error instanceof NothingToApply) return dockerfileApp();
+    if (error instanceof NothingToApply) return selectDockerfile();
     throw error;
   }
 }
@@ -101,9 +102,9 @@ function selectDirectory(files: FileTree, directory: string, requiredType: Input
   const prefix = directory === "" ? "" : `${directory}/`;
   const existingPaths = (names: readonly string[]) =>
     names.map((name) => prefix + name).filter((path) => files.has(path));
-  const [main] = existingPaths(composeFileNames);
-  if (main !== undefined && requiredType !== "manifests")
-    return { type: "compose", paths: [main, ...existingPaths(overrideFileNames).slice(0, 1)], notes: [] };
+  const [mainComposeFile] = existingPaths(composeFileNames);
+  if (mainComposeFile !== undefined && requiredType !== "manifests")
+    return { type: "compose", paths: [mainComposeFile, ...existingPaths(overrideFileNames).slice(0, 1)], notes: [] };
   const pathsInDirectory = [...files.keys()].filter((path) => path.startsWith(prefix)).sort();
   if (pathsInDirectory.length === 0 && directory !== "") throw new DeployError(`the path ${directory} does not exist`);
   const candidates = pathsInDirectory.filter(
@@ -114,7 +115,7 @@ function selectDirectory(files: FileTree, directory: string, requiredType: Input
     throw new NothingToApply(
       `${helmOrKustomizeFile} needs ${helmOrKustomizeFile.endsWith("Chart.yaml") ? "Helm" : "Kustomize"}, which Wherry does not run: deploy the rendered manifests instead`,
     );
-  const composeFiles = main === undefined ? [] : existingPaths([...composeFileNames, ...overrideFileNames]);
+  const composeFiles = mainComposeFile === undefined ? [] : existingPaths([...composeFileNames, ...overrideFileNames]);
   const manifests = candidates.filter(
     (path) => !composeFiles.includes(path) && looksLikeManifest(decodeLeniently(files, path)),
   );

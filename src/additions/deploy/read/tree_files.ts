@@ -5,8 +5,8 @@ import type { FileTree, TreeFile } from "./input.ts";
 import { decodeUtf8 } from "./text.ts";
 
 /** A virtual parent directory for the uploaded files, because the Compose converter works with absolute paths. */
-const parent = "/.deploy";
-const root = `${parent}/files`;
+const virtualParent = "/.deploy";
+const virtualRoot = `${virtualParent}/files`;
 
 /**
  * The limits on mounted files that are copied into a ConfigMap or Secret. The CLI has the same limits. The size limit
@@ -17,11 +17,11 @@ const [maxCopiedBytes, maxCopiedFiles] = [150_000, 500];
 /** Files that exist only so that Git keeps an empty data directory. */
 const placeholderFilePattern = /(^|\/)\.(gitkeep|keep|gitignore)$/;
 
-export const toVirtualPath = (path: string) => `${root}/${path}`;
+export const toVirtualPath = (path: string) => `${virtualRoot}/${path}`;
 
 /** Replaces the virtual absolute paths in a message with paths relative to the project. */
 export const withRelativePaths = (text: string) =>
-  text.replaceAll(`${root}/`, "").replaceAll(root, ".").replaceAll(parent, "..");
+  text.replaceAll(`${virtualRoot}/`, "").replaceAll(virtualRoot, ".").replaceAll(virtualParent, "..");
 
 /**
  * Serves an in-memory file tree to the Compose converter instead of a real disk. Any path outside the tree is rejected.
@@ -65,9 +65,9 @@ export class TreeFiles implements ProjectFiles, LocalDirectories {
             .map(([other, entry]) => localFile(other.slice(prefix.length), other, entry))
         : [localFile("", name, file)];
     if (files.length === 0) return void this.missingMounts.add(name);
-    const isLarge =
+    const isTooLarge =
       files.length > maxCopiedFiles || files.reduce((sum, one) => sum + one.bytes.length, 0) > maxCopiedBytes;
-    return { kind: file === undefined ? "directory" : "file", files: isLarge ? "tooLarge" : files };
+    return { kind: file === undefined ? "directory" : "file", files: isTooLarge ? "tooLarge" : files };
   }
 
   get requestedPaths(): string[] {
@@ -85,7 +85,7 @@ export class TreeFiles implements ProjectFiles, LocalDirectories {
 }
 
 function toRelativePath(path: string): string {
-  if (path === root || path.startsWith(`${root}/`)) return path.slice(root.length + 1);
+  if (path === virtualRoot || path.startsWith(`${virtualRoot}/`)) return path.slice(virtualRoot.length + 1);
   throw new DeployError(
     `${path} is outside the project's files. Use a relative path inside the project or a named volume. To mount a directory of a node, run wherry compose up on that node`,
   );

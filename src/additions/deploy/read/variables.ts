@@ -1,5 +1,5 @@
 import { isMap, isPair, isScalar, isSeq, parseDocument, visit } from "yaml";
-import { withLineFeeds } from "../../../lib/yaml/text.ts";
+import { normalizeLineEndings } from "../../../lib/yaml/text.ts";
 import { canonicalVariableName, coolifyGeneratorOf, declaredRoute, isCoolifyTemplate } from "../../compose/coolify.ts";
 import type { Variable } from "./input.ts";
 
@@ -27,7 +27,7 @@ export function variablesIn(texts: readonly string[], envFile: string): Variable
     found.set(name, { name, isNeeded, fallback, isInEnvFile: inEnvFile.has(name) });
   };
   for (const text of texts)
-    visit(parseDocument(withLineFeeds(text), { uniqueKeys: false, logLevel: "silent" }), {
+    visit(parseDocument(normalizeLineEndings(text), { uniqueKeys: false, logLevel: "silent" }), {
       Pair: (_, { key, value }, ancestors) => {
         if (!isScalar(key) || key.value !== "environment") return;
         const service = String(ancestors.findLast(isPair)?.key);

@@ -1,9 +1,9 @@
 import { expect, test } from "bun:test";
 import { Cluster, service } from "../plan/cluster.test_support.ts";
-import { recordApplied } from "./adopt.ts";
+import { writeRecordFromBundle } from "./adopt.ts";
 import { readRecord } from "./store.ts";
 
-test("a re-created deployment record omits a generated variable that an older Wherry version left empty", async () => {
+test("if an older Wherry version left a generated variable empty, the new deployment record does not list it as set", async () => {
   const cluster = new Cluster();
   const appWithPassword = (value: string) => ({
     services: service("db", `environment: ["PW=${value}"]`),
@@ -14,7 +14,7 @@ test("a re-created deployment record omits a generated variable that an older Wh
   const generated = { SERVICE_PASSWORD_DB: "generated" };
   const bundle = await cluster.bundle({ ...appWithPassword("$SERVICE_PASSWORD_DB"), environment: generated });
   const previous = [{ apiVersion: "apps/v1", kind: "Deployment", namespace: "shop", name: "db" }];
-  await recordApplied({ api: cluster.api }, { ...bundle, generated }, { previous });
+  await writeRecordFromBundle({ api: cluster.api }, { ...bundle, generated }, { previous });
   const record = await readRecord(cluster.api, { type: "compose", name: "shop", namespace: "shop" });
   expect(record?.owner).toEqual({ type: "source", name: "shop" });
   expect(record?.services.map(({ variables, interpolated = [] }) => [...variables, ...interpolated])).toEqual([[]]);

@@ -21,7 +21,7 @@ type Writer = Pick<DeployContext, "api" | "manager">;
  * Writes the record for objects that are already applied. The only other change is the annotation that marks each
  * object as part of the deployment.
  */
-export async function recordApplied(writer: Writer, bundle: Bundle, options: PlanOptions): Promise<void> {
+export async function writeRecordFromBundle(writer: Writer, bundle: Bundle, options: PlanOptions): Promise<void> {
   const observed = await observe(writer.api, bundle, options);
   const plan = planDeploy(observed, bundle, options);
   // The plan's record is accurate only if the cluster already matches the plan. It does not if the bundle has generated
@@ -35,7 +35,7 @@ export async function recordApplied(writer: Writer, bundle: Bundle, options: Pla
  * If all of the workloads belong to one Compose project, returns its name. The name comes from the project label, which
  * is normalized (my-app). If `expected` normalizes to the same value (my_app), `expected` is returned instead.
  */
-export function runningProject(objects: readonly LiveObject[], expected: string | undefined): string | undefined {
+export function commonProjectName(objects: readonly LiveObject[], expected: string | undefined): string | undefined {
   const [label, ...others] = objects.filter(isTopLevelWorkload).map(projectOf);
   if (others.some((one) => one !== label)) return undefined;
   return expected !== undefined && objectName(expected) === label ? expected : label;
@@ -45,7 +45,7 @@ export function runningProject(objects: readonly LiveObject[], expected: string 
  * Writes a record without reading the source's files, by deriving it from the objects in `previous`. An existing record
  * is not changed.
  */
-export async function recordRunning(
+export async function writeRecordFromLiveObjects(
   writer: Writer,
   id: DeploymentId,
   owner: Owner,

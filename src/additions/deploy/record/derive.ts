@@ -21,7 +21,7 @@ import type {
   RecordedService,
 } from "./record.ts";
 import { imageVolumeClaims, isSameBacking, serviceKey, servicesOf, withImageVolumes } from "./services.ts";
-import { findIn, isKind, isServiceOf, isTopLevelWorkload, projectOf, targetKey } from "./workloads.ts";
+import { findByKindAndName, isKind, isServiceOf, isTopLevelWorkload, projectOf, targetKey } from "./workloads.ts";
 
 export interface RecordInputs {
   readonly id: DeploymentId;
@@ -42,7 +42,7 @@ export function currentRecord(inputs: RecordInputs): DeploymentRecord | undefine
   const workloads = objects.filter(
     (one) => keys.has(targetKey(one)) && (project === undefined ? isTopLevelWorkload(one) : isServiceOf(project, one)),
   );
-  const dataExists = dataExistenceCheck(inputs, project);
+  const dataExists = createDataExistsCheck(inputs, project);
   const data = (stored?.data ?? []).filter((one) => dataExists(one.backing, id.namespace));
   const claims = imageVolumeClaims(objects, id.namespace, project);
   const running = workloads
@@ -126,10 +126,10 @@ function currentObjects({ id, stored, objects, previous = [] }: RecordInputs, pr
  * new UID was re-created, so its data counts as lost. However, if that PVC has the project's label, its data counts as
  * present, because the PVC may have been restored from a backup.
  */
-function dataExistenceCheck({ objects, stored }: RecordInputs, project: string | undefined) {
+function createDataExistsCheck({ objects, stored }: RecordInputs, project: string | undefined) {
   return (backing: RecordedMount["backing"], namespace: string): boolean => {
     if (backing.type !== "claim") return backing.type !== "imageVolume" && project !== undefined;
-    const claim = findIn(objects, "PersistentVolumeClaim", namespace, backing.name);
+    const claim = findByKindAndName(objects, "PersistentVolumeClaim", namespace, backing.name);
     if (claim === undefined || claim.object.metadata?.deletionTimestamp) return false;
     const uid = stored?.objects.find((one) => keyOf(one) === targetKey(claim))?.uid;
     return uid === undefined || uid === claim.object.metadata?.uid || projectOf(claim) === project;

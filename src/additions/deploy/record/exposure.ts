@@ -10,7 +10,7 @@ const portText = (address: unknown, port: unknown, protocol: unknown) =>
   `${address || "0.0.0.0"}:${port}/${String(protocol ?? "TCP").toLowerCase()}`;
 
 /** The ports of a LoadBalancer Service, or the host ports of a workload. */
-export function portsOf(object: AnyObject): string[] {
+export function externalPortsOf(object: AnyObject): string[] {
   if (object.kind === "Service" && fieldOf(object, "spec", "type") === "LoadBalancer")
     return listAt(object, "spec", "ports").map((one) => portText("", fieldOf(one, "port"), fieldOf(one, "protocol")));
   return containersOf(object)
@@ -40,7 +40,7 @@ export function routesOf(object: AnyObject): string[] {
 }
 
 /** Whether an allow-list admits every address. */
-export const admitsAll = (ranges: string): boolean => /(^|[\s,])0\.0\.0\.0\/0/.test(ranges);
+export const allowsAllAddresses = (ranges: string): boolean => /(^|[\s,])0\.0\.0\.0\/0/.test(ranges);
 
 /**
  * The ingress-nginx, Traefik and HAProxy annotations that restrict access, by type of restriction. Annotations of the
@@ -58,20 +58,22 @@ const accessAnnotations: Readonly<Record<string, RegExp>> = {
 export function accessRestrictionTypes(annotations: Readonly<Record<string, string>> | null | undefined): string[] {
   const entries = Object.entries(annotations ?? {}).filter(([, value]) => value);
   return Object.entries(accessAnnotations).flatMap(([rule, pattern]) =>
-    entries.some(([key, value]) => pattern.test(key) && !(rule === "allow-list" && admitsAll(value))) ? [rule] : [],
+    entries.some(([key, value]) => pattern.test(key) && !(rule === "allow-list" && allowsAllAddresses(value)))
+      ? [rule]
+      : [],
   );
 }
 
 export type Direction = "Ingress" | "Egress";
 
 /** Whether a NetworkPolicy has a rule that allows all traffic in the direction. */
-export function allowsAll(policy: AnyObject, direction: Direction): boolean {
+export function allowsAllTraffic(policy: AnyObject, direction: Direction): boolean {
   return listAt(policy, "spec", direction.toLowerCase()).some(
     (rule) => isRecord(rule) && Object.values(rule).every((list) => [list ?? []].flat().length === 0),
   );
 }
 
-export function isolates(policy: AnyObject, direction: Direction): boolean {
+export function isolatesDirection(policy: AnyObject, direction: Direction): boolean {
   const types = listAt(policy, "spec", "policyTypes");
   if (types.length > 0) return types.includes(direction);
   return direction === "Ingress" || listAt(policy, "spec", "egress").length > 0;

@@ -9,7 +9,7 @@ import { ignoreForbiddenOrNotFound } from "./store.ts";
 import { targetKey } from "./workloads.ts";
 
 /** The maximum number of concurrent requests. It is below the per-user queue limit of API Priority and Fairness. */
-const parallelRequests = 16;
+const maxParallelRequests = 16;
 
 export interface ListRequest {
   readonly kind: AnyKind;
@@ -22,7 +22,7 @@ async function inParallel<T>(items: readonly T[], work: (item: T) => Promise<voi
   const worker = async () => {
     for (let item = queue.shift(); item !== undefined; item = queue.shift()) await work(item);
   };
-  await Promise.all(Array.from({ length: parallelRequests }, worker));
+  await Promise.all(Array.from({ length: maxParallelRequests }, worker));
 }
 
 export class LiveObjects {

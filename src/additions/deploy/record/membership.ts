@@ -20,15 +20,15 @@ export const appliedByAnnotation = "wherry.io/applied-by";
  * Returns the deployment's entry in the annotation: NAME if the object is in the deployment's namespace, and otherwise
  * NAMESPACE/NAME. The short form stays valid if the namespace is restored under another name.
  */
-const markOf = (id: DeploymentId, { namespace }: Target) =>
+const appliedByEntryFor = (id: DeploymentId, { namespace }: Target) =>
   namespace === id.namespace ? id.name : `${id.namespace}/${id.name}`;
 
-const marksOn = (object: AnyObject | undefined) =>
+const appliedByEntriesOf = (object: AnyObject | undefined) =>
   (object?.metadata?.annotations?.[appliedByAnnotation] ?? "").split(",").filter(Boolean);
 
 export function isMemberOf(id: DeploymentId, live: LiveObject): boolean {
   if (id.type === "compose") return live.namespace === id.namespace && projectOf(live) === objectName(id.name);
-  return marksOn(live.object).includes(markOf(id, live));
+  return appliedByEntriesOf(live.object).includes(appliedByEntryFor(id, live));
 }
 
 /**
@@ -40,8 +40,8 @@ export function missingAppliedByAnnotation(
   target: Target,
   live: AnyObject | undefined,
 ): Record<string, string> | undefined {
-  if (id?.type !== "manifests" || marksOn(live).includes(markOf(id, target))) return undefined;
-  return { [appliedByAnnotation]: [...marksOn(live), markOf(id, target)].join(",") };
+  if (id?.type !== "manifests" || appliedByEntriesOf(live).includes(appliedByEntryFor(id, target))) return undefined;
+  return { [appliedByAnnotation]: [...appliedByEntriesOf(live), appliedByEntryFor(id, target)].join(",") };
 }
 
 /**
@@ -55,7 +55,7 @@ export function withoutAppliedByAnnotation(object: AnyObject): AnyObject {
 }
 
 /** Removes from each record the objects that exist but are not marked as belonging to that deployment. */
-export function withMembersOnly(records: readonly DeploymentRecord[], objects: readonly LiveObject[]) {
+export function withoutForeignObjects(records: readonly DeploymentRecord[], objects: readonly LiveObject[]) {
   const live = new Map(objects.map((one) => [targetKey(one), one]));
   return records.map((record): DeploymentRecord => {
     const existsWithoutMark = (one: LiveObject | undefined) => one !== undefined && !isMemberOf(record.id, one);

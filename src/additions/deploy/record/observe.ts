@@ -25,7 +25,7 @@ import { networkPolicyKind } from "../../../kinds/networking/network_policy.ts";
 import { KindRegistry } from "../../../kinds/registry.ts";
 import { fieldOf, listAt } from "../../../lib/record.ts";
 import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
-import { secretOfSource } from "../../wherry_api/deploy/source_secret.ts";
+import { sourceSecretRef } from "../../wherry_api/deploy/source_secret.ts";
 import { environmentOwnerLabel } from "../../wherry_api/deploy/values_label.ts";
 import type { Bundle } from "../bundle.ts";
 import { DeployError } from "../context.ts";
@@ -38,11 +38,11 @@ import { podTemplateOf } from "../plan/usage.ts";
 import { savedFilesLabel } from "../route/protocol.ts";
 import { currentRecord } from "./derive.ts";
 import { type ListRequest, LiveObjects } from "./live_objects.ts";
-import { withMembersOnly } from "./membership.ts";
+import { withoutForeignObjects } from "./membership.ts";
 import { type DeploymentId, type DeploymentRecord, isSameOwner, type Owner } from "./record.ts";
 import { dataKey, mountsOf } from "./services.ts";
 import { listRecords, readRecord, recordName, withoutGitOwner } from "./store.ts";
-import { unrecordedSources } from "./unrecorded_sources.ts";
+import { deriveMissingSourceRecords } from "./unrecorded_sources.ts";
 import { keyReferenceOf } from "./variables.ts";
 import { containersOf, isActive, isTopLevelWorkload, targetKey } from "./workloads.ts";
 
@@ -59,10 +59,10 @@ const listedKinds = [
   networkPolicyKind,
 ];
 
-function listRequestsFor(namespace: string, labels: readonly string[]): ListRequest[] {
+function listRequestsFor(namespace: string, labelSelectors: readonly string[]): ListRequest[] {
   return [
     ...listedKinds.map((kind) => ({ kind, namespace })),
-    ...labels.flatMap((labelSelector) =>
+    ...labelSelectors.flatMap((labelSelector) =>
       [secretKind, configMapKind].map((kind) => ({ kind, namespace, labelSelector })),
     ),
   ];
@@ -78,10 +78,10 @@ export async function observe(api: RestClient, bundle: Bundle, options: PlanOpti
   const id = deploymentIdOf(bundle);
   const live = new LiveObjects(api);
   const namespaces = namespacesOf(manifests);
-  const labels = project === undefined ? [] : [`${composeProjectLabel}=${project}`];
+  const labelSelectors = project === undefined ? [] : [`${composeProjectLabel}=${project}`];
   const [{ stored, others }] = await Promise.all([
     readRecords(api, id, namespaces, owner),
-    live.list(namespaces.flatMap((namespace) => listRequestsFor(namespace, labels))),
+    live.list(namespaces.flatMap((namespace) => listRequestsFor(namespace, labelSelectors))),
   ]);
   const previousTargets = await targetsOf(api, [...(stored?.objects ?? []), ...(previous ?? [])]);
   const oldNamespaces = namespacesOf(previousTargets).filter((namespace) => !namespaces.includes(namespace));
@@ -95,13 +95,16 @@ export async function observe(api: RestClient, bundle: Bundle, options: PlanOpti
     ...namespaceToRead(id, stored),
   ]);
   const { objects, unreadable } = live;
-  const knownRecords = withMembersOnly([...others, ...(stored ? [stored] : [])], objects);
-  const unrecorded = await unrecordedSources(api, bundle, objects, knownRecords, previous);
-  const ownSourceRecord = unrecorded.find((one) => isSameRecord(one.id, id));
+  const knownRecords = withoutForeignObjects([...others, ...(stored ? [stored] : [])], objects);
+  const derivedRecords = await deriveMissingSourceRecords(api, bundle, objects, knownRecords, previous);
+  const ownSourceRecord = derivedRecords.find((one) => isSameRecord(one.id, id));
   const record = id && currentRecord({ id, stored: stored ?? ownSourceRecord, objects, previous, owner });
   return {
     record,
-    otherRecords: [...withMembersOnly(others, objects), ...unrecorded.filter((one) => one !== ownSourceRecord)],
+    otherRecords: [
+      ...withoutForeignObjects(others, objects),
+      ...derivedRecords.filter((one) => one !== ownSourceRecord),
+    ],
     objects,
     unreadable,
     objectsInOtherNamespaces: await readOtherNamespaces(api, bundle, objects, record),
@@ -122,11 +125,11 @@ export async function observeRemoval(api: RestClient, request: RemovalRequest): 
     live.list(listRequestsFor(namespace, [composeProjectLabel, environmentOwnerLabel, savedFilesLabel])),
   ]);
   const kindsToRemove = workloads ?? [deploymentKind, daemonSetKind, jobKind];
-  requireListed(live, namespace, [...kindsToRemove, ...(volumes ? [persistentVolumeClaimKind] : [])]);
+  requireListPermission(live, namespace, [...kindsToRemove, ...(volumes ? [persistentVolumeClaimKind] : [])]);
   await live.get(namespaceToRead(id, stored));
   const { objects, unreadable } = live;
   const record = id && currentRecord({ id, stored, objects });
-  return { record, otherRecords: withMembersOnly(others, objects), objects, unreadable };
+  return { record, otherRecords: withoutForeignObjects(others, objects), objects, unreadable };
 }
 
 /**
@@ -142,14 +145,18 @@ export async function observeRunState(
     readRecord(api, { type: "compose", name: project, namespace }),
     live.list([...writerKinds, podKind].map((kind) => ({ kind, namespace }))),
   ]);
-  requireListed(live, namespace, [deploymentKind, daemonSetKind, jobKind, podKind]);
+  requireListPermission(live, namespace, [deploymentKind, daemonSetKind, jobKind, podKind]);
   const mayWriteToHost = (one: LiveObject) => isTopLevelWorkload(one) && !isActive(one) && writesToHost(one);
   if (action !== "stop" && live.objects.some(mayWriteToHost))
     await live.list(writerKinds.map((kind) => ({ kind, namespace: undefined })));
   return { record, otherRecords: [], objects: live.objects, unreadable: live.unreadable };
 }
 
-function requireListed(live: LiveObjects, namespace: string, needed: readonly { readonly kind: string }[]): void {
+function requireListPermission(
+  live: LiveObjects,
+  namespace: string,
+  needed: readonly { readonly kind: string }[],
+): void {
   const unreadableListing = live.unreadable.find(({ kind }) => needed.some((one) => one.kind === kind.kind));
   if (unreadableListing !== undefined)
     throw new DeployError(
@@ -195,7 +202,7 @@ async function readRecords(
  */
 async function isRemovedSource(api: RestClient, owner: Owner): Promise<boolean> {
   if (owner.type !== "source" || !/^[a-z0-9][a-z0-9.-]*$/.test(owner.name)) return false;
-  const { namespace, name } = secretOfSource(owner.name);
+  const { namespace, name } = sourceSecretRef(owner.name);
   return findObject(api, resourcePath(secretKind, namespace, name)).then(
     (found) => found === undefined,
     (error: unknown) => (isForbidden(error) ? false : Promise.reject(error)),

@@ -30,5 +30,5 @@ export function derivedProjectName(project: string, objects: readonly AnyObject[
  * invalid in Docker Compose, because such a name is ambiguous. For example, older Wherry versions accepted "My_App",
  * which may be the same project as "my_app".
  */
-export const isOtherProject = (a: string, b: string): boolean =>
+export const areDifferentProjects = (a: string, b: string): boolean =>
   a !== b && [a, b].every((name) => normalisedProjectName(name) === name);

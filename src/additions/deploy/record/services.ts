@@ -10,7 +10,7 @@ import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
 import { lastApplied } from "../patch/last_applied.ts";
 import type { LiveObject } from "../plan/plan.ts";
 import { backendNames, podTemplateOf, selects } from "../plan/usage.ts";
-import { accessRestrictionTypes, portsOf, routesOf } from "./exposure.ts";
+import { accessRestrictionTypes, externalPortsOf, routesOf } from "./exposure.ts";
 import type { RecordedMount, RecordedService } from "./record.ts";
 import { variablesOf } from "./variables.ts";
 import { type Container, containersOf, hostnameLabel, isKind, projectOf, replicasOf } from "./workloads.ts";
@@ -182,7 +182,7 @@ export function servicesOf(workload: LiveObject, objects: readonly LiveObject[])
       image: String(container.image ?? ""),
       mounts: mountsOf(workload, container),
       ...(isScaled ? { isScaled } : {}),
-      ports: [workload, ...services].flatMap((one) => portsOf(one.object)).sort(),
+      ports: [workload, ...services].flatMap((one) => externalPortsOf(one.object)).sort(),
       routes: ingresses.flatMap((one) => routesOf(one.object)).sort(),
       restrictions: restrictions.toSorted(),
       variables: [...variablesOf(container, namespace, sameNamespace)].flatMap(([key, value]) =>

@@ -33,10 +33,10 @@ export function parseRecord(object: AnyObject | undefined): DeploymentRecord | u
     const record = DeploymentRecord.parse(JSON.parse(String(fieldOf(object, "data", recordKey))));
     if (recordName(record.id) !== object?.metadata?.name) return undefined;
     // If the namespace was restored from a backup under another name, update the namespaces in the record.
-    const [from, to = from] = [record.id.namespace, object.metadata.namespace];
+    const [recordedNamespace, actualNamespace = recordedNamespace] = [record.id.namespace, object.metadata.namespace];
     const withNewNamespace = <T extends { namespace?: string | undefined }>(one: T): T =>
-      one.namespace === from ? { ...one, namespace: to } : one;
-    if (from === to) return record;
+      one.namespace === recordedNamespace ? { ...one, namespace: actualNamespace } : one;
+    if (recordedNamespace === actualNamespace) return record;
     const [objects, services] = [record.objects.map(withNewNamespace), record.services.map(withNewNamespace)];
     return { ...record, id: withNewNamespace(record.id), owner: { type: "user" }, objects, services };
   } catch {
@@ -59,11 +59,11 @@ export async function readRecord(api: RestClient, id: DeploymentId): Promise<Dep
 export async function listRecords(
   api: RestClient,
   namespace?: string,
-  fallback: readonly string[] = [],
+  fallbackNamespaces: readonly string[] = [],
 ): Promise<DeploymentRecord[]> {
   const labelSelector = recordLabel;
   const list = await readAnyList(api, configMapKind, namespace, { labelSelector }).catch(ignoreForbiddenOrNotFound);
-  if (list === undefined) return (await Promise.all(fallback.map((one) => listRecords(api, one)))).flat();
+  if (list === undefined) return (await Promise.all(fallbackNamespaces.map((one) => listRecords(api, one)))).flat();
   return list.items.flatMap((item) => parseRecord(item) ?? []);
 }
 

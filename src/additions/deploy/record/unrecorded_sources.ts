@@ -7,7 +7,7 @@ import * as z from "zod/mini";
 import type { RestClient } from "../../../client/rest/api_connection.ts";
 import { type AnyObject, readAnyList } from "../../../client/rest/object.ts";
 import { secretKind } from "../../../kinds/core/secret.ts";
-import { sourceSecretPrefix, sourceSecrets } from "../../wherry_api/deploy/source_secret.ts";
+import { sourceSecretListOptions, sourceSecretPrefix } from "../../wherry_api/deploy/source_secret.ts";
 import type { Bundle } from "../bundle.ts";
 import { keyOf, type ObjectRef } from "../manifest.ts";
 import type { LiveObject } from "../plan/plan.ts";
@@ -38,7 +38,7 @@ function recordOf(secret: AnyObject): DeploymentRecord[] {
  * one of the bundle's objects was applied from Git and no stored record lists it. In all other cases, this returns an
  * empty list without reading the sources' Secrets.
  */
-export async function unrecordedSources(
+export async function deriveMissingSourceRecords(
   api: RestClient,
   { manifests, owner = { type: "user" } }: Bundle,
   objects: readonly LiveObject[],
@@ -49,7 +49,7 @@ export async function unrecordedSources(
   const unlisted = new Set(manifests.map(targetKey).filter((key) => !listed.has(key)));
   const isFromGit = (one: LiveObject) => !isKind(one, "Namespace") && appliersOf(one.object).some(isGitManager);
   if (!objects.some((one) => unlisted.has(targetKey(one)) && isFromGit(one))) return [];
-  const { namespace, fieldSelector } = sourceSecrets;
+  const { namespace, fieldSelector } = sourceSecretListOptions;
   const list = await readAnyList(api, secretKind, namespace, { fieldSelector }).catch(ignoreForbiddenOrNotFound);
   const sources = (list?.items ?? []).flatMap(recordOf).filter((record) => !isSameOwner(owner, record.owner));
   return sources.map((source) =>

@@ -5,7 +5,7 @@
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { fieldOf, isRecord, listAt } from "../../../lib/record.ts";
 import type { LiveObject } from "../plan/plan.ts";
-import { type Container, findIn } from "./workloads.ts";
+import { type Container, findByKindAndName } from "./workloads.ts";
 
 /** Returns the decoded key-value pairs of a Secret or a ConfigMap. */
 export function decodedDataOf(object: AnyObject): Map<string, string> {
@@ -43,7 +43,7 @@ export function variablesOf(
   objects: readonly LiveObject[],
 ): Map<string, string | undefined> {
   const valuesOf = (kind: string, name: unknown) =>
-    decodedDataOf(findIn(objects, kind, namespace, String(name))?.object ?? {});
+    decodedDataOf(findByKindAndName(objects, kind, namespace, String(name))?.object ?? {});
   const found = new Map<string, string | undefined>();
   for (const source of listAt(container, "envFrom")) {
     const [kind, field] = fieldOf(source, "secretRef") ? ["Secret", "secretRef"] : ["ConfigMap", "configMapRef"];

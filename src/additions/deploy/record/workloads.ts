@@ -14,7 +14,7 @@ export const isKind = ({ kind }: Target, ...kinds: readonly string[]): boolean =
 export const isComposeWorkloadKind = ({ kind = "" }: { readonly kind?: string | undefined }): boolean =>
   ["Deployment", "DaemonSet", "Job"].includes(kind);
 
-export function findIn<T extends Target>(
+export function findByKindAndName<T extends Target>(
   objects: readonly T[],
   kind: string,
   namespace: string | undefined,

@@ -6,15 +6,18 @@ import { fieldOf, listAt } from "../../../lib/record.ts";
 import type { Manifest } from "../manifest.ts";
 import { lastApplied } from "../patch/last_applied.ts";
 import type { LiveObject } from "../plan/plan.ts";
-import { podTemplateOf, uses } from "../plan/usage.ts";
+import { podTemplateOf, referencesObject } from "../plan/usage.ts";
 import { decodedDataOf, keyReferenceOf } from "../record/variables.ts";
-import { containersOf, findIn, isKind } from "../record/workloads.ts";
+import { containersOf, findByKindAndName, isKind } from "../record/workloads.ts";
 
 export const isConfig = (one: LiveObject): boolean => isKind(one, "ConfigMap", "Secret");
 
 /** `liveObjects` must include the workloads, ConfigMaps and Secrets. */
-export function workloadsWithChangedConfig(manifests: readonly Manifest[], objects: readonly LiveObject[]): Manifest[] {
-  const liveOf = ({ kind, namespace, name }: Manifest) => findIn(objects, kind.kind, namespace, name);
+export function workloadsWithChangedConfig(
+  manifests: readonly Manifest[],
+  liveObjects: readonly LiveObject[],
+): Manifest[] {
+  const liveOf = ({ kind, namespace, name }: Manifest) => findByKindAndName(liveObjects, kind.kind, namespace, name);
   const changes = manifests.filter(isConfig).map((config) => ({ config, keys: changedKeys(config, liveOf(config)) }));
   return manifests
     .filter((one) => isKind(one, "Deployment", "StatefulSet", "DaemonSet") && liveOf(one) !== undefined)
@@ -37,9 +40,9 @@ function readsAnyKey({ object }: Manifest, config: Manifest, keys: readonly stri
     env: listAt(container, "env").filter((variable) => keys.includes(keyReferenceOf(variable)?.key ?? "")),
   }));
   const spec = { containers, volumes: podTemplateOf(object)?.spec.volumes };
-  return uses({ ...object, apiVersion: "v1", kind: "Pod", spec }, config.object);
+  return referencesObject({ ...object, apiVersion: "v1", kind: "Pod", spec }, config.object);
 }
 
 /** Whether the workload's controller replaces the pods when their template changes. */
-export const replacesPods = ({ object }: Manifest): boolean =>
+export const replacesPodsOnUpdate = ({ object }: Manifest): boolean =>
   fieldOf(object, "spec", "updateStrategy", "type") !== "OnDelete";

@@ -12,13 +12,13 @@ import type { DeployContext } from "../context.ts";
 import { imagesRecordedAtStop } from "../execute/pinned_images.ts";
 import { keyOf, type ObjectRef, refOf, type Target } from "../manifest.ts";
 import { ignoreForbiddenOrNotFound } from "../record/store.ts";
-import { stableMs } from "../workload_status.ts";
+import { minReadyDurationMs } from "../workload_status.ts";
 import { lastLogLines } from "./last_log_lines.ts";
 import type { ReleaseOrigin } from "./recorder.ts";
 import { isOnTrial } from "./release.ts";
 import { watchedWorkloads } from "./trial.ts";
 import { failureText, storeVerdict } from "./trial_outcome.ts";
-import { noFallback, rollBackTrial, visibleReleases } from "./trial_rollback.ts";
+import { noFallback, readAppliedReleases, rollBackTrial } from "./trial_rollback.ts";
 import { type LiveWorkload, type RolloutIssue, readWorkloads, rolloutIssuesOf } from "./workloads.ts";
 
 export interface ConcludeOptions extends Pick<ReleaseOrigin, "via" | "user"> {
@@ -82,20 +82,21 @@ export async function concludeRelease(
   }
   const unchanged = result.preview.changes.flatMap(({ object, action }) => (action === "unchanged" ? object : []));
   // If the user repeats an interrupted deploy, no workload changes, but the earlier release is still on trial. Its pods
-  // must then stay ready for `stableMs`, as new pods would.
-  const minStableMs = (await isEarlierReleaseOnTrial(context, result)) ? stableMs : 0;
-  const otherFailure = await awaitWorkloads(context, result, unchanged, { ...options, minStableMs });
-  if (typeof otherFailure === "string") return { outcome: "failed", message: otherFailure, logLines: [] };
-  if (otherFailure === undefined) return { outcome: "deployed" };
+  // must then stay ready for `minReadyDurationMs`, as new pods would.
+  const minStableMs = (await isEarlierReleaseOnTrial(context, result)) ? minReadyDurationMs : 0;
+  const unchangedWorkloadFailure = await awaitWorkloads(context, result, unchanged, { ...options, minStableMs });
+  if (typeof unchangedWorkloadFailure === "string")
+    return { outcome: "failed", message: unchangedWorkloadFailure, logLines: [] };
+  if (unchangedWorkloadFailure === undefined) return { outcome: "deployed" };
   return {
-    ...(await failedConclusion(otherFailure)),
-    noRollbackReason: `this deploy did not change ${otherFailure.object.name}`,
+    ...(await failedConclusion(unchangedWorkloadFailure)),
+    noRollbackReason: `this deploy did not change ${unchangedWorkloadFailure.object.name}`,
   };
 }
 
 async function isEarlierReleaseOnTrial(context: DeployContext, { record, release }: ApplyResult): Promise<boolean> {
   if (record === undefined || release !== undefined) return false;
-  const [current] = await withRetries(context, () => visibleReleases(context, record.id));
+  const [current] = await withRetries(context, () => readAppliedReleases(context, record.id));
   return current !== undefined && isOnTrial(current);
 }
 
@@ -110,7 +111,7 @@ async function awaitTrial(context: DeployContext, result: ApplyResult, timeoutMs
   const { trial, preview, record, release } = result;
   const workloads = trial?.workloads ?? watchedWorkloads([], preview.changes);
   if (workloads.length === 0) return undefined;
-  const failure = await awaitWorkloads(context, result, workloads, { timeoutMs, minStableMs: stableMs });
+  const failure = await awaitWorkloads(context, result, workloads, { timeoutMs, minStableMs: minReadyDurationMs });
   if (typeof failure === "object" && record !== undefined && release !== undefined)
     await storeVerdict(context, record.id, release, failure).catch(ignoreForbiddenOrNotFound);
   return failure;
@@ -136,17 +137,17 @@ async function awaitWorkloads(
     if (interference !== undefined) return interference;
     const nowMs = serverNow();
     const issues = rolloutIssuesOf(live, rfc3339(startedMs), nowMs, { portsMustServe: true });
-    const pending = issues.find(({ isFailing }) => isFailing) ?? issues[0];
-    if (pending === undefined) {
+    const worstIssue = issues.find(({ isFailing }) => isFailing) ?? issues[0];
+    if (worstIssue === undefined) {
       const hasCrashed = minStableMs > 0 && live.some(({ health }) => health && hasProblem(health.state));
       if (nowMs - readySinceMs >= (hasCrashed ? stableAfterCrashMs : minStableMs)) return undefined;
       continue;
     }
-    if (pending.isFailing) return pending;
+    if (worstIssue.isFailing) return worstIssue;
     if (nowMs >= deadlineMs)
-      return { ...pending, message: `not ready after ${humanDuration(timeoutMs)} (${pending.message})` };
+      return { ...worstIssue, message: `not ready after ${humanDuration(timeoutMs)} (${worstIssue.message})` };
     readySinceMs = nowMs;
-    const text = `waiting for ${failureText(pending)}`;
+    const text = `waiting for ${failureText(worstIssue)}`;
     if (!reported.has(text)) await context.report({ type: "progress", text });
     reported.add(text);
   }
@@ -162,7 +163,7 @@ async function findInterference(
   workloads: readonly ObjectRef[],
   live: readonly LiveWorkload[],
 ): Promise<string | undefined> {
-  const [current] = record === undefined ? [] : await visibleReleases(context, record.id);
+  const [current] = record === undefined ? [] : await readAppliedReleases(context, record.id);
   if (release !== undefined && current !== undefined && current.number !== release)
     return `release ${current.number} has replaced release ${release} in the meantime`;
   // Skip the next check after a failed apply, because a workload may never have been created or started.

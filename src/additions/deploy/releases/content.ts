@@ -94,8 +94,9 @@ export async function writeContent(
 ): Promise<boolean> {
   const json = Buffer.from(content === undefined ? "" : JSON.stringify(content));
   const compressed = gzipSync(json);
-  const isStored = content !== undefined && json.length <= maxExpandedBytes && compressed.length <= maxStoredBytes;
-  const buildLogBytes = Math.min(maxBuildLogBytes, maxStoredBytes - (isStored ? compressed.length : 0));
+  const canStoreContent =
+    content !== undefined && json.length <= maxExpandedBytes && compressed.length <= maxStoredBytes;
+  const buildLogBytes = Math.min(maxBuildLogBytes, maxStoredBytes - (canStoreContent ? compressed.length : 0));
   const name = secretName(id, number);
   const existingSecret = await findObject(api, pathOf(id, number));
   if (existingSecret !== undefined && existingSecret.metadata?.labels?.[releaseLabel] === undefined)
@@ -113,7 +114,7 @@ export async function writeContent(
     data: {
       [logKey]: Buffer.from(log).toString("base64"),
       ...(buildLog ? { [buildLogKey]: compressBuildLog(buildLog, buildLogBytes) } : {}),
-      ...(isStored ? { [contentKey]: compressed.toString("base64") } : {}),
+      ...(canStoreContent ? { [contentKey]: compressed.toString("base64") } : {}),
     },
   };
   await api.json(
@@ -121,7 +122,7 @@ export async function writeContent(
       ? { method: "POST", path: resourcePath(secretKind, id.namespace), body }
       : { method: "PUT", path: pathOf(id, number), body },
   );
-  return isStored;
+  return canStoreContent;
 }
 
 /**
@@ -148,13 +149,13 @@ async function freeSecretQuota(api: RestClient, id: DeploymentId, content: Relea
     items.length + 1 + reserved - Math.min(...hardLimits.map((limit) => integerValue(parseQuantity(String(limit)))));
   if (excess <= 0) return;
   const releases = (await readReleases(api, id)).toReversed();
-  const oldestFirst = [
+  const deletionCandidates = [
     ...releases.filter((one) => one.isFailedBuild),
     ...(content ? appliedReleases(releases) : []),
   ].flatMap(({ number }) => releaseSecrets.filter(({ metadata }) => metadata?.name === secretName(id, number)));
-  for (const { metadata: { name = "", uid } = {} } of oldestFirst.slice(0, excess))
+  for (const { metadata: { name = "", uid } = {} } of deletionCandidates.slice(0, excess))
     await deleteObject(api, { kind: secretKind, namespace: id.namespace, name }, { uid });
-  if (excess > oldestFirst.length) throw new Error("the namespace's quota of Secrets is nearly used up");
+  if (excess > deletionCandidates.length) throw new Error("the namespace's quota of Secrets is nearly used up");
 }
 
 /** Returns undefined if the content is missing or damaged. */
@@ -168,7 +169,7 @@ export async function readContent(api: RestClient, id: DeploymentId, number: num
   }
 }
 
-export async function readLog(api: RestClient, id: DeploymentId, number: number): Promise<string> {
+export async function readDeployLog(api: RestClient, id: DeploymentId, number: number): Promise<string> {
   return decodeSecretValue(await findObject(api, pathOf(id, number)), logKey).toString();
 }
 

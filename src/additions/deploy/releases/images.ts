@@ -26,12 +26,12 @@ export interface PinnedManifest {
 export async function withReleaseImages(
   manifest: Manifest,
   release: Release,
-  objects: readonly LiveObject[],
+  liveObjects: readonly LiveObject[],
   inspect: InspectImage,
 ): Promise<PinnedManifest> {
   const workloadKey = kindAndName(refOf(manifest));
   const entries = release.images.filter(({ workload }) => workload === workloadKey);
-  const unchangedManifest = withLiveImagesIfUnchanged(manifest, entries, objects);
+  const unchangedManifest = withLiveImagesIfUnchanged(manifest, entries, liveObjects);
   if (unchangedManifest !== undefined) return { manifest: unchangedManifest, notes: [] };
   const references = new Map<string, string>();
   const notes: string[] = [];
@@ -69,12 +69,12 @@ export async function withReleaseImages(
 function withLiveImagesIfUnchanged(
   manifest: Manifest,
   entries: readonly ReleaseImage[],
-  objects: readonly LiveObject[],
+  liveObjects: readonly LiveObject[],
 ) {
-  const live = findWorkload(objects, kindAndName(refOf(manifest)));
+  const live = findWorkload(liveObjects, kindAndName(refOf(manifest)));
   const applied = live && lastApplied(live.object);
   if (live === undefined || applied === undefined) return undefined;
-  const pods = currentPodsOf(objects, live);
+  const pods = currentPodsOf(liveObjects, live);
   const runsImage = ({ container, id }: ReleaseImage) =>
     id !== undefined && pods.length > 0 && pods.every((pod) => imageIdOf(pod, container) === id);
   if (entries.length === 0 || !entries.every(runsImage)) return undefined;

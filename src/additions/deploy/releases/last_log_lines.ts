@@ -9,9 +9,9 @@ import { fieldOf } from "../../../lib/record.ts";
 import { SecretMasker } from "../../../lib/secret_masker.ts";
 import type { DeployContext } from "../context.ts";
 import type { ObjectRef } from "../manifest.ts";
-import { uses } from "../plan/usage.ts";
+import { referencesObject } from "../plan/usage.ts";
 import { decodedDataOf } from "../record/variables.ts";
-import { findIn } from "../record/workloads.ts";
+import { findByKindAndName } from "../record/workloads.ts";
 import { containerStatuses, currentPodsOf, listWorkloads } from "./pods.ts";
 
 const [maxLines, maxLineLength, timeoutMs] = [10, 300, 5000];
@@ -29,7 +29,7 @@ export async function lastLogLines(
   const timeout = abortAfter(clock, timeoutMs);
   try {
     const { objects } = await listWorkloads(api, namespace);
-    const workload = findIn(objects, kind, namespace, name);
+    const workload = findByKindAndName(objects, kind, namespace, name);
     const containers = (workload === undefined ? [] : currentPodsOf(objects, workload)).flatMap((pod) =>
       containerStatuses(pod).map((status) => ({ pod, status })),
     );
@@ -44,7 +44,9 @@ export async function lastLogLines(
       query: query({ ...parameters, previous: isRestarted ? "true" : undefined }),
     } as const;
     const lines = await Array.fromAsync(readLines(await api.stream(request, timeout.signal)));
-    const secrets = (await readAnyList(api, secretKind, namespace, {})).items.filter((secret) => uses(pod, secret));
+    const secrets = (await readAnyList(api, secretKind, namespace, {})).items.filter((secret) =>
+      referencesObject(pod, secret),
+    );
     // Masking the Secrets' values is not enough. A variable's value may be in the pod's command instead of a Secret, or
     // be just one part of a Secret's value, such as the password in a URL.
     const values = [...Object.values(variables), ...secrets.flatMap((secret) => [...decodedDataOf(secret).values()])];

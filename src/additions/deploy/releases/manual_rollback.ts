@@ -6,7 +6,7 @@ import type { DeployContext } from "../context.ts";
 import { type Preview, type PreviewOptions, preview } from "../preview.ts";
 import type { DeploymentRecord, RecordedObject } from "../record/record.ts";
 import { updateRelease } from "./ledger.ts";
-import { unreadyWorkloads } from "./readiness.ts";
+import { waitAndListUnready } from "./readiness.ts";
 import type { ReleaseOrigin } from "./recorder.ts";
 import { applyRollback, prepareRollback, type Rollback, type RollbackRequest } from "./rollback.ts";
 import { kindAndName } from "./scope.ts";
@@ -78,7 +78,7 @@ export async function runManualRollback(
   await reportOrphans(context, result.preview);
   if (!result.isOk || timeoutMs === 0) return result;
   const { id, bundle } = rollback;
-  const [unready] = await unreadyWorkloads(context, bundle.manifests.filter(rollback.options.only), timeoutMs);
+  const [unready] = await waitAndListUnready(context, bundle.manifests.filter(rollback.options.only), timeoutMs);
   if (unready === undefined) return result;
   if (result.release !== undefined) await updateRelease(context.api, id, result.release, { outcome: "failed" });
   throw new Error(

@@ -56,7 +56,7 @@ async function publish(client: Client, text: string): Promise<void> {
 }
 
 /** Creates an informer for the ConfigMaps of all deployment records. */
-export const recordInformer = (options: PublishOptions): Informer<ConfigMap> =>
+export const createRecordInformer = (options: PublishOptions): Informer<ConfigMap> =>
   new Informer(configMapKind, { ...options, select: { labelSelector: recordLabel } });
 
 /** Runs the `records` informer, and republishes the list whenever a record changes, until `signal` is aborted. */

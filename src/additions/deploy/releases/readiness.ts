@@ -10,9 +10,9 @@ import { fieldOf } from "../../../lib/record.ts";
 import type { DeployContext } from "../context.ts";
 import { isCompleted } from "../execute/outcome.ts";
 import type { Manifest } from "../manifest.ts";
-import { findIn, isKind, projectOf } from "../record/workloads.ts";
+import { findByKindAndName, isKind, projectOf } from "../record/workloads.ts";
 import { waitForObject } from "../wait.ts";
-import { isPodReady, isStatusCurrent, replicaCountsOf, stableMs } from "../workload_status.ts";
+import { isPodReady, isStatusCurrent, minReadyDurationMs, replicaCountsOf } from "../workload_status.ts";
 import { containerStatuses, currentPodsOf, listWorkloads } from "./pods.ts";
 
 /** Whether all pods have the current version and are ready. */
@@ -26,7 +26,7 @@ function isReady(workload: AnyObject | undefined): boolean {
 /** Returns a string that changes if a pod of the workload is replaced or restarted, or becomes ready or unready. */
 async function podStateFingerprint({ api }: DeployContext, { kind, namespace = "", name }: Manifest): Promise<string> {
   const { objects } = await listWorkloads(api, namespace);
-  const workload = findIn(objects, kind.kind, namespace, name);
+  const workload = findByKindAndName(objects, kind.kind, namespace, name);
   const states = (workload === undefined ? [] : currentPodsOf(objects, workload)).map((pod) => [
     pod.metadata?.uid,
     isPodReady(pod),
@@ -35,7 +35,7 @@ async function podStateFingerprint({ api }: DeployContext, { kind, namespace = "
   return JSON.stringify(states);
 }
 
-async function staysReady(context: DeployContext, workload: Manifest, timeoutMs: number): Promise<boolean> {
+async function waitUntilStablyReady(context: DeployContext, workload: Manifest, timeoutMs: number): Promise<boolean> {
   const { clock, signal } = context;
   const untilMs = clock.monotonicMs() + timeoutMs;
   const isDone = async (live: AnyObject | undefined) =>
@@ -43,7 +43,7 @@ async function staysReady(context: DeployContext, workload: Manifest, timeoutMs:
   do {
     if (!(await waitForObject(context, workload, Math.max(1000, untilMs - clock.monotonicMs()), isDone))) return false;
     const before = await podStateFingerprint(context, workload);
-    await sleep(clock, stableMs, signal);
+    await sleep(clock, minReadyDurationMs, signal);
     signal?.throwIfAborted();
     const live = await findObject(context.api, resourcePath(workload.kind, workload.namespace, workload.name));
     if ((await isDone(live)) && before === (await podStateFingerprint(context, workload))) return true;
@@ -55,12 +55,12 @@ async function staysReady(context: DeployContext, workload: Manifest, timeoutMs:
  * Waits up to `timeoutMs` for the workloads to become ready and stay ready, and returns those that did not. A Compose
  * service that has run to completion counts as ready.
  */
-export async function unreadyWorkloads(
+export async function waitAndListUnready(
   context: DeployContext,
   manifests: readonly Manifest[],
   timeoutMs: number,
 ): Promise<Manifest[]> {
   const workloads = manifests.filter((one) => isKind(one, "Deployment", "StatefulSet", "DaemonSet"));
-  const results = await Promise.all(workloads.map((one) => staysReady(context, one, timeoutMs)));
+  const results = await Promise.all(workloads.map((one) => waitUntilStablyReady(context, one, timeoutMs)));
   return workloads.filter((_, index) => !results[index]);
 }

@@ -124,8 +124,8 @@ export class ReleaseRecorder {
     const [latest] = appliedReleases(previousReleases);
     // Do not record a deploy that changes nothing. The exception is a rollback to a different release: it must be
     // recorded, so that the next rollback goes to an even older release.
-    const isSameRelease = restores === undefined || restores === (latest?.restores ?? latest?.number);
-    if (isNoOp && isSameRelease && latest?.outcome === "deployed") return;
+    const staysOnSameRelease = restores === undefined || restores === (latest?.restores ?? latest?.number);
+    if (isNoOp && staysOnSameRelease && latest?.outcome === "deployed") return;
     const snapshot = snapshotOf(this.#bundle, observed, this.#manifestFilter);
     await checkTrial(this.#context, id).catch(ignoreForbiddenOrNotFound);
     const [previous] = appliedReleases(await readReleases(api, id));
@@ -153,14 +153,14 @@ export class ReleaseRecorder {
         onTrial: undefined,
       })),
     ]);
-    const [started, replaced] = appliedReleases(releases ?? []);
-    if (started === undefined) return;
-    this.#currentRelease = { id, number: started.number, snapshot };
+    const [newRelease, replacedRelease] = appliedReleases(releases ?? []);
+    if (newRelease === undefined) return;
+    this.#currentRelease = { id, number: newRelease.number, snapshot };
     if (source !== undefined) return;
     // An automatic rollback may restore only the directly preceding release, and only if that release worked. A failed
     // release may have migrated data, which makes older releases unsafe.
-    const fallback = replaced?.outcome === "deployed" ? replaced : undefined;
-    const startedAt = (await lastWriteTime(api, id)) ?? started.at;
+    const fallback = replacedRelease?.outcome === "deployed" ? replacedRelease : undefined;
+    const startedAt = (await lastWriteTime(api, id)) ?? newRelease.at;
     this.trial = {
       startedAt,
       workloads,
@@ -176,11 +176,11 @@ export class ReleaseRecorder {
    * workloads that are not restored, such as Jobs.
    */
   #stillOnTrial(previous: Release | undefined): ObjectRef[] {
-    const titles = (previous?.onTrial ?? []).map(kindAndName);
+    const workloadKeys = (previous?.onTrial ?? []).map(kindAndName);
     return this.#bundle.manifests
       .filter((one) => this.#origin.restores === undefined || this.#manifestFilter?.(one) !== false)
       .map(refOf)
-      .filter((one) => titles.includes(kindAndName(one)));
+      .filter((one) => workloadKeys.includes(kindAndName(one)));
   }
 
   async #runAndReportFailure(work: () => Promise<void>): Promise<void> {

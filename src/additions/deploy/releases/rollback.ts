@@ -13,10 +13,10 @@ import type { LiveObject, PlanOptions } from "../plan/plan.ts";
 import { belongsToAny, podTemplateOf } from "../plan/usage.ts";
 import type { Preview } from "../preview.ts";
 import type { DeploymentId, Owner } from "../record/record.ts";
-import { findIn, isKind, isTopLevelWorkload } from "../record/workloads.ts";
+import { findByKindAndName, isKind, isTopLevelWorkload } from "../record/workloads.ts";
 import { parseRequest } from "../route/request.ts";
 import { saveFiles } from "../route/saved_files.ts";
-import { isConfig, replacesPods, workloadsWithChangedConfig } from "./changed_config.ts";
+import { isConfig, replacesPodsOnUpdate, workloadsWithChangedConfig } from "./changed_config.ts";
 import { type ReleaseContent, readContent } from "./content.ts";
 import { withReleaseImages } from "./images.ts";
 import { readReleases } from "./ledger.ts";
@@ -93,7 +93,7 @@ export async function prepareRollback(
   const configs = project === undefined ? storedBundle.manifests.filter(isConfig) : [];
   await live.get(configs);
   const staleWorkloads = configs.length === 0 ? [] : workloadsWithChangedConfig(storedBundle.manifests, live.objects);
-  const restarted = staleWorkloads.filter((one) => replacesPods(one) && request.shouldPin?.(one) !== false);
+  const restarted = staleWorkloads.filter((one) => replacesPodsOnUpdate(one) && request.shouldPin?.(one) !== false);
   notes.push(...staleWorkloads.filter((one) => !restarted.includes(one)).map(restartNote));
   const mustRecreate = (manifest: Manifest) => restarted.some((one) => keyOf(refOf(one)) === keyOf(refOf(manifest)));
   // Apply the workloads last, so that new pods get the restored values.
@@ -216,7 +216,8 @@ function skippedNotes(jobs: readonly Manifest[], { omitted }: ReleaseContent): s
 /** Keeps the size of an existing claim, because a claim cannot shrink. */
 function withCurrentClaimSize(manifest: Manifest, objects: readonly LiveObject[]): Manifest {
   const { object, namespace, name } = manifest;
-  const claim = isKind(manifest, "PersistentVolumeClaim") && findIn(objects, "PersistentVolumeClaim", namespace, name);
+  const claim =
+    isKind(manifest, "PersistentVolumeClaim") && findByKindAndName(objects, "PersistentVolumeClaim", namespace, name);
   if (!claim || !isRecord(object.spec)) return manifest;
   const resources = fieldOf(claim.object, "spec", "resources");
   return { ...manifest, object: { ...object, spec: { ...object.spec, resources } } };

@@ -37,17 +37,17 @@ export function snapshotOf(bundle: Bundle, observed: ClusterSnapshot, only: Plan
     ...untouched.filter((one) => !fileKeys.has(targetKey(one))),
     ...bundle.manifests.flatMap((one) => (isApplied(one) ? one : (liveVersions.get(targetKey(one)) ?? []))),
   ];
-  const stored = all.filter((one) => isInScope(bundle.namespace, refOf(one)));
+  const objectsToStore = all.filter((one) => isInScope(bundle.namespace, refOf(one)));
   const hasWorkload = (objects: readonly LiveObject[], name: string) =>
     objects.some((one) => isTopLevelWorkload(one) && one.name === name);
-  const recorded = bundle.project === undefined ? [] : (observed.record?.services ?? []);
+  const recordedServices = bundle.project === undefined ? [] : (observed.record?.services ?? []);
   const services = [
     ...bundle.services.filter(({ workload }) => hasWorkload(bundle.manifests.filter(isApplied), workload)),
-    ...recorded.filter(({ workload }) => hasWorkload(untouched, workload)).map(serviceInfoOf),
+    ...recordedServices.filter(({ workload }) => hasWorkload(untouched, workload)).map(serviceInfoOf),
   ];
   const content: ReleaseContent = {
     version: 1,
-    objects: stored.map(({ kind, name, object }) => ({
+    objects: objectsToStore.map(({ kind, name, object }) => ({
       ...object,
       apiVersion: kind.apiVersion,
       kind: kind.kind,
@@ -64,10 +64,10 @@ export function snapshotOf(bundle: Bundle, observed: ClusterSnapshot, only: Plan
     // depend on the state of the cluster at the time of one deploy.
     overlapsVersions: typeof bundle.overlapsVersions === "string" ? undefined : bundle.overlapsVersions,
     omitted: all
-      .filter((one) => !stored.includes(one) && !isKind(one, "Namespace"))
+      .filter((one) => !objectsToStore.includes(one) && !isKind(one, "Namespace"))
       .map((one) => ({ title: kindAndName(refOf(one)), isWorkload: isTopLevelWorkload(one) })),
   };
-  return { content, images: stored.flatMap(imagesOf).slice(0, maxImages) };
+  return { content, images: objectsToStore.flatMap(imagesOf).slice(0, maxImages) };
 }
 
 /**

@@ -9,7 +9,7 @@ import { fieldOf, listAt } from "../../../lib/record.ts";
 import type { DeployContext } from "../context.ts";
 import type { Manifest } from "../manifest.ts";
 import { deleteObject } from "../objects.ts";
-import { findIn, isKind } from "../record/workloads.ts";
+import { findByKindAndName, isKind } from "../record/workloads.ts";
 import { waitForObject } from "../wait.ts";
 import { isPodReady, isStatusCurrent } from "../workload_status.ts";
 import { listWorkloads, podsOf } from "./pods.ts";
@@ -42,7 +42,7 @@ export async function deleteStuckPods(context: DeployContext, manifests: readonl
     const { namespace = "" } = manifest;
     await waitForObject(context, manifest, controllerTimeoutMs, isGoneOrStatusCurrent);
     const { objects } = await listWorkloads(context.api, namespace);
-    const statefulSet = findIn(objects, "StatefulSet", namespace, manifest.name);
+    const statefulSet = findByKindAndName(objects, "StatefulSet", namespace, manifest.name);
     if (statefulSet === undefined || !isGoneOrStatusCurrent(statefulSet.object)) continue;
     for (const pod of podsOf(objects, statefulSet).filter((one) => isStuck(statefulSet.object, one))) {
       const { name = "", uid } = pod.metadata ?? {};

@@ -9,10 +9,10 @@ import { hasProblem } from "../../diagnosis/diagnosis.ts";
 import { keyOf, type ObjectRef, refOf } from "../manifest.ts";
 import { lastApplied } from "../patch/last_applied.ts";
 import type { LiveObject } from "../plan/plan.ts";
-import { podTemplateOf, uses, writableVolumeKeys } from "../plan/usage.ts";
+import { podTemplateOf, referencesObject, writableVolumeKeys } from "../plan/usage.ts";
 import type { Change } from "../preview.ts";
 import { imageVolumeClaims } from "../record/services.ts";
-import { containersOf, findIn, isKind, projectOf } from "../record/workloads.ts";
+import { containersOf, findByKindAndName, isKind, projectOf } from "../record/workloads.ts";
 import { isPodReady } from "../workload_status.ts";
 import { containerStatuses, imageIdOf, isOneShotStep, podsOf } from "./pods.ts";
 import type { Release } from "./release.ts";
@@ -53,7 +53,7 @@ export function watchedWorkloads(previousWorkloads: readonly ObjectRef[], change
 export function servingWorkloads(workloads: readonly ObjectRef[], objects: readonly LiveObject[]): ObjectRef[] {
   const isServing = (pod: AnyObject) => isPodReady(pod) && containersOf(pod).some(({ ports }) => ports?.length);
   return workloads.filter(({ kind, namespace, name }) => {
-    const workload = findIn(objects, kind, namespace, name);
+    const workload = findByKindAndName(objects, kind, namespace, name);
     return workload !== undefined && podsOf(objects, workload).some(isServing);
   });
 }
@@ -85,7 +85,7 @@ export function possibleMigration(
   objects: readonly LiveObject[],
 ): string | undefined {
   for (const { kind, namespace, name } of trial.workloads) {
-    const workload = findIn(objects, kind, namespace, name);
+    const workload = findByKindAndName(objects, kind, namespace, name);
     const isSinceTrialStart = (time: unknown) => typeof time === "string" && time >= trial.startedAt;
     const allPods = workload === undefined ? [] : podsOf(objects, workload);
     const pods = allPods.filter(({ metadata }) => isSinceTrialStart(metadata?.creationTimestamp));
@@ -95,9 +95,9 @@ export function possibleMigration(
     if (kind === "Job") {
       // A Job may have run without leaving a trace, because its pods or the Job itself may have been deleted. So assume
       // that the Job has run if it is gone, or if it was created during the trial and has no pods.
-      const hasNoEvidence =
+      const mayHaveRunUnobserved =
         !workload || (pods.length === 0 && isSinceTrialStart(workload.object.metadata?.creationTimestamp));
-      if (hasNoEvidence || startedContainers.length > 0) return `the one-shot step ${name} has run`;
+      if (mayHaveRunUnobserved || startedContainers.length > 0) return `the one-shot step ${name} has run`;
     }
     if (workload === undefined) continue;
     if (kind === "CronJob" && isSinceTrialStart(fieldOf(workload.object, "status", "lastScheduleTime")))
@@ -123,9 +123,13 @@ export function possibleMigration(
  * Returns the name of a changed one-shot step that may still start, for example after its image is pulled. A rollback
  * does not remove the step, so the step would run alongside the restored release.
  */
-export function pendingStep(trial: Trial, fallback: Release, objects: readonly LiveObject[]): string | undefined {
+export function findPendingOneShotStep(
+  trial: Trial,
+  fallback: Release,
+  objects: readonly LiveObject[],
+): string | undefined {
   return trial.workloads.find(({ kind, namespace, name }) => {
-    const workload = findIn(objects, kind, namespace, name);
+    const workload = findByKindAndName(objects, kind, namespace, name);
     if (workload === undefined || !isOneShotStep(workload, fallback)) return false;
     const hasFinished = (pod: AnyObject) => ["Succeeded", "Failed"].includes(String(fieldOf(pod, "status", "phase")));
     const pods = podsOf(objects, workload);
@@ -143,7 +147,7 @@ export function describeNewImageWithVolume(
   objects: readonly LiveObject[],
 ): string | undefined {
   for (const { kind, namespace, name } of workloads) {
-    const workload = findIn(objects, kind, namespace, name);
+    const workload = findByKindAndName(objects, kind, namespace, name);
     // Skip Jobs. The risk is that an old image runs on migrated data, but a rollback never restores a Job's old image.
     if (workload === undefined || kind === "Job") continue;
     const claims = imageVolumeClaims(objects, namespace, projectOf(workload));
@@ -184,7 +188,8 @@ function hasNewInput(
   if (after === undefined || !equalJson(before, after)) return true;
   const filesOf = (configMap: AnyObject) => ["data", "binaryData"].map((key) => fieldOf(configMap, key) ?? {});
   return objects.some((one) => {
-    const earlier = isKind(one, "ConfigMap") && uses(after, one.object) ? fallbackVersionOf(one) : undefined;
+    const earlier =
+      isKind(one, "ConfigMap") && referencesObject(after, one.object) ? fallbackVersionOf(one) : undefined;
     return earlier !== undefined && !equalJson(filesOf(earlier), filesOf(one.object));
   });
 }

@@ -21,10 +21,10 @@ import type { ReleaseOrigin } from "./recorder.ts";
 import { appliedReleases, type Release } from "./release.ts";
 import { applyRollback, prepareRollback } from "./rollback.ts";
 import { listStopIds } from "./stops.ts";
-import { pendingStep, possibleMigration, type Trial } from "./trial.ts";
+import { findPendingOneShotStep, possibleMigration, type Trial } from "./trial.ts";
 
 /** The applied releases, newest first. Empty if the caller may not read them. */
-export const visibleReleases = async ({ api }: DeployContext, id: DeploymentId) =>
+export const readAppliedReleases = async ({ api }: DeployContext, id: DeploymentId) =>
   appliedReleases((await readReleases(api, id).catch(ignoreForbiddenOrNotFound)) ?? []);
 
 /**
@@ -38,7 +38,7 @@ export async function listMigrationEvidence({ api }: DeployContext, { namespace 
 }
 
 /** Describes an event during the trial that may have migrated data. Returns undefined if there was no such event. */
-export async function findMigration(
+export async function describePossibleMigration(
   context: DeployContext,
   id: DeploymentId,
   trial: Trial,
@@ -82,7 +82,7 @@ export async function rollBackTrial(
   context: DeployContext,
   { id, owner, trial, origin, belongsToTrial, options }: FailedTrial,
 ): Promise<RollbackOutcome> {
-  const releases = await visibleReleases(context, id);
+  const releases = await readAppliedReleases(context, id);
   const fallback = releases.find(({ number }) => number === trial.fallback);
   if (fallback?.outcome !== "deployed") return noFallback;
   const { number } = fallback;
@@ -91,10 +91,10 @@ export async function rollBackTrial(
   };
   try {
     requireTrialIsCurrent(releases);
-    const migration = await findMigration(context, id, trial, releases);
+    const migration = await describePossibleMigration(context, id, trial, releases);
     if (migration !== undefined)
       return { obstacle: `${migration}, so the data may no longer fit release ${number}`, migration };
-    const step = pendingStep(trial, fallback, (await listWorkloads(context.api, id.namespace)).objects);
+    const step = findPendingOneShotStep(trial, fallback, (await listWorkloads(context.api, id.namespace)).objects);
     if (step !== undefined) return { obstacle: `the one-shot step ${step} may still run` };
     // Pin only the workloads on trial to the fallback release's exact images. Other workloads may run a newer image
     // under the same tag, and pinning would needlessly replace their pods.
@@ -103,7 +103,7 @@ export async function rollBackTrial(
     if ((await listStopIds(context.api, rollback.bundle)).length > 0) return { obstacle: "a service was stopped" };
     // A newer deploy may have run since the first check, so check again once this rollback holds the deploy lock.
     const onChecked = async () => {
-      requireTrialIsCurrent(await visibleReleases(context, id));
+      requireTrialIsCurrent(await readAppliedReleases(context, id));
       await context.report({ type: "progress", text: `rolling back to release ${number}` });
     };
     return { result: await applyRollback(context, rollback, origin, { ...options, onChecked }), release: number };

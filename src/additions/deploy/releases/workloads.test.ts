@@ -3,7 +3,7 @@ import type { Health } from "../../diagnosis/app_health.ts";
 import { failuresOfDeletedWorkloads, rolloutIssuesOf } from "./workloads.ts";
 
 function job(state: Health["state"]) {
-  const health = { state, ready: 0, wanted: 1, reason: "", pods: [], failingPods: [], unreachable: [] };
+  const health = { state, ready: 0, wanted: 1, reason: "", pods: [], failingPods: [], reachabilityCauses: [] };
   return { ref: { apiVersion: "batch/v1", kind: "Job", namespace: "shop", name: "migrate" }, object: {}, health };
 }
 

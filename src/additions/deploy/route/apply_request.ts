@@ -12,7 +12,7 @@ import { type ReleaseOrigin, recordFailedBuild } from "../releases/recorder.ts";
 import { addToHistory } from "./history.ts";
 import type { LoadedRequest } from "./load_request.ts";
 import type { ApplyEvent, DeployRequest } from "./protocol.ts";
-import { savedPartOf, saveFiles } from "./saved_files.ts";
+import { saveFiles, withoutOneTimeOptions } from "./saved_files.ts";
 import { runBuilds } from "./uploaded_builds.ts";
 
 export interface RequestToApply extends LoadedRequest {
@@ -52,7 +52,7 @@ async function buildAndApply(context: DeployContext, loaded: RequestToApply): Pr
   const { savedFilesRef, user, options } = loaded;
   const origin = { via: "console", user } as const;
   const { bundle, digest, builds, buildLog } = await withBuiltImages(context, loaded, origin);
-  const request = savedPartOf({ ...loaded.request, host: loaded.host, builds });
+  const request = withoutOneTimeOptions({ ...loaded.request, host: loaded.host, builds });
   const onChecked = async ({ changes }: Preview) => {
     if (savedFilesRef === undefined) return;
     const orphans = changes.filter(({ action }) => action === "orphan").map(({ object }) => object);

@@ -8,7 +8,7 @@ import { secretKind } from "../../../kinds/core/secret.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import type { DeployEvent } from "../context.ts";
 import { formatEventLog } from "../event_log.ts";
-import { type PastDeployment, savedFilesLabel, savedFilesSecret, savedHistoryKey } from "./protocol.ts";
+import { type PastDeployment, savedFilesLabel, savedFilesSecretName, savedHistoryKey } from "./protocol.ts";
 import type { SavedFilesRef } from "./saved_files.ts";
 
 /**
@@ -33,7 +33,7 @@ export async function addToHistory(
   summary: Omit<PastDeployment, "log">,
   events: readonly DeployEvent[],
 ): Promise<void> {
-  const path = resourcePath(secretKind, savedFilesRef.namespace, savedFilesSecret(savedFilesRef.name));
+  const path = resourcePath(secretKind, savedFilesRef.namespace, savedFilesSecretName(savedFilesRef.name));
   const secret = await findObject(api, path);
   if (secret?.metadata?.labels?.[savedFilesLabel] !== savedFilesRef.name) return;
   const entry: PastDeployment = { ...summary, log: formatEventLog(events, maxLogLength) };

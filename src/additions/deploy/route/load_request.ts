@@ -7,7 +7,7 @@ import { treeBuildFiles } from "../builds/build_files.ts";
 import { type Bundle, resolveBundle } from "../bundle.ts";
 import { withRunningGuestsPreserved } from "../compose/running_services.ts";
 import { type DeployContext, DeployError } from "../context.ts";
-import { readWithGenerated } from "../generated_values.ts";
+import { readWithGeneratedValues } from "../generated_values.ts";
 import type { PreviewOptions } from "../preview.ts";
 import type { Reader, ReadResult } from "../read/input.ts";
 import { ignoreForbiddenOrNotFound, readRecord } from "../record/store.ts";
@@ -15,7 +15,7 @@ import { settingsIn, settingsPath } from "../saved_settings.ts";
 import { withSettings } from "../shared_settings.ts";
 import type { DeployRequest } from "./protocol.ts";
 import { toDeployInput } from "./request.ts";
-import { type SavedFilesRef, savedObjects, savedRequest } from "./saved_files.ts";
+import { readSavedObjects, readSavedRequest, type SavedFilesRef } from "./saved_files.ts";
 import { seededRandom } from "./seed.ts";
 import { type BuildPlan, planBuilds } from "./uploaded_builds.ts";
 
@@ -50,26 +50,26 @@ const howToPrune = "go back and select the option to delete what is no longer in
 export async function loadRequest(
   context: DeployContext,
   request: DeployRequest,
-  { read: readFiles, seed, onRead }: LoadOptions,
+  { read: parseFiles, seed, onRead }: LoadOptions,
 ): Promise<LoadedRequest> {
   const { api } = context;
   const { variables = {}, namespace, allow, prune: prunes, recreate = false } = request;
   const input = toDeployInput(request);
   // A "guest" is a Compose service that runs in another service's pod. Keep the guests that are already running, even
   // if this request does not enable them.
-  const readInput = withRunningGuestsPreserved(api, readFiles, namespace);
+  const readInput = withRunningGuestsPreserved(api, parseFiles, namespace);
   const load = async (images?: BuiltImages) => {
     const reader = async (values: typeof variables) => {
       const result = await readInput({ ...input, images, variables: values });
       onRead?.(result);
       return result;
     };
-    const { read, generated } = await readWithGenerated(api, seededRandom(seed), reader, variables, namespace);
+    const { read, generated } = await readWithGeneratedValues(api, seededRandom(seed), reader, variables, namespace);
     const resolved = await resolveRequest(api, read, request);
     const bundle = read.isDockerfileApp ? await withExpectedVariables(api, resolved.bundle) : resolved.bundle;
     const host = read.domain && !read.isDockerfileApp ? `${read.domain.service}=${read.domain.host}` : request.host;
     const replacedByDotEnv =
-      resolved.savedFilesRef && (await findReplacedByDotEnv(api, resolved.savedFilesRef, read, request));
+      resolved.savedFilesRef && (await findVariablesReplacedByDotEnv(api, resolved.savedFilesRef, read, request));
     const complete = await withSettings(api, { ...bundle, generated, replacedByDotEnv }, read, { ...request, host });
     return { ...resolved, bundle: complete, host, builds: read.builds ?? [] };
   };
@@ -77,7 +77,7 @@ export async function loadRequest(
   const { bundle, builds, savedFilesRef, previous, host } = await load();
   const options: PreviewOptions = { previous, allow, prunes, howToPrune, mustRecreate: () => recreate };
   if (builds.length === 0) return { bundle, savedFilesRef, host, options, bundleWith };
-  const earlierBuilds = request.builds ?? (savedFilesRef && (await savedRequest(api, savedFilesRef)))?.builds ?? [];
+  const earlierBuilds = request.builds ?? (savedFilesRef && (await readSavedRequest(api, savedFilesRef)))?.builds ?? [];
   const project = { bundle, builds, files: treeBuildFiles(input.files) };
   const buildPlan = await planBuilds(context, project, earlierBuilds, recreate);
   return { bundle: await bundleWith(buildPlan.images), savedFilesRef, host, options, buildPlan, bundleWith };
@@ -104,7 +104,7 @@ async function withExpectedVariables(api: RestClient, bundle: Bundle): Promise<B
  * development values. Variables that the request sets are not listed, because the request takes precedence over the
  * file.
  */
-async function findReplacedByDotEnv(
+async function findVariablesReplacedByDotEnv(
   api: RestClient,
   savedFilesRef: SavedFilesRef,
   read: ReadResult,
@@ -115,7 +115,7 @@ async function findReplacedByDotEnv(
   );
   if (fromDotEnv.length === 0) return [];
   const settings = settingsIn(await findObject(api, settingsPath(savedFilesRef)).catch(ignoreForbiddenOrNotFound));
-  const variables = (settings ?? (await savedRequest(api, savedFilesRef)))?.variables ?? {};
+  const variables = (settings ?? (await readSavedRequest(api, savedFilesRef)))?.variables ?? {};
   return fromDotEnv.map(({ name }) => name).filter((name) => Object.hasOwn(variables, name));
 }
 
@@ -131,7 +131,7 @@ async function resolveRequest(api: RestClient, read: ReadResult, request: Deploy
     return { bundle: { ...bundle, name, notes: [...bundle.notes, note] }, savedFilesRef: undefined, previous: [] };
   }
   const previous =
-    savedFilesRef !== undefined && bundle.project === undefined ? await savedObjects(api, savedFilesRef) : [];
+    savedFilesRef !== undefined && bundle.project === undefined ? await readSavedObjects(api, savedFilesRef) : [];
   return {
     bundle: bundle.project === undefined ? { ...bundle, name: savedFilesRef?.name } : bundle,
     savedFilesRef,

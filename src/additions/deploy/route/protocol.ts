@@ -21,7 +21,7 @@ export const savedFilesLabel = "wherry.io/deployed-files";
 export const savedRequestKey = "request.json";
 /** The key in that Secret for the deployed objects, as a list of ObjectRefs. Used only for plain manifests. */
 export const savedObjectsKey = "objects.json";
-export const savedFilesSecret = (name: string) => `wherry-deploy-${name}`;
+export const savedFilesSecretName = (name: string) => `wherry-deploy-${name}`;
 
 /**
  * The label on the Secret that stores a project's generated variables, one per key. The label's value is the normalized

@@ -119,10 +119,10 @@ test("previews, applies and updates a Compose project", async () => {
 test("a redeploy reuses the project's namespace, replaces a changed Job and refuses to drop data", async () => {
   await simulate(2, async (sim) => {
     const { apply, preview } = await startCluster(sim);
-    const text = (argument: string) =>
+    const composeText = (argument: string) =>
       `name: shop\nservices:\n  init: {image: "nginx:1", command: [sim, print, ${argument}, exit, "0"], restart: "no"}\n  web: {image: "nginx:1", depends_on: {init: {condition: service_completed_successfully}}}`;
-    expect(await apply(requestWithFile(text("one"), { namespace: "default" }))).toContain("created Job/init");
-    const { changed, preview: planned } = await preview(requestWithFile(text("two")));
+    expect(await apply(requestWithFile(composeText("one"), { namespace: "default" }))).toContain("created Job/init");
+    const { changed, preview: planned } = await preview(requestWithFile(composeText("two")));
     expect(planned).toMatchObject({ namespace: "default", problems: [] });
     expect(changed).toEqual(["replace Job/init"]);
 
@@ -223,13 +223,15 @@ test("reports an invalid object or a missing permission without changing anythin
       metadata: { managedFields: [{ manager: "ann (console)" }] },
     });
 
-    const status = async (headers: Record<string, string>, body: unknown = invalid) =>
+    const previewStatusCode = async (headers: Record<string, string>, body: unknown = invalid) =>
       (await send("/wherry/v1/deploy/preview", body, headers)).status;
-    expect(await status({ "impersonate-user": "system:node:boat", "impersonate-group": "system:nodes" })).toBe(403);
-    expect(await status({ "impersonate-user": "system:anonymous" })).toBe(403);
-    expect(await status({ authorization: "Bearer wrong" })).toBe(401);
-    expect(await status({}, { files: [{ path: "a" }] })).toBe(400);
-    expect(await status({}, requestWithFile("#".repeat(1_000_000)))).toBe(413);
+    expect(
+      await previewStatusCode({ "impersonate-user": "system:node:boat", "impersonate-group": "system:nodes" }),
+    ).toBe(403);
+    expect(await previewStatusCode({ "impersonate-user": "system:anonymous" })).toBe(403);
+    expect(await previewStatusCode({ authorization: "Bearer wrong" })).toBe(401);
+    expect(await previewStatusCode({}, { files: [{ path: "a" }] })).toBe(400);
+    expect(await previewStatusCode({}, requestWithFile("#".repeat(1_000_000)))).toBe(413);
   });
 });
 
@@ -280,7 +282,7 @@ test("continues an apply after the client disconnects, and limits concurrent app
 test("keeps generated variables stable across previews, redeploys and removals", async () => {
   await simulate(7, async (sim) => {
     const { apply, preview, listNames, send } = await startCluster(sim);
-    const template = (image: string, overrides: Partial<DeployRequest> = {}) =>
+    const projectWithImage = (image: string, overrides: Partial<DeployRequest> = {}) =>
       requestWithFile(
         `name: shop\nservices: {db: {image: "${image}", volumes: ["data:/data"], environment: [PASSWORD=$SERVICE_PASSWORD_DB]}}`,
         overrides,
@@ -289,12 +291,12 @@ test("keeps generated variables stable across previews, redeploys and removals",
       const response = await send(`/wherry/v1/deploy/${action}`, { namespace: "shop", project: "shop", ...extra });
       expect(await sim.clock.complete(response.text(), 600_000)).toContain('{"type":"done","isOk":true}');
     };
-    const { digest } = (await preview(template("nginx:1"))).preview ?? {};
-    expect((await apply(template("nginx:1", { digest }))).at(-1)).toBe("ok");
+    const { digest } = (await preview(projectWithImage("nginx:1"))).preview ?? {};
+    expect((await apply(projectWithImage("nginx:1", { digest }))).at(-1)).toBe("ok");
     const created = await listNames(secretsPath);
     expect(created).toContain("wherry-generated-shop");
-    expect((await preview(template("nginx:2"))).changed).toEqual(["change Deployment/db"]);
-    expect(await apply(template("nginx:1", { recreate: true }))).toContain("configured Deployment/db");
+    expect((await preview(projectWithImage("nginx:2"))).changed).toEqual(["change Deployment/db"]);
+    expect(await apply(projectWithImage("nginx:1", { recreate: true }))).toContain("configured Deployment/db");
     await runSuccessfully("stop");
     expect(await listNames("/api/v1/namespaces/shop/pods")).toEqual([]);
     await runSuccessfully("start");
@@ -303,7 +305,7 @@ test("keeps generated variables stable across previews, redeploys and removals",
     // The generated password must survive, because the volume still exists.
     await runSuccessfully("remove", { forgets: true });
     expect(await listNames(secretsPath)).toEqual(["wherry-generated-shop"]);
-    expect((await apply(template("nginx:1"))).at(-1)).toBe("ok");
+    expect((await apply(projectWithImage("nginx:1"))).at(-1)).toBe("ok");
     expect(await listNames(secretsPath)).toEqual(created);
     for (const action of ["preview-removal", "remove"]) {
       const request = { namespace: "shop", project: "shop" };
@@ -325,7 +327,7 @@ test("keeps generated variables stable across previews, redeploys and removals",
   });
 });
 
-test("after a stopped service is renamed, only the new service starts; saved files and password are not overwritten", async () => {
+test("a renamed service starts only under its new name, and later deploys do not overwrite the project's stored files or password", async () => {
   await simulate(8, async (sim) => {
     const { apply, listNames, send } = await startCluster(sim);
     const project = (service: string, variables: Record<string, string> = { SERVICE_PASSWORD_DB: "mine" }) =>

@@ -10,7 +10,13 @@ import { fieldOf, isRecord } from "../../../lib/record.ts";
 import type { ObjectRef } from "../manifest.ts";
 import { limits } from "../read/input.ts";
 import { ignoreForbiddenOrNotFound } from "../record/store.ts";
-import { type DeployRequest, savedFilesLabel, savedFilesSecret, savedObjectsKey, savedRequestKey } from "./protocol.ts";
+import {
+  type DeployRequest,
+  savedFilesLabel,
+  savedFilesSecretName,
+  savedObjectsKey,
+  savedRequestKey,
+} from "./protocol.ts";
 import { parseRequest } from "./request.ts";
 
 const Objects = z.array(
@@ -22,11 +28,11 @@ export interface SavedFilesRef {
   readonly name: string;
 }
 
-const pathOf = ({ namespace, name }: SavedFilesRef) => resourcePath(secretKind, namespace, savedFilesSecret(name));
+const pathOf = ({ namespace, name }: SavedFilesRef) => resourcePath(secretKind, namespace, savedFilesSecretName(name));
 const toBase64Json = (value: unknown) => Buffer.from(JSON.stringify(value)).toString("base64");
 
 /** Returns the objects that earlier versions of the files defined. Empty if the user may not read the Secret. */
-export async function savedObjects(api: RestClient, savedFilesRef: SavedFilesRef): Promise<ObjectRef[]> {
+export async function readSavedObjects(api: RestClient, savedFilesRef: SavedFilesRef): Promise<ObjectRef[]> {
   const secret = await findObject(api, pathOf(savedFilesRef)).catch((error: unknown) => {
     if (!isForbidden(error)) throw error;
     return undefined;
@@ -48,12 +54,15 @@ export function parseSavedObjects(secret: AnyObject | undefined, ownNamespace: s
 }
 
 /** Returns the request without its one-time options, which are not saved. */
-export function savedPartOf({ allow, digest, prune, recreate, ...saved }: DeployRequest): DeployRequest {
+export function withoutOneTimeOptions({ allow, digest, prune, recreate, ...saved }: DeployRequest): DeployRequest {
   return saved;
 }
 
 /** Returns undefined if the saved request is missing or damaged, or if the user may not read it. */
-export async function savedRequest(api: RestClient, savedFilesRef: SavedFilesRef): Promise<DeployRequest | undefined> {
+export async function readSavedRequest(
+  api: RestClient,
+  savedFilesRef: SavedFilesRef,
+): Promise<DeployRequest | undefined> {
   const secret = await findObject(api, pathOf(savedFilesRef)).catch(ignoreForbiddenOrNotFound);
   try {
     return parseRequest(Buffer.from(String(fieldOf(secret, "data", savedRequestKey)), "base64"));
@@ -69,14 +78,14 @@ export async function saveFiles(
   request: DeployRequest,
   objects: readonly ObjectRef[],
 ): Promise<void> {
-  const name = savedFilesSecret(savedFilesRef.name);
+  const name = savedFilesSecretName(savedFilesRef.name);
   const existing = await findObject(api, pathOf(savedFilesRef));
   if (existing !== undefined && existing.metadata?.labels?.[savedFilesLabel] !== savedFilesRef.name)
     throw new Error(`the Secret ${name} exists and is used for something else`);
   const before = isRecord(existing?.data) ? existing.data : {};
   const data = {
     ...before,
-    [savedRequestKey]: toBase64Json(savedPartOf(request)),
+    [savedRequestKey]: toBase64Json(withoutOneTimeOptions(request)),
     [savedObjectsKey]: toBase64Json(objects),
   };
   if (equalJson(before, data)) return;

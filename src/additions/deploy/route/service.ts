@@ -14,7 +14,7 @@ import { readWithPlaceholders } from "../generated_values.ts";
 import { type Preview, preview } from "../preview.ts";
 import type { Reader, ReadResult } from "../read/input.ts";
 import { readRecord, recordPath } from "../record/store.ts";
-import { readBuildLog, readLog } from "../releases/content.ts";
+import { readBuildLog, readDeployLog } from "../releases/content.ts";
 import {
   type FindOwningSource,
   planManualRollback,
@@ -156,7 +156,7 @@ export class DeployService {
   }
 
   async releaseLog({ api }: Caller, { id, number }: ReleaseRequest): Promise<ReleaseLog> {
-    return { log: await readLog(api, id, number), buildLog: await readBuildLog(api, id, number) };
+    return { log: await readDeployLog(api, id, number), buildLog: await readBuildLog(api, id, number) };
   }
 
   previewRollback(caller: Caller, request: ReleaseRollbackRequest): Promise<RollbackPreview> {

@@ -36,7 +36,7 @@ export async function planBuilds(
   earlierBuilds: readonly SavedBuild[],
   rebuildsAll: boolean,
 ): Promise<BuildPlan> {
-  const reusable = rebuildsAll ? [] : await stillInUse(context, project.bundle.namespace, earlierBuilds);
+  const reusable = rebuildsAll ? [] : await buildsStillInUse(context, project.bundle.namespace, earlierBuilds);
   const reused: SavedBuild[] = [];
   const withCache: BuildServicesOptions["withCache"] = async (build) => {
     // Yield to the event loop explicitly. Hashing in-memory files does no I/O, so it would otherwise block the server.
@@ -70,7 +70,7 @@ async function fingerprintOf({ spec, context }: PreparedBuild): Promise<string> 
 }
 
 /** Returns the builds whose images are still used by a workload. Any other image may have been garbage-collected. */
-async function stillInUse({ api }: DeployContext, namespace: string, builds: readonly SavedBuild[]) {
+async function buildsStillInUse({ api }: DeployContext, namespace: string, builds: readonly SavedBuild[]) {
   if (builds.length === 0) return [];
   const { objects } = await listWorkloads(api, namespace);
   const containers = objects.filter(isTopLevelWorkload).flatMap(({ object }) => containersOf(object));

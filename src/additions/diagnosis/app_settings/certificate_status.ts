@@ -18,8 +18,9 @@ export type CertificateStatus =
 export function tlsSecretName({ metadata, spec: { tls = [] } }: Observed<Ingress>, host: string): string | undefined {
   const wildcard = host.replace(/^[^.]+/, "*");
   const entry = tls.find(({ hosts = [] }) => hosts.length === 0 || hosts.includes(host) || hosts.includes(wildcard));
-  const isManaged = metadata.annotations?.[tlsAnnotation] !== undefined && (entry !== undefined || tls.length === 0);
-  return entry?.secretName || (isManaged ? `${metadata.name}-tls` : undefined);
+  const isIssuedByWherry =
+    metadata.annotations?.[tlsAnnotation] !== undefined && (entry !== undefined || tls.length === 0);
+  return entry?.secretName || (isIssuedByWherry ? `${metadata.name}-tls` : undefined);
 }
 
 const issuanceFailureReasons = ["CertificateWaits", "CertificateFailed", "CertificateRefused"];

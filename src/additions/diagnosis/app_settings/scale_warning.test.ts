@@ -3,7 +3,7 @@ import { type Scalable, scaleWarning } from "./scale_warning.ts";
 
 const labels = { "compose.wherry.io/project": "shop" };
 
-function database(volumeSource: object, mount: object = {}, spec: object = {}): Scalable {
+function databaseWorkload(volumeSource: object, mount: object = {}, spec: object = {}): Scalable {
   const containers = [{ name: "db", volumeMounts: [{ name: "data", mountPath: "/data", ...mount }] }];
   const template = { spec: { containers, volumes: [{ name: "data", ...volumeSource }] } };
   return { metadata: { name: "db", labels }, spec: { replicas: 1, template, ...spec } };
@@ -12,22 +12,22 @@ function database(volumeSource: object, mount: object = {}, spec: object = {}): 
 const claimSource = { persistentVolumeClaim: { claimName: "db-data" } };
 
 test("warns if several replicas would write to the same PVC or host path", () => {
-  expect(scaleWarning(database(claimSource), 2, [])).toContain("the volume db-data");
-  expect(scaleWarning(database(claimSource, {}, { replicas: 0 }), 2, [])).toContain("the volume db-data");
-  expect(scaleWarning(database({ hostPath: { path: "/srv/db" } }), 2, [])).toContain("the host path /srv/db");
+  expect(scaleWarning(databaseWorkload(claimSource), 2, [])).toContain("the volume db-data");
+  expect(scaleWarning(databaseWorkload(claimSource, {}, { replicas: 0 }), 2, [])).toContain("the volume db-data");
+  expect(scaleWarning(databaseWorkload({ hostPath: { path: "/srv/db" } }), 2, [])).toContain("the host path /srv/db");
 });
 
 test.each([
-  ["a read-only mount", database(claimSource, { readOnly: true }), 2],
+  ["a read-only mount", databaseWorkload(claimSource, { readOnly: true }), 2],
   [
     "a claim for each replica",
-    database(claimSource, {}, { volumeClaimTemplates: [{ metadata: { name: "data" } }] }),
+    databaseWorkload(claimSource, {}, { volumeClaimTemplates: [{ metadata: { name: "data" } }] }),
     2,
   ],
-  ["a socket", database({ hostPath: { path: "/var/run/docker.sock" } }), 2],
-  ["an emptyDir", database({ emptyDir: {} }), 2],
-  ["scaling from zero to one replica", database(claimSource, {}, { replicas: 0 }), 1],
-  ["scaling down", database(claimSource, {}, { replicas: 3 }), 2],
+  ["a socket", databaseWorkload({ hostPath: { path: "/var/run/docker.sock" } }), 2],
+  ["an emptyDir", databaseWorkload({ emptyDir: {} }), 2],
+  ["scaling from zero to one replica", databaseWorkload(claimSource, {}, { replicas: 0 }), 1],
+  ["scaling down", databaseWorkload(claimSource, {}, { replicas: 3 }), 2],
 ])("does not warn for %s", (_, workload, replicas) => {
   expect(scaleWarning(workload, replicas, [])).toBeUndefined();
 });
@@ -37,6 +37,8 @@ test("warns about an image volume only if it belongs to the scaled workload", ()
   const imageVolumeClaim = (name: string) => ({
     metadata: { name, labels: { ...labels, "compose.wherry.io/image-volume": "true" } },
   });
-  expect(scaleWarning(database({ emptyDir: {} }), 2, [imageVolumeClaim("db.data")])).toContain("separate, empty one");
-  expect(scaleWarning(database({ emptyDir: {} }), 2, [imageVolumeClaim("db2.data")])).toBeUndefined();
+  expect(scaleWarning(databaseWorkload({ emptyDir: {} }), 2, [imageVolumeClaim("db.data")])).toContain(
+    "separate, empty one",
+  );
+  expect(scaleWarning(databaseWorkload({ emptyDir: {} }), 2, [imageVolumeClaim("db2.data")])).toBeUndefined();
 });

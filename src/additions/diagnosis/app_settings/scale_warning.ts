@@ -28,7 +28,7 @@ const systemPath = /\.sock$|^\/(dev|proc|sys|run|var\/run)(\/|$)|^\/etc\/(localt
 /**
  * Returns a phrase such as "the volume db-data" for each persistent volume that all pods of the workload can write to.
  */
-export function sharedVolumes({ spec: { template, volumeClaimTemplates = [] } = {} }: Scalable): string[] {
+export function sharedVolumeDescriptions({ spec: { template, volumeClaimTemplates = [] } = {} }: Scalable): string[] {
   const { containers = [], initContainers = [], volumes = [] } = template?.spec ?? {};
   const isMountedWritable = (volume: string) =>
     [...initContainers, ...containers].some(
@@ -56,7 +56,7 @@ export function scaleWarning(
   if (replicas <= Math.max(1, workload.spec?.replicas ?? 1)) return undefined;
   const { metadata = {} } = workload;
   const advice = "Keep one replica unless the application is designed for this";
-  const shared = sharedVolumes(workload);
+  const shared = sharedVolumeDescriptions(workload);
   if (shared.length > 0)
     return `${replicas} replicas of ${metadata.name} write to the same files in ${shared.join(" and ")}. This can corrupt a database such as PostgreSQL, MySQL or SQLite. ${advice}`;
   if (claims.some((claim) => isImageVolumeOf(claim.metadata ?? {}, metadata)))

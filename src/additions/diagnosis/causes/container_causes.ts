@@ -11,7 +11,7 @@ import {
   hasCrashed,
   isContainerFailing,
   isPodFailing,
-  isRateLimit,
+  isRateLimitError,
   isRejected,
   isSucceededOrDeleting,
   lastTermination,
@@ -160,7 +160,7 @@ function imageCause(
 /** Explains a pull that failed because of the registry or the node, for example a rate limit or a full disk. */
 function registryOrDiskCause(pod: Observed<Pod>, image: string, evidence: string): Cause | undefined {
   const pushRemedy = (text: string) => ({ text, command: wherryCommand(["push", image]) });
-  if (isRateLimit(evidence))
+  if (isRateLimitError(evidence))
     return {
       id: "RegistryRateLimit",
       summary: `the registry is rate-limiting pulls of the image ${image}`,

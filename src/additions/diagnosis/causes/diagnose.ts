@@ -40,8 +40,9 @@ export function diagnose(fullObservation: Observation): Diagnosis {
     ...volumeReplicaCauses(observation),
   ];
   // Ignore pods that are stuck in Terminating if the workload has already replaced them.
-  const isReplaced = subject.kind !== "Pod" && subject.kind !== "Node" && readyCount > 0 && readyCount >= desiredCount;
-  const stuckPodProblems = isReplaced ? [] : stuckPodCauses(observation);
+  const hasEnoughReadyPods =
+    subject.kind !== "Pod" && subject.kind !== "Node" && readyCount > 0 && readyCount >= desiredCount;
+  const stuckPodProblems = hasEnoughReadyPods ? [] : stuckPodCauses(observation);
   // If a stuck pod is preventing its replacement from being created, the stuck pod is listed early among the causes.
   // Otherwise it is listed after the problems of the replacement pod.
   const isReplacementBlocked = activePods.length < Math.max(1, desiredCount);
@@ -65,7 +66,7 @@ export function diagnose(fullObservation: Observation): Diagnosis {
           ...containerCauses(observation),
           ...(isReplacementBlocked ? [] : stuckPodProblems),
           ...(creationProblems.length > 0 ? [] : rolloutCauses(health?.rollout, workload)),
-          ...(health?.unreachable ?? []),
+          ...(health?.reachabilityCauses ?? []),
         ];
   const currentLogLines = lastLogLines.filter(({ pod }) => pod === worstPod?.metadata.name);
   const isHealthy =

@@ -30,18 +30,18 @@ export function nodeCauses(observation: Observation): Cause[] {
   ];
 }
 
-const condition = ({ status }: Observed<Node>, type: string) => status.conditions?.find((one) => one.type === type);
+const findCondition = ({ status }: Observed<Node>, type: string) => status.conditions?.find((one) => one.type === type);
 
 /** True if the node has stopped sending heartbeats. */
 export function isUnreachable(node: Observed<Node>): boolean {
-  return condition(node, "Ready")?.status === "Unknown";
+  return findCondition(node, "Ready")?.status === "Unknown";
 }
 
 function unavailableNodeCauses(node: Observed<Node>): Cause[] {
   const { name } = node.metadata;
-  const ready = condition(node, "Ready");
+  const ready = findCondition(node, "Ready");
   if (ready?.status === "True") {
-    const network = condition(node, "NetworkProblem");
+    const network = findCondition(node, "NetworkProblem");
     if (network?.status !== "True") return [];
     return [
       {
@@ -73,7 +73,7 @@ function unavailableNodeCauses(node: Observed<Node>): Cause[] {
 }
 
 function diskPressureCauses(node: Observed<Node>): Cause[] {
-  const pressure = condition(node, "DiskPressure");
+  const pressure = findCondition(node, "DiskPressure");
   if (pressure?.status !== "True") return [];
   const { name } = node.metadata;
   return [

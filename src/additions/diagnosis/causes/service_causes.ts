@@ -6,7 +6,7 @@ import { wherryCommand } from "../command_text.ts";
 import type { Cause } from "../diagnosis.ts";
 import { containerStatusesOf, isReady, isSucceededOrDeleting, isWithinGrace } from "../pod_view.ts";
 import type { ReachabilityInput, ReachabilityProblem } from "../reachability.ts";
-import { expectedPorts, ingressesRoutingTo, isRouted, selects } from "../routing.ts";
+import { expectedPorts, ingressesRoutingTo, isRouted, serviceSelects } from "../routing.ts";
 
 /**
  * Explains why running pods cannot be reached through their Services. The app counts as down if an Ingress routes to
@@ -112,10 +112,10 @@ function selectorCauses({ pods, workload }: ReachabilityInput, service: Observed
   const { selector } = service.spec;
   if (selector === undefined || Object.keys(selector).length === 0) return [];
   const { name, namespace } = service.metadata;
-  if (pods.some(({ metadata }) => selects(service, metadata.labels))) return [];
+  if (pods.some(({ metadata }) => serviceSelects(service, metadata.labels))) return [];
   const templateLabels = workload?.labels;
-  if (templateLabels !== undefined && selects(service, templateLabels)) return [];
-  const removedKeys = Object.fromEntries(Object.keys(selector).map((key) => [key, null]));
+  if (templateLabels !== undefined && serviceSelects(service, templateLabels)) return [];
+  const nulledSelector = Object.fromEntries(Object.keys(selector).map((key) => [key, null]));
   return [
     {
       id: "NoEndpoints",
@@ -135,7 +135,7 @@ function selectorCauses({ pods, workload }: ReachabilityInput, service: Observed
                   "service",
                   name,
                   "-p",
-                  JSON.stringify({ spec: { selector: { ...removedKeys, ...templateLabels } } }),
+                  JSON.stringify({ spec: { selector: { ...nulledSelector, ...templateLabels } } }),
                 ],
                 namespace,
               ),
@@ -147,7 +147,7 @@ function selectorCauses({ pods, workload }: ReachabilityInput, service: Observed
 function targetPortProblems({ pods, closedPorts = [], ingresses = [] }: ReachabilityInput, service: Observed<Service>) {
   const { name, namespace } = service.metadata;
   const backends = pods.filter(
-    (pod) => selects(service, pod.metadata.labels) && isReady(pod) && !isSucceededOrDeleting(pod),
+    (pod) => serviceSelects(service, pod.metadata.labels) && isReady(pod) && !isSucceededOrDeleting(pod),
   );
   if (backends.length === 0) return [];
   const declaredPorts = [

@@ -69,7 +69,7 @@ function userChangeSteps({ workload, configObjects }: Observation): TimelineStep
       before === undefined
         ? `revision ${revision.number} was created with ${images}`
         : changeText(before.template, revision);
-    const note = revision.isTimeUnknown === true ? " (a rollback, at this time or later)" : "";
+    const note = revision.isTimeLowerBound === true ? " (a rollback, at this time or later)" : "";
     steps.push({ atMs: revision.atMs, text: text + note, count: 1 });
   }
   // A write within a second of creation does not count as a change, because a tool may write an object twice while

@@ -98,8 +98,13 @@ function hasLabels({ metadata }: Observed<Pod>, labels: WorkloadStatus["matchLab
  */
 function unmanagedPodFindings(pod: Observed<Pod>): Finding[] {
   const { namespace = "default", name, ownerReferences = [] } = pod.metadata;
-  const isOwned = ownerReferences.some(({ controller, kind }) => controller === true && kind !== "Node");
-  if (isOwned || isSucceededOrDeleting(pod) || isReady(pod) || pod.metadata.labels?.[imagePullLabel] !== undefined)
+  const hasController = ownerReferences.some(({ controller, kind }) => controller === true && kind !== "Node");
+  if (
+    hasController ||
+    isSucceededOrDeleting(pod) ||
+    isReady(pod) ||
+    pod.metadata.labels?.[imagePullLabel] !== undefined
+  )
     return [];
   return [
     {

@@ -2,7 +2,7 @@
 import type { Finding } from "../finding.ts";
 
 /** `hasBuildx` is undefined if the host was not inspected. */
-export function buildFindings(hasBuildx: boolean | undefined): Finding[] {
+export function buildxFindings(hasBuildx: boolean | undefined): Finding[] {
   if (hasBuildx !== false) return [];
   return [
     {

@@ -21,9 +21,9 @@ export function healthFindings(
  */
 export function readyAppFindings(apps: readonly ClusterApp[]): Finding[] {
   return apps.flatMap((app) => {
-    const { ready, wanted, unreachable, rollout } = app.status;
+    const { ready, wanted, reachabilityCauses, rollout } = app.status;
     if (wanted === 0 || ready < wanted) return [];
-    if (unreachable.length > 0) return appFindings(app).map((finding) => ({ ...finding, id: "AppUnreachable" }));
+    if (reachabilityCauses.length > 0) return appFindings(app).map((finding) => ({ ...finding, id: "AppUnreachable" }));
     // A "held" rollout waits on purpose, for example because it is paused.
     return rollout === undefined || rollout.state === "held" ? [] : appFindings(app);
   });

@@ -151,7 +151,7 @@ function clockFindings({ clockSynchronised }: HostDiagnostics): Finding[] {
   ];
 }
 
-const installDocker = "apt-get install -y docker.io";
+const installDockerCommand = "apt-get install -y docker.io";
 
 /**
  * Checks that Docker responds, is recent enough and has live-restore. `units` is the state of the systemd units, or
@@ -166,7 +166,11 @@ function dockerFindings({ docker, dockerSettings, units }: HostDiagnostics): Fin
         finding: `Docker is not responding: ${docker.problem}`,
         risk: "no pod can start on this host",
         command:
-          units === undefined ? "dockerd" : units.docker === "absent" ? installDocker : "systemctl restart docker",
+          units === undefined
+            ? "dockerd"
+            : units.docker === "absent"
+              ? installDockerCommand
+              : "systemctl restart docker",
         autoFixable: units !== undefined,
       },
     ];
@@ -178,7 +182,7 @@ function dockerFindings({ docker, dockerSettings, units }: HostDiagnostics): Fin
         severity: "high",
         finding: `Docker ${docker.version} is too old: Wherry requires 20.10 or later`,
         risk: "pods do not start",
-        command: installDocker,
+        command: installDockerCommand,
         autoFixable: false,
       },
     ];
@@ -230,12 +234,12 @@ const shimBytes = 2.6e6;
  * The minimum number of running containers for suggesting an upgrade to Docker 24, which lets pods share shim
  * processes. With fewer containers, the upgrade would save too little memory.
  */
-const minContainers = 20;
+const minContainersForShimFinding = 20;
 
 function shimFindings({ docker }: HostDiagnostics): Finding[] {
   if ("problem" in docker || Number.parseInt(docker.version, 10) >= 24) return [];
   const { runningContainers: count = 0 } = docker;
-  if (count < minContainers) return [];
+  if (count < minContainersForShimFinding) return [];
   // Estimate the saving, rounded to 10 MB. Subtract 14, because the eight shared shims that remain after an upgrade use
   // as much memory as 14 unshared shims.
   const savedMb = Math.round(((count - 14) * shimBytes) / 1e7) * 10;

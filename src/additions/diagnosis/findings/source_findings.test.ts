@@ -26,7 +26,7 @@ test.each([
   expect(sourceFindings([{ ...source, state: "Paused" }])).toEqual([]);
 });
 
-test("a finding includes only the first item of a multi-line error", () => {
+test("a finding includes only the first reason from an error that lists several", () => {
   const error = { reason: "Invalid", message: "nothing was changed, because:\n  first\n  second", commit };
   const [found] = sourceFindings([{ name: "shop", state: "", status: { drift: [], objects: [], error } }]);
   expect(found?.finding).toEndWith("because: first");

@@ -110,10 +110,10 @@ const firstLineOf = (message: string) => message.replace(/:\n\s*/g, ": ").split(
 
 function errorProblem(name: string, error: NonNullable<SourceView["status"]["error"]>, command: string): Problem {
   const commit = error.commit && `the commit ${error.commit.id.slice(0, 7)}`;
-  const { notRolledBack, logLines = [] } = error;
+  const { notRolledBack: whyNotRolledBack, logLines = [] } = error;
   const details = [
     error.hazards?.[0]?.message ?? firstLineOf(error.message),
-    ...(notRolledBack === undefined ? [] : [`It was not rolled back, because ${firstLineOf(notRolledBack)}`]),
+    ...(whyNotRolledBack === undefined ? [] : [`It was not rolled back, because ${firstLineOf(whyNotRolledBack)}`]),
     ...(logLines.length === 0
       ? []
       : [

@@ -66,7 +66,7 @@ export function heldVolumeCauses(state: StorageState): Cause[] {
  * Diagnoses a pod that does not exist because its volume is held. When Wherry holds a volume, it deletes the standalone
  * pods that use the volume, and saves their manifests in the hold to re-create them later.
  */
-export function diagnoseSavedPod(
+export function diagnosePodDeletedByHold(
   name: string,
   namespace: string,
   volumes: NonNullable<StorageState["volumes"]>,

@@ -39,10 +39,10 @@ export function localVolumes(volumes: readonly Observed<PersistentVolume>[]): Lo
   });
 }
 
-export type ClaimName = NonNullable<LocalVolume["claim"]>;
+export type ClaimRef = NonNullable<LocalVolume["claim"]>;
 
 /** The pods that use the claim and have not finished. */
-export function podsUsing(pods: readonly Observed<Pod>[], claim: ClaimName): Observed<Pod>[] {
+export function podsUsing(pods: readonly Observed<Pod>[], claim: ClaimRef): Observed<Pod>[] {
   return pods.filter(
     (pod) => pod.status.phase !== "Succeeded" && pod.status.phase !== "Failed" && usesVolume(pod, { claim }),
   );
@@ -52,7 +52,7 @@ export function podsUsing(pods: readonly Observed<Pod>[], claim: ClaimName): Obs
  * Returns the command that restores the PVC from its last good backup. If no backup is recorded, the command has the
  * placeholder "SOURCE".
  */
-export function restoreCommand(volume: Observed<PersistentVolume> | undefined, { namespace, name }: ClaimName): string {
+export function restoreCommand(volume: Observed<PersistentVolume> | undefined, { namespace, name }: ClaimRef): string {
   const source = (volume && backupStatusOf(volume)?.lastGood?.to) ?? "SOURCE";
   return wherryCommand(["restore", source, "--volume", name, "--in-place"], namespace);
 }

@@ -2,7 +2,7 @@
  * Finds replicated volumes whose holder is unreachable or removed. The holder is the node with the writable data, and
  * the standby is the node that receives copies of it.
  */
-import { copyAgeMs, type ReplicaRecord, replicaRecordOf } from "../../../kinds/storage/replicated.ts";
+import { estimateReplicationLagMs, type ReplicaRecord, replicaRecordOf } from "../../../kinds/storage/replicated.ts";
 import { humanDuration } from "../../../lib/duration.ts";
 import { isUnreachable } from "../causes/node_causes.ts";
 import { wherryCommand } from "../command_text.ts";
@@ -13,7 +13,8 @@ import type { StorageState, VolumeProblem } from "./storage_state.ts";
  * True if a failover has already begun ("Fencing"), or if it will begin because the standby has a recent copy
  * ("Protected") and automatic failover is enabled (`armed`).
  */
-const isFailingOver = ({ state, armed }: ReplicaRecord) => state === "Fencing" || (state === "Protected" && armed);
+const failsOverAutomatically = ({ state, armed }: ReplicaRecord) =>
+  state === "Fencing" || (state === "Protected" && armed);
 
 export function lostHolderProblems({
   nodes,
@@ -63,13 +64,13 @@ export function lostHolderProblems({
     if (
       blockedReason === undefined &&
       reachableNodes.includes(successor) &&
-      [record, ...groupRecords].every(isFailingOver)
+      [record, ...groupRecords].every(failsOverAutomatically)
     ) {
-      const list = wherryCommand(["volume", "list"], namespace);
+      const listCommand = wherryCommand(["volume", "list"], namespace);
       return problem(
         `it is ${state}`,
         `It fails over to ${successor} automatically. To follow that, run`,
-        list,
+        listCommand,
         "it fails over automatically",
       );
     }
@@ -81,7 +82,7 @@ export function lostHolderProblems({
     const copyAgeOn = (node: string, ageField: "ageMs" | "ownAgeMs") => {
       const report = copiesReportedBy(node);
       if (report !== undefined) return report.find((copy) => copy.volume === volume.metadata.name)?.[ageField];
-      return node === standby ? copyAgeMs(record, nowMs) : undefined;
+      return node === standby ? estimateReplicationLagMs(record, nowMs) : undefined;
     };
     const newestCopy = (ageField: "ageMs" | "ownAgeMs") =>
       reachableNodes
@@ -98,7 +99,9 @@ export function lostHolderProblems({
         ? ""
         : `"${wherryCommand(["volume", "copies", name], namespace)}" shows which nodes have a copy. `;
       const hasLostStandby =
-        standby !== undefined && !reachableNodes.includes(standby) && copyAgeMs(record, nowMs) !== undefined;
+        standby !== undefined &&
+        !reachableNodes.includes(standby) &&
+        estimateReplicationLagMs(record, nowMs) !== undefined;
       const noCopyEvidence = haveAllReported
         ? "no reachable node has a complete copy"
         : "it has no standby with a complete copy";
@@ -110,20 +113,20 @@ export function lostHolderProblems({
       );
     }
     const { node, ageMs } = bestCopy;
-    const promote = ["volume", "promote", name, ...(node === standby ? [] : ["--to", node])];
+    const promoteArgs = ["volume", "promote", name, ...(node === standby ? [] : ["--to", node])];
     if (consistentCopy === undefined)
       return problem(
         `${node} has a copy that is ${humanDuration(ageMs)} old, but not from one instant with the workload's other volumes`,
         `Start ${holder} again if you can. Otherwise make sure that it is powered off, and restore the last backup or ` +
           "continue from the copies, which can corrupt a database. The command shows their ages and asks first",
-        wherryCommand([...promote, "--allow-mixed"], namespace),
+        wherryCommand([...promoteArgs, "--allow-mixed"], namespace),
         `only if ${holder} is powered off; the copies on ${node} are from different instants, so a backup may be safer`,
       );
     return problem(
       `${node} has a copy${ageMs === 0 ? "" : ` that is ${humanDuration(ageMs)} old`}`,
       `Start ${holder} again if you can, because the copy lacks the last writes. Otherwise make sure that it is ` +
         "powered off, and continue from the copy. The command shows its age and asks first",
-      wherryCommand(promote, namespace),
+      wherryCommand(promoteArgs, namespace),
       `only if ${holder} is powered off; the copy on ${node} lacks the last writes`,
     );
   });

@@ -235,7 +235,7 @@ describe("replicated volumes", () => {
     expect(findingIds({ nodes, volumes: [replicatedVolume({ state: "Behind", copiedAt: timeAgo(3) })] })).toEqual([]);
   });
 
-  test("a conflict is a cause only for the pods that use the volume", () => {
+  test("a replica conflict is diagnosed only for pods that use the volume", () => {
     const volumes = [replicatedVolume({ state: "Conflict" })];
     const pod = (claimName: string) => ({
       metadata: { namespace: "shop" },

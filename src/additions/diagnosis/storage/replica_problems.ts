@@ -8,7 +8,7 @@ import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { timeMs } from "../../../kinds/meta/timestamp.ts";
 import {
-  copyAgeMs,
+  estimateReplicationLagMs,
   isReplicated,
   type ReplicaRecord,
   replicaAnnotation,
@@ -82,7 +82,8 @@ export function volumeReplicaCauses(input: ReplicaInput & { readonly pods: reado
 function replicatedVolumes(input: ReplicaInput): VolumeProtection[] {
   return volumeProtection(input).filter(
     ({ volume, record }) =>
-      isReplicated(volume) && (record === undefined || record.state === "Conflict" || !isLost(record.holder, input)),
+      isReplicated(volume) &&
+      (record === undefined || record.state === "Conflict" || !isNodeLost(record.holder, input)),
   );
 }
 
@@ -169,7 +170,7 @@ function riskFindings(protection: VolumeProtection, record: ReplicaRecord, input
         ? `${wherryCommand(["token", "create"])}   # then join a second server, with btrfs-progs installed`
         : `${wherryCommand(["get", "nodes"])}   # another server must be ready, and have btrfs-progs installed`,
     );
-  const ageMs = copyAgeMs(record, input.nowMs);
+  const ageMs = estimateReplicationLagMs(record, input.nowMs);
   // A volume stays "Protected" as long as the standby's copy is no older than the StorageClass's `maxLoss`. With a
   // large `maxLoss`, that can be long after copying has stopped, so check the copy's age too.
   const isStalled = state === "Protected" && (ageMs ?? 0) >= transitionGraceMs;
@@ -180,7 +181,7 @@ function riskFindings(protection: VolumeProtection, record: ReplicaRecord, input
       "medium",
       `the standby copy of the PVC ${about} on ${standby} is ${ageMs === undefined ? "incomplete" : `${humanDuration(ageMs)} old`}${reasonSuffix(reason)}`,
       ageMs === undefined ? onlyCopyRisk : `if ${holder} fails, later writes are lost${noFailoverNote}`,
-      standby !== undefined && isLost(standby, input)
+      standby !== undefined && isNodeLost(standby, input)
         ? `systemctl restart wherry   # on ${standby}, after you check its power and network`
         : `${wherryCommand(["volume", "copies", claim], namespace)}   # copying resumes after you fix the cause`,
     );
@@ -221,7 +222,7 @@ function strandedFindings({ about, volume, claim, namespace }: VolumeProtection,
 const reasonSuffix = (reason: string | undefined) => (reason === undefined ? "" : `: ${reason}`);
 const stateAgeMs = ({ since }: ReplicaRecord, { nowMs }: ReplicaInput) => nowMs - (timeMs(since) ?? 0);
 
-function isLost(name: string, { nodes }: ReplicaInput): boolean {
+function isNodeLost(name: string, { nodes }: ReplicaInput): boolean {
   const node = nodes.find(({ metadata }) => metadata.name === name);
   return node === undefined ? nodes.length > 0 : isUnreachable(node);
 }

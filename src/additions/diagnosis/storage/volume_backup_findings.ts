@@ -9,7 +9,7 @@ import type { Finding } from "../finding.ts";
 import {
   type ItemProtection,
   isBackedUpByWherry,
-  itemProtection,
+  listItemProtections,
   type ProtectionInput,
   type ScheduleState,
   scheduleOf,
@@ -27,7 +27,7 @@ const retryBackupCommand = wherryCommand(["backup", "schedule", "--volumes"]);
 const verificationOverdueMs = 48 * 3_600_000;
 
 export function volumeBackupFindings(input: ProtectionInput & { readonly nowMs: number }): Finding[] {
-  const allItems = itemProtection(input);
+  const allItems = listItemProtections(input);
   const includedItems = allItems.filter(isBackedUpByWherry);
   const schedule = scheduleOf(input.backups);
   const isScheduled = schedule?.volumes === "on";
@@ -38,7 +38,7 @@ export function volumeBackupFindings(input: ProtectionInput & { readonly nowMs: 
   return [
     ...(itemFindings.length > 0 ? itemFindings : incompleteBackupFindings(schedule)),
     ...verificationFindings(schedule, includedItems),
-    ...leftOutFindings(allItems),
+    ...notBackedUpFindings(allItems),
   ];
 }
 
@@ -100,24 +100,25 @@ function volumesOffFindings({ volumes }: ScheduleState, items: readonly ItemProt
  * The IDs of findings about data that scheduled backups skip. Each of these findings also tells the user how to silence
  * it if the data needs no backup.
  */
-const leftOutIds = [
+const notBackedUpFindingIds = [
   "BindMountsNotBackedUp",
   "MountsNotBackedUp",
   "HostPathsNotBackedUp",
   "StorageNotBackedUp",
 ] as const;
-export const isNotBackedUpFinding = (findingId: string): boolean => leftOutIds.some((id) => id === findingId);
+export const isNotBackedUpFinding = (findingId: string): boolean =>
+  notBackedUpFindingIds.some((id) => id === findingId);
 
 /**
  * Reports data that backups leave out. Host paths and other storage types get low severity, because they often hold
  * logs or are backed up separately.
  */
-function leftOutFindings(allItems: readonly ItemProtection[]): Finding[] {
+function notBackedUpFindings(allItems: readonly ItemProtection[]): Finding[] {
   const unrequested = allItems.filter(({ backup }) => backup === "not-requested");
   const unsupported = allItems.filter(({ backup }) => backup === "unsupported");
   const unsupportedPaths = unsupported.filter(({ kind }) => kind === "bind-mount" || kind === "host-path");
   const findingFor = (
-    id: (typeof leftOutIds)[number],
+    id: (typeof notBackedUpFindingIds)[number],
     items: readonly ItemProtection[],
     cause: string,
     commandFor: (first: ItemProtection) => string,

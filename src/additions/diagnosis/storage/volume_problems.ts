@@ -9,7 +9,7 @@ import type { Cause } from "../diagnosis.ts";
 import type { Finding } from "../finding.ts";
 import { containerStatusesOf, eventsOf, isReady, isSucceededOrDeleting, lastSeenMs } from "../pod_view.ts";
 import {
-  type ClaimName,
+  type ClaimRef,
   hostnameLabel,
   type LocalVolume,
   localVolumes,
@@ -56,14 +56,14 @@ function unavailableNodeProblems({ nodes, pods, volumes = [] }: StorageState): V
     if (volume.claim === undefined || !volumeNodes.every(isUnreachable)) return [];
     const claimPods = podsUsing(pods, volume.claim);
     const persistentVolume = volumes.find(({ metadata }) => metadata.name === volume.name);
-    const restore = restoreCommand(persistentVolume, volume.claim);
+    const restoreCommandLine = restoreCommand(persistentVolume, volume.claim);
     const [volumeNode] = volumeNodes;
     return volumeNode === undefined
       ? withHoldRemedy(
-          removedNodeProblem(volume, volume.claim, claimPods, restore),
+          removedNodeProblem(volume, volume.claim, claimPods, restoreCommandLine),
           persistentVolume && holdOf(persistentVolume),
         )
-      : lostNodeProblem(volume, volume.claim, claimPods, volumeNode.metadata.name, restore);
+      : unreachableNodeProblem(volume, volume.claim, claimPods, volumeNode.metadata.name, restoreCommandLine);
   });
 }
 
@@ -83,12 +83,12 @@ function withHoldRemedy(problem: VolumeProblem, hold: VolumeHold | undefined): V
   };
 }
 
-function lostNodeProblem(
+function unreachableNodeProblem(
   { path }: LocalVolume,
-  claim: ClaimName,
+  claim: ClaimRef,
   pods: VolumeProblem["pods"],
   node: string,
-  restore: string,
+  restoreCommandLine: string,
 ): VolumeProblem {
   const about = `${claim.namespace}/${claim.name}`;
   const states = pods.map(({ metadata: { name, deletionTimestamp }, spec }) => {
@@ -105,7 +105,7 @@ function lostNodeProblem(
       remedy: {
         text:
           `Only ${node} has this data, so deleting the pod does not help. If ${node} is permanently lost, run ` +
-          `"${wherryCommand(["delete", "node", node])}", and then restore a backup on another node with "${restore}". ` +
+          `"${wherryCommand(["delete", "node", node])}", and then restore a backup on another node with "${restoreCommandLine}". ` +
           `Otherwise check its power and network. On ${node}, run`,
         command: "systemctl restart wherry",
       },
@@ -117,9 +117,9 @@ function lostNodeProblem(
 
 function removedNodeProblem(
   { path, nodeNames: [node = ""] }: LocalVolume,
-  claim: ClaimName,
+  claim: ClaimRef,
   pods: VolumeProblem["pods"],
-  restore: string,
+  restoreCommandLine: string,
 ): VolumeProblem {
   const about = `${claim.namespace}/${claim.name}`;
   const deleteClaimCommand = wherryCommand(["delete", "pvc", claim.name], claim.namespace);
@@ -132,13 +132,13 @@ function removedNodeProblem(
       evidence: `the volume is ${path} on ${node}`,
       remedy: {
         text:
-          `To restore a backup on another node, run "${restore}". If there is no copy at all, run "${deleteClaimCommand}" and ` +
+          `To restore a backup on another node, run "${restoreCommandLine}". If there is no copy at all, run "${deleteClaimCommand}" and ` +
           "re-create the PVC and its pod: the new volume is empty. If a node has the directory, because " +
           `${node} was renamed or you copied the data, run`,
         command: wherryCommand(["volume", "adopt", claim.name, "--node", "NODE"], claim.namespace),
       },
     },
-    risk: `; "${restore}" restores a backup, and "${deleteClaimCommand}" lets you start again with an empty volume`,
+    risk: `; "${restoreCommandLine}" restores a backup, and "${deleteClaimCommand}" lets you start again with an empty volume`,
     hint: `if NODE has the directory; add --path if it is not ${path}`,
   };
 }
@@ -169,7 +169,10 @@ function missingDirectoryProblems({ pods, volumes = [], events = [] }: StorageSt
     const about = claim === undefined ? volume : `${claim.namespace}/${claim.name}`;
     const persistentVolume = volumes.find(({ metadata }) => metadata.name === volume);
     const subject = claim?.name ?? `pv/${volume}`;
-    const adopt = wherryCommand(["volume", "adopt", subject, "--node", node, "--path", "DIRECTORY"], claim?.namespace);
+    const adoptCommand = wherryCommand(
+      ["volume", "adopt", subject, "--node", node, "--path", "DIRECTORY"],
+      claim?.namespace,
+    );
     const restoreAdvice =
       claim === undefined
         ? ""
@@ -183,13 +186,13 @@ function missingDirectoryProblems({ pods, volumes = [], events = [] }: StorageSt
         evidence,
         remedy: {
           text:
-            `The pod starts when the directory is back. ${restoreAdvice}If the data is elsewhere, run "${adopt}". ` +
+            `The pod starts when the directory is back. ${restoreAdvice}If the data is elsewhere, run "${adoptCommand}". ` +
             `Creating the directory with mkdir gives the pod an empty volume. If its disk is not mounted, run on ${node}`,
           command: `mount -a && ls -ld ${quoted(path)}`,
         },
       },
       risk: `; creating the directory with mkdir would give an empty volume${claim === undefined ? "" : `, and "${restoreCommand(persistentVolume, claim)}" restores a backup`}`,
-      hint: `on ${node}; if the data is elsewhere, run "${adopt}"`,
+      hint: `on ${node}; if the data is elsewhere, run "${adoptCommand}"`,
     };
     return [withHoldRemedy(problem, persistentVolume && holdOf(persistentVolume))];
   });

@@ -111,7 +111,13 @@ export function volumeProtection({ volumes, claims, backups }: ProtectionInput):
  * Returns the status of every item of stored data. The items are sorted by ID, except that locally built images come
  * last. Images have no Kubernetes objects, so they are found in the results of earlier backups.
  */
-export function itemProtection({ volumes, claims, pods, backups, backupObjects }: ProtectionInput): ItemProtection[] {
+export function listItemProtections({
+  volumes,
+  claims,
+  pods,
+  backups,
+  backupObjects,
+}: ProtectionInput): ItemProtection[] {
   const { itemStatuses = {}, ...objects } = backupObjects ?? {};
   const images = Object.entries(itemStatuses).flatMap(([id, { title }]): Item[] => {
     const image = { id, group: id, title, excludes: [], workloads: [] };

@@ -4,7 +4,7 @@ import { readTar } from "../../../lib/tar.ts";
 import { packContext } from "../../builds/context/pack.ts";
 import { commitInMemory } from "../git/commit_in_memory.ts";
 import { CommitTree } from "../git/commit_tree.ts";
-import { limitedGit } from "../git/limited_git.ts";
+import { withGitConcurrencyLimit } from "../git/limited_git.ts";
 import { appendToLog, finishLog, logPage } from "./build_log.ts";
 import { ContextFiles } from "./context_files.ts";
 import { findImage, markImagesApplied, withImage } from "./stored_builds.ts";
@@ -15,8 +15,8 @@ const commit = { id: "", subject: "", author: "", time: "" };
  * Packs a directory of a commit, and describes each entry of the archive. `contentByPath` defines the commit's files. A
  * file is a symlink if its content starts with "->", and is executable if its content starts with "#!".
  */
-async function archiveOf(texts: Record<string, string>, directory: string, dockerignoreText = "") {
-  const fetched = commitInMemory(commit, texts);
+async function packedEntries(contentByPath: Record<string, string>, directory: string, dockerignoreText = "") {
+  const fetched = commitInMemory(commit, contentByPath);
   const files = new ContextFiles(fetched, await CommitTree.read(fetched), { now: () => 0 } as Clock);
   const context = await packContext([{ dockerignoreText, walk: (shouldEnter) => files.walk(directory, shouldEnter) }]);
   const entries: string[] = [];
@@ -26,8 +26,14 @@ async function archiveOf(texts: Record<string, string>, directory: string, docke
 }
 
 test("a context keeps executable bits and symlinks, and can itself be a symlink", async () => {
-  const texts = { "app/bin/run": "#!sh", "app/large": "x".repeat(3e6), "app/link": "->/data", other: "", web: "->app" };
-  expect(await archiveOf(texts, "web")).toEqual([
+  const contentByPath = {
+    "app/bin/run": "#!sh",
+    "app/large": "x".repeat(3e6),
+    "app/link": "->/data",
+    other: "",
+    web: "->app",
+  };
+  expect(await packedEntries(contentByPath, "web")).toEqual([
     "context/bin/run 755 4",
     "context/large 644 3000000",
     "context/link 777 /data",
@@ -37,7 +43,7 @@ test("a context keeps executable bits and symlinks, and can itself be a symlink"
 test.each(["..", "/", "up", "root/etc"])(
   "rejects the build context %s, because it is outside the repository",
   async (directory) => {
-    await expect(archiveOf({ up: "->..", root: "->/" }, directory)).rejects.toThrow("leads outside the repository");
+    await expect(packedEntries({ up: "->..", root: "->/" }, directory)).rejects.toThrow("leads outside the repository");
   },
 );
 
@@ -45,13 +51,16 @@ test.each([
   ["a submodule", "submodule"],
   ["stored in Git LFS", "version https://git-lfs.github.com/spec/v1\noid sha256:4d7a\nsize 12345\n"],
 ])("a path that is %s fails the build unless it is ignored", async (reason, content) => {
-  await expect(archiveOf({ a: "", theme: content }, "")).rejects.toThrow(`theme is ${reason}`);
-  expect(await archiveOf({ a: "", theme: content }, "", "theme")).toEqual(["context/a 644 0"]);
+  await expect(packedEntries({ a: "", theme: content }, "")).rejects.toThrow(`theme is ${reason}`);
+  expect(await packedEntries({ a: "", theme: content }, "", "theme")).toEqual(["context/a 644 0"]);
 });
 
 test("commits that are being built do not block other fetches", async () => {
   const ref = { name: "HEAD", commitId: "" };
-  const git = limitedGit({ resolve: async () => ref, fetch: (_, __, ___, use) => use(commitInMemory(commit, {})) });
+  const git = withGitConcurrencyLimit({
+    resolve: async () => ref,
+    fetch: (_, __, ___, use) => use(commitInMemory(commit, {})),
+  });
   const allStarted = Promise.withResolvers<void>();
   let started = 0;
   const build = () =>

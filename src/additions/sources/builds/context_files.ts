@@ -14,8 +14,8 @@ import { maxDownloadBytes } from "../git/git_output.ts";
  * The size limit of one batch. Files are read in batches, because each read starts a git process. A file above the
  * limit is streamed.
  */
-const batchBytes = 2 * 1024 * 1024;
-const batchFiles = 500;
+const maxBatchBytes = 2 * 1024 * 1024;
+const maxBatchFiles = 500;
 /**
  * The number of entries to list before yielding to the event loop, so that other work, such as Raft, is not blocked.
  */
@@ -104,7 +104,7 @@ export class ContextFiles implements BuildFiles {
 
   async *#read(path: string, files: readonly TreeEntry[], index: number): AsyncGenerator<Uint8Array> {
     const entry = files[index];
-    if (entry === undefined || entry.size <= batchBytes) yield await this.#readSmallFile(path, files, index);
+    if (entry === undefined || entry.size <= maxBatchBytes) yield await this.#readSmallFile(path, files, index);
     else if (entry.size <= maxDownloadBytes) yield* this.#fetched.streamBlob(entry);
     else throw unsupportedPathError(path, `is larger than the limit of ${maxDownloadBytes / 2 ** 20} MiB for one file`);
   }
@@ -113,7 +113,7 @@ export class ContextFiles implements BuildFiles {
   async #readSmallFile(path: string, files: readonly TreeEntry[], index: number): Promise<Uint8Array> {
     const id = files[index]?.id ?? "";
     if (!this.#batch.has(id))
-      this.#batch = await this.#fetched.readBlobs(firstBatch(files.slice(index, index + batchFiles)));
+      this.#batch = await this.#fetched.readBlobs(firstBatch(files.slice(index, index + maxBatchFiles)));
     const bytes = this.#batch.get(id) ?? new Uint8Array();
     if (bytes.length < maxLfsPointerBytes && new TextDecoder().decode(bytes).search(lfsPointerPattern) === 0)
       throw unsupportedPathError(path, "is stored in Git LFS, which Wherry does not fetch");
@@ -125,6 +125,6 @@ function firstBatch(files: readonly TreeEntry[]): TreeEntry[] {
   let bytes = 0;
   return files.filter(({ size }) => {
     bytes += size;
-    return bytes <= batchBytes;
+    return bytes <= maxBatchBytes;
   });
 }

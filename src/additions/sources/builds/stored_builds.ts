@@ -29,11 +29,11 @@ export type StoredBuilds = z.infer<typeof StoredBuilds>;
 /** How many images are remembered in addition to those of the applied commit. */
 const maxOtherImages = 50;
 
-const signatureOf = (key: Uint8Array, inputsDigest: string, { image, ports, volumes }: BuiltImage) =>
-  createHmac("sha256", key).update(canonicalJson({ inputsDigest, image, ports, volumes })).digest("base64");
+const signatureOf = (hmacKey: Uint8Array, inputsDigest: string, { image, ports, volumes }: BuiltImage) =>
+  createHmac("sha256", hmacKey).update(canonicalJson({ inputsDigest, image, ports, volumes })).digest("base64");
 
-export const findImage = ({ images }: StoredBuilds, key: Uint8Array, inputsDigest: string) =>
-  images.find(({ signature, built }) => signature === signatureOf(key, inputsDigest, built));
+export const findImage = ({ images }: StoredBuilds, hmacKey: Uint8Array, inputsDigest: string) =>
+  images.find(({ signature, built }) => signature === signatureOf(hmacKey, inputsDigest, built));
 
 /**
  * Whether the source's status suggests that the nodes have lost the image, for example after `docker image prune`. An
@@ -47,21 +47,21 @@ export function mayImageBeMissing({ applied, rollouts = [] }: SourceStatus, comm
 
 export function withImage(
   stored: StoredBuilds,
-  key: Uint8Array,
+  hmacKey: Uint8Array,
   inputsDigest: string,
   built: BuiltImage,
 ): StoredBuilds {
-  const entry = { signature: signatureOf(key, inputsDigest, built), built, isApplied: false };
-  const replaced = findImage(stored, key, inputsDigest);
+  const entry = { signature: signatureOf(hmacKey, inputsDigest, built), built, isApplied: false };
+  const replaced = findImage(stored, hmacKey, inputsDigest);
   const images = [entry, ...stored.images.filter((one) => one !== replaced)];
   return { ...stored, images: images.filter(({ isApplied }, index) => isApplied || index < maxOtherImages) };
 }
 
 export function markImagesApplied(stored: StoredBuilds, applied: Images): StoredBuilds {
   if (stored.images.length === 0) return stored;
-  const names = new Set(Object.values(applied).map(({ image }) => image));
+  const unmarkedImages = new Set(Object.values(applied).map(({ image }) => image));
   // Several entries can have the same image. Mark only the newest, because marked entries are never evicted and would
   // pile up. `delete` returns true only the first time for each image.
-  const images = stored.images.map((entry) => ({ ...entry, isApplied: names.delete(entry.built.image) }));
+  const images = stored.images.map((entry) => ({ ...entry, isApplied: unmarkedImages.delete(entry.built.image) }));
   return { ...stored, images, releasedBuild: stored.log?.build };
 }

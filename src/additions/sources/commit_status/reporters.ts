@@ -41,14 +41,14 @@ export class StatusReporters {
     const obsolete = new Map(this.#reporters);
     for (const secret of secrets) {
       const source = secret.data?.statusTarget === undefined ? undefined : readStoredSource(secret);
-      if (source?.statusTarget === undefined || !source.isSigned(this.#context.signingKey)) continue;
+      if (source?.statusTarget === undefined || !source.hasValidSignature(this.#context.signingKey)) continue;
       const { id } = source.statusTarget;
       if (obsolete.delete(id)) this.#reporters.get(id)?.observe(source);
       else if (!this.#reporters.has(id))
         this.#reporters.set(id, new Reporter(this.#context, source, source.statusTarget, this.#signal));
     }
     for (const [id, reporter] of obsolete) {
-      reporter.stop.abort();
+      reporter.abortController.abort();
       this.#reporters.delete(id);
     }
   }
@@ -60,7 +60,7 @@ export class StatusReporters {
 }
 
 class Reporter {
-  readonly stop: AbortController;
+  readonly abortController: AbortController;
   readonly stopped: Promise<void>;
   readonly #context: ReporterContext;
   readonly #target: StatusTarget;
@@ -79,8 +79,8 @@ class Reporter {
     this.#error = stored?.error;
     this.#storedValue = stored && encodeValue(stored);
     this.observe(source);
-    this.stop = childAbortController(signal);
-    this.stopped = this.#run(this.stop.signal);
+    this.abortController = childAbortController(signal);
+    this.stopped = this.#run(this.abortController.signal);
   }
 
   observe(source: StoredSource): void {

@@ -12,7 +12,7 @@ const stateNames = {
   gitea: { pending: "pending", success: "success", failure: "failure", superseded: "warning" },
 } as const;
 
-const permissions = {
+const requiredPermissions = {
   github: 'write access to "Commit statuses"',
   gitlab: 'the scope "api", and a role that may push to the branch',
   gitea: 'the scope "write:repository"',
@@ -83,7 +83,7 @@ function errorForHttpStatus({ provider, apiUrl, repository }: StatusTarget, stat
   if (status === 401 || status === 403)
     return new SourceError(
       "AuthenticationFailed",
-      `${messagePrefix}. Check that the token is valid and has ${permissions[provider]}`,
+      `${messagePrefix}. Check that the token is valid and has ${requiredPermissions[provider]}`,
     );
   if (status === 404 || status === 422)
     return new SourceError(

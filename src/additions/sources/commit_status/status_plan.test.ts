@@ -4,10 +4,10 @@ import type { StatusReports } from "./commit_status.ts";
 import { planStatuses } from "./status_plan.ts";
 
 const commit = (id: string) => ({ id, subject: "", author: "", time: "" });
-const failed = (reason: string, id?: string) => ({ error: { reason, message: "", commit: id && commit(id) } });
+const withError = (reason: string, id?: string) => ({ error: { reason, message: "", commit: id && commit(id) } });
 const object = { apiVersion: "apps/v1", kind: "Deployment", name: "web" };
 const inRollbackWindow = { trial: { startedAt: "", workloads: [] } };
-const awaitingApproval = failed("NeedsApproval", "b");
+const awaitingApproval = withError("NeedsApproval", "b");
 
 // Each case has a title, a sequence of Git source states, and the expected commit statuses. Commit "a" is deployed, and
 // "b" is a newer commit.
@@ -18,22 +18,22 @@ test.each<[string, object[], string]>([
     [{ drift: [{ object, isMissing: false, fields: [], override: { message: "", command: "" } }] }],
     "a pending",
   ],
-  ["the commit is pending if its workloads could not be checked", [failed("Forbidden")], "a pending"],
-  ["a later outage does not change a success", [{}, failed("Degraded", "a")], "a success"],
+  ["the commit is pending if its workloads could not be checked", [withError("Forbidden")], "a pending"],
+  ["a later outage does not change a success", [{}, withError("Degraded", "a")], "a success"],
   [
     "a Job that fails late turns a success into a failure",
     [{}, { rollouts: [{ object: { ...object, kind: "Job" }, message: "", isFailing: true, isFinal: true }] }],
     "a failure",
   ],
-  ["a commit that recovers succeeds", [failed("Degraded", "a"), {}], "a success"],
+  ["a commit that recovers succeeds", [withError("Degraded", "a"), {}], "a success"],
   [
     "a rejected commit does not supersede the running one",
-    [inRollbackWindow, failed("Invalid", "b")],
+    [inRollbackWindow, withError("Invalid", "b")],
     "a success, b failure",
   ],
   [
     "a commit stays pending while the repository is unreachable",
-    [awaitingApproval, failed("Unreachable")],
+    [awaitingApproval, withError("Unreachable")],
     "a success, b pending",
   ],
   ["a commit that is removed from the branch is superseded", [awaitingApproval, {}], "a success, b superseded"],

@@ -78,7 +78,7 @@ export function currentStatuses(source: SourceState, before: Statuses): CommitSt
 }
 
 /** Copies the GitLab pipeline ID from the commit's previous status to its new status. */
-export const withPipeline = (status: CommitStatus, before: Statuses): CommitStatus => ({
+export const withPreviousPipelineId = (status: CommitStatus, before: Statuses): CommitStatus => ({
   ...status,
   pipelineId: before.find(({ commit }) => commit === status.commit)?.pipelineId,
 });
@@ -100,7 +100,7 @@ export function planStatuses(source: SourceState, before: Statuses): Statuses {
   );
   const all = [
     ...before.filter(({ commit }) => !changed.some((one) => one.commit === commit)),
-    ...changed.map((status) => withPipeline(status, before)),
+    ...changed.map((status) => withPreviousPipelineId(status, before)),
   ];
   return all.filter((one, index) => isCurrent(one) || index >= all.length - maxStatuses);
 }

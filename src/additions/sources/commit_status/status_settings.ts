@@ -8,17 +8,17 @@ import { encodeValue, type StoredSource } from "../stored_source.ts";
 import { updateSource } from "../update_source.ts";
 import type { CommitStatusRequest, StatusTarget } from "./commit_status.ts";
 import { sendStatus } from "./send_status.ts";
-import { currentStatuses, withPipeline } from "./status_plan.ts";
+import { currentStatuses, withPreviousPipelineId } from "./status_plan.ts";
 import { locateApi } from "./status_target.ts";
 
 /** Enables reporting. First tests the token by sending the newest commit's status, and stores nothing if that fails. */
 export async function enableCommitStatus(
   { client, clock, random, httpClient }: SourceContext & { readonly httpClient: HttpClient },
-  read: () => Promise<StoredSource>,
+  authorizeAndReadSource: () => Promise<StoredSource>,
   request: CommitStatusRequest,
   signal: AbortSignal,
 ): Promise<StoredSource> {
-  const source = await read();
+  const source = await authorizeAndReadSource();
   const { spec, credentials } = source.definition;
   // Reuse only the provider and the context (the status's name) from the old settings. Never reuse the API URL or the
   // CA. Another user could have set both to match a server that they control, in order to steal the new token.
@@ -35,14 +35,14 @@ export async function enableCommitStatus(
   let statuses = (isSameTarget ? source.statusReports?.statuses : undefined) ?? [];
   const newest = currentStatuses(source, statuses).at(-1);
   if (newest !== undefined) {
-    const status = { ...withPipeline(newest, statuses), ref: spec.ref };
+    const status = { ...withPreviousPipelineId(newest, statuses), ref: spec.ref };
     const pipelineId = await sendStatus(httpClient, target, status, signal);
     statuses = [
       ...statuses.filter(({ commit }) => commit !== newest.commit),
       { ...newest, pipelineId, sentAt: rfc3339(clock.now()) },
     ];
   }
-  return updateSource(client, read, ({ uid }) => {
+  return updateSource(client, authorizeAndReadSource, ({ uid }) => {
     if (uid !== source.uid)
       throw new StatusError(409, "Conflict", "the source was replaced by another request. Try again");
     return { statusTarget: encodeValue(target), statusReports: encodeValue({ targetId: target.id, statuses }) };
@@ -51,5 +51,6 @@ export async function enableCommitStatus(
 
 export const disableCommitStatus = (
   { client }: SourceContext,
-  read: () => Promise<StoredSource>,
-): Promise<StoredSource> => updateSource(client, read, () => ({ statusTarget: null, statusReports: null }));
+  authorizeAndReadSource: () => Promise<StoredSource>,
+): Promise<StoredSource> =>
+  updateSource(client, authorizeAndReadSource, () => ({ statusTarget: null, statusReports: null }));

@@ -22,7 +22,7 @@ const isProjectFile = (path: string) => /\.(ya?ml|env)$|(^|\/)Dockerfile$/i.test
 const mayBeDeployed = (path: string) => isProjectFile(path) || /\.json$/i.test(path);
 
 export class CommitFiles {
-  readonly #notes = new Map<string, string>();
+  readonly #omissionNotes = new Map<string, string>();
   readonly #fetched: FetchedCommit;
   readonly #tree: CommitTree;
   readonly #limits: FileLimits;
@@ -53,7 +53,7 @@ export class CommitFiles {
   }
 
   get notes(): string[] {
-    return [...this.#notes.values()];
+    return [...this.#omissionNotes.values()];
   }
 
   /**
@@ -118,7 +118,7 @@ export class CommitFiles {
     for (const [path, { id, isExecutable }] of added)
       this.#files.set(path, { bytes: blobs?.get(id) ?? new Uint8Array(), isExecutable });
     for (const link of selection.externalLinks) this.#externalLinks.add(link);
-    for (const [path, note] of selection.notes) this.#notes.set(path, note);
+    for (const [path, note] of selection.notes) this.#omissionNotes.set(path, note);
   }
 
   /**
@@ -131,7 +131,8 @@ export class CommitFiles {
     const isUsedByReader = (link: string) =>
       (parentOf(link) === this.#directory && isProjectFile(link)) ||
       requestedPaths.some((path) => isWithin(link, path) || isWithin(path, link));
-    if (mayBuild) for (const path of this.#notes.keys()) if (!isUsedByReader(path)) this.#notes.delete(path);
+    if (mayBuild)
+      for (const path of this.#omissionNotes.keys()) if (!isUsedByReader(path)) this.#omissionNotes.delete(path);
     const link = [...this.#externalLinks].find(
       (one) => isWithin(one, this.#directory) && (!mayBuild || isUsedByReader(one)),
     );

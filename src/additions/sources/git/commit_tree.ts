@@ -30,7 +30,7 @@ export const outsideRepository = Symbol("outside the repository");
 
 export class CommitTree {
   readonly #entries: ReadonlyMap<string, TreeEntry>;
-  readonly #targets: ReadonlyMap<string, string>;
+  readonly #symlinkTargets: ReadonlyMap<string, string>;
   readonly #children = new Map<string, Set<string>>([["", new Set()]]);
   /** The remaining work budget, which bounds the time that malicious symlinks can take to resolve. */
   #stepsLeft = 2_000_000;
@@ -48,7 +48,7 @@ export class CommitTree {
 
   private constructor(entries: ReadonlyMap<string, TreeEntry>, targets: ReadonlyMap<string, string>) {
     this.#entries = entries;
-    this.#targets = targets;
+    this.#symlinkTargets = targets;
     for (const path of entries.keys()) {
       if (path.length > maxLinkBytes || path.split("/").length > maxDepth) throw tooComplexError();
       for (let child = path; child !== ""; child = parentOf(child)) {
@@ -74,7 +74,7 @@ export class CommitTree {
   }
 
   targetOf(symlink: string): string | undefined {
-    return this.#targets.get(symlink);
+    return this.#symlinkTargets.get(symlink);
   }
 
   /** Like realpath(3). Returns undefined for a missing file and for a loop. */
@@ -88,7 +88,7 @@ export class CommitTree {
       if (!this.isDirectory(current)) return undefined;
       if (part === ".." && current === "") return outsideRepository;
       const next = part === ".." ? parentOf(current) : joinPath(current, part);
-      const target = this.#targets.get(next);
+      const target = this.#symlinkTargets.get(next);
       if (target === undefined) current = next;
       else if (target.startsWith("/")) return outsideRepository;
       else if (++hops > maxLinkHops) return undefined;

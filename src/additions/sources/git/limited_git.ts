@@ -1,7 +1,7 @@
 import type { Git } from "./git.ts";
 
 /** Limits the number of concurrent git processes, across all repositories and requests on this server. */
-export function limitedGit(git: Git): Git {
+export function withGitConcurrencyLimit(git: Git): Git {
   const [withLookupSlot, withFetchSlot] = [semaphore(8), semaphore(2)];
   return {
     resolve: (...args) => withLookupSlot(() => git.resolve(...args)),

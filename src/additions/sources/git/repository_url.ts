@@ -78,12 +78,12 @@ const forbiddenNetworks = [
 ].flatMap((cidr) => parseCidr(cidr) ?? []);
 
 /** The first 96 bits of IPv4-mapped and NAT64 addresses. */
-const ipv4Prefixes = [0xffffn, 0x64ff9bn << 64n];
+const embeddedIpv4Prefixes = [0xffffn, 0x64ff9bn << 64n];
 
 export function isForbiddenAddress(address: string): boolean {
   const parsed = parseIp(address);
   if (parsed === undefined) return true;
-  const embedsIpv4 = parsed.family === "IPv6" && ipv4Prefixes.includes(parsed.value >> 32n);
+  const embedsIpv4 = parsed.family === "IPv6" && embeddedIpv4Prefixes.includes(parsed.value >> 32n);
   const { family, value } = embedsIpv4 ? { family: "IPv4", value: parsed.value & 0xffffffffn } : parsed;
   return forbiddenNetworks.some((network) => {
     const hostBits = BigInt((family === "IPv4" ? 32 : 128) - network.length);

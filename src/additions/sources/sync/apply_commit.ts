@@ -13,7 +13,7 @@ import { DeployError, HazardError } from "../../deploy/context.ts";
 import { gitSyncHolderIdentity, LockLostError } from "../../deploy/execute/lock.ts";
 import { deploymentIdOf } from "../../deploy/plan/comparison.ts";
 import { type Preview, preview } from "../../deploy/preview.ts";
-import { recordApplied } from "../../deploy/record/adopt.ts";
+import { writeRecordFromBundle } from "../../deploy/record/adopt.ts";
 import { readRecord } from "../../deploy/record/store.ts";
 import { listStopIds, requireNoNewStop, StoppedError } from "../../deploy/releases/stops.ts";
 import { urlsOf } from "../../deploy/urls.ts";
@@ -44,13 +44,13 @@ export async function adoptCommit(
   attempt: AttemptContext,
   loaded: LoadedCommit,
 ): Promise<void> {
-  if (state.status.applied?.error?.reason === "RolledBack" || loaded.lacksImages) return;
+  if (state.status.applied?.error?.reason === "RolledBack" || loaded.hasUnbuiltImages) return;
   state.appliedCommit = loaded;
-  if (state.hasRecord) return;
+  if (state.hasDeploymentRecord) return;
   const { deployment } = state.status;
   if (deployment === undefined || (await readRecord(attempt.api, deployment)) === undefined)
-    await recordApplied(attempt, loaded.bundle, state.previewOptions(source));
-  state.hasRecord = true;
+    await writeRecordFromBundle(attempt, loaded.bundle, state.previewOptions(source));
+  state.hasDeploymentRecord = true;
   state.update({ deployment: deploymentIdOf(loaded.bundle) });
 }
 
@@ -80,7 +80,7 @@ export async function applyCommit(
   const { clock, log } = state.context;
   const { name, definition, revision } = source;
   const { commit, bundle } = loaded;
-  const { applied: before, objects, deployment, history = [] } = state.status;
+  const { applied: previousApply, objects, deployment, history = [] } = state.status;
   const allow = approvedHazardIds(state, source, commit);
   const options = { ...state.previewOptions(source), allow };
   const { unfinished } = state.status;
@@ -103,12 +103,12 @@ export async function applyCommit(
     if (switchingHazards.length > 0) await state.context.disownDeployments(name);
     // Clear `applied.revision`, so that the previous commit no longer counts as applied. If this apply is interrupted,
     // the cluster holds a mix of both commits.
-    const applied = before && { ...before, revision: "" };
+    const applied = previousApply && { ...previousApply, revision: "" };
     state.update({ applying: commit, applied, trial, error: undefined, deployment: deploymentIdOf(bundle) });
     await state.store(source);
   };
   const holder = gitSyncHolderIdentity(name, shortCommit(commit));
-  const release = releaseOrigin(source, commit, unreleasedBuildLog(state, commit));
+  const release = releaseOrigin(source, commit, buildLogForRelease(state, commit));
   const applyOptions = { ...options, onChecked, release };
   const result = await applyBundle({ ...attempt, holder }, bundle, applyOptions).catch((cause) => {
     if (cause instanceof HazardError) requireConfirmed(cause.hazards, [], nextStep);
@@ -128,7 +128,7 @@ export async function applyCommit(
   const failure = new SourceError("ApplyFailed", [...result.errors, retryHint].join("\n"));
   const at = rfc3339(clock.now());
   state.appliedCommit = loaded;
-  state.hasRecord = true;
+  state.hasDeploymentRecord = true;
   state.builds = markImagesApplied(state.builds, loaded.images);
   state.update({
     urls: urlsOf(bundle),
@@ -146,7 +146,7 @@ export async function applyCommit(
       at,
       error: result.isOk ? undefined : failureOf(failure, secrets, commit),
       // An apply that changes nothing creates no release. In that case, keep the previous `hasRelease`.
-      hasRelease: result.release !== undefined || before === undefined || before.hasRelease,
+      hasRelease: result.release !== undefined || previousApply === undefined || previousApply.hasRelease,
     },
     history: [{ commit, at, isOk: result.isOk, release: result.release }, ...history].slice(0, historyLength),
   });
@@ -177,7 +177,7 @@ export const releaseOrigin = ({ name, definition }: StoredSource, commit: Commit
   ({ via: "git", user: definition.user.name, source: name, commit, buildLog }) as const;
 
 /** Returns the log of the commit's build, unless it was already saved with a previous release of the app. */
-function unreleasedBuildLog({ status: { build }, builds }: SyncState, commit: Commit): string | undefined {
+function buildLogForRelease({ status: { build }, builds }: SyncState, commit: Commit): string | undefined {
   const isNew = build?.commit.id === commit.id && build.state === "succeeded" && builds.releasedBuild !== build.id;
   return isNew ? logPage(builds.log).text : undefined;
 }

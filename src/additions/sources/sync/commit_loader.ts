@@ -75,7 +75,7 @@ export class CommitLoader {
     }
     if (cached?.revision !== source.revision || cached.loaded.commit.id !== commitId) return undefined;
     const { loaded } = cached;
-    if ("error" in loaded || !loaded.lacksImages || isApplied) return loaded;
+    if ("error" in loaded || !loaded.hasUnbuiltImages || isApplied) return loaded;
     return requireBuildable(this.#state, source, attempt, loaded.bundle).then(
       () => undefined,
       (error: unknown) => failureOf(error, this.#state.valuesToMask(source), loaded.commit),

@@ -41,14 +41,14 @@ export async function checkWorkloads(state: SyncState, { api }: AttemptContext):
   );
   const jobs = await checkExpiringJobs(api, unresolvedJobs, workloads, nowMs);
   const portConflicts = await hostAndPortConflicts(api, appliedObjects(state.status));
-  const rollouts = [
+  const rolloutIssues = [
     ...failures,
     ...jobs.rollouts,
     ...portConflicts,
     ...rolloutIssuesOf(workloads, appliedAt, nowMs),
   ].slice(0, 100);
   state.update({
-    rollouts: rollouts.length === 0 ? undefined : rollouts,
+    rollouts: rolloutIssues.length === 0 ? undefined : rolloutIssues,
     awaitedJobs: jobs.awaited.length === 0 ? undefined : jobs.awaited,
   });
   return workloads;
@@ -118,9 +118,9 @@ async function rollBackTrial(
   const outcome = await rollBack(attempt, source, state.status, state.previewOptions(source));
   attempt.signal.throwIfAborted();
   if ("obstacle" in outcome) {
-    const notRolledBack = SecretMasker.forMessages(secrets.variables).mask(outcome.obstacle).slice(0, 1000);
+    const whyNotRolledBack = SecretMasker.forMessages(secrets.variables).mask(outcome.obstacle).slice(0, 1000);
     return state.update({
-      trial: { ...trial, migration: outcome.migration, failure: { ...failure, notRolledBack } },
+      trial: { ...trial, migration: outcome.migration, failure: { ...failure, notRolledBack: whyNotRolledBack } },
     });
   }
   const { result, release } = outcome;
@@ -164,7 +164,7 @@ export function withTrialFailure(state: SyncState, error: Failure): Failure {
   return { ...error, logLines, notRolledBack };
 }
 
-export function degradedFailure(state: SyncState, source: StoredSource): Failure | undefined {
+export function failureIfDegraded(state: SyncState, source: StoredSource): Failure | undefined {
   const { definition } = source;
   const failing = state.status.rollouts?.filter(({ isFailing }) => isFailing) ?? [];
   const [first] = failing;

@@ -104,7 +104,7 @@ export class LoadJob {
   async #load(attempt: AttemptContext, openCommit: OpenCommit): Promise<LoadedCommit> {
     const unbuilt = await openCommit.convert();
     this.#state.addGeneratedValues(unbuilt.bundle.generated);
-    if (!unbuilt.lacksImages) return unbuilt;
+    if (!unbuilt.hasUnbuiltImages) return unbuilt;
     const [state, { source }, { bundle, commit }] = [this.#state, this, unbuilt];
     const isApplied = state.isApplied(source, commit.id);
     const isBuildable = () =>
@@ -123,7 +123,7 @@ export class LoadJob {
         // images, so that a new leader does not have to rebuild them.
         if (this.build !== undefined) state.context.triggerPoll(source);
         else if (isApplied || !(await isBuildable())) throw new BuildNotAllowed();
-        this.#beginBuild(unbuilt).services.push(service);
+        this.#ensureBuildProgress(unbuilt).services.push(service);
         // Stop counting this commit against the limit on concurrent fetches, so that a long build does not block other
         // fetches.
         openCommit.fetched.releaseSlot?.();
@@ -136,13 +136,13 @@ export class LoadJob {
       if (cause instanceof BuildNotAllowed) return undefined;
       // Record a build even if none has started, so that an early error, such as a missing Dockerfile, is reported as a
       // failed build.
-      if (!isApplied && !attempt.signal.aborted) this.#beginBuild(unbuilt);
+      if (!isApplied && !attempt.signal.aborted) this.#ensureBuildProgress(unbuilt);
       throw new BuildError("the build failed", { cause });
     });
     return images === undefined ? unbuilt : openCommit.convert(images);
   }
 
-  #beginBuild({ commit, bundle }: LoadedCommit): BuildProgress {
+  #ensureBuildProgress({ commit, bundle }: LoadedCommit): BuildProgress {
     const { clock, random } = this.#state.context;
     this.build ??= {
       commit,

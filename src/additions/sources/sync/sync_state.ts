@@ -36,7 +36,7 @@ export class SyncState {
   /** Why the newest commit is not applied, as of the last poll. */
   failure: Failure | undefined;
   /** True once the source's deployment record (the stored list of the objects that it deployed) is known to exist. */
-  hasRecord = false;
+  hasDeploymentRecord = false;
   /** The Compose project that an older Wherry version deployed for this source. Set when its objects are adopted. */
   legacyProject: string | undefined;
   readonly #generatedSecrets: Record<string, string> = {};
@@ -72,8 +72,8 @@ export class SyncState {
    * are not secret.
    */
   addGeneratedValues(values: DraftDefinition["variables"] = {}): void {
+    // Only Coolify-style variables for passwords and user names have a generator.
     for (const [name, value] of Object.entries(values))
-      // Only Coolify-style variables for passwords and user names have a generator.
       if (coolifyGeneratorOf(name)) this.#generatedSecrets[name] = value;
   }
 

@@ -90,11 +90,11 @@ export class WebhookReceiver {
     if (ignoreReason === undefined && !queue.pushes.take())
       return respond(429, "the source receives too many pushes. The next poll finds this one", { "retry-after": "1" });
     const delivery = { provider: event.provider, fingerprint, ignoreReason };
-    const stored = this.#withStoreTimeout(() =>
+    const pendingResponse = this.#withStoreTimeout(() =>
       queue.lastWrite.then(() => this.#store(name, cachedWebhook.secret, delivery)),
     );
-    queue.lastWrite = stored.catch(() => undefined);
-    return stored;
+    queue.lastWrite = pendingResponse.catch(() => undefined);
+    return pendingResponse;
   }
 
   /** Reads from this server's cache, so that a forged request causes no traffic between the servers. */

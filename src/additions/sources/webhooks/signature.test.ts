@@ -11,7 +11,7 @@ function verify(provider: Provider, headers: Record<string, string>, secret: str
 
 // Test vectors from GitHub's page "Validating webhook deliveries" and from the Standard Webhooks test suite.
 const digest = "757107ea0eb2509fc211221cce984b8a37570b6d7586c22c46f4379c8b043e17";
-const example = ["It's a Secret to Everybody", "Hello, World!"] as const;
+const githubSecretAndBody = ["It's a Secret to Everybody", "Hello, World!"] as const;
 const standardHeaders = {
   "webhook-id": "msg_p5jXN8AQM9LWM0D4loKWxJek",
   "webhook-timestamp": "1614265330",
@@ -19,9 +19,9 @@ const standardHeaders = {
 };
 
 test.each<[Provider, Record<string, string>, string, string]>([
-  ["github", { "x-hub-signature-256": `sha256=${digest}` }, ...example],
-  ["gitea", { "x-gitea-signature": digest }, ...example],
-  ["gitea", { "x-forgejo-signature": digest }, ...example],
+  ["github", { "x-hub-signature-256": `sha256=${digest}` }, ...githubSecretAndBody],
+  ["gitea", { "x-gitea-signature": digest }, ...githubSecretAndBody],
+  ["gitea", { "x-forgejo-signature": digest }, ...githubSecretAndBody],
   ["gitlab", standardHeaders, "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw", '{"test": 2432232314}'],
 ])("a signature of %s is valid only for its secret and body (%#)", (provider, headers, secret, body) => {
   expect(verify(provider, headers, secret, body)).toBeString();
@@ -30,7 +30,7 @@ test.each<[Provider, Record<string, string>, string, string]>([
   expect(verify(provider, {}, secret, body)).toBeUndefined();
 });
 
-test("GitLab's secret token must match, and its idempotency key identifies a retry", () => {
+test("GitLab's secret token must match, and deliveries with the same idempotency key get the same fingerprint", () => {
   const send = (token: string, key: string) =>
     verify("gitlab", { "x-gitlab-token": token, "idempotency-key": key }, "secret", "{}");
   expect(send("secre", "1")).toBeUndefined();

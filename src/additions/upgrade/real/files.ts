@@ -157,13 +157,13 @@ export class UpgradeFiles {
    * Finishes an installation. The new version calls this at its first start. If another node on this host installed the
    * executable, the copy from `saveRunningExecutable` becomes the previous executable.
    */
-  async completeInstallation(executable: string, version: string, isUntried: boolean): Promise<void> {
+  async completeInstallation(executable: string, version: string, wasInstalledByOtherNode: boolean): Promise<void> {
     // Older Wherry releases install the new executable as a hard link to the staged file. The executable then wrongly
     // has the data directory's SELinux label, so copy the correct attributes from the previous executable.
     if ((await isSameFile(executable, this.stagedPath)) && (await this.readStaged())?.source !== "previous")
       await copyAttributes(this.#previousPath, executable);
     const runningCopy = await readJson(`${this.#runningCopyPath}.json`, ExecutableMetadata);
-    if (!isUntried || runningCopy === undefined || runningCopy.version === version) return;
+    if (!wasInstalledByOtherNode || runningCopy === undefined || runningCopy.version === version) return;
     await rm(dirname(this.#previousPath), { recursive: true, force: true });
     await rename(dirname(this.#runningCopyPath), dirname(this.#previousPath));
     await realDisk.syncDirectory(this.directory);
@@ -237,14 +237,14 @@ export class UpgradeFiles {
    * Deletes the staged executable, the copy of the running executable, and every archive whose checksum is not in
    * `checksumsToKeep`.
    */
-  async discardStaged(keep: readonly string[] = []): Promise<void> {
+  async discardStaged(checksumsToKeep: readonly string[] = []): Promise<void> {
     for (const path of [this.stagedPath, this.#runningCopyPath]) {
       await rm(`${path}.json`, { force: true });
       await rm(dirname(path), { recursive: true, force: true });
     }
-    if (keep.length === 0) return rm(this.#archiveDirectory, { recursive: true, force: true });
+    if (checksumsToKeep.length === 0) return rm(this.#archiveDirectory, { recursive: true, force: true });
     for (const name of await readdir(this.#archiveDirectory).catch(() => []))
-      if (!keep.includes(name)) await rm(join(this.#archiveDirectory, name));
+      if (!checksumsToKeep.includes(name)) await rm(join(this.#archiveDirectory, name));
   }
 }
 

@@ -68,10 +68,10 @@ async function startNode(version: string, options: Partial<InstallationOptions> 
     bootId: async () => "first boot",
     uptimeMs: () => 0,
     clock: realClock,
-    blocker: async () => undefined,
+    findBlocker: async () => undefined,
     print: (line) => printedLines.push(line),
     lock: async () => async () => {},
-    execute: (path) => executedPaths.push(path),
+    replaceProcess: (path) => executedPaths.push(path),
     ...options,
   });
   return { node, exitCode: await node.beforeStart(), attempt: (await node.handle({ type: "status" })).attempt };
@@ -159,7 +159,7 @@ test("rejects damaged, non-Wherry and outdated archives without leaving files be
 });
 
 test("a node rejects an archive if upgrades are disabled", async () => {
-  const { node } = await startNode("0.2.0", { blocker: async () => "turned off" });
+  const { node } = await startNode("0.2.0", { findBlocker: async () => "turned off" });
   await expect(uploadAndStage(node, archiveOf(fakeWherryScript("0.3.0")))).rejects.toThrow("turned off");
 });
 
@@ -226,12 +226,12 @@ describe("a version on probation", () => {
   async function runNewVersion(
     times: number,
     options: Partial<InstallationOptions> = {},
-    stop = (_: NodeInstallation) => {},
+    endRun = (_: NodeInstallation) => {},
   ) {
     for (let count = 0; count < times && executedPaths.length === 0; count++) {
       const { node, exitCode } = await startNode("0.3.0", { clock, ...options });
       if (exitCode === undefined) await node.markReady();
-      stop(node);
+      endRun(node);
     }
   }
   const expectNoRollback = () =>
@@ -256,7 +256,7 @@ describe("a version on probation", () => {
     ["shutdowns that begin with SIGTERM, even if they never finish", {}, (node) => node.cancelRestart()],
     ["exits caused by invalid settings", {}, (node) => node.beforeExit(2)],
     ["attempts to start a second process in the same data directory", { lock: failingLock }, () => {}],
-    ["repeated crashes, if upgrades are turned off", { blocker: async () => "turned off" }, () => {}],
+    ["repeated crashes, if upgrades are turned off", { findBlocker: async () => "turned off" }, () => {}],
   ])("is not rolled back after %s", async (_, options, stop) => {
     await upgrade();
     await runNewVersion(8, options, stop);
@@ -340,7 +340,7 @@ function simulateLegacyUpgrade(from: string): void {
   writeFileSync(attemptFile(), JSON.stringify({ id: "1", phase: "confirmed", version: "0.3.0", timeoutMs: 1 }));
 }
 
-test("a worker node rejects a local rollback to a release that lacks support for a storage format", async () => {
+test("a worker node rejects a local rollback to a release that cannot read a storage format that the cluster may use", async () => {
   simulateLegacyUpgrade("0.1.5");
   await updateInstallationRecord(realDisk, dataDir(), (record) => ({ ...record, executable }));
   await realDisk.makeDirectory(join(dataDir(), agentStateFile, ".."));
@@ -348,7 +348,7 @@ test("a worker node rejects a local rollback to a release that lacks support for
   await expect(rollBackLocally(dataDir(), noLock)).rejects.toThrow("an agent cannot tell whether the cluster uses it");
 });
 
-test("an upgrade by an older release can be rolled back, until another version is installed manually", async () => {
+test("an upgrade that an older release performed can be rolled back, until another version is installed manually", async () => {
   chmodSync(executable, 0o750);
   simulateLegacyUpgrade("0.2.0");
   expect((await statusOf((await startNode("0.3.0")).node)).previous).toBe("0.2.0");

@@ -30,13 +30,13 @@ export interface InstallationOptions {
   /** Milliseconds since the host started. */
   readonly uptimeMs: () => number;
   /** Resolves to the reason why the executable must not be replaced, if there is one. */
-  readonly blocker: () => Promise<string | undefined>;
+  readonly findBlocker: () => Promise<string | undefined>;
   readonly clock: Clock;
   readonly print: (line: string) => void;
   /** Locks a directory against other processes, and resolves to the function that unlocks it. */
   readonly lock: (directory: string) => Promise<() => Promise<void>>;
   /** Replaces this process with another executable, keeping the process ID (execve). */
-  readonly execute: (executable: string, args: readonly string[]) => void;
+  readonly replaceProcess: (executable: string, args: readonly string[]) => void;
 }
 
 /** How long to delay a shutdown, so that the response reaches the leader first. */
@@ -86,7 +86,7 @@ export class NodeInstallation implements NodeUpgradeHandler {
     this.#attempt = attempt;
     this.#isTrialProcess = executable === (await realpath(this.#files.stagedPath).catch(() => undefined));
     if (this.#isTrialProcess) {
-      this.#stopWithParent(process.ppid);
+      this.#stopWhenParentExits(process.ppid);
       return undefined;
     }
     let nextAction: NextAction = "start";
@@ -96,7 +96,7 @@ export class NodeInstallation implements NodeUpgradeHandler {
       await this.#files.recordPreviousVersion(executable, version).catch(() => undefined);
       if (await this.#probation.load()) nextAction = await this.#withLock(() => this.#probation.beforeStart());
     }
-    if (nextAction === "reexec") this.#options.execute(executable, this.#options.args);
+    if (nextAction === "reexec") this.#options.replaceProcess(executable, this.#options.args);
     return nextAction === "start" ? undefined : 0;
   }
 
@@ -115,7 +115,7 @@ export class NodeInstallation implements NodeUpgradeHandler {
   afterShutdown(): void {
     if (!this.#isRestarting) return;
     this.#probation.markStopped();
-    this.#options.execute(this.#options.executable, this.#options.args);
+    this.#options.replaceProcess(this.#options.executable, this.#options.args);
   }
 
   /**
@@ -186,9 +186,9 @@ export class NodeInstallation implements NodeUpgradeHandler {
    * Shuts down this trial process when its parent exits. An orphaned trial process would keep the data directory
    * locked, so the installed version could not start.
    */
-  #stopWithParent(parent: number): void {
+  #stopWhenParentExits(parent: number): void {
     this.#options.clock.schedule(500, () => {
-      if (process.ppid === parent) this.#stopWithParent(parent);
+      if (process.ppid === parent) this.#stopWhenParentExits(parent);
       else this.#shutdownRequested.resolve(1);
     });
   }
@@ -223,7 +223,9 @@ export class NodeInstallation implements NodeUpgradeHandler {
     }
     if (request.type === "try" && attempt?.id === request.id) return undefined;
     const blocker =
-      isUpgrading || this.#isTrialProcess ? "this node is still trying another version" : await this.#options.blocker();
+      isUpgrading || this.#isTrialProcess
+        ? "this node is still trying another version"
+        : await this.#options.findBlocker();
     if (blocker !== undefined) throw new Error(blocker);
     if (request.type === "try") {
       const { id, version, timeoutMs } = request;
@@ -285,7 +287,7 @@ export class NodeInstallation implements NodeUpgradeHandler {
     const { version } = this.#options;
     const blocker = this.#isTrialProcess
       ? "it is still trying another version; wait a moment"
-      : await this.#options.blocker();
+      : await this.#options.findBlocker();
     const replacement = blocker === undefined ? await this.#replacementVersion() : undefined;
     return {
       version,

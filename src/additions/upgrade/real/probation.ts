@@ -61,7 +61,7 @@ export interface ProbationOptions {
   /** Milliseconds since the host started. */
   readonly uptimeMs: () => number;
   /** Resolves to the reason why the executable must not be replaced, if there is one. */
-  readonly blocker: () => Promise<string | undefined>;
+  readonly findBlocker: () => Promise<string | undefined>;
   readonly lock: (directory: string) => Promise<() => Promise<void>>;
   readonly clock: Clock;
   readonly print: (line: string) => void;
@@ -147,7 +147,7 @@ export class Probation {
     const { crashes } = state;
     const reason = `version ${version} crashed ${crashes.length} times soon after it started`;
     try {
-      const blocker = await this.#options.blocker();
+      const blocker = await this.#options.findBlocker();
       if (blocker !== undefined) throw new Error(blocker);
       const previousVersion = await stagePrevious(this.#files, dataDir, version);
       print(`${reason}; trying the previous version, ${previousVersion}`);

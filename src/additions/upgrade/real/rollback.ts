@@ -12,13 +12,13 @@ import { UpgradeFiles } from "./files.ts";
  * Stages the previous executable for installation, and returns its version. Throws if that executable is missing, or is
  * too old for the stored data.
  */
-export async function stagePrevious(files: UpgradeFiles, dataDir: string, version: string): Promise<string> {
-  const previous = (await files.previousVersion(version))?.version;
+export async function stagePrevious(files: UpgradeFiles, dataDir: string, currentVersion: string): Promise<string> {
+  const previous = (await files.previousVersion(currentVersion))?.version;
   if (previous === undefined)
     throw new Error(
-      `there is nothing to roll back: ${dataDir} has no executable that wherry upgrade replaced with ${version}`,
+      `there is nothing to roll back: ${dataDir} has no executable that wherry upgrade replaced with ${currentVersion}`,
     );
-  await throwIfTooOld(files, dataDir, version);
+  await throwIfTooOld(files, dataDir, currentVersion);
   await files.discardStaged();
   const staged = (await files.stage(undefined)).version;
   if (staged !== previous) throw new Error(`the saved executable is ${staged}, not ${previous}; install it manually`);

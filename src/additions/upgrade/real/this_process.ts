@@ -23,8 +23,8 @@ export function installationOfProcess({ whyUpgradeForbidden, ...options }: Proce
     bootId,
     uptimeMs: () => uptime() * 1000,
     clock: realClock,
-    blocker: async () => whyUpgradeForbidden(import.meta.url.includes("$bunfs")) ?? whyNotReplaceable(executable),
-    execute: (path, args) => process.execve?.(path, [path, ...args], process.env),
+    findBlocker: async () => whyUpgradeForbidden(import.meta.url.includes("$bunfs")) ?? whyNotReplaceable(executable),
+    replaceProcess: (path, args) => process.execve?.(path, [path, ...args], process.env),
   });
   process.on("exit", (code) => installation.beforeExit(code));
   return installation;

@@ -5,7 +5,7 @@ import type { Clock } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
 
 /** The time that the child has to shut down before it is killed. */
-const killAfterMs = 20_000;
+const shutdownGraceMs = 20_000;
 
 export interface TrialResult {
   /** How the child terminated, as a phrase that completes "the new version ...", such as "exited with code 1". */
@@ -37,7 +37,7 @@ export async function runTrial(
   child.on("exit", (code, signal) => exit.resolve(signal ? `was killed by ${signal}` : `exited with code ${code}`));
   const stop = () => {
     child.kill("SIGTERM");
-    timers.push(clock.schedule(killAfterMs, () => child.kill("SIGKILL")));
+    timers.push(clock.schedule(shutdownGraceMs, () => child.kill("SIGKILL")));
   };
   const timers = [
     clock.schedule(timeoutMs, () => {

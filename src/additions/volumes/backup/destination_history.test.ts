@@ -8,7 +8,7 @@ import { SimulatedDisk } from "../../../sim/devices/disk.ts";
 import { FakeApi } from "../../../sim/fake_api.ts";
 import { SeededRandom } from "../../../sim/random.ts";
 import { TestBucket, testAccess } from "../../backup/bucket.test_support.ts";
-import { backupName, ownerOf } from "../../backup/names.ts";
+import { backupName, backupOwnerOf } from "../../backup/names.ts";
 import { destinationAt, scheduleObjectRef } from "../../backup/schedule.ts";
 import { backupStatusAnnotation } from "../../wherry_api/storage/volume_backup.ts";
 import { addBackupToHistory, checkDestination } from "./destination_history.ts";
@@ -18,7 +18,7 @@ import { repositoryName } from "./repository.ts";
 
 /** An archive is the file that holds a backup's API objects. Volume data is stored in a restic repository beside it. */
 const scheduledArchiveName = (day: number, cluster = "ours") =>
-  backupName(day * 86_400_000, ownerOf(cluster, "1", "nightly"));
+  backupName(day * 86_400_000, backupOwnerOf(cluster, "1", "nightly"));
 
 describe.each(["/backups", "s3://harbour"])("the check for lost backups at the destination %s", (destinationUrl) => {
   async function setUp() {

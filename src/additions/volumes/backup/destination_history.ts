@@ -25,7 +25,7 @@ import { clearLastGoodBackups, lastGoodBackups } from "./last_good.ts";
 import { findPassword } from "./password.ts";
 import { repositoryName } from "./repository.ts";
 
-export const historyConfigMap = { namespace: "kube-system", name: "wherry-backup-destinations" };
+export const historyConfigMapRef = { namespace: "kube-system", name: "wherry-backup-destinations" };
 const historyKey = "destinations.json";
 /** The maximum number of records. A limit is needed, because a script may back up to a new directory each day. */
 const maxRecords = 100;
@@ -62,14 +62,14 @@ const DestinationRecord = z.object({
 });
 export type DestinationRecord = z.infer<typeof DestinationRecord>;
 
-const findConfigMap = (client: Client, name: typeof historyConfigMap) =>
-  client.get(configMapKind, name).catch((error: unknown) => {
+const findConfigMap = (client: Client, configMapRef: typeof historyConfigMapRef) =>
+  client.get(configMapKind, configMapRef).catch((error: unknown) => {
     if (!isNotFound(error)) throw error;
     return undefined;
   });
 
 async function readHistory(client: Client) {
-  const object = await findConfigMap(client, historyConfigMap);
+  const object = await findConfigMap(client, historyConfigMapRef);
   try {
     return { object, records: z.array(DestinationRecord).parse(JSON.parse(object?.data?.[historyKey] ?? "[]")) };
   } catch {
@@ -95,7 +95,7 @@ export async function updateDestinationRecord(
     const others = records.filter((other) => other !== existingRecord);
     const data = { [historyKey]: JSON.stringify([record, ...others].slice(0, maxRecords)) };
     try {
-      if (object === undefined) await client.create(configMapKind, { metadata: historyConfigMap, data });
+      if (object === undefined) await client.create(configMapKind, { metadata: historyConfigMapRef, data });
       else await client.update(configMapKind, { ...mutableCopy(object), data });
       return;
     } catch (error) {

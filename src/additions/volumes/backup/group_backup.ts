@@ -22,7 +22,7 @@ import { type Pool, snapshotPrefixes } from "../pool/pool.ts";
 import { pathHoldOf } from "../restore/paths/path_hold.ts";
 import type { Freezer } from "./freezer.ts";
 import { assertDataExists, inspectHostPath, type PathEffects, standardExcludes } from "./host_paths.ts";
-import { usesStorage } from "./job_pods.ts";
+import { canWriteToJobStorage } from "./job_pods.ts";
 import { discardSnapshots, type JobContext } from "./node_run.ts";
 import type { GroupJob, JobResult, StorageJob } from "./operations.ts";
 import { runCommand } from "./pod_commands.ts";
@@ -81,7 +81,7 @@ export class GroupBackup {
 
   /** Backs up the group, and returns a result for every member. */
   async save(): Promise<JobResult[]> {
-    const { resticSlot, supersededSnapshotIds } = this.#context;
+    const { resticSlot, snapshotIdsToForget } = this.#context;
     // The slot is this job's permission to run restic. It limits the number of restic processes on the node.
     await resticSlot.acquire();
     for (const job of this.#group.members)
@@ -100,7 +100,7 @@ export class GroupBackup {
     // wrongly tagged as consistent. Remove such snapshots now, because a restore would trust the tag if this backup
     // were interrupted. The other unneeded snapshots are removed after the backup.
     const wronglyTaggedIds = unneededSnapshotIds.filter((id) => this.#createdSnapshots.get(id) !== "inconsistent");
-    supersededSnapshotIds.push(...unneededSnapshotIds.filter((id) => !wronglyTaggedIds.includes(id)));
+    snapshotIdsToForget.push(...unneededSnapshotIds.filter((id) => !wronglyTaggedIds.includes(id)));
     if (wronglyTaggedIds.length > 0)
       await resticSlot.acquire().then(() => discardSnapshots(this.#context, wronglyTaggedIds));
     for (const { job, saved, problem, excludes = [] } of this.#members)
@@ -288,28 +288,28 @@ export class GroupBackup {
    */
   async #withPreAndPostCommands<T>(pods: readonly PodSettings[], work: () => Promise<T>): Promise<T> {
     const { resticSlot, budget, postCommandBudget, signal, problems } = this.#context;
-    const podsAwaitingPost: PodSettings[] = [];
+    const podsNeedingPostCommand: PodSettings[] = [];
     const runPreCommands = async () => {
       for (const pod of pods) {
         // If the time budget for commands is used up, `runCommand` does not start the pre-backup command. The pod then
         // needs no post-backup command.
         const budgetProblem = pod.commands.pre === undefined ? undefined : budget.whyExhausted();
-        if (budgetProblem === undefined) podsAwaitingPost.push(pod);
+        if (budgetProblem === undefined) podsNeedingPostCommand.push(pod);
         if (pod.commands.pre !== undefined) await runCommand(this.#effects, pod, "pre", budget, signal);
       }
     };
     const runPostCommands = async () => {
-      for (const pod of podsAwaitingPost.reverse())
+      for (const pod of podsNeedingPostCommand.reverse())
         if (pod.commands.post !== undefined)
           await runCommand(this.#effects, pod, "post", postCommandBudget).catch((error: unknown) => {
             problems.push(describeError(error));
           });
     };
     try {
-      await resticSlot.waitForCommand(runPreCommands());
+      await resticSlot.releaseIfSlow(runPreCommands());
       return await work();
     } finally {
-      await resticSlot.waitForCommand(runPostCommands());
+      await resticSlot.releaseIfSlow(runPostCommands());
     }
   }
 
@@ -357,8 +357,8 @@ export class GroupBackup {
     });
     this.#createdSnapshots.set(summary.snapshotId, consistency);
     // Unreadable files are tolerated in a live pass, because running pods may delete files.
-    if (summary.unreadable === undefined || consistency === "inconsistent") return summary;
-    throw new BackupError(`some files cannot be read: check the disk of node ${node} (${summary.unreadable})`);
+    if (summary.readError === undefined || consistency === "inconsistent") return summary;
+    throw new BackupError(`some files cannot be read: check the disk of node ${node} (${summary.readError})`);
   }
 
   #labelOf(job: StorageJob, consistency: Consistency): SnapshotLabel {
@@ -376,7 +376,9 @@ export class GroupBackup {
   /** Lists the containers of the pods that use the group's volumes and paths. */
   async #listContainers() {
     const all = (await this.#effects.runtime.list()).containers;
-    const pods = this.#effects.pods().filter((pod) => this.#group.members.some((job) => usesStorage(pod, job)));
+    const pods = this.#effects
+      .pods()
+      .filter((pod) => this.#group.members.some((job) => canWriteToJobStorage(pod, job)));
     const containers = all.filter(({ pod }) => pods.some(({ metadata }) => metadata.uid === pod.uid));
     const running = containers.filter(({ state }) => state === "running");
     return {

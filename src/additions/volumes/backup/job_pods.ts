@@ -11,7 +11,7 @@ import { isSystemPath, isWithin } from "../../wherry_api/storage/host_paths.ts";
 import { isSameService } from "../../wherry_api/storage/image_volumes.ts";
 import type { StorageJob } from "./operations.ts";
 
-export function usesStorage(pod: Observed<Pod>, job: StorageJob): boolean {
+export function canWriteToJobStorage(pod: Observed<Pod>, job: StorageJob): boolean {
   const workload = workloadOfPod(pod);
   const { namespace, claims, composeService } = workload;
   // A volume that was created for an image's VOLUME instruction is not listed in the pod spec, so it is matched by its

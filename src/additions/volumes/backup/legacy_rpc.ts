@@ -10,7 +10,7 @@ import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import type { NodeRpcClient, Operation } from "../../rpc/operation.ts";
 import { listSnapshots } from "../restore/operations.ts";
-import { usesStorage } from "./job_pods.ts";
+import { canWriteToJobStorage } from "./job_pods.ts";
 import {
   type JobResult,
   type Jobs,
@@ -20,7 +20,7 @@ import {
   TransferReport,
   VolumeJob,
 } from "./operations.ts";
-import { hasDumpCommand, namespacedPodName } from "./pod_settings.ts";
+import { canRunDumpCommand, namespacedPodName } from "./pod_settings.ts";
 import { Repository } from "./repository.ts";
 import { Consistency, snapshotsOfBackup } from "./tags.ts";
 
@@ -77,12 +77,12 @@ export function jobsOfLegacyRequest({ volumes, images }: LegacyRequest, pods: re
   ]);
   // Merge the groups of volumes that one pod uses, so that they are captured together.
   for (const pod of pods.filter(({ status }) => status.phase !== "Succeeded" && status.phase !== "Failed")) {
-    const podGroups = groups.filter((group) => group.some((job) => usesStorage(pod, job)));
+    const podGroups = groups.filter((group) => group.some((job) => canWriteToJobStorage(pod, job)));
     if (podGroups.length > 1) groups = [...groups.filter((group) => !podGroups.includes(group)), podGroups.flat()];
   }
   return {
     groups: groups.map((members) => ({ id: "", namespace: members[0]?.claim?.split("/")[0] ?? "", members })),
-    dumps: pods.filter(hasDumpCommand).map((dumpPod) => {
+    dumps: pods.filter(canRunDumpCommand).map((dumpPod) => {
       const pod = namespacedPodName(dumpPod);
       const { namespace = "" } = dumpPod.metadata;
       return { item: `dump/${pod}`, title: `dump of pod ${pod}`, namespace, pod, workload: "" };

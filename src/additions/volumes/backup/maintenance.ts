@@ -23,7 +23,7 @@ import { findPassword } from "./password.ts";
 import { type Repository, repositoryName } from "./repository.ts";
 import type { Snapshot } from "./restic.ts";
 import { backupsKeptBeyondPolicy, expiredSnapshots } from "./retention.ts";
-import { labelSnapshots } from "./tags.ts";
+import { parseSnapshotLabels } from "./tags.ts";
 
 /**
  * The number of parts that the repository is split into for the integrity check. One part is read each day, so all data
@@ -230,7 +230,7 @@ async function forgetExpiredSnapshots(
   { isExpired, released, pruneMode }: ForgetOptions,
   signal: AbortSignal,
 ): Promise<KeptBackup[]> {
-  const candidateSnapshots = labelSnapshots(snapshots).filter(({ label }) => isExpired(label.backup));
+  const candidateSnapshots = parseSnapshotLabels(snapshots).filter(({ label }) => isExpired(label.backup));
   const expiredBackups = [...new Set(candidateSnapshots.map(({ label }) => label.backup))];
   const idsToForget = new Set(expiredSnapshots(snapshots, expiredBackups, released));
   if (idsToForget.size > 0 || pruneMode === "always") {

@@ -37,7 +37,7 @@ import { type Restic, ResticError, type ResticRepository } from "./restic.ts";
 import { Mutex, ResticSlot } from "./restic_queue.ts";
 import { expiredSnapshots } from "./retention.ts";
 import { saveDump, saveImage } from "./stream_backup.ts";
-import { formatTag, isConsistent, itemKeyOf, labelSnapshots, tagsOf } from "./tags.ts";
+import { formatTag, isConsistent, itemKeyOf, parseSnapshotLabels, tagsOf } from "./tags.ts";
 
 export interface NodeBackupEffects extends GroupEffects {
   readonly runtime: Pick<ContainerRuntime, "list" | "exec" | "version" | "imageStatus" | "saveImage">;
@@ -109,7 +109,7 @@ export class NodeBackup {
     report({ finished: [] });
     const context: NodeBackupContext = {
       ...{ repository, to: repositoryConfig.to, backup, signal, parentSnapshotIds, report },
-      ...{ supersededSnapshotIds: [], problems: [], tagsOf: buildTags },
+      ...{ snapshotIdsToForget: [], problems: [], tagsOf: buildTags },
     };
     const results: JobResult[] = [];
     await this.#saveAll(request, context, (finished) => {
@@ -117,7 +117,7 @@ export class NodeBackup {
       results.push(...finished);
       report({ finished });
     });
-    return { results, problems: context.problems, superseded: context.supersededSnapshotIds };
+    return { results, problems: context.problems, superseded: context.snapshotIdsToForget };
   }
 
   /** Handles a backup request from a CLI or a leader that runs an older Wherry release. */
@@ -155,7 +155,7 @@ export class NodeBackup {
 
   backupNames(repositoryConfig: Repository, signal: AbortSignal): Promise<string[]> {
     return this.#withRepository(repositoryConfig, signal, async (repository) => [
-      ...new Set(labelSnapshots(await repository.snapshots([formatTag])).map(({ label }) => label.backup)),
+      ...new Set(parseSnapshotLabels(await repository.snapshots([formatTag])).map(({ label }) => label.backup)),
     ]);
   }
 
@@ -190,7 +190,7 @@ export class NodeBackup {
     });
     // Prefer the newest consistent snapshot as the parent. An inconsistent snapshot is often temporary, and a
     // concurrent backup may be about to remove it.
-    const candidates = labelSnapshots(snapshots).sort((a, b) => Number(isConsistent(a)) - Number(isConsistent(b)));
+    const candidates = parseSnapshotLabels(snapshots).sort((a, b) => Number(isConsistent(a)) - Number(isConsistent(b)));
     return new Map(candidates.map(({ id, label }) => [itemKeyOf(label), id]));
   }
 
@@ -228,7 +228,7 @@ export class NodeBackup {
           await runJob(async (jobContext) => {
             // A concurrent backup may hold the namespace's lock while it runs a slow command. If the wait is long,
             // release the restic slot so that other jobs can run.
-            const unlock = await jobContext.resticSlot.waitForCommand(lock.acquire(context.signal));
+            const unlock = await jobContext.resticSlot.releaseIfSlow(lock.acquire(context.signal));
             return new GroupBackup(effects, jobContext, group).save().finally(unlock);
           });
       };

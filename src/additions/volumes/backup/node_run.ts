@@ -18,7 +18,7 @@ export interface NodeBackupContext {
   /** The ID of the restic parent snapshot for each volume, dump or image, keyed by `itemKeyOf` (tags.ts). */
   readonly parentSnapshotIds: ReadonlyMap<string, string>;
   /** The IDs of the snapshots to remove with `restic forget` after the backup has finished. */
-  readonly supersededSnapshotIds: string[];
+  readonly snapshotIdsToForget: string[];
   /** Failures that do not belong to a specific volume, dump or image. */
   readonly problems: string[];
   /** Converts a snapshot's metadata (`label`) to restic tags. */
@@ -44,8 +44,8 @@ export interface JobContext extends NodeBackupContext {
  * interrupted before its final cleanup. If the removal fails, the final cleanup tries again.
  */
 export async function discardSnapshots(
-  { repository, supersededSnapshotIds }: NodeBackupContext,
+  { repository, snapshotIdsToForget }: NodeBackupContext,
   ids: readonly string[],
 ): Promise<void> {
-  await repository.forget(ids).catch(() => supersededSnapshotIds.push(...ids));
+  await repository.forget(ids).catch(() => snapshotIdsToForget.push(...ids));
 }

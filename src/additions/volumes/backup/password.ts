@@ -4,12 +4,12 @@ import type { Random } from "../../../env/random.ts";
 import { secretKind } from "../../../kinds/core/secret.ts";
 import { isAlreadyExists, isNotFound } from "../../../kinds/meta/status_error.ts";
 
-export const passwordSecret = { namespace: "kube-system", name: "wherry-backup-repository" };
+export const passwordSecretRef = { namespace: "kube-system", name: "wherry-backup-repository" };
 
 /** Returns the password, or undefined if no volume was ever backed up. */
 export async function findPassword(client: Client): Promise<string | undefined> {
   try {
-    const { data } = await client.get(secretKind, passwordSecret);
+    const { data } = await client.get(secretKind, passwordSecretRef);
     return Buffer.from(data?.password ?? "", "base64").toString();
   } catch (error) {
     if (!isNotFound(error)) throw error;
@@ -23,7 +23,7 @@ export async function ensurePassword(client: Client, random: Random): Promise<st
   const password = Buffer.from(random.bytes(32)).toString("hex");
   try {
     const data = { password: Buffer.from(password).toString("base64") };
-    await client.create(secretKind, { metadata: { ...passwordSecret }, immutable: true, data });
+    await client.create(secretKind, { metadata: { ...passwordSecretRef }, immutable: true, data });
     return password;
   } catch (error) {
     if (!isAlreadyExists(error)) throw error;

@@ -5,7 +5,7 @@ import { BackupError } from "../../backup/backup_error.ts";
 import type { CommandBudget } from "./command_budget.ts";
 import type { CommandName, PodSettings } from "./pod_settings.ts";
 
-export interface CommandEffects {
+export interface CommandDependencies {
   readonly runtime: Pick<ContainerRuntime, "list" | "exec">;
 }
 
@@ -13,7 +13,7 @@ const maxStderrChars = 300;
 
 /** Yields the command's standard output, and throws at the end unless the command succeeded in time. */
 export async function* commandOutput(
-  { runtime }: CommandEffects,
+  { runtime }: CommandDependencies,
   pod: PodSettings,
   name: CommandName,
   budget: CommandBudget,

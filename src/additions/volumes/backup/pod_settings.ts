@@ -83,7 +83,7 @@ export function parsePodSettings(pod: Observed<Pod>): PodSettings {
 }
 
 /** Whether the pod has a dump command, is running and is not being deleted. */
-export function hasDumpCommand({ metadata, status }: Observed<Pod>): boolean {
+export function canRunDumpCommand({ metadata, status }: Observed<Pod>): boolean {
   if (status.phase !== "Running" || metadata.deletionTimestamp !== undefined) return false;
   return metadata.annotations?.[podAnnotations.dump] !== undefined;
 }

@@ -42,7 +42,7 @@ export interface PreparedBackup {
    * Saves the volume data. Call it with the archive's name after the archive is stored. Node and item failures are
    * reported, not thrown.
    */
-  save(backup: string): Promise<VolumeBackupReport>;
+  save(archiveName: string): Promise<VolumeBackupReport>;
 }
 
 /**
@@ -71,11 +71,11 @@ export async function prepareVolumeBackup(options: VolumeBackupOptions): Promise
   const hasVolumeData =
     password !== undefined && (canSaveAnyItem || (await hasRepository(destination, repositoryName(password))));
   const hasCapableNode = nodes.length === 0 || nodes.some(({ nodeProblem }) => nodeProblem?.needsSetup !== true);
-  const imageProblems = nodes.flatMap(({ name, response }) =>
+  const perImageProblems = nodes.flatMap(({ name, response }) =>
     (response?.imageProblems ?? []).map((imageProblem) => ({ ...imageProblem, name })),
   );
   const areAllImagesKnown =
-    nodes.every(({ response, imageProblem }) => response && !imageProblem) && imageProblems.length === 0;
+    nodes.every(({ response, imageProblem }) => response && !imageProblem) && perImageProblems.length === 0;
   const currentItemIds = new Set(items.map(({ id }) => id));
   const { checkProblem } = await lastIntegrityCheck(client, options.target.to);
   const plan: BackupPlan = {
@@ -87,7 +87,7 @@ export async function prepareVolumeBackup(options: VolumeBackupOptions): Promise
     ),
     problems: [
       ...new Set(workloadsOf(inventoryInput).flatMap(mountAnnotationProblems)),
-      ...imageProblems.flatMap(({ name, image, problem, isInvalidName }) =>
+      ...perImageProblems.flatMap(({ name, image, problem, isInvalidName }) =>
         isInvalidName ? [] : [`image ${image} on node ${name}: NOT SAVED: ${problem}`],
       ),
     ],
@@ -96,7 +96,7 @@ export async function prepareVolumeBackup(options: VolumeBackupOptions): Promise
         ? []
         : [`this backup shares its data with earlier ones, which cannot be read back: ${checkProblem}`]),
       ...new Set(
-        imageProblems.flatMap(({ image, isInvalidName }) =>
+        perImageProblems.flatMap(({ image, isInvalidName }) =>
           isInvalidName ? [`image ${image.slice(0, 80)} is not saved, because Docker rejects its name`] : [],
         ),
       ),

@@ -112,7 +112,7 @@ export interface BackupSummary {
   /** New data, before compression. */
   readonly addedBytes: number;
   /** The first read error. Set if some files could not be read and are therefore missing from the snapshot. */
-  readonly unreadable?: string | undefined;
+  readonly readError?: string | undefined;
 }
 
 export type ResticErrorCode =

@@ -38,9 +38,9 @@ export function resticContract(getImplementation: () => ResticUnderTest): void {
     expect(await errorCodeOf(openRepository().snapshots())).toBe("NoRepository");
     await openRepository().init();
     const options = { tags: ["kind=volume", "node=a"], excludes: ["/videos", "*.tmp"] };
-    const { snapshotId, totalBytes, unreadable } = await openRepository().backUpDirectory(`${directory}/data`, options);
+    const { snapshotId, totalBytes, readError } = await openRepository().backUpDirectory(`${directory}/data`, options);
     [snapshot] = (await openRepository().snapshots(["kind=volume", "node=a"])) as [Snapshot];
-    expect([snapshot.id.startsWith(snapshotId), snapshot.root, totalBytes, unreadable]).toEqual([
+    expect([snapshot.id.startsWith(snapshotId), snapshot.root, totalBytes, readError]).toEqual([
       true,
       "data",
       11,

@@ -94,7 +94,7 @@ export class ResticSlot {
   }
 
   /** Awaits a pod's command, and releases the lock if the command is slow. Call `acquire` before using restic again. */
-  async waitForCommand<T>(command: Promise<T>): Promise<T> {
+  async releaseIfSlow<T>(command: Promise<T>): Promise<T> {
     const timer = this.#clock.schedule(commandGraceMs, () => {
       this.release();
       this.#onSlow();
@@ -110,7 +110,7 @@ export class ResticSlot {
    * Awaits a database dump. If the dump is slow, the job takes the `slowDump` lock as soon as it is free. The job then
    * releases the `main` lock, so that the next job can start.
    */
-  async waitForStream<T>(streaming: Promise<T>): Promise<T> {
+  async waitForDump<T>(streaming: Promise<T>): Promise<T> {
     const streamFinished = new AbortController();
     const timer = this.#clock.schedule(commandGraceMs, () => {
       this.#locks.slowDump.acquire(streamFinished.signal).then(

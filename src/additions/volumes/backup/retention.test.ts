@@ -1,7 +1,13 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { simulationTimeoutMs } from "../../../sim/limits.test_support.ts";
 import { SeededRandom } from "../../../sim/random.ts";
-import { archiveOfCompanionFile, backupName, keyFileName, manifestFileName, ownerOf } from "../../backup/names.ts";
+import {
+  archiveOfCompanionFile,
+  backupName,
+  backupOwnerOf,
+  keyFileName,
+  manifestFileName,
+} from "../../backup/names.ts";
 import { planPrune } from "../../backup/prune.ts";
 import { type RetentionPolicy, retainedBackups, retentionFields } from "../../backup/retention.ts";
 import type { DataManifest, ManifestItem } from "./manifest.ts";
@@ -11,7 +17,7 @@ import { type SnapshotLabel, tagsOf } from "./tags.ts";
 
 setDefaultTimeout(simulationTimeoutMs);
 
-const owner = ownerOf("uid", "1", "schedule");
+const owner = backupOwnerOf("uid", "1", "schedule");
 /** The IDs of the items that each backup saves. The two PVCs form a group, which must be restored together. */
 const items = ["claim/shop/data", "claim/shop/wal", "bind-mount/shop/p/srv", "dump/shop/deployment/db", "image/app:1"];
 const [dataClaim = "", walClaim = "", , dump = "", image = ""] = items;

@@ -17,7 +17,7 @@ import { type DataCopy, whyKeep } from "../../inventory/gate.ts";
 import { type BackupEntry, backupEntriesOf, createItemIdResolver } from "./backup_contents.ts";
 import type { DataManifest } from "./manifest.ts";
 import type { Snapshot } from "./restic.ts";
-import { isConsistent, type LabelledSnapshot, labelSnapshots } from "./tags.ts";
+import { isConsistent, type LabelledSnapshot, parseSnapshotLabels } from "./tags.ts";
 
 export interface DestinationContents {
   readonly files: readonly string[];
@@ -128,7 +128,7 @@ function withoutOverlaps(series: readonly Series[]): Series[] {
 
 function readBackups(names: readonly string[], contents: DestinationContents): Backup[] {
   const files = new Set(contents.files);
-  const snapshots = labelSnapshots(contents.snapshots ?? []);
+  const snapshots = parseSnapshotLabels(contents.snapshots ?? []);
   const resolveItemId = createItemIdResolver(snapshots, [...contents.manifests.values()]);
   const byBackup = Map.groupBy(snapshots, ({ label }) => label.backup);
   const images = new Set(contents.imagesInUse.map((image) => normalizedTag(image) ?? image));
@@ -289,7 +289,7 @@ export function expiredSnapshots(
   expired: readonly string[],
   released: readonly string[] = [],
 ): string[] {
-  const labelled = labelSnapshots(snapshots);
+  const labelled = parseSnapshotLabels(snapshots);
   const resolveItemId = createItemIdResolver(labelled);
   const seriesKeyOf = ({ label }: LabelledSnapshot) => (label.kind === "volume" ? label.volume : resolveItemId(label));
   return [...Map.groupBy(labelled, seriesKeyOf).values()].flatMap((series) => {

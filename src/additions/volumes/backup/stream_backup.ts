@@ -13,11 +13,11 @@ import { BackupError } from "../../backup/backup_error.ts";
 import { workloadOfPod } from "../../inventory/workloads.ts";
 import { discardSnapshots, type JobContext, type NodeBackupContext } from "./node_run.ts";
 import type { DumpJob, ImageJob, JobResult } from "./operations.ts";
-import { type CommandEffects, commandOutput } from "./pod_commands.ts";
-import { hasDumpCommand, namespacedPodName, parsePodSettings } from "./pod_settings.ts";
+import { type CommandDependencies, commandOutput } from "./pod_commands.ts";
+import { canRunDumpCommand, namespacedPodName, parsePodSettings } from "./pod_settings.ts";
 import type { SnapshotLabel } from "./tags.ts";
 
-export interface StreamEffects extends CommandEffects {
+export interface StreamEffects extends CommandDependencies {
   readonly nodeName: string;
   readonly runtime: Pick<ContainerRuntime, "list" | "exec" | "saveImage">;
   readonly pods: () => readonly Observed<Pod>[];
@@ -59,12 +59,12 @@ export async function saveDump(effects: StreamEffects, run: JobContext, job: Dum
     const pod = parsePodSettings(findPod(effects.pods(), job, options.assignedPods));
     const rawOutput = commandOutput(effects, pod, "dump", budget, stop.signal);
     const output = withSizeLimit(rawOutput, pod.name, options.limitBytes ?? defaultDumpLimitBytes);
-    const head = await resticSlot.waitForCommand(readHead(output));
+    const head = await resticSlot.releaseIfSlow(readHead(output));
     if (head.length === 0)
       throw new BackupError(
         `the dump command of pod ${pod.name} printed nothing: make it write the dump to standard output, and check every command of a pipeline`,
       );
-    // Acquire `resticSlot` again, because `waitForCommand` releases it if the command is slow. This wait does not count
+    // Acquire `resticSlot` again, because `releaseIfSlow` releases it if the command is slow. This wait does not count
     // against the time budget.
     await budget.waitWithoutCharging(resticSlot.acquire());
     const content = (async function* () {
@@ -72,7 +72,7 @@ export async function saveDump(effects: StreamEffects, run: JobContext, job: Dum
       yield* output;
     })();
     const label = { kind: "dump", backup, node: effects.nodeName, item, pod: pod.name } as const;
-    return await resticSlot.waitForStream(saveStream(run, job, label, content));
+    return await resticSlot.waitForDump(saveStream(run, job, label, content));
   } catch (error) {
     return { item, problem: describeError(error) };
   } finally {
@@ -85,7 +85,7 @@ export async function saveDump(effects: StreamEffects, run: JobContext, job: Dum
  * starts, because the volumes are saved first, which can take hours.
  */
 function findPod(pods: readonly Observed<Pod>[], job: DumpJob, assignedPods: Set<string>): Observed<Pod> {
-  const candidates = pods.filter((pod) => pod.metadata.namespace === job.namespace && hasDumpCommand(pod));
+  const candidates = pods.filter((pod) => pod.metadata.namespace === job.namespace && canRunDumpCommand(pod));
   const found =
     candidates.find((pod) => namespacedPodName(pod) === job.pod) ??
     candidates.find((pod) => workloadOfPod(pod).name === job.workload && !assignedPods.has(namespacedPodName(pod)));
@@ -127,8 +127,8 @@ async function saveStream(
     tags: run.tagsOf(label),
     onProgress: ({ doneBytes, elapsedSeconds }) => run.report({ subject, doneBytes, elapsedSeconds }),
   });
-  const { snapshotId, totalBytes: bytes, addedBytes, unreadable } = summary;
-  if (unreadable === undefined) return { item, saved: { snapshotId, bytes, addedBytes } };
+  const { snapshotId, totalBytes: bytes, addedBytes, readError } = summary;
+  if (readError === undefined) return { item, saved: { snapshotId, bytes, addedBytes } };
   await discardSnapshots(run, [snapshotId]);
-  throw new BackupError(`restic could not read all of it: back up again (${unreadable})`);
+  throw new BackupError(`restic could not read all of it: back up again (${readError})`);
 }

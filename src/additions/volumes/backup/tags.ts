@@ -76,7 +76,7 @@ export function tagsOf(label: SnapshotLabel): string[] {
 }
 
 /** Parses each snapshot's tags into a label, skipping snapshots that Wherry did not create. */
-export function labelSnapshots(snapshots: readonly Snapshot[]): LabelledSnapshot[] {
+export function parseSnapshotLabels(snapshots: readonly Snapshot[]): LabelledSnapshot[] {
   return snapshots.flatMap((snapshot) => {
     if (!snapshot.tags.includes(formatTag)) return [];
     const entries = snapshot.tags.map((tag) => {
@@ -105,7 +105,7 @@ export function itemKeyOf(label: SnapshotLabel): string {
  */
 export function snapshotsOfBackup(snapshots: readonly Snapshot[], backup: string): LabelledSnapshot[] {
   const chosen = new Map<string, LabelledSnapshot>();
-  for (const snapshot of labelSnapshots(snapshots)) {
+  for (const snapshot of parseSnapshotLabels(snapshots)) {
     if (snapshot.label.backup !== backup) continue;
     const itemKey = itemKeyOf(snapshot.label);
     const earlier = chosen.get(itemKey);

@@ -41,7 +41,7 @@ import { prepareVolumeBackup } from "./prepare_backup.ts";
 import { readItemStatuses } from "./record_status.ts";
 import { describeMissingData, describeProgress, overallResultOf } from "./report.ts";
 import { type BackupOptions, ResticError, type ResticRepository, type Snapshot } from "./restic.ts";
-import { labelSnapshots } from "./tags.ts";
+import { parseSnapshotLabels } from "./tags.ts";
 
 const { signal } = new AbortController();
 const failIfCalled = () => {
@@ -97,8 +97,8 @@ class TestCluster {
   nestedSubvolumes: string[] = [];
   onResticPass = async (_consistency: string) => {};
   /** The highest number of restic commands that have run at the same time. */
-  maxConcurrentRestics = 0;
-  #runningRestics = 0;
+  maxConcurrentResticRuns = 0;
+  #activeResticRuns = 0;
   #nextId = 0;
 
   /** Starts a node. With `isOlderRelease`, it simulates an older Wherry release, which lacks the newer RPCs. */
@@ -196,8 +196,8 @@ class TestCluster {
   };
 
   async #countAsResticRun(work: () => Promise<unknown>): Promise<void> {
-    this.maxConcurrentRestics = Math.max(this.maxConcurrentRestics, ++this.#runningRestics);
-    await work().finally(() => this.#runningRestics--);
+    this.maxConcurrentResticRuns = Math.max(this.maxConcurrentResticRuns, ++this.#activeResticRuns);
+    await work().finally(() => this.#activeResticRuns--);
   }
 
   #store({ tags }: BackupOptions) {
@@ -288,7 +288,7 @@ class TestCluster {
 
   /** Describes the snapshots that remain in the repository. */
   remainingSnapshots(): string[] {
-    return labelSnapshots(this.snapshots).map(({ label }) =>
+    return parseSnapshotLabels(this.snapshots).map(({ label }) =>
       label.kind === "volume" ? `${label.volume} ${label.consistency}` : label.kind,
     );
   }
@@ -319,7 +319,7 @@ scenario("captures all volumes of a pod in one freeze, between its pre and post 
     { id: "claim/shop/wal", group, snapshot: { id: "2" } },
     { id: "dump/shop/pod/db-0", snapshot: { id: "3" } },
   ]);
-  expect(labelSnapshots(cluster.snapshots)[1]?.label).toMatchObject({ item: "claim/shop/wal", group });
+  expect(parseSnapshotLabels(cluster.snapshots)[1]?.label).toMatchObject({ item: "claim/shop/wal", group });
   expect((await cluster.status("data"))?.lastGood).toMatchObject({ backup, to: "/backups", bytes: 10 });
 });
 
@@ -589,7 +589,7 @@ for (const node of ["n1", "n2"])
           expect.stringContaining("--command-limit"),
         ]);
         expect(cluster.steps.filter((step) => step === `run ${text}`)).toHaveLength(1);
-        if (node === "n1") expect(cluster.maxConcurrentRestics).toBe(text === "large hang" ? 2 : 1);
+        if (node === "n1") expect(cluster.maxConcurrentResticRuns).toBe(text === "large hang" ? 2 : 1);
       },
     );
 
@@ -604,7 +604,7 @@ scenario("a node with an older release saves volumes and dumps, but not host pat
     { kind: "claim", snapshot: { id: "1", consistency: "frozen" } },
     { kind: "dump", snapshot: { id: "2" } },
   ]);
-  expect(labelSnapshots(cluster.snapshots).map(({ label }) => label.item)).toEqual([undefined, undefined]);
+  expect(parseSnapshotLabels(cluster.snapshots).map(({ label }) => label.item)).toEqual([undefined, undefined]);
 });
 
 test("the progress text includes the rate and the remaining time", () => {

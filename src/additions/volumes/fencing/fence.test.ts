@@ -282,7 +282,7 @@ testWithArmedVolume("pods do not freeze while failover is blocked for their volu
   expect([fixture.podState(), fixture.record().armed, fixture.guard.isRunning]).toEqual(["running", false, false]);
 });
 
-test("an arming request that timed out has no effect if it reaches the API after the guard has stopped", async () => {
+test("a delayed request cannot arm the volume after the node has disarmed it and stopped the guard", async () => {
   await simulate(1, async (sim) => {
     const fixture = await setUpHolder(sim);
     let delayedCall: ApiCall | undefined;
@@ -299,7 +299,7 @@ test("an arming request that timed out has no effect if it reaches the API after
   });
 });
 
-test("replaces a sandbox that was created while its PVC was unreadable", async () => {
+test("replaces a sandbox that was created without fencing because the pod's PVC could not be read", async () => {
   await simulate(1, async (sim) => {
     const fixture = await setUpHolder(sim);
     const node = await fixture.start();

@@ -65,7 +65,7 @@ export class Fence {
   readonly #options: FenceOptions;
   readonly #leases = new Map<string, Lease>();
   /** The volumes that this node holds according to the informer cache. */
-  readonly #cachedHeldVolumeNames = new Set<string>();
+  readonly #observedHeldVolumeNames = new Set<string>();
   /** The orders that the guard has confirmed, by pod UID. Undefined if the guard is not running. */
   #orders: ReadonlyMap<string, GuardOrder> | undefined;
   #guardFailure: { readonly message: string; readonly retryAtMs: number } | undefined;
@@ -124,9 +124,9 @@ export class Fence {
     const { name } = volume.metadata;
     const isFenced = !isDeleted && replicationParameters(volume).failoverAfterMs !== undefined;
     if (!isFenced || replicaRecordOf(volume)?.holder !== this.#options.nodeName)
-      this.#cachedHeldVolumeNames.delete(name);
-    else if (!this.#cachedHeldVolumeNames.has(name)) {
-      this.#cachedHeldVolumeNames.add(name);
+      this.#observedHeldVolumeNames.delete(name);
+    else if (!this.#observedHeldVolumeNames.has(name)) {
+      this.#observedHeldVolumeNames.add(name);
       this.#wake.abort();
     }
   }
@@ -179,7 +179,7 @@ export class Fence {
   async admit(podUid: string): Promise<void> {
     const { pods } = this.#options;
     const volumeNames = [...(pods.get(podUid)?.epochs.keys() ?? [])];
-    await pods.checkFreezer(podUid);
+    await pods.updateCanFreeze(podUid);
     await this.acquire(volumeNames);
     const pod = pods.get(podUid);
     if (pod === undefined || hasVolumeMoved(pod.epochs, this.#leases))
@@ -210,14 +210,14 @@ export class Fence {
   #leasedEpoch(name: string): number {
     const { epoch, expiresAtMs } = this.#leases.get(name) ?? noLease;
     if (typeof epoch === "number" && expiresAtMs > this.#options.guard.nowMs()) return epoch;
-    const cause = this.#cachedHeldVolumeNames.has(name)
+    const cause = this.#observedHeldVolumeNames.has(name)
       ? "there is no quorum, or the volume is failing over"
       : "it is not the holder";
     throw retryableError(`this node has no lease on volume ${name}: ${cause}`);
   }
 
   #isIdle(): boolean {
-    return this.#cachedHeldVolumeNames.size + this.#leases.size === 0 && this.#orders === undefined;
+    return this.#observedHeldVolumeNames.size + this.#leases.size === 0 && this.#orders === undefined;
   }
 
   /**
@@ -241,7 +241,7 @@ export class Fence {
     // Ignore a failure, so that leases are renewed even if Docker does not respond. This is safe, because no volume is
     // newly armed until the discovery has succeeded (see `#shouldArm`).
     await this.#withTimeout(pods.discoverExisting()).catch(() => undefined);
-    const names = new Set([...this.#cachedHeldVolumeNames, ...this.#leases.keys(), ...pods.volumeNames()]);
+    const names = new Set([...this.#observedHeldVolumeNames, ...this.#leases.keys(), ...pods.volumeNames()]);
     const heldVolumes = (await Promise.all([...names].map((name) => this.#renewLease(name)))).filter(
       (one) => one !== undefined,
     );

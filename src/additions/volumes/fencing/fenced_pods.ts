@@ -60,7 +60,7 @@ export class FencedPods {
       // Skip a sandbox that is not running. It is added when the kubelet creates it again.
       if (epochs === undefined || (state !== "running" && !activeSandboxIds.has(id))) continue;
       this.addSandbox(pod.uid, parseEpochs(epochs), id);
-      await this.checkFreezer(pod.uid);
+      await this.updateCanFreeze(pod.uid);
     }
     for (const [uid, { sandboxIds }] of this.#pods) if (sandboxIds.size === 0) this.#pods.delete(uid);
     this.#hasDiscoveredExisting = true;
@@ -90,7 +90,7 @@ export class FencedPods {
       if (sandboxIds.delete(sandboxId) && sandboxIds.size === 0) this.#pods.delete(uid);
   }
 
-  async checkFreezer(uid: string): Promise<void> {
+  async updateCanFreeze(uid: string): Promise<void> {
     const pod = this.#pods.get(uid);
     if (pod !== undefined) pod.canFreeze = await this.#guard.canFreeze(uid);
   }

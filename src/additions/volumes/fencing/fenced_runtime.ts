@@ -71,9 +71,9 @@ export function fencedRuntime(runtime: ContainerRuntime, options: FencedRuntimeO
       await options.paused?.untilUnpaused(id);
       return runtime.exec(id, execOptions).catch(async (error: unknown) => {
         // The container may have been paused since the check above. If it is paused now, wait and retry.
-        const thawed = options.paused?.untilUnpaused(id);
-        if (thawed === undefined) throw error;
-        await thawed;
+        const unpaused = options.paused?.untilUnpaused(id);
+        if (unpaused === undefined) throw error;
+        await unpaused;
         return runtime.exec(id, execOptions);
       });
     },

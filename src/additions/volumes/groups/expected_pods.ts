@@ -9,7 +9,7 @@ import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts"
 import type { Observed } from "../../../kinds/kind.ts";
 import { type ReplicaRecord, replicaRecordOf } from "../../../kinds/storage/replicated.ts";
 import { type Workload, type WorkloadObjects, workloadsOf } from "../../inventory/workloads.ts";
-import { claimKeyOf } from "../replication/volume_pods.ts";
+import { claimKeyOfVolume } from "../replication/volume_pods.ts";
 
 type Volume = Observed<PersistentVolume>;
 
@@ -79,7 +79,7 @@ export function expectedPods(
     );
   });
   if (earlierVolumes.length === 0) return [];
-  const claimKeys = earlierVolumes.flatMap(({ volume }) => claimKeyOf(volume) ?? []);
+  const claimKeys = earlierVolumes.flatMap(({ volume }) => claimKeyOfVolume(volume) ?? []);
   // `workloadsOf` includes pods that were deleted and not yet replaced. It derives them from their controllers' pod
   // templates.
   return workloadsOf(objects)

@@ -42,7 +42,7 @@ function warningLog(warn: Log["warn"]): Log {
   return log;
 }
 
-export class Placement {
+export class PlacementChecker {
   readonly #nodes: Informer<Node>;
   readonly #pods: Informer<Pod>;
   readonly #claims: Informer<PersistentVolumeClaim>;
@@ -212,7 +212,7 @@ export async function whyNotPlaceable(
     if (/forbidden/i.test(cause)) stop.abort();
   });
   const informers = new Informers({ client, clock, random: noRandom, log });
-  const placement = new Placement({ client, informers, clock });
+  const placement = new PlacementChecker({ client, informers, clock });
   const signal = AbortSignal.any([stop.signal, timeout.signal]);
   try {
     informers.start(signal);

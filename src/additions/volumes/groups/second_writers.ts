@@ -65,10 +65,10 @@ export function writersIn(input: InventoryInput): Writer[] {
   );
   const hostPathWriters = hostPathItems(activeWorkloads, input.namespaces ?? [])
     .filter(({ coverage }) => coverage.action !== "system")
-    .flatMap(({ workloads, path: data = "", node, coverage: { action } }) =>
+    .flatMap(({ workloads, path: hostPath = "", node, coverage: { action } }) =>
       workloads.map((workload) => ({
         workload,
-        storage: data,
+        storage: hostPath,
         node,
         isExcludedFromBackups: action !== "save" && action !== "invalid",
       })),
@@ -108,9 +108,9 @@ export const isSameWriter = (a: Writer, b: Writer): boolean =>
 /** Returns an error message if re-creating the missing workloads would give some data a second writer. */
 export async function secondWriterProblem(client: Client, toRestore: WorkloadsToRestore): Promise<string | undefined> {
   const { namespace, savedObjects } = toRestore;
-  const writers = writersIn(savedObjects);
-  if (writers.length === 0) return undefined;
-  const hasPaths = writers.some(({ storage }) => storage.startsWith("/"));
+  const savedWriters = writersIn(savedObjects);
+  if (savedWriters.length === 0) return undefined;
+  const hasPaths = savedWriters.some(({ storage }) => storage.startsWith("/"));
   const live: InventoryInput = await readInventoryInput(client, hasPaths ? undefined : namespace).catch(
     (error: unknown) => {
       // Skip the check if the user has access to only one namespace. Such a user can restore that namespace, but cannot
@@ -126,9 +126,9 @@ export async function secondWriterProblem(client: Client, toRestore: WorkloadsTo
   const liveWriters = writersIn(live).filter(({ workload }) => !workload.isIdle);
   const isNewWriter = (other: Writer) =>
     other.workload.namespace === namespace
-      ? !writers.some((each) => isSameWriter(each, other))
+      ? !savedWriters.some((each) => isSameWriter(each, other))
       : !toRestore.wasSharing(other, live);
-  for (const writer of writers) {
+  for (const writer of savedWriters) {
     const { workload, storage } = writer;
     if (workload.isIdle || existing.some(({ name }) => name === workload.name)) continue;
     const other = liveWriters.find((each) => areInConflict(writer, each) && isNewWriter(each));

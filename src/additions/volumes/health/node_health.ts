@@ -55,11 +55,11 @@ interface HealthSources {
 }
 
 export function serveNodeHealth(handlers: OperationHandlers, { clock, pool, restic }: HealthSources): void {
-  let resticRanAtMs = Number.NEGATIVE_INFINITY;
+  let resticSucceededAtMs = Number.NEGATIVE_INFINITY;
   const resticProblem = async () => {
-    if (restic === undefined || clock.monotonicMs() - resticRanAtMs < resticRecheckMs) return undefined;
+    if (restic === undefined || clock.monotonicMs() - resticSucceededAtMs < resticRecheckMs) return undefined;
     const problem = await restic.version().then(() => undefined, describeError);
-    if (problem === undefined) resticRanAtMs = clock.monotonicMs();
+    if (problem === undefined) resticSucceededAtMs = clock.monotonicMs();
     return problem;
   };
   handlers.handle(healthOperation, async () => ({ resticProblem: await resticProblem(), ...(await poolHealth(pool)) }));

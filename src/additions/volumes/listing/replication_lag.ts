@@ -8,7 +8,12 @@
  */
 import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../../kinds/kind.ts";
-import { copyAgeMs, type ReplicaRecord, replicaRecordOf, stallMs } from "../../../kinds/storage/replicated.ts";
+import {
+  copyStallTimeoutMs,
+  estimateReplicationLagMs,
+  type ReplicaRecord,
+  replicaRecordOf,
+} from "../../../kinds/storage/replicated.ts";
 import { readGroupStatus, type StatusReader } from "../replication/copy_status.ts";
 import { newestRound } from "../replication/rounds.ts";
 
@@ -55,11 +60,11 @@ export async function readReplicationLagMs(reader: StatusReader, volume: Volume)
   return readCopy(reader, record.standby, volume.metadata.name, record).then(
     ({ ageMs }) => ageMs,
     () => {
-      const recordedMs = copyAgeMs(record, reader.clock.now());
+      const recordedMs = estimateReplicationLagMs(record, reader.clock.now());
       // The standby is unreachable, so estimate the lag from the volume's record. The holder sets `copiedAt` only after
       // replication has stalled for `copyStallTimeoutMs`. Without `copiedAt`, the lag is therefore at most that time,
       // plus the time spent waiting for the standby.
-      return recordedMs !== undefined && record.copiedAt === undefined ? stallMs + timeoutMs : recordedMs;
+      return recordedMs !== undefined && record.copiedAt === undefined ? copyStallTimeoutMs + timeoutMs : recordedMs;
     },
   );
 }

@@ -15,7 +15,7 @@ import { whyNotPlaceable } from "../groups/placement.ts";
 import { checkStoppable, holdVolumeAndStopPods, releaseHold, volumeHeldError } from "../hold/hold.ts";
 import { pinnedNodeOf, readGroup, rejectionError, requireNode, volumeArguments } from "./move_checks.ts";
 import { locationOf } from "./move_record.ts";
-import { inspectDirectory } from "./operations.ts";
+import { inspectDirectoryOperation } from "./operations.ts";
 import { findNode, lastSegment, relocate } from "./relocate.ts";
 
 type Volume = Observed<PersistentVolume>;
@@ -136,7 +136,7 @@ async function checkGroup(cluster: VolumeCluster, volume: Volume, nodeName: stri
 
 async function hasDirectory({ nodeRpc }: VolumeCluster, volume: Volume): Promise<boolean> {
   const { nodeName = "", path } = locationOf(volume) ?? {};
-  const { state } = await nodeRpc.call(nodeName, inspectDirectory, { volumeName: volume.metadata.name, path });
+  const { state } = await nodeRpc.call(nodeName, inspectDirectoryOperation, { volumeName: volume.metadata.name, path });
   return state === "data" || state === "empty";
 }
 
@@ -155,7 +155,7 @@ async function chooseDirectory(
   const candidates = path !== undefined ? [path] : localPathLocation(volume) ? [oldPath, undefined] : [oldPath];
   const inspections = await Promise.all(
     candidates.map((each) =>
-      nodeRpc.call(nodeName, inspectDirectory, { volumeName: volume.metadata.name, path: each }),
+      nodeRpc.call(nodeName, inspectDirectoryOperation, { volumeName: volume.metadata.name, path: each }),
     ),
   );
   if (inspections.some(({ containsStorage }) => containsStorage))

@@ -15,7 +15,7 @@ import { readInventoryInput } from "../groups/read_inventory.ts";
 import { volumeSizesOperation } from "../listing/volume_sizes.ts";
 import { parentOf } from "../paths.ts";
 import { locationOf } from "./move_record.ts";
-import { inspectDirectory } from "./operations.ts";
+import { inspectDirectoryOperation } from "./operations.ts";
 import { findNode } from "./relocate.ts";
 
 type Volume = Observed<PersistentVolume>;
@@ -112,7 +112,7 @@ export async function checkDirectories(
     const { nodeName: from = "", path: fromPath = "" } = locationOf(volume) ?? {};
     const [sizes, target] = await Promise.all([
       nodeRpc.call(from, volumeSizesOperation, { volumes: [{ name: volumeName, path: fromPath }] }),
-      nodeRpc.call(to, inspectDirectory, { volumeName }),
+      nodeRpc.call(to, inspectDirectoryOperation, { volumeName }),
     ]);
     const usedBytes = sizes[volumeName];
     if (usedBytes === undefined)

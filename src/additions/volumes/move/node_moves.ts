@@ -30,7 +30,7 @@ import {
   type DirectoryInspection,
   type DownloadPart,
   discardCopy,
-  inspectDirectory,
+  inspectDirectoryOperation,
   readVolume,
   summarizeVolume,
 } from "./operations.ts";
@@ -95,7 +95,7 @@ export class NodeMoves {
 
   serve(handlers: OperationHandlers): void {
     const mutex = this.#mutex;
-    handlers.handle(inspectDirectory, async ({ volumeName, path }) =>
+    handlers.handle(inspectDirectoryOperation, async ({ volumeName, path }) =>
       this.#inspect(path ?? (await this.#provisionedPath(await this.#getVolume(volumeName)))),
     );
     handlers.handle(copyLive, (attempt, context) =>
@@ -222,13 +222,13 @@ export class NodeMoves {
   #downloader(source: string, attempt: Attempt, { signal, report }: OperationContext<CopyProgress>) {
     const { nodeRpc, clock } = this.#options;
     const copied = { bytes: 0 };
-    let reportedMs = clock.monotonicMs();
+    let lastReportAtMs = clock.monotonicMs();
     async function* download(part: DownloadPart): ByteStream {
       for await (const chunk of await nodeRpc.stream(source, readVolume, { ...attempt, part }, signal)) {
         yield chunk;
         copied.bytes += chunk.length;
-        if (clock.monotonicMs() - reportedMs < reportEveryMs) continue;
-        reportedMs = clock.monotonicMs();
+        if (clock.monotonicMs() - lastReportAtMs < reportEveryMs) continue;
+        lastReportAtMs = clock.monotonicMs();
         report({ ...copied });
       }
     }
@@ -298,7 +298,7 @@ export class NodeMoves {
           "entries). Check that no process on the host writes to the volume, and that both file systems support owners and modes",
       );
     };
-    const copyChanges = async () => {
+    const tryCopyChanges = async () => {
       try {
         await copier.prune(staging, download("unchanged"), signal);
         await copier.extract(staging, download("changes"), signal);
@@ -320,7 +320,7 @@ export class NodeMoves {
       const { state } = await this.#inspect(move.toPath);
       if (state !== "missing" && (state !== "empty" || dockerVolume === undefined)) await verify(move.toPath);
       else {
-        if (this.#stagedAttempts.get(volumeName)?.id !== id || !(await copyChanges())) {
+        if (this.#stagedAttempts.get(volumeName)?.id !== id || !(await tryCopyChanges())) {
           await this.#recreateStaging(volume, staging);
           await copier.extract(staging, download("all"), signal);
           await verify(staging);
@@ -349,7 +349,10 @@ export class NodeMoves {
     if (!isSource && !(move.to === nodeName && move.cancelled)) return {};
     // Confirm that the other node has the data before discarding this copy. The copy normally goes to the trash, but is
     // deleted permanently if the trash is turned off.
-    const { state } = await nodeRpc.call(current.nodeName, inspectDirectory, { volumeName, path: current.path });
+    const { state } = await nodeRpc.call(current.nodeName, inspectDirectoryOperation, {
+      volumeName,
+      path: current.path,
+    });
     if (state !== "data" && state !== "empty")
       throw moveRejectedError(
         `the directory ${current.path} is missing on node "${current.nodeName}", so this copy is kept`,

@@ -23,12 +23,13 @@ export type DirectoryInspection = z.infer<typeof DirectoryInspection>;
  * Reports the state and free space of a directory. `path` defaults to the directory that the node would provision for
  * the volume.
  */
-export const inspectDirectory: Operation<VolumeRequest & { path?: string | undefined }, DirectoryInspection> = {
-  name: "directory-inspect",
-  allowed: "admins",
-  request: VolumeRequest.extend({ path: z.string().startsWith("/").optional() }),
-  result: DirectoryInspection,
-};
+export const inspectDirectoryOperation: Operation<VolumeRequest & { path?: string | undefined }, DirectoryInspection> =
+  {
+    name: "directory-inspect",
+    allowed: "admins",
+    request: VolumeRequest.extend({ path: z.string().startsWith("/").optional() }),
+    result: DirectoryInspection,
+  };
 
 const CopyProgress = z.object({ bytes: z.number() });
 export type CopyProgress = z.infer<typeof CopyProgress>;

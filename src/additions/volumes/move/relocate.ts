@@ -51,11 +51,11 @@ export async function relocate(
   client: Client,
   volumeName: string,
   location: Location,
-  isOwnHold: (volume: Volume) => boolean,
+  isStillHeldByCaller: (volume: Volume) => boolean,
 ): Promise<void> {
   for (let attempt = 1; ; attempt++) {
     const volume = await client.get(persistentVolumeKind, { name: volumeName });
-    if (!isOwnHold(volume))
+    if (!isStillHeldByCaller(volume))
       throw new StatusError(409, "VolumeNotHeld", `another command changed the hold on volume "${volumeName}"`);
     const copy = withLocation(volume, location);
     try {

@@ -11,7 +11,7 @@
  */
 import { formatBytes } from "../../../lib/byte_size.ts";
 import { absoluteAmount, type Threshold } from "../../../node/eviction/thresholds.ts";
-import { type Budget, type LocalVolumeUsage, PoolError, type PoolSpace } from "./pool.ts";
+import { type LocalVolumeUsage, type PoolBudget, PoolError, type PoolSpace } from "./pool.ts";
 
 const mebibyte = 2 ** 20;
 const gibibyte = 2 ** 30;
@@ -95,7 +95,7 @@ const minPoolFreeBytes = ({ space, headroomBytes }: BudgetInput) =>
 const copyHysteresisBytes = ({ space }: BudgetInput, reserveBytes: number) =>
   Math.max(Math.min(32 * mebibyte, space.totalBytes / 8), reserveBytes / 4);
 
-export function planBudget(input: BudgetInput): Budget {
+export function planBudget(input: BudgetInput): PoolBudget {
   const { space, volumes, disk, headroomBytes, incomingBytes = 0 } = input;
   const growable = disk === undefined ? 0 : growableBytes(disk);
   const [availableBytes, capacityBytes] = [space.freeBytes + growable, space.totalBytes + growable];
@@ -110,7 +110,7 @@ export function planBudget(input: BudgetInput): Budget {
   const reserveBytes = Math.min(demandBytes, Math.max(headroomBytes, capacityBytes / 20), capacityBytes / 2);
   const deficitBytes = disk === undefined ? 0 : diskDeficitBytes(disk, urgentMarginFraction);
   const unmetDeficitBytes = deficitBytes - Math.max(0, space.freeBytes - minPoolFreeBytes(input));
-  const nearlyFullBytes = Math.max(capacityBytes / 10, Math.min(headroomBytes, capacityBytes / 4));
+  const nearlyFullThresholdBytes = Math.max(capacityBytes / 10, Math.min(headroomBytes, capacityBytes / 4));
   return {
     volumes,
     availableBytes,
@@ -119,7 +119,7 @@ export function planBudget(input: BudgetInput): Budget {
       deficitBytes > 0 ? 0 : Math.max(0, availableBytes - reserveBytes - copyHysteresisBytes(input, reserveBytes)),
     isLowOnSpace: availableBytes < reserveBytes || unmetDeficitBytes > 0,
     minDeletableCopyBytes: Math.max(copyHysteresisBytes(input, 0) / 32, reserveBytes / 16, deficitBytes / 16),
-    isNearlyFull: availableBytes + incomingBytes < nearlyFullBytes,
+    isNearlyFull: availableBytes + incomingBytes < nearlyFullThresholdBytes,
   };
 }
 
@@ -179,7 +179,7 @@ function noSpaceError(purpose: string, input: BudgetInput): PoolError {
   );
 }
 
-export const noSpaceForCopy = (volume: string, input: BudgetInput): PoolError =>
+export const noSpaceForCopyError = (volume: string, input: BudgetInput): PoolError =>
   noSpaceError(`a copy of volume ${volume}`, input);
 
 /**

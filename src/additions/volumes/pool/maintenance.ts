@@ -43,7 +43,7 @@ export class PoolMaintenance {
   readonly #options: MaintenanceOptions;
   readonly #warnedAtMs = new Map<string, number>();
   #nextShrinkAtMs = 0;
-  #nextCopyDeletionAtMs = 0;
+  #nextSnapshotDeletionAtMs = 0;
   #diskReclaim: Promise<void> | undefined;
 
   constructor(options: MaintenanceOptions) {
@@ -87,7 +87,7 @@ export class PoolMaintenance {
       if (!(await pool.isInitialized())) return;
       await pool.reclaimDeletedSpace();
       await pool.shrink();
-      while (await this.#deleteCopiesIfLowOnSpace()) await pool.shrink();
+      while (await this.#deleteSnapshotsIfLowOnSpace()) await pool.shrink();
     };
     const done = new AbortController();
     this.#diskReclaim ??= reclaim()
@@ -106,7 +106,8 @@ export class PoolMaintenance {
         () => undefined,
         (error: unknown) => (isNoSpace(error) ? error : Promise.reject(error)),
       );
-      if (clock.monotonicMs() >= this.#nextCopyDeletionAtMs && (await this.#deleteCopiesIfLowOnSpace())) return 0;
+      if (clock.monotonicMs() >= this.#nextSnapshotDeletionAtMs && (await this.#deleteSnapshotsIfLowOnSpace()))
+        return 0;
       if (noSpaceError !== undefined && (await trash.purgeLeastValuable(pool.root).catch(() => false))) return 0;
       if (noSpaceError !== undefined)
         this.#warnAboutPool("PoolNearlyFull", "the volume pool is nearly full", noSpaceError);
@@ -119,14 +120,14 @@ export class PoolMaintenance {
   }
 
   /** Deletes replication snapshots if the pool is short of space. Returns whether it deleted any. */
-  async #deleteCopiesIfLowOnSpace(): Promise<boolean> {
+  async #deleteSnapshotsIfLowOnSpace(): Promise<boolean> {
     const { clock, pool, volumes } = this.#options;
     if (!volumes.hasSynced || !(await pool.budget()).isLowOnSpace) return false;
     await pool.reclaimDeletedSpace();
     const budget = await pool.budget();
     const hasDeleted = budget.isLowOnSpace && (await deleteRedundantCopy(this.#options, budget.minDeletableCopyBytes));
     if (hasDeleted) await pool.reclaimDeletedSpace();
-    else if (budget.isLowOnSpace) this.#nextCopyDeletionAtMs = clock.monotonicMs() + retryAfterMs;
+    else if (budget.isLowOnSpace) this.#nextSnapshotDeletionAtMs = clock.monotonicMs() + retryAfterMs;
     return hasDeleted;
   }
 
@@ -154,14 +155,14 @@ export class PoolMaintenance {
         if (
           remeasured === undefined ||
           !isVolumeNearlyFull(remeasured) ||
-          !this.#isWarningDue(`full ${poolVolume.name}`)
+          !this.#passWarningRateLimit(`full ${poolVolume.name}`)
         )
           continue;
         const usage = `the volume uses ${formatBytes(remeasured.usedBytes)} of ${formatBytes(remeasured.sizeBytes)}`;
         events.report(volume, "Warning", "VolumeNearlyFull", `${usage}. Raise its claim's request, or delete files`);
       } catch (error) {
         const isGone = error instanceof PoolError && error.code === "NotFound";
-        if (!isGone && this.#isWarningDue(`quota ${poolVolume.name}`))
+        if (!isGone && this.#passWarningRateLimit(`quota ${poolVolume.name}`))
           log.warn("cannot adjust a volume's quota", { volume: poolVolume.name, error: describeError(error) });
       }
     }
@@ -173,7 +174,7 @@ export class PoolMaintenance {
     try {
       await pool.scrubIfDue(signal);
       for (const { volume: name, part, file } of (await pool.damage())?.volumes ?? []) {
-        if (!this.#isWarningDue(`damage ${name}`)) continue;
+        if (!this.#passWarningRateLimit(`damage ${name}`)) continue;
         log.warn("a scrub found a damaged file", { volume: name, part, file });
         const volume = volumes.byKey(name);
         const message = `on node ${nodeName}, ${JSON.stringify(file)} in the volume's ${part} cannot be read. Check its disk`;
@@ -189,7 +190,7 @@ export class PoolMaintenance {
   #warnAboutPool(reason: string, summary: string, error: unknown): void {
     const { volumes, events, log, nodeName } = this.#options;
     // Skip the warning until the informer has synced, because the events are attached to the PersistentVolumes.
-    if (!volumes.hasSynced || !this.#isWarningDue(reason)) return;
+    if (!volumes.hasSynced || !this.#passWarningRateLimit(reason)) return;
     log.warn(summary, { error: describeError(error) });
     for (const volume of volumes.list()) {
       const { holder, standby } = replicaRecordOf(volume) ?? {};
@@ -199,7 +200,7 @@ export class PoolMaintenance {
   }
 
   /** Rate-limits warnings: returns true at most once per `repeatWarningMs` for each key. */
-  #isWarningDue(key: string): boolean {
+  #passWarningRateLimit(key: string): boolean {
     const nowMs = this.#options.clock.monotonicMs();
     for (const [each, atMs] of this.#warnedAtMs) if (nowMs - atMs >= repeatWarningMs) this.#warnedAtMs.delete(each);
     if (this.#warnedAtMs.has(key)) return false;

@@ -51,7 +51,7 @@ export interface LocalVolumeUsage {
  * How the pool's space is divided between the node's own volumes and copies of other nodes' volumes. budget.ts computes
  * it.
  */
-export interface Budget {
+export interface PoolBudget {
   readonly volumes: readonly LocalVolumeUsage[];
   /** The free space, plus the amount by which the image file can still grow. */
   readonly availableBytes: number;
@@ -105,7 +105,7 @@ export interface Pool {
    * pool is still nearly full.
    */
   ensureHeadroom(): Promise<PoolSpace>;
-  budget(): Promise<Budget>;
+  budget(): Promise<PoolBudget>;
   /**
    * Shrinks the image file if the pool has a lot of free space or the disk is low on space. Takes at most about a
    * minute.

@@ -37,8 +37,8 @@ export function poolStoragePlugin(options: PoolStorageOptions): StoragePlugin {
     const volume = await client.get(persistentVolumeKind, { name });
     // The replica record is the volume's replication state. A hold blocks pods from using the volume during an
     // operation such as a restore. Both are stored in annotations.
-    const [record, hold] = [replicaRecordOf(volume), holdOf(volume)];
-    const problem = hold === undefined ? whyNotMountable(record, nodeName) : describeHold(hold);
+    const [replicaRecord, hold] = [replicaRecordOf(volume), holdOf(volume)];
+    const problem = hold === undefined ? whyNotMountable(replicaRecord, nodeName) : describeHold(hold);
     if (problem !== undefined) throw new VolumeError(name, problem);
     if (!(await pool.hasData(name)))
       throw new VolumeError(
@@ -48,10 +48,10 @@ export function poolStoragePlugin(options: PoolStorageOptions): StoragePlugin {
     // The epoch increases whenever the volume changes nodes, so a higher epoch on disk means that the replica record is
     // outdated.
     const epoch = (await pool.readEpoch(name)) ?? 0;
-    if (epoch > (record?.epoch ?? 0))
+    if (epoch > (replicaRecord?.epoch ?? 0))
       throw new VolumeError(
         name,
-        `this node's pool has epoch ${epoch}, but the cluster's record has only ${record?.epoch}, as after a restore of the store. Choose a copy with "wherry volume promote"`,
+        `this node's pool has epoch ${epoch}, but the cluster's record has only ${replicaRecord?.epoch}, as after a restore of the store. Choose a copy with "wherry volume promote"`,
       );
     for (const check of options.beforeMount) await check(volume);
   }

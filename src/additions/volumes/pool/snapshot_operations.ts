@@ -7,7 +7,7 @@ import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { replicaRecordOf, whyNotMountable } from "../../../kinds/storage/replicated.ts";
 import { describeHold, holdOf } from "../../../kinds/storage/volume_hold.ts";
 import type { Operation, OperationHandlers } from "../../rpc/operation.ts";
-import { type GroupSnapshotDependencies, snapshotTogether } from "../replication/group_snapshot.ts";
+import { type GroupSnapshotDependencies, takeGroupSnapshot } from "../replication/group_snapshot.ts";
 import { capacityBytesOf } from "./claim_checks.ts";
 import { PoolError, type Snapshot, snapshotPrefixes } from "./pool.ts";
 
@@ -155,7 +155,7 @@ export function serveSnapshots(handlers: OperationHandlers, options: SnapshotHan
     const setId = String(Math.floor(clock.now())).padStart(13, "0");
     const suffix = (index: number) => (volumeNames.length > 1 ? `.set-${setId}-${index}` : "");
     const requests = volumeNames.map((volume, index) => ({ volume, name: `${userPrefix}${name}${suffix(index)}` }));
-    const [first] = await snapshotTogether(options, requests);
+    const [first] = await takeGroupSnapshot(options, requests);
     if (first === undefined) throw conflictError("no volume was named");
     return toVisible(volumeNames[0] ?? "", first);
   };

@@ -58,12 +58,12 @@ function findInterruptedRollback({ target, otherMembers, namespaceVolumes }: Sna
 export async function rollBack(
   cluster: VolumeCluster,
   claim: ClaimName,
-  name: string,
+  snapshotName: string,
   options: RollbackOptions = {},
 ): Promise<RollbackResult> {
   const group = await readSnapshotGroup(cluster.client, claim);
   const { hold, heldMembers } = findInterruptedRollback(group);
-  const members = await chooseMembers(cluster, claim, group, name, options);
+  const members = await chooseMembers(cluster, claim, group, snapshotName, options);
   const cancelCommand = `wherry volume rollback ${claim.name} --cancel -n ${claim.namespace}`;
   const { holder } = group.target.record;
   if (heldMembers.some((member) => !members.includes(member)))
@@ -76,7 +76,7 @@ export async function rollBack(
   const keepAs =
     hold?.data?.keepAs ??
     unusedName(`${snapshotPrefixes.kept}rollback-${timestampForName(cluster.clock.now())}`, usedNames);
-  const finishCommand = `wherry volume rollback ${claim.name} ${name} -n ${claim.namespace}${options.allowMixed ? " --allow-mixed" : ""}`;
+  const finishCommand = `wherry volume rollback ${claim.name} ${snapshotName} -n ${claim.namespace}${options.allowMixed ? " --allow-mixed" : ""}`;
   const reason = "it is being rolled back to a snapshot";
   // If an earlier rollback was interrupted, reuse its hold. This is safe even if that rollback used another snapshot,
   // because this rollback replaces the data of every volume again.
@@ -96,7 +96,7 @@ export async function rollBack(
   let keptAs = keepAs;
   try {
     for (const { volumeName } of members) {
-      const result = await cluster.nodeRpc.call(holder, rollbackOperation, { volumeName, name, keepAs });
+      const result = await cluster.nodeRpc.call(holder, rollbackOperation, { volumeName, name: snapshotName, keepAs });
       // A node that runs an older Wherry release ignores `keepAs` and chooses the name itself.
       if (!result.keptAs.startsWith(keepAs)) keptAs = result.keptAs;
     }
@@ -141,10 +141,10 @@ async function chooseMembers(
   }
   const problem = [target, ...otherMembers].map(({ record }) => whyNotMountable(record, holder)).find(Boolean);
   if (problem !== undefined) throw cannotRollBackError(problem);
-  const membersInSet = await membersWithSnapshot(cluster, otherMembers, snapshot);
+  const membersSnapshottedTogether = await membersWithSnapshot(cluster, otherMembers, snapshot);
   const leftOutDisplayNames = [
     ...otherMembers
-      .filter((member) => !membersInSet.includes(member))
+      .filter((member) => !membersSnapshottedTogether.includes(member))
       .map(({ claimName }) => `volume ${claim.namespace}/${claimName}`),
     ...excludedDisplayNames,
   ];
@@ -158,7 +158,7 @@ async function chooseMembers(
     throw cannotRollBackError(
       `the snapshot was taken together with claim "${formerGroupMember.claimName}", but no workload uses both now, so that claim would keep its later data. Create the workload first, or add --allow-mixed`,
     );
-  return [target, ...membersInSet];
+  return [target, ...membersSnapshottedTogether];
 }
 
 /**

@@ -1,7 +1,7 @@
 /**
  * The controller for replicated volumes. It runs on the leader. It reconciles groups: sets of replicated volumes that
  * the same pods use. It applies the decisions of `planGroup` (which node stores the standby copy, and when to fail
- * over) and `planPod` (which pods to delete).
+ * over) and `planPodDeletion` (which pods to delete).
  *
  * A "record" is a volume's replication state, which is stored in an annotation of its PersistentVolume. Its `holder` is
  * the node that serves the volume, and its `epoch` increases whenever the holder changes.
@@ -24,7 +24,7 @@ import { readCopyStatus } from "./copy_status.ts";
 import type { GroupMember } from "./groups.ts";
 import { Observer, type ObserverOptions } from "./observer.ts";
 import type { CopyStatus } from "./operations.ts";
-import { planGroup, planPod } from "./plan.ts";
+import { planGroup, planPodDeletion } from "./plan.ts";
 import type { VolumeRecord } from "./promotion.ts";
 
 export interface ReplicaControllerOptions extends Omit<ObserverOptions, "informers"> {
@@ -55,12 +55,12 @@ export async function runReplicaController(options: ReplicaControllerOptions, si
   /** Created only when the first replicated volume appears, so that nodes and workloads are not watched before then. */
   let observer: Observer | undefined;
 
-  const deletePods = async (clusterObserver: Observer, member: GroupMember) => {
+  const deletePodsIfNeeded = async (clusterObserver: Observer, member: GroupMember) => {
     for (const { metadata, spec } of clusterObserver.podsOf(member)) {
       const nodeName = spec.nodeName || undefined;
       const isTerminating = metadata.deletionTimestamp !== undefined;
       const createdAtMs = Date.parse(metadata.creationTimestamp);
-      const action = planPod(
+      const action = planPodDeletion(
         member.record,
         { nodeName, createdAtMs, isTerminating },
         clusterObserver.isLost(nodeName ?? ""),
@@ -125,7 +125,7 @@ export async function runReplicaController(options: ReplicaControllerOptions, si
       if (members[0] !== undefined) queue.add(members[0].name);
       return members.length === 0 ? undefined : { requeueAfterMs: resyncMs };
     }
-    for (const member of members) await deletePods(observer, member);
+    for (const member of members) await deletePodsIfNeeded(observer, member);
 
     const statuses = new Map<string, ReadonlyMap<string, CopyStatus> | "unreachable">();
     const observed = { ...observer.observe(group), statuses };

@@ -34,7 +34,7 @@ const freezeLimitMs = 10_000;
  * Takes the requested snapshots and returns them in the same order. On failure, deletes any snapshots that it took, and
  * throws.
  */
-export async function snapshotTogether(
+export async function takeGroupSnapshot(
   dependencies: GroupSnapshotDependencies,
   specs: readonly SnapshotSpec[],
 ): Promise<Snapshot[]> {

@@ -17,7 +17,7 @@ export interface NodeContext {
   readonly clock: Clock;
   readonly log: Log;
   readonly events: Pick<EventRecorder, "report">;
-  snapshotTogether(specs: readonly SnapshotSpec[]): Promise<Snapshot[]>;
+  takeGroupSnapshot(specs: readonly SnapshotSpec[]): Promise<Snapshot[]>;
   /**
    * Returns the timestamp for the next "round" (a set of replication snapshots taken at one instant). This is normally
    * the current time. It is always later than `afterMs`, and later than every timestamp returned before.

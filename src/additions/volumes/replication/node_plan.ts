@@ -73,7 +73,7 @@ export function withConflict(record: ReplicaRecord, volume: string, description:
   return { ...record, state: "Conflict", reason, requested: undefined, copiedAt: undefined };
 }
 
-export function planNode(record: ReplicaRecord, nodeName: string, pool: PoolState): NodeAction {
+export function nextNodeAction(record: ReplicaRecord, nodeName: string, pool: PoolState): NodeAction {
   if (record.state === "Conflict") return "nothing";
   if (describeDisagreement(record, nodeName, pool) !== undefined) return "conflict";
   if (record.holder === nodeName) return record.state === "Promoting" ? "take over" : "send";
@@ -83,6 +83,7 @@ export function planNode(record: ReplicaRecord, nodeName: string, pool: PoolStat
   if (pool.epoch < record.epoch && hasDataOrCopies) return "step down";
   // A former standby may have the only copy, so keep that copy until the new standby is up to date. The new standby is
   // up to date if the state is Protected and copying has not stalled (`copiedAt` is set only during a stall).
-  const isReplaced = record.standby !== nodeName && record.state === "Protected" && record.copiedAt === undefined;
-  return isReplaced && hasDataOrCopies ? "remove copies" : "nothing";
+  const isReplacedAsStandby =
+    record.standby !== nodeName && record.state === "Protected" && record.copiedAt === undefined;
+  return isReplacedAsStandby && hasDataOrCopies ? "remove copies" : "nothing";
 }

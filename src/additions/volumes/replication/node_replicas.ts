@@ -1,6 +1,7 @@
 /**
  * The part of volume replication that runs on every node. It watches each volume's replica record (the replication
- * state in its annotation), executes what `planNode` decides, and handles replication requests from other nodes. Terms:
+ * state in its annotation), executes what `nextNodeAction` decides, and handles replication requests from other nodes.
+ * Terms:
  * - A volume's "holder" is the node that serves it, and its "standby" is the node that stores its copy.
  * - The "pool" is a node's btrfs file system for replicated volumes.
  * - A node that stops being the holder preserves its data as a snapshot. That is impossible if the data contains nested
@@ -25,7 +26,7 @@ import { recoverUndeletedVolume, trashIfDeleted } from "./deleted_volumes.ts";
 import { type GroupMember, toGroupMember, volumesCopiedWith } from "./groups.ts";
 import { readLineage } from "./lineage.ts";
 import type { NodeContext } from "./node_context.ts";
-import { describeDisagreement, describeNewerCopy, type PoolState, planNode, withConflict } from "./node_plan.ts";
+import { describeDisagreement, describeNewerCopy, nextNodeAction, type PoolState, withConflict } from "./node_plan.ts";
 import {
   type CopyStatus,
   copyStatusOperation,
@@ -105,7 +106,7 @@ export class NodeReplicas {
     });
     handlers.handle(listPoolVolumesOperation, () => pool.volumes());
     handlers.handle(syncCopyOperation, (request, { signal }) => this.#receiveCopy(request, signal));
-    handlers.handle(deleteCopyOperation, ({ volume, snapshot }) => this.#deleteCopy(volume, snapshot));
+    handlers.handle(deleteCopyOperation, ({ volume, snapshot }) => this.#deleteSnapshot(volume, snapshot));
     handlers.serve(snapshotDownload, async ({ volume, snapshot, parent }, signal) =>
       pool.send(volume, snapshot, parent, signal),
     );
@@ -278,7 +279,7 @@ export class NodeReplicas {
       return members.map((member) => member.name).join() === lockedNames.join() ? this.#send(members, signal) : 0;
     this.#senders.delete(name);
     const state = await this.#poolState(name);
-    const planned = planNode(cachedRecord, nodeName, state);
+    const planned = nextNodeAction(cachedRecord, nodeName, state);
     return planned === "nothing" || planned === "send" ? undefined : this.#changeRole(name, state);
   }
 
@@ -296,7 +297,7 @@ export class NodeReplicas {
       // Treat an unreadable pool as empty, so that the sender still runs. The sender then sets the volume's state to
       // Behind, which means that the standby has no current copy.
       const state = await this.#poolState(name).catch((): PoolState => ({ hasData: false, copies: [] }));
-      if (planNode(record, context.nodeName, state) === "conflict") return this.#changeRole(name, state);
+      if (nextNodeAction(record, context.nodeName, state) === "conflict") return this.#changeRole(name, state);
       if (state.hasData) await ensureEpochMarker(context, name, record.epoch);
     }
     if (standby === undefined) return undefined;
@@ -314,7 +315,7 @@ export class NodeReplicas {
     const context = this.#context;
     const member = toGroupMember(await this.#getVolume(name));
     if (member === undefined) return undefined;
-    switch (planNode(member.record, context.nodeName, state)) {
+    switch (nextNodeAction(member.record, context.nodeName, state)) {
       case "conflict":
         await this.#markConflict(name, (record) => describeDisagreement(record, context.nodeName, state));
         return undefined;
@@ -364,7 +365,7 @@ export class NodeReplicas {
     });
   }
 
-  async #deleteCopy(name: string, snapshot: string): Promise<null> {
+  async #deleteSnapshot(name: string, snapshot: string): Promise<null> {
     const { pool, nodeName } = this.#context;
     const snapshots = await pool.snapshots(name);
     if (!snapshots.some((each) => each.name === snapshot))

@@ -22,7 +22,7 @@ import { timeMs } from "../../../kinds/meta/timestamp.ts";
 import { isReplicated, replicationParameters } from "../../../kinds/storage/replicated.ts";
 import { holdOf } from "../../../kinds/storage/volume_hold.ts";
 import { groupOfVolume, takeInventory } from "../../inventory/inventory.ts";
-import { Placement } from "../groups/placement.ts";
+import { PlacementChecker } from "../groups/placement.ts";
 import {
   displayNameOf,
   type GroupMember,
@@ -33,7 +33,7 @@ import {
   whyPinnedElsewhere,
 } from "./groups.ts";
 import type { MemberState, NodeState, Observation } from "./observation.ts";
-import { claimKeyOf, claimKeysOf } from "./volume_pods.ts";
+import { claimKeyOfVolume, claimKeysOfPod } from "./volume_pods.ts";
 
 export interface ObserverOptions {
   readonly client: Client;
@@ -71,7 +71,7 @@ const readyConditionOf = ({ status }: Observed<Node>) => status.conditions?.find
 export class Observer {
   hasSynced = false;
   readonly #options: ObserverOptions;
-  readonly #placement: Placement;
+  readonly #placement: PlacementChecker;
   readonly #volumes: Informer<PersistentVolume>;
   readonly #histories = new Map<string, History>();
   readonly #readyUnknownSinceMs = new Map<string, number>();
@@ -83,7 +83,7 @@ export class Observer {
   constructor(options: ObserverOptions, enqueue: (volume: Volume) => void) {
     const { informers } = options;
     this.#options = options;
-    this.#placement = new Placement(options);
+    this.#placement = new PlacementChecker(options);
     const volumes = informers.of(persistentVolumeKind);
     this.#volumes = volumes;
     volumes.addIndex(namespaceIndex, ({ spec }) => [spec.claimRef?.namespace ?? ""]);
@@ -110,7 +110,7 @@ export class Observer {
     watch(daemonSetKind);
     watch(cronJobKind);
     informers.of(namespaceKind);
-    informers.of(podKind).addIndex(claimIndex, claimKeysOf);
+    informers.of(podKind).addIndex(claimIndex, claimKeysOfPod);
     const onNodeChange = (node: Observed<Node>) => {
       const readyStatus = readyConditionOf(node)?.status;
       this.#trackSince(this.#readyUnknownSinceMs, node.metadata.name, readyStatus === "Unknown");
@@ -161,7 +161,7 @@ export class Observer {
   }
 
   podsOf({ volume }: GroupMember): readonly Observed<Pod>[] {
-    return this.#options.informers.of(podKind).byIndex(claimIndex, claimKeyOf(volume) ?? "");
+    return this.#options.informers.of(podKind).byIndex(claimIndex, claimKeyOfVolume(volume) ?? "");
   }
 
   /** Whether the node's Ready condition is Unknown, or the node was deleted. */

@@ -5,10 +5,10 @@ import {
   type ReplicaRecord,
 } from "../../../kinds/storage/replicated.ts";
 import { groupField } from "./groups.ts";
-import { planNode } from "./node_plan.ts";
+import { nextNodeAction } from "./node_plan.ts";
 import type { MemberState, NodeState, Observation } from "./observation.ts";
 import type { CopyStatus } from "./operations.ts";
-import { planGroup, planPod, replaceStandbyAfterMs } from "./plan.ts";
+import { planGroup, planPodDeletion, replaceStandbyAfterMs } from "./plan.ts";
 
 const copiedAt = "2026-01-01T00:00:00Z";
 // A replica record is a volume's replication state. The tests use these terms:
@@ -74,7 +74,7 @@ function plannedRecords(records: Record<string, Partial<ReplicaRecord>>, nodes: 
 const nextRecord = (record: Partial<ReplicaRecord>, nodes: Nodes, overrides: Overrides = {}) =>
   plannedRecords({ data: record }, nodes, overrides).data;
 
-test("fencing starts 30 s before the failoverAfter delay ends, and the standby is promoted when it ends", () => {
+test("fencing starts 30 s before failoverAfter has elapsed, and the standby is promoted 30 s later", () => {
   const parameters = { failoverAfterMs: 60_000, maxLossMs: 60_000 };
   expect(nextRecord({ copiedAt }, { a: { ...lostNode, readyUnknownForMs: 29_999 } }, { parameters })).toBeUndefined();
   expect(nextRecord({ copiedAt }, { a: { ...lostNode, readyUnknownForMs: 30_000 } }, { parameters })?.state).toBe(
@@ -110,7 +110,7 @@ test("reports that failover is blocked if there are too few voting members or th
   }
 });
 
-test("a manual promotion fences an armed holder, and starts an epoch above all known epochs", () => {
+test("a manual promotion first fences the holder if the volume is armed, and uses an epoch above all known epochs", () => {
   const requested = { node: "b", action: "promote", afterEpoch: 7 } as const;
   expect(nextRecord({ requested }, { a: lostNode })).toMatchObject({ state: "Fencing", epoch: 1 });
   expect(nextRecord({ requested, armed: false }, { a: lostNode })).toMatchObject({ state: "Promoting", epoch: 8 });
@@ -141,18 +141,18 @@ test("a server without btrfs does not become the standby", () => {
 test("deletes old pods after a promotion, and force-deletes them on a lost node", () => {
   const record = { ...baseRecord, holder: "b", promotion: { from: "a", at: copiedAt, kind: "automatic" } } as const;
   const pod = { nodeName: "a", createdAtMs: 0, isTerminating: false };
-  // The last argument of `planPod` is whether the pod's node is lost.
-  expect([planPod(record, pod, true), planPod(record, pod, false)]).toEqual(["force", "delete"]);
-  expect(planPod(record, { ...pod, nodeName: "b" }, false)).toBeUndefined();
-  expect(planPod(record, { ...pod, createdAtMs: Date.parse(copiedAt) + 1000 }, true)).toBeUndefined();
+  // The last argument of `planPodDeletion` is whether the pod's node is lost.
+  expect([planPodDeletion(record, pod, true), planPodDeletion(record, pod, false)]).toEqual(["force", "delete"]);
+  expect(planPodDeletion(record, { ...pod, nodeName: "b" }, false)).toBeUndefined();
+  expect(planPodDeletion(record, { ...pod, createdAtMs: Date.parse(copiedAt) + 1000 }, true)).toBeUndefined();
 });
 
 test("a node detects conflicts with the record, and a former standby keeps its copy until the new standby is current", () => {
-  expect(planNode(baseRecord, "a", { epoch: 2, hasData: true, copies: [] })).toBe("conflict");
-  expect(planNode(baseRecord, "b", { epoch: 1, hasData: true, copies: [] })).toBe("conflict");
-  expect(planNode({ ...baseRecord, epoch: 2 }, "b", { epoch: 1, hasData: true, copies: [] })).toBe("step down");
-  expect(planNode({ ...baseRecord, state: "Copying" }, "c", standbyStatus)).toBe("nothing");
-  expect(planNode(baseRecord, "c", standbyStatus)).toBe("remove copies");
+  expect(nextNodeAction(baseRecord, "a", { epoch: 2, hasData: true, copies: [] })).toBe("conflict");
+  expect(nextNodeAction(baseRecord, "b", { epoch: 1, hasData: true, copies: [] })).toBe("conflict");
+  expect(nextNodeAction({ ...baseRecord, epoch: 2 }, "b", { epoch: 1, hasData: true, copies: [] })).toBe("step down");
+  expect(nextNodeAction({ ...baseRecord, state: "Copying" }, "c", standbyStatus)).toBe("nothing");
+  expect(nextNodeAction(baseRecord, "c", standbyStatus)).toBe("remove copies");
 });
 
 test("rejects a StorageClass with an unknown parameter or an invalid duration", () => {
@@ -227,7 +227,7 @@ test("a group does not fail over unless all its volumes are copied together from
   expect(dataRecordWhenHolderLost({ state: "Behind" })).toBeUndefined();
 });
 
-test("moves a split group to one holder and one standby, except after a manual promotion, which may have lost data", () => {
+test("moves a group's volumes to the same holder and standby, unless a manual promotion may have lost data", () => {
   expect(plannedRecords({ data: {}, wal: { standby: "c" } }, { c: {} })).toMatchObject({
     wal: { standby: "b", state: "Copying" },
   });

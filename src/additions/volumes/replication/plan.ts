@@ -40,7 +40,7 @@ const retryFullNodeAfterMs = 3_600_000;
 
 const wait: Plan = { action: "wait" };
 const canRunWorkloads = (node: NodeState | undefined) => isAvailable(node) && node?.unschedulableReason === undefined;
-const withoutSwitching = (state: ReplicaRecord["state"]) => (state === "Switching" ? "Protected" : state);
+const switchingToProtected = (state: ReplicaRecord["state"]) => (state === "Switching" ? "Protected" : state);
 
 export function planGroup(observed: Observation): Plan {
   const { members } = observed;
@@ -90,7 +90,7 @@ function planGroupUpdate({ members, holderVolumes }: HolderObservation, mayRemov
   const groupOf = ({ wantedGroup }: MemberState) => (mayRemoveVolumes ? wantedGroup : allNames);
   if (holderVolumes.every((member) => isSameGroup(member.record.group, groupOf(member)))) return undefined;
   return planRecordUpdate(holderVolumes, (record, member) => ({
-    state: withoutSwitching(record.state),
+    state: switchingToProtected(record.state),
     ...(!isSameGroup(record.group, groupOf(member)) && { group: groupOf(member), copiedTogether: undefined }),
   }));
 }
@@ -123,7 +123,11 @@ function planLiveHolder(observation: HolderObservation, holder: NodeState): Plan
   if (groupUpdate !== undefined) return groupUpdate;
 
   const planMoveRejection = (reason: string) =>
-    planRecordUpdate(holderVolumes, ({ state }) => ({ state: withoutSwitching(state), requested: undefined, reason }));
+    planRecordUpdate(holderVolumes, ({ state }) => ({
+      state: switchingToProtected(state),
+      requested: undefined,
+      reason,
+    }));
   if (requested !== undefined) {
     const target = nodeOf(observation, requested.node);
     const isUsable = isAvailable(target) && target?.isServer && target !== holder;
@@ -148,11 +152,12 @@ function planLiveHolder(observation: HolderObservation, holder: NodeState): Plan
     (target !== undefined || isHolderDrained) &&
     canRunWorkloads(standby) &&
     !holderVolumes.some(({ isOnHold }) => isOnHold) &&
-    records.every((record) => record.standby === standbyName && withoutSwitching(record.state) === "Protected");
+    records.every((record) => record.standby === standbyName && switchingToProtected(record.state) === "Protected");
   // When a switchover starts or is cancelled, the records must be written in the order of `holderVolumes`. The first
   // record decides the outcome for the whole group, because the holder commits the switchover by updating that record.
   if (shouldSwitch) return planRecordUpdate(holderVolumes, () => ({ state: "Switching", requested })) ?? wait;
-  if (isSwitching) return planRecordUpdate(holderVolumes, ({ state }) => ({ state: withoutSwitching(state) })) ?? wait;
+  if (isSwitching)
+    return planRecordUpdate(holderVolumes, ({ state }) => ({ state: switchingToProtected(state) })) ?? wait;
 
   const standbyUpdate =
     standbyName !== undefined && planRecordUpdate(holderVolumes, (record) => withStandby(record, standbyName));
@@ -203,9 +208,9 @@ function planStandby(observation: HolderObservation, standby: NodeState | undefi
     // Do not replace a standby that is only slow to respond, because it may be receiving a copy.
     isUsable = statuses === "unreachable" || whyCannotBeStandby(standby.name, statuses) === undefined;
   }
-  const forMs = hasStandby && isUsable ? msUntilReplacement(observation, standby, isHolderDrained) : 0;
-  if (forMs === undefined) return wait;
-  if (forMs > 0) return { action: "wait", forMs };
+  const replaceInMs = hasStandby && isUsable ? msUntilReplacement(observation, standby, isHolderDrained) : 0;
+  if (replaceInMs === undefined) return wait;
+  if (replaceInMs > 0) return { action: "wait", forMs: replaceInMs };
 
   const fullNodes = holderVolumes.flatMap(({ record }) =>
     nowMs - Date.parse(record.since) < retryFullNodeAfterMs ? (record.noSpaceOn ?? []) : [],
@@ -239,7 +244,11 @@ export interface VolumePod {
 }
 
 /** Decides whether the leader deletes a pod that uses the volume. "force" deletes it without waiting for its node. */
-export function planPod(record: ReplicaRecord, pod: VolumePod, isNodeLost: boolean): "delete" | "force" | undefined {
+export function planPodDeletion(
+  record: ReplicaRecord,
+  pod: VolumePod,
+  isNodeLost: boolean,
+): "delete" | "force" | undefined {
   const { state, holder, promotion, requested } = record;
   if (pod.nodeName === undefined) return undefined;
   const gracefulAction = pod.isTerminating ? undefined : "delete";

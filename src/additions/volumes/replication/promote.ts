@@ -33,8 +33,8 @@ export interface PreparedPromotion {
    */
   readonly members: readonly (GroupMember & { readonly source: PromotionSource })[];
   /** Describes the risk that the user accepted with `allowMixed`. Undefined if there is none. */
-  readonly mixingRisk: string | undefined;
-  readonly holderResponds: boolean;
+  readonly inconsistencyWarning: string | undefined;
+  readonly isHolderReachable: boolean;
   /** The highest epoch found on any node or record. The epoch increases with each change of the holder. */
   readonly highestEpoch: number;
 }
@@ -92,14 +92,14 @@ export async function preparePromotion(
     );
   if (sources[0] === undefined) throw new Error(`node ${node} has no complete copy of volume ${name}; ${copiesHint}`);
 
-  const otherTitles = group.members.filter((member) => member !== requestedMember).map(displayNameOf);
-  const mixingRisk =
+  const otherVolumeNames = group.members.filter((member) => member !== requestedMember).map(displayNameOf);
+  const inconsistencyWarning =
     areFromSameInstant && membersOnHolder.length === group.members.length
       ? whyPinnedElsewhere(group, node)
-      : `the same workload also uses ${otherTitles.join(", ")}, and node ${node} does not have all of these volumes from one instant`;
-  if (mixingRisk !== undefined && choice.allowMixed !== true)
+      : `the same workload also uses ${otherVolumeNames.join(", ")}, and node ${node} does not have all of these volumes from one instant`;
+  if (inconsistencyWarning !== undefined && choice.allowMixed !== true)
     throw new Error(
-      `cannot promote ${displayNameOf(requestedMember)}: ${mixingRisk}. A database whose files are from different instants can be corrupt. Start node ${record.holder} or restore a backup if you can. To go on anyway, add --allow-mixed`,
+      `cannot promote ${displayNameOf(requestedMember)}: ${inconsistencyWarning}. A database whose files are from different instants can be corrupt. Start node ${record.holder} or restore a backup if you can. To go on anyway, add --allow-mixed`,
     );
   // Check that the workload can be scheduled on the new node. Skip the check if unreplicated data pins the workload to
   // another node, because the user has already accepted that with `allowMixed`.
@@ -119,8 +119,8 @@ export async function preparePromotion(
     members: membersOnHolder.flatMap((member, index) =>
       sources[index] === undefined ? [] : { ...member, source: sources[index] },
     ),
-    mixingRisk,
-    holderResponds: statusesByVolume.some((byNode) => byNode.has(record.holder)),
+    inconsistencyWarning,
+    isHolderReachable: statusesByVolume.some((byNode) => byNode.has(record.holder)),
     highestEpoch: Math.max(...membersOnHolder.map((member) => member.record.epoch), ...epochs),
   };
 }
@@ -135,7 +135,7 @@ const repeatedRequestWindowMs = 10 * 60_000;
  * Returns the volume's new holder if the volume was recently promoted together with its group (the volumes that the
  * same pods use). Returns undefined otherwise, or if the new holder is not running.
  */
-export async function alreadyPromotedTo(
+export async function findAlreadyPromotedNode(
   reader: StatusReader,
   volume: Observed<PersistentVolume>,
   { to, snapshot }: PromotionChoice,
@@ -157,7 +157,7 @@ export async function promote(
   promotion: PreparedPromotion,
   options: WaitOptions = {},
 ): Promise<void> {
-  const { node, members, mixingRisk, highestEpoch: afterEpoch } = promotion;
+  const { node, members, inconsistencyWarning, highestEpoch: afterEpoch } = promotion;
   // Send a request for every volume. Normally the first request already promotes the whole group, but a leader that
   // runs an older Wherry release promotes only one volume per request.
   for (const [index, { name, source, record: preparedRecord }] of members.entries()) {
@@ -167,7 +167,7 @@ export async function promote(
       action: "promote",
       afterEpoch,
       snapshot,
-      allowMixed: mixingRisk ? true : undefined,
+      allowMixed: inconsistencyWarning ? true : undefined,
     } as const;
     const updatedRecord = await changeRecord(reader.client, name, reader.clock.now(), (record) => {
       if (record.epoch === preparedRecord.epoch && record.holder === preparedRecord.holder)

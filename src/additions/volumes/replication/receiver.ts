@@ -24,9 +24,9 @@ export function isAddressedTo(nodeName: string, request: SyncRequest, record: Re
  * Wherry releases do not send it. In that case, every copy up to and including a base snapshot counts as an ancestor.
  * The base is the parent of the incremental stream, or the new snapshot itself if this node already had it.
  */
-function isAncestor(copy: Copy, { lineage, parent, snapshot }: SyncRequest, hadSnapshot: boolean): boolean {
+function isAncestor(copy: Copy, { lineage, parent, snapshot }: SyncRequest, alreadyHadSnapshot: boolean): boolean {
   if (lineage !== undefined) return descendsFrom(lineage, copy);
-  const base = parseCopyName(hadSnapshot ? snapshot.name : (parent ?? ""));
+  const base = parseCopyName(alreadyHadSnapshot ? snapshot.name : (parent ?? ""));
   return base !== undefined && (copy.epoch - base.epoch || copy.takenAtMs - base.takenAtMs) <= 0;
 }
 
@@ -47,7 +47,7 @@ export class Receiver {
    * `isAddressedTo`, and must run nothing else on this volume meanwhile. During a failover no copy is
    * deleted, because the leader may be choosing which copy to promote.
    */
-  async sync(request: SyncRequest, isFencing: boolean, signal: AbortSignal): Promise<void> {
+  async sync(request: SyncRequest, isFailingOver: boolean, signal: AbortSignal): Promise<void> {
     const { pool, clock, nodeName } = this.#context;
     const { volume, epoch, snapshot } = request;
     const confirmedAtMs = clock.monotonicMs() - request.ageMs;
@@ -59,19 +59,19 @@ export class Receiver {
     const copies = await copiesOf(pool, volume);
     if (localEpoch !== undefined && localEpoch < epoch && copies.length > 0)
       throw conflictError(`has not yet entered epoch ${epoch}`);
-    const hadSnapshot = copies.some(({ id, isDamaged }) => id === snapshot.id && !isDamaged);
-    if (!hadSnapshot) await this.#download(request, signal);
-    if (!hadSnapshot && request.lineage !== undefined) await writeLineage(pool, volume, request.lineage);
+    const alreadyHadSnapshot = copies.some(({ id, isDamaged }) => id === snapshot.id && !isDamaged);
+    if (!alreadyHadSnapshot) await this.#download(request, signal);
+    if (!alreadyHadSnapshot && request.lineage !== undefined) await writeLineage(pool, volume, request.lineage);
     if (localEpoch !== epoch) await pool.writeEpoch(volume, epoch);
     const earlierConfirmations = [...(this.#confirmedAtMs.get(volume) ?? [])].filter(([id]) =>
       copies.some((copy) => copy.id === id),
     );
     this.#confirmedAtMs.set(volume, new Map([...earlierConfirmations, [snapshot.id, confirmedAtMs]]));
-    if (isFencing || copies.every(({ name }) => name === snapshot.name)) return;
+    if (isFailingOver || copies.every(({ name }) => name === snapshot.name)) return;
     await pruneCopies(this.#context, volume, {
       namesToKeep: [snapshot.name, request.retain],
       replacedAtMs: clock.now() - request.ageMs,
-      descendsFrom: (copy) => isAncestor(copy, request, hadSnapshot),
+      descendsFrom: (copy) => isAncestor(copy, request, alreadyHadSnapshot),
     });
   }
 

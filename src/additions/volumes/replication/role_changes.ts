@@ -21,7 +21,7 @@ import { descendsFrom, lineageAt, readLineage, writeLineage } from "./lineage.ts
 import type { NodeContext } from "./node_context.ts";
 import { remainingPromotionRecords } from "./promotion.ts";
 import { pruneCopies } from "./prune.ts";
-import { copiesOf, copyName, keptName, parseCopyName } from "./snapshot_names.ts";
+import { copiesOf, copyName, keptDataSnapshotName, parseCopyName } from "./snapshot_names.ts";
 
 /**
  * Returns the name for the "kept-" snapshot that preserves this node's data during a promotion (a change of holder).
@@ -29,12 +29,12 @@ import { copiesOf, copyName, keptName, parseCopyName } from "./snapshot_names.ts
  */
 async function keptSnapshotName({ pool, clock }: NodeContext, { name, record }: GroupMember): Promise<string> {
   const epoch = record.group === undefined ? ((await pool.readEpoch(name)) ?? 0) : record.epoch - 1;
-  const sharedName = record.promotion && keptName(epoch, Date.parse(record.promotion.at));
+  const sharedName = record.promotion && keptDataSnapshotName(epoch, Date.parse(record.promotion.at));
   const isFree =
     sharedName !== undefined && !(await pool.snapshots(name)).some((snapshot) => snapshot.name === sharedName);
   // If an interrupted attempt already used the shared name, generate a name from the current time. Add one second,
   // because names contain only whole seconds, and the promotion may have happened within the current second.
-  return isFree ? sharedName : keptName(epoch, clock.now() + 1000);
+  return isFree ? sharedName : keptDataSnapshotName(epoch, clock.now() + 1000);
 }
 
 /**

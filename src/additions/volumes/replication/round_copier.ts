@@ -161,7 +161,7 @@ export class RoundCopier {
       await writeLineage(pool, state.volume, state.lineage);
       state.lastLineageSnapshotMs = takenAtMs;
     }
-    const snapshots = await this.#context.snapshotTogether(
+    const snapshots = await this.#context.takeGroupSnapshot(
       states.map(({ volume, epoch }) => ({ volume, name: copyName(epoch, takenAtMs, states.length > 1) })),
     );
     for (const [index, state] of states.entries())

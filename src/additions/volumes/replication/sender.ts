@@ -12,9 +12,9 @@ import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { formatTime } from "../../../kinds/meta/timestamp.ts";
 import {
   copyIntervalMs,
+  copyStallTimeoutMs,
   type ReplicaRecord,
   replicationParameters,
-  stallMs,
 } from "../../../kinds/storage/replicated.ts";
 import { changeRecord } from "./change_record.ts";
 import type { GroupMember } from "./groups.ts";
@@ -34,7 +34,7 @@ const stopPollMs = 100;
 const quickRetryMs = 1000;
 const longestRetryMs = 160_000;
 /** While a volume stays Behind, its reason is rewritten at most this often. */
-const reasonIntervalMs = 60_000;
+const reasonRewriteIntervalMs = 60_000;
 const tooSlowReason = "the copy takes too long";
 
 const isProtected = ({ state }: ReplicaRecord) => state === "Protected" || state === "Switching";
@@ -103,7 +103,7 @@ export class Sender {
   async step(members: readonly GroupMember[], signal: AbortSignal): Promise<number> {
     const { clock } = this.#context;
     const isSwitching = members.every(({ record }) => record.state === "Switching");
-    const isFinalRound = isSwitching && (await this.#isUnused());
+    const isFinalRound = isSwitching && (await this.#areAllVolumesUnused());
     if (isFinalRound || clock.monotonicMs() >= this.#nextRoundAtMs)
       await this.#attemptRound(members, isFinalRound, signal);
     const isMarkedProtected = anyProtected(members) && !signal.aborted;
@@ -130,15 +130,17 @@ export class Sender {
 
   /** Returns the time until copying counts as stalled. Unlike Behind, a stall only shows up in status reports. */
   #msUntilStalled(): number {
-    return (this.#copier.confirmedRound?.atMs ?? this.#startedAtMs) + stallMs - this.#context.clock.monotonicMs();
+    return (
+      (this.#copier.confirmedRound?.atMs ?? this.#startedAtMs) + copyStallTimeoutMs - this.#context.clock.monotonicMs()
+    );
   }
 
-  #confirmedAt(): string | undefined {
+  #lastCopyTimestamp(): string | undefined {
     const [{ clock }, { confirmedRound }] = [this.#context, this.#copier];
     return confirmedRound && formatTime(clock.now() - (clock.monotonicMs() - confirmedRound.atMs));
   }
 
-  async #isUnused(): Promise<boolean> {
+  async #areAllVolumesUnused(): Promise<boolean> {
     for (const { name } of this.#members) if (await this.#context.isInUse(name)) return false;
     return true;
   }
@@ -213,7 +215,7 @@ export class Sender {
       // nothing.
       const isIdle = copy !== undefined && nowMs - copy.takenAtMs > this.#maxLossMs - commitMarginMs;
       return {
-        copiedAt: this.#msUntilStalled() > 0 ? undefined : this.#confirmedAt(),
+        copiedAt: this.#msUntilStalled() > 0 ? undefined : this.#lastCopyTimestamp(),
         copiedTogether: (group?.length === members.length && this.#copier.standbyKeepsRounds) || undefined,
         idleCopy: isIdle && replicationParameters(volume).failoverAfterMs !== undefined ? copy.name : undefined,
       };
@@ -241,28 +243,27 @@ export class Sender {
     // stays true while the records are in Switching, because no pod can start in that state. The first record always
     // leaves Switching before the others, so the commit only has to verify that the first record is unchanged.
     const records = await this.#updateRecords((record) => record);
-    if (!records?.every(({ record }) => record.state === "Switching") || !(await this.#isUnused())) return;
+    if (!records?.every(({ record }) => record.state === "Switching") || !(await this.#areAllVolumesUnused())) return;
     const snapshots = copies.map(({ name }) => name);
     for (const [index, { name }] of records.entries())
       if (await pool.hasChangedSince(name, snapshots[index] ?? "")) return;
-    const [committingRecord, ...remainingChanges] = promotionRecords(records, this.#standby, {
+    const [firstChange, ...remainingChanges] = promotionRecords(records, this.#standby, {
       kind: "switchover",
       nowMs: clock.now(),
       snapshots,
     });
-    if (committingRecord === undefined) return;
+    if (firstChange === undefined) return;
     const write = ({ name, record }: VolumeRecord, shouldWrite: (current: ReplicaRecord) => boolean) =>
       changeRecord(client, name, clock.now(), (current) => (shouldWrite(current) ? record : undefined));
-    if ((await write(committingRecord, ({ sequence }) => sequence === records[0]?.record.sequence)) === undefined)
-      return;
+    if ((await write(firstChange, ({ sequence }) => sequence === records[0]?.record.sequence)) === undefined) return;
     log.info("handed a volume over", { volume: records.map(({ name }) => name).join(", "), holder: this.#standby });
     // Write the other volumes' records. If this node fails first, the leader writes them.
-    for (const change of remainingChanges) await write(change, ({ epoch }) => epoch < committingRecord.record.epoch);
+    for (const change of remainingChanges) await write(change, ({ epoch }) => epoch < firstChange.record.epoch);
   }
 
   /** Stores the time of the last successful copy in `copiedAt`, for status reports. The volumes stay Protected. */
   async #markStalled(): Promise<void> {
-    const copiedAt = this.#confirmedAt();
+    const copiedAt = this.#lastCopyTimestamp();
     if (copiedAt === undefined) return;
     await this.#updateRecords((record) =>
       isProtected(record) && record.copiedAt === undefined ? { ...record, copiedAt, reason: this.#lastError } : record,
@@ -271,11 +272,14 @@ export class Sender {
 
   async #markBehind(reason: string, cachedMembers?: readonly GroupMember[]): Promise<void> {
     const { clock, pool } = this.#context;
-    const isRecent = clock.monotonicMs() - this.#reasonWrittenAtMs < reasonIntervalMs;
+    const isReasonRecent = clock.monotonicMs() - this.#reasonWrittenAtMs < reasonRewriteIntervalMs;
     const isNewlyFull = ({ noSpaceOn = [] }: ReplicaRecord) =>
       this.#isStandbyFull && !noSpaceOn.includes(this.#standby);
     const isMarkedBehind = ({ record }: GroupMember) =>
-      record.state === "Behind" && !record.requested && !isNewlyFull(record) && (record.reason === reason || isRecent);
+      record.state === "Behind" &&
+      !record.requested &&
+      !isNewlyFull(record) &&
+      (record.reason === reason || isReasonRecent);
     if (cachedMembers?.every(isMarkedBehind)) return;
     // If the time of the standby's copy is unknown, use the time of the oldest local snapshot. The standby's copy
     // cannot be older than that, because this node keeps a snapshot until the standby has confirmed a newer one.
@@ -287,7 +291,7 @@ export class Sender {
       requested: undefined,
       copiedAt:
         record.copiedAt ??
-        this.#confirmedAt() ??
+        this.#lastCopyTimestamp() ??
         (oldest && isProtected(record) ? formatTime(oldest.takenAtMs) : undefined),
       noSpaceOn: isNewlyFull(record) ? [...(record.noSpaceOn ?? []), this.#standby] : record.noSpaceOn,
     }));

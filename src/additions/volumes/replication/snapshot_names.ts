@@ -32,7 +32,8 @@ export function parseCopyName(name: string): Pick<Copy, "epoch" | "takenAtMs"> |
 const compactTime = (ms: number) => formatTime(ms).replace(/[-:Z]/g, "").replace("T", "-");
 
 /** Returns the name under which replaced data is preserved, such as "kept-epoch3-20260102-030405". */
-export const keptName = (epoch: number, atMs: number) => `${snapshotPrefixes.kept}epoch${epoch}-${compactTime(atMs)}`;
+export const keptDataSnapshotName = (epoch: number, atMs: number) =>
+  `${snapshotPrefixes.kept}epoch${epoch}-${compactTime(atMs)}`;
 
 /**
  * Returns the name under which an old copy is preserved, such as "kept-copy-20260102-030405.678". It is the same for

@@ -8,7 +8,7 @@ import type { Observed } from "../../../kinds/kind.ts";
  * terminating pod still counts, because it stays terminating forever if its node is lost, and a StatefulSet cannot
  * replace the pod until it is gone.
  */
-export function claimKeysOf({ metadata, spec, status }: Observed<Pod>): string[] {
+export function claimKeysOfPod({ metadata, spec, status }: Observed<Pod>): string[] {
   const hasFinished = status.phase === "Succeeded" || status.phase === "Failed";
   if (hasFinished && metadata.deletionTimestamp === undefined) return [];
   const names = (spec.volumes ?? []).flatMap(
@@ -22,7 +22,7 @@ export function claimKeysOf({ metadata, spec, status }: Observed<Pod>): string[]
  * Returns the volume's PVC as "NAMESPACE/NAME". Returns undefined for a Released or Failed volume. Its PVC has been
  * deleted, so any PVC that now has that name is unrelated.
  */
-export function claimKeyOf({ spec: { claimRef }, status }: Observed<PersistentVolume>): string | undefined {
+export function claimKeyOfVolume({ spec: { claimRef }, status }: Observed<PersistentVolume>): string | undefined {
   if (claimRef === undefined || status.phase === "Released" || status.phase === "Failed") return undefined;
   return `${claimRef.namespace}/${claimRef.name}`;
 }
@@ -32,5 +32,5 @@ export function claimKeyOf({ spec: { claimRef }, status }: Observed<PersistentVo
  * longer bound.
  */
 export function isBeingDeleted(volume: Observed<PersistentVolume>): boolean {
-  return volume.metadata.deletionTimestamp !== undefined && claimKeyOf(volume) === undefined;
+  return volume.metadata.deletionTimestamp !== undefined && claimKeyOfVolume(volume) === undefined;
 }

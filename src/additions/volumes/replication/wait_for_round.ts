@@ -85,7 +85,7 @@ export async function waitForReplacedDataOnStandby(
 }
 
 /** Calls `waitForReplacedDataOnStandby` for several volumes, and returns the warnings to show to the user. */
-export async function waitForReplacements(
+export async function waitForReplacedVolumesOnStandbys(
   cluster: Pick<VolumeCluster, "client" | "nodeRpc" | "clock">,
   operation: string,
   volumes: readonly ReplacedVolume[],

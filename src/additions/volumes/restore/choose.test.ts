@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { ownerOf } from "../../backup/names.ts";
+import { backupOwnerOf } from "../../backup/names.ts";
 import { chooseBackup } from "./choose.ts";
 import { parseNodeMap } from "./node_map.ts";
 import { describeProgress } from "./progress.ts";
@@ -16,7 +16,7 @@ const choose = (files: string[], clusters: Record<string, string>, clusterUid?: 
     { clusterUidOf: async (name) => clusters[name] },
   );
 const scheduledBackup = (day: number, cluster: string) =>
-  backupOnDay(day, `-${ownerOf(cluster, "", "").cluster}-bbbbbbbb`);
+  backupOnDay(day, `-${backupOwnerOf(cluster, "", "").cluster}-bbbbbbbb`);
 
 test("chooses the latest backup up to the given time when creating a new cluster", async () => {
   const files = [backupOnDay(3), "notes.txt", backupOnDay(1), scheduledBackup(2, "a")];

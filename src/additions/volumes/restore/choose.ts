@@ -2,7 +2,7 @@
 
 import { rfc3339 } from "../../../env/clock.ts";
 import { BackupError } from "../../backup/backup_error.ts";
-import { type BackupName, ownerOf, parseBackupName } from "../../backup/names.ts";
+import { type BackupName, backupOwnerOf, parseBackupName } from "../../backup/names.ts";
 
 /** Reads an archive to find out which cluster wrote it. Used if the file name does not identify the cluster. */
 export interface ArchiveReader {
@@ -90,4 +90,4 @@ export async function chooseBackup(query: BackupQuery, reader: ArchiveReader): P
   return { name: newest.name, otherClusterArchives: [], undecryptableArchives: [] };
 }
 
-const clusterTagOf = (clusterUid: string): string => ownerOf(clusterUid, "", "").cluster;
+const clusterTagOf = (clusterUid: string): string => backupOwnerOf(clusterUid, "", "").cluster;

@@ -30,7 +30,7 @@ const isNodeLocalVolume = ({ volume }: Item) =>
  * Whether the item is a host path that backups are meant to save. A path with the action "invalid" counts too: it
  * should be saved, but is misconfigured.
  */
-const isBackedUpPath = (item: Item) =>
+const isPathMeantForBackup = (item: Item) =>
   isHostPath(item) && (item.coverage.action === "save" || item.coverage.action === "invalid");
 
 export function chooseClusterData(input: InventoryInput, contents: BackupContents) {
@@ -38,7 +38,7 @@ export function chooseClusterData(input: InventoryInput, contents: BackupContent
   const volumes: PendingVolume[] = [];
   const paths: PendingPath[] = [];
   for (const { id: group, items: members } of groupsOf(
-    items.filter((item) => isNodeLocalVolume(item) || isBackedUpPath(item)),
+    items.filter((item) => isNodeLocalVolume(item) || isPathMeantForBackup(item)),
   )) {
     const { chosen, missing } = contents.chooseForGroup(members);
     for (const { id, title, namespace = "", node, volume, path, excludes: defaultExcludes } of members) {
@@ -98,11 +98,11 @@ export function describeSourceBackups({ volumes, paths }: Pick<ClusterPlan, "vol
  */
 export function findConflictingPaths(
   paths: readonly PendingPath[],
-  successorOf: (node: string) => string,
+  targetNodeOf: (node: string) => string,
 ): PendingPath[] {
-  return [...Map.groupBy(paths, ({ oldNode, path }) => `${successorOf(oldNode)}:${path}`).values()].flatMap(
+  return [...Map.groupBy(paths, ({ oldNode, path }) => `${targetNodeOf(oldNode)}:${path}`).values()].flatMap(
     (colliding) => {
-      const winner = colliding.find(({ oldNode }) => successorOf(oldNode) === oldNode) ?? colliding[0];
+      const winner = colliding.find(({ oldNode }) => targetNodeOf(oldNode) === oldNode) ?? colliding[0];
       return colliding.filter(({ oldNode }) => oldNode !== winner?.oldNode);
     },
   );

@@ -18,7 +18,7 @@ import type { Snapshot } from "../backup/restic.ts";
 import type { VolumeCluster } from "../cluster.ts";
 import { readInventoryInput } from "../groups/read_inventory.ts";
 import { releaseHold, stopGroupPods, takeHold, updateHold } from "../hold/hold.ts";
-import { inspectDirectory } from "../move/operations.ts";
+import { inspectDirectoryOperation } from "../move/operations.ts";
 import { locateTrash, markRestoredInTrash } from "../trash/operations.ts";
 import { titleOf } from "./cluster_choice.ts";
 import { findPlacementProblem } from "./cluster_node.ts";
@@ -310,7 +310,7 @@ function ignoreNotImplemented(error: unknown): undefined {
 }
 
 /** Whether the item has no backup and is still on its original node and host. */
-const isUnsavedOnOriginalHost = (
+const isOnOriginalHostWithoutBackup = (
   { snapshot, oldNode }: Member["pending"],
   { isSameHost }: Takeover,
   nodeName: string,
@@ -323,12 +323,12 @@ const isUnsavedOnOriginalHost = (
 async function checkNoOrphanedPods({ nodeRpc, signal }: GroupContext, nodeName: string): Promise<void> {
   // The path is arbitrary, because the RPC reports orphaned pods for any path. A node that runs an older Wherry release
   // responds with 501.
-  const use = await nodeRpc
+  const pathUsers = await nodeRpc
     .call(nodeName, findHostPathUsers, { path: "/dev/null" }, { signal })
     .catch(ignoreNotImplemented);
-  if (use?.orphaned !== undefined)
+  if (pathUsers?.orphaned !== undefined)
     throw new NotReadyError(
-      `pod ${use.orphaned}, which is newer than the backup, has not yet stopped on node ${nodeName}`,
+      `pod ${pathUsers.orphaned}, which is newer than the backup, has not yet stopped on node ${nodeName}`,
     );
 }
 
@@ -373,12 +373,12 @@ async function pendingVolumes({ client, takeover }: GroupContext, group: Pending
     const hold = holdOf(current);
     // A volume without a backup does not always get a hold. If its node was replaced, include the volume anyway. The
     // replacement may be the same host under a new name, and may still have the volume's directory.
-    const mayHaveMoved =
+    const mayBeOnRenamedHost =
       !needsHold(pending, takeover) &&
       !isReplicated(current) &&
       successor !== pending.oldNode &&
       nodeOfVolume(current) === pending.oldNode;
-    if (hold === undefined ? mayHaveMoved : isClusterRestoreHold(hold)) found.push({ pending, current });
+    if (hold === undefined ? mayBeOnRenamedHost : isClusterRestoreHold(hold)) found.push({ pending, current });
   }
   return found;
 }
@@ -455,10 +455,10 @@ async function restoreMembers(context: GroupContext, members: readonly Member[],
     const { snapshot, warnings } = pending;
     if (snapshot === undefined || repository === undefined) return [];
     const item = titleOf(pending);
-    let loggedMs = clock.monotonicMs();
+    let lastLogAtMs = clock.monotonicMs();
     const onProgress = (progress: RestoreProgress) => {
-      if (clock.monotonicMs() - loggedMs < logProgressEveryMs) return;
-      loggedMs = clock.monotonicMs();
+      if (clock.monotonicMs() - lastLogAtMs < logProgressEveryMs) return;
+      lastLogAtMs = clock.monotonicMs();
       log.info("restoring data", { item, progress: describeProgress(progress) });
     };
     return async (): Promise<StagedMember> => {
@@ -483,12 +483,12 @@ async function pathMember(context: GroupContext, pending: PendingPath, nodeName:
   const { id: itemId, namespace, path, excludes, keep, oldNode } = pending;
   const target = { nodeName, path };
   const scope = { path, excludes, keep: [...keep, ...(plan.repository ? [plan.repository.to] : [])] };
-  const isUnsavedOriginal = isUnsavedOnOriginalHost(pending, takeover, nodeName);
+  const isOriginalWithoutBackup = isOnOriginalHostWithoutBackup(pending, takeover, nodeName);
   const { contains, exists } = await nodeRpc
     .call(nodeName, inspectHostPath, scope, { signal })
     .catch((error: unknown) => {
       // Ignore a rejected path (403) or an older Wherry release (501) if nothing would be written to the path anyway.
-      if (!(isUnsavedOriginal && error instanceof StatusError && [403, 501].includes(error.code))) throw error;
+      if (!(isOriginalWithoutBackup && error instanceof StatusError && [403, 501].includes(error.code))) throw error;
       return { contains: "nothing", exists: true };
     });
   const release = async () => {
@@ -498,7 +498,7 @@ async function pathMember(context: GroupContext, pending: PendingPath, nodeName:
   };
   return {
     pending,
-    hasData: contains === "data" || (isUnsavedOriginal && exists),
+    hasData: contains === "data" || (isOriginalWithoutBackup && exists),
     adopt: async () => undefined,
     async stage(source, listener) {
       const finishCommand = restorePathCommand(plan.source, pending);
@@ -525,8 +525,8 @@ async function volumeMember(context: GroupContext, pending: PendingVolume, curre
   const { client, nodeRpc, takeover, signal } = context;
   const { name } = current.metadata;
   const isDockerfileVolume = imageVolumeOf(pending.volume) !== undefined;
-  const isUnsavedOriginal = isUnsavedOnOriginalHost(pending, takeover, nodeName);
-  const keepsLocation = isUnsavedOriginal || (nodeName === pending.oldNode && !isDockerfileVolume);
+  const isOriginalWithoutBackup = isOnOriginalHostWithoutBackup(pending, takeover, nodeName);
+  const keepsLocation = isOriginalWithoutBackup || (nodeName === pending.oldNode && !isDockerfileVolume);
   const volume = keepsLocation ? pending.volume : await withDirectoryOnNode(context, pending.volume, nodeName);
   // A replicated volume's epoch counts how often the volume has changed nodes. `poolEpoch` is the epoch of the copy in
   // this node's pool (its storage for replicated volumes).
@@ -540,9 +540,9 @@ async function volumeMember(context: GroupContext, pending: PendingVolume, curre
   const hold = holdOf(current);
   const path = volume.spec.local?.path;
   const isEmptyOriginal =
-    isUnsavedOriginal &&
+    isOriginalWithoutBackup &&
     path !== undefined &&
-    (await nodeRpc.call(nodeName, inspectDirectory, { volumeName: name, path }, { signal })).state === "empty";
+    (await nodeRpc.call(nodeName, inspectDirectoryOperation, { volumeName: name, path }, { signal })).state === "empty";
   const member: Member = {
     pending,
     volume,

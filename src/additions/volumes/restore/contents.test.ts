@@ -6,7 +6,7 @@ import { imageVolumeKey } from "../../wherry_api/storage/image_volumes.ts";
 import type { Snapshot } from "../backup/restic.ts";
 import { type Consistency, type SnapshotLabel, tagsOf } from "../backup/tags.ts";
 import { BackupContents, type DataManifests, imageUsagePredicate } from "./contents.ts";
-import { joinGroups, matchMembers, slotFor } from "./members.ts";
+import { matchMembers, partitionIntoGroups, slotFor } from "./members.ts";
 
 const backupOnDay = (day: number) => `wherry-2026110${day}T030000Z.tar.gz.age`;
 const snapshot = (id: string, label: SnapshotLabel) => ({ id, time: "", root: "data", tags: tagsOf(label) });
@@ -93,7 +93,7 @@ test("trusts a backup's manifest over snapshot tags, and fails on a damaged mani
   expect(() => chosenSnapshotIds(contentsOf(2, snapshots.slice(0, 1), damagedManifests), oneVolume)).toThrow("damaged");
 });
 
-test("ignores a snapshot if it belongs to another PVC, predates the namespace, or its PVC is now excluded from backups", () => {
+test("ignores a snapshot that belongs to another PVC, to an earlier namespace of the same name, or to an excluded PVC", () => {
   expect(
     chosenSnapshotIds(contentsOf(2, [volumeSnapshot("data", 1, "frozen", { claim: "bank/data" })]), oneVolume),
   ).toEqual([]);
@@ -137,7 +137,7 @@ test("matches a Dockerfile VOLUME's PVC by service and path, and gives an extra 
     return { namespace: "shop", claims, items: takeInventory({ claims, volumes }) };
   };
   const [old, live] = [imageVolumes({ first: "a", second: "b" }), imageVolumes({ fresh: "x" })];
-  const members = joinGroups(matchMembers(old.items, live), live).flat();
+  const members = partitionIntoGroups(matchMembers(old.items, live), live).flat();
   const targets = members.map(
     ({ saved, claimName }) => `${saved?.claim?.metadata.name} ${claimName} ${saved && slotFor(saved, live)}`,
   );

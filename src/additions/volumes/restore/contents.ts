@@ -12,7 +12,7 @@ import type { InventoryInput } from "../../inventory/inventory.ts";
 import type { Item } from "../../inventory/item.ts";
 import type { DataManifest, ManifestItem } from "../backup/manifest.ts";
 import type { Snapshot } from "../backup/restic.ts";
-import { isConsistent, type LabelledSnapshot, labelSnapshots, snapshotsOfBackup } from "../backup/tags.ts";
+import { isConsistent, type LabelledSnapshot, parseSnapshotLabels, snapshotsOfBackup } from "../backup/tags.ts";
 
 /** The manifests by archive name. A manifest that cannot be read is represented by its error. */
 export type DataManifests = ReadonlyMap<string, DataManifest | BackupError>;
@@ -96,7 +96,7 @@ export const lostKeyFileError = (path: string): BackupError =>
  * comes from that backup or from earlier ones, never from later ones.
  */
 export class BackupContents {
-  readonly #backup: string;
+  readonly #requestedBackup: string;
   readonly #manifests: DataManifests;
   /** The snapshots of this backup and of earlier backups, newest first. */
   readonly #snapshots: readonly SavedSnapshot[];
@@ -109,14 +109,14 @@ export class BackupContents {
   constructor(source: ContentsSource, snapshots: readonly Snapshot[], namespaces: InventoryInput["namespaces"]) {
     const requestedBackup = fileNameOf(source.path);
     const timeOf = (backup: string) => parseBackupName(backup)?.created ?? source.backup.manifest.created;
-    const byBackup = Map.groupBy(labelSnapshots(snapshots), ({ label }) => label.backup);
+    const byBackup = Map.groupBy(parseSnapshotLabels(snapshots), ({ label }) => label.backup);
     if (source.lacksKeyFile && byBackup.has(requestedBackup)) throw lostKeyFileError(source.path);
     const earlierBackups = [...byBackup.keys()].filter(
       (name) =>
         name !== requestedBackup &&
         Date.parse(parseBackupName(name)?.created ?? "") <= Date.parse(timeOf(requestedBackup)),
     );
-    this.#backup = requestedBackup;
+    this.#requestedBackup = requestedBackup;
     this.#manifests = source.manifests ?? new Map();
     this.#namespaces = namespaces;
     this.#snapshots = [requestedBackup, ...earlierBackups.sort().reverse()].flatMap((backup) => {
@@ -149,7 +149,7 @@ export class BackupContents {
       members.length * 2 + Number(members.length > 1 && members.every(isReliable));
     const backups = [...new Set(this.#snapshots.map(({ backup }) => backup))];
     const scores = backups.map((backup) => score(copiesInBackup(backup)));
-    const bestBackup = backups[scores.indexOf(Math.max(...scores))] ?? this.#backup;
+    const bestBackup = backups[scores.indexOf(Math.max(...scores))] ?? this.#requestedBackup;
     const [chosen, missing] = [new Map<string, ChosenSnapshot>(), new Map<string, MissingData>()];
     for (const [item, all] of copies) {
       const saved = all.find(isFromBackup(bestBackup));
@@ -169,7 +169,7 @@ export class BackupContents {
     );
     return [...Map.groupBy(images, ({ image }) => image)].flatMap(([image, copies]) => {
       const newest = copies[0]?.backup ?? "";
-      return newest === this.#backup || isUsed(image) ? copies.filter(isFromBackup(newest)) : [];
+      return newest === this.#requestedBackup || isUsed(image) ? copies.filter(isFromBackup(newest)) : [];
     });
   }
 
@@ -181,7 +181,7 @@ export class BackupContents {
     const saved = this.#snapshots.find(
       ({ snapshot: { label }, backup }) =>
         label.kind === "dump" &&
-        (label.pod === pod || (itemId !== undefined && label.item === itemId && backup !== this.#backup)),
+        (label.pod === pod || (itemId !== undefined && label.item === itemId && backup !== this.#requestedBackup)),
     );
     if (saved === undefined) return undefined;
     this.#checkManifest(saved.backup);
@@ -191,7 +191,7 @@ export class BackupContents {
       backup,
       time,
       excludes: [],
-      warnings: backup === this.#backup ? [] : [olderDataWarning(backup)],
+      warnings: backup === this.#requestedBackup ? [] : [olderDataWarning(backup)],
     };
   }
 
@@ -208,7 +208,7 @@ export class BackupContents {
    */
   earlierBackupWith(namespace: string, claim?: string): string | undefined {
     return this.#snapshots.find(({ snapshot: { label }, backup }) => {
-      if (backup === this.#backup) return false;
+      if (backup === this.#requestedBackup) return false;
       if (claim?.startsWith("/")) return label.kind === "path" && label.namespace === namespace && label.path === claim;
       if (claim !== undefined) return label.kind === "volume" && label.claim === `${namespace}/${claim}`;
       if (label.kind === "volume") return label.claim?.startsWith(`${namespace}/`);
@@ -219,7 +219,7 @@ export class BackupContents {
   /** The bind mounts and host paths of the namespace, each with the newest backup that has it. */
   savedPaths(namespace: string): { readonly path: string; readonly backup: string }[] {
     const all = this.#snapshots.flatMap(({ snapshot: { label }, backup, time }) =>
-      label.kind === "path" && label.namespace === namespace && this.#existedAt(namespace, time)
+      label.kind === "path" && label.namespace === namespace && this.#namespaceExistedAt(namespace, time)
         ? [{ path: label.path, backup }]
         : [],
     );
@@ -233,7 +233,7 @@ export class BackupContents {
   formerGroupOf(item: Item): FormerGroup | undefined {
     if (item.claim === undefined || item.workloads.length > 0) return undefined;
     for (const { backup, time, entry } of this.#snapshots) {
-      if (entry?.id !== item.id || !this.#existedAt(item.namespace, time)) continue;
+      if (entry?.id !== item.id || !this.#namespaceExistedAt(item.namespace, time)) continue;
       const members = this.#entriesOf(backup)?.filter(({ group }) => group === entry.group) ?? [];
       if (members.length > 1) return { backup, members };
       const { consistency } = entry.snapshot ?? {};
@@ -248,7 +248,7 @@ export class BackupContents {
    * Whether the namespace already existed at `time`. If not, data from that time belongs to an earlier namespace of the
    * same name, which may have had other users.
    */
-  #existedAt(name: string | undefined, time: string): boolean {
+  #namespaceExistedAt(name: string | undefined, time: string): boolean {
     const namespace = this.#namespaces?.find(({ metadata }) => metadata.name === name);
     return Date.parse(namespace?.metadata.creationTimestamp ?? "") <= Date.parse(time);
   }
@@ -264,10 +264,11 @@ export class BackupContents {
   }
 
   #isUsable(item: Item, saved: SavedSnapshot): boolean {
-    if (isSameVolume(item, saved)) return saved.backup === this.#backup || this.#whyLeftOut(item) === undefined;
+    if (isSameVolume(item, saved))
+      return saved.backup === this.#requestedBackup || this.#whyLeftOut(item) === undefined;
     if (!hasSameId(item, saved)) return false;
-    if (saved.backup === this.#backup) return item.volume === undefined;
-    return this.#existedAt(item.namespace, saved.time) && this.#whyLeftOut(item) === undefined;
+    if (saved.backup === this.#requestedBackup) return item.volume === undefined;
+    return this.#namespaceExistedAt(item.namespace, saved.time) && this.#whyLeftOut(item) === undefined;
   }
 
   /**
@@ -276,7 +277,7 @@ export class BackupContents {
    */
   #whyLeftOut({ id, coverage }: Item): string | undefined {
     if (coverage.action !== "save" && coverage.action !== "invalid") return coverage.reason;
-    const gap = this.#entriesOf(this.#backup)?.find((entry) => entry.id === id)?.gap;
+    const gap = this.#entriesOf(this.#requestedBackup)?.find((entry) => entry.id === id)?.gap;
     return gap === undefined || gap.cause === "failed" || gap.cause === "deleted" ? undefined : gap.reason;
   }
 
@@ -296,7 +297,7 @@ export class BackupContents {
     });
     const leftOutReason = this.#whyLeftOut(item);
     if (leftOutReason !== undefined) return missingBecause(`it was left out: ${leftOutReason}`, true);
-    const { snapshot, gap } = this.#entriesOf(this.#backup)?.find(({ id }) => id === item.id) ?? {};
+    const { snapshot, gap } = this.#entriesOf(this.#requestedBackup)?.find(({ id }) => id === item.id) ?? {};
     if (snapshot !== undefined)
       return missingBecause(`its snapshot ${snapshot.id} is no longer in the repository`, false);
     if (gap !== undefined) return missingBecause(`its backup failed: ${gap.reason}`, false);
@@ -308,9 +309,9 @@ export class BackupContents {
     const { snapshot, backup, time, entry } = saved;
     this.#checkManifest(backup);
     const warnings: string[] = [];
-    if (backup !== this.#backup)
+    if (backup !== this.#requestedBackup)
       warnings.push(
-        usable.some(isFromBackup(this.#backup))
+        usable.some(isFromBackup(this.#requestedBackup))
           ? `this backup does not have all volumes of its workload at one instant, so the older data of ${backup} is used`
           : olderDataWarning(backup),
       );

@@ -35,5 +35,5 @@ export interface RestoreSource {
    */
   readonly lacksKeyFile?: boolean | undefined;
   /** True if the user asked to use the password stored in the archive instead of the key file. */
-  readonly isKeyRecovered?: boolean | undefined;
+  readonly usesPasswordFromArchive?: boolean | undefined;
 }

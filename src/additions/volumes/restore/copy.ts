@@ -6,10 +6,10 @@
 import type { PodSpec } from "../../../kinds/core/pod/spec.ts";
 import { isRecord } from "../../../lib/record.ts";
 import { type AnyRecord, type RestorableObject, withoutAllocatedAddresses } from "../../backup/restored_objects.ts";
-import { podSpecsOf, withPodSpecs } from "./pod_specs.ts";
+import { podSpecsOf, withMappedPodSpecs } from "./pod_specs.ts";
 
 /** Moves an object from the namespace `from` to `to`. References to `from` are updated only in RoleBinding subjects. */
-export function inNamespace({ plural, object }: RestorableObject, from: string, to: string): RestorableObject {
+export function movedToNamespace({ plural, object }: RestorableObject, from: string, to: string): RestorableObject {
   if (from === to) return { plural, object };
   const metadata = isRecord(object.metadata) ? object.metadata : {};
   if (plural === "namespaces") {
@@ -68,7 +68,10 @@ function asStoppedWorkload({
     return { object: { ...object, spec: { ...spec, suspend: true } }, description: "is suspended" };
   if (group === "apps" && plural === "daemonsets")
     return {
-      object: withPodSpecs(object, (pod) => ({ ...pod, nodeSelector: { ...pod.nodeSelector, [stoppedLabel]: "" } })),
+      object: withMappedPodSpecs(object, (pod) => ({
+        ...pod,
+        nodeSelector: { ...pod.nodeSelector, [stoppedLabel]: "" },
+      })),
       description: `is stopped by the node selector ${stoppedLabel}`,
     };
   if (group === "apps" || (group === "" && plural === "replicationcontrollers"))

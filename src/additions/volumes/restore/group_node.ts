@@ -98,10 +98,10 @@ export class NodeChooser {
     const memberWithoutNode = members.find(
       (member) => member.data !== undefined && this.fixedNodeOf(member) === undefined,
     );
-    const keepsNode = membersWithNode.some(
+    const someMemberStaysOnItsNode = membersWithNode.some(
       (member) => this.fixedNodeOf(member) === (member.live?.node ?? member.saved?.node),
     );
-    if (memberWithoutNode === undefined && (keepsNode || fixedNode === undefined))
+    if (memberWithoutNode === undefined && (someMemberStaysOnItsNode || fixedNode === undefined))
       return { node: fixedNode ?? this.#readyNodes[0] };
     const requestedNode = mappedNode(this.#nodeMap, memberWithoutNode?.data?.snapshot.label.node ?? "");
     if (
@@ -118,23 +118,25 @@ export class NodeChooser {
     const candidates = [...new Set([requiredNode ?? [], this.#readyNodes].flat())].sort(
       (a, b) => Number(b === preferredNode) - Number(a === preferredNode),
     );
-    const isMoved = this.successorOf(oldNode) !== oldNode;
+    const isOldNodeReplaced = this.successorOf(oldNode) !== oldNode;
     const group = {
       items: members.flatMap(({ saved, live }) => [saved ?? [], live ?? []].flat()),
-      workloads: isMoved ? workloads.map((workload) => workloadAfterMove(workload, oldNode, requiredNode)) : workloads,
+      workloads: isOldNodeReplaced
+        ? workloads.map((workload) => workloadAfterMove(workload, oldNode, requiredNode))
+        : workloads,
     };
-    const needsPlacementCheck = (this.#nodeNames.length > 1 || isMoved) && workloads.length > 0;
-    const reasons = needsPlacementCheck
+    const needsPlacementCheck = (this.#nodeNames.length > 1 || isOldNodeReplaced) && workloads.length > 0;
+    const unfitReasonByNode = needsPlacementCheck
       ? await whyNotPlaceable(this.#cluster, group, candidates)
       : new Map<string, string>();
-    const suitableNode = candidates.find((name) => !reasons.has(name));
+    const suitableNode = candidates.find((name) => !unfitReasonByNode.has(name));
     // Restore the data even if the pods cannot run on any node yet.
     const node = requiredNode ?? suitableNode ?? candidates[0] ?? this.#readyNodes[0];
-    if (isMoved && isPinned) this.replacementNodes[oldNode] = node;
-    const reason = reasons.get(node);
+    if (isOldNodeReplaced && isPinned) this.replacementNodes[oldNode] = node;
+    const reason = unfitReasonByNode.get(node);
     if (reason === undefined) return { node };
     if (suitableNode === undefined) return { node, warning: `${reason}. ${noNodeFitsMessage}` };
-    if (keepsNode || mappedNode(this.#nodeMap, oldNode) !== node)
+    if (someMemberStaysOnItsNode || mappedNode(this.#nodeMap, oldNode) !== node)
       return { node, warning: `${reason}. Fix that, or move the data afterwards with "wherry volume move"` };
     return {
       node,

@@ -47,7 +47,7 @@ export function pairWithClaim(saved: Item, claimName: string, { items, claims }:
  * path has a random name, so it is matched by item ID instead. That ID stays the same if the service is reinstalled.
  */
 export function matchMembers(saved: readonly Item[], state: LiveState): Member[] {
-  const names = new Set(saved.map(({ claim }) => claim?.metadata.name));
+  const savedClaimNames = new Set(saved.map(({ claim }) => claim?.metadata.name));
   return saved.map((item) => {
     const id = idInNamespace(item, state.namespace);
     if (item.claim === undefined) {
@@ -56,7 +56,7 @@ export function matchMembers(saved: readonly Item[], state: LiveState): Member[]
       return { saved: item, live: paths.find((each) => each.id === id) ?? sameNodePath };
     }
     const memberByName = pairWithClaim(item, item.claim.metadata.name, state);
-    const live = state.items.find((each) => each.id === id && !names.has(each.claim?.metadata.name));
+    const live = state.items.find((each) => each.id === id && !savedClaimNames.has(each.claim?.metadata.name));
     return memberByName.live === undefined && live?.claim
       ? pairWithClaim(item, live.claim.metadata.name, state)
       : memberByName;
@@ -68,18 +68,18 @@ export function matchMembers(saved: readonly Item[], state: LiveState): Member[]
  * cluster. If a pod in the cluster also uses an item that is not among the members, that item is added to the group,
  * because its data must stay consistent with theirs.
  */
-export function joinGroups(members: readonly Member[], state: LiveState): Member[][] {
+export function partitionIntoGroups(members: readonly Member[], state: LiveState): Member[][] {
   const matched = new Set(members.map(({ live }) => live));
   const liveOnlyMembers = groupsOf(state.items)
     .filter(({ items }) => items.some((item) => matched.has(item)))
     .flatMap(({ items }) => items.filter((item) => !matched.has(item)))
     .map((live): Member => ({ live, claim: live.claim, claimName: live.claim?.metadata.name }));
-  const areJoined = (a: Member, b: Member) =>
+  const areUsedTogether = (a: Member, b: Member) =>
     (a.saved !== undefined && a.saved.group === b.saved?.group) ||
     (a.live !== undefined && a.live.group === b.live?.group);
   let groups: Member[][] = [];
   for (const member of [...members, ...liveOnlyMembers]) {
-    const groupsToMerge = groups.filter((group) => group.some((other) => areJoined(member, other)));
+    const groupsToMerge = groups.filter((group) => group.some((other) => areUsedTogether(member, other)));
     groups = [...groups.filter((group) => !groupsToMerge.includes(group)), [...groupsToMerge.flat(), member]];
   }
   return groups;

@@ -12,7 +12,7 @@ import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
 import { localPathLocation } from "../../wherry_api/storage/local_path.ts";
 import type { VolumeCluster } from "../cluster.ts";
 import { locationOf } from "../move/move_record.ts";
-import { inspectDirectory } from "../move/operations.ts";
+import { inspectDirectoryOperation } from "../move/operations.ts";
 import { lastSegment } from "../move/relocate.ts";
 import { parentOf } from "../paths.ts";
 import { listPoolVolumesOperation } from "../replication/operations.ts";
@@ -50,10 +50,10 @@ export async function findNewerData(
   }
   if (found.length === 0) return [];
   const { items } = await client.listAll(persistentVolumeKind);
-  const owned = [...restoredVolumes, ...items].map(
+  const knownVolumePaths = [...restoredVolumes, ...items].map(
     ({ metadata, spec }) => spec.local?.path ?? describePoolPath(metadata.name),
   );
-  return found.filter((each) => !owned.includes(each.path)).map((each) => `${each.path} on ${each.node}`);
+  return found.filter((each) => !knownVolumePaths.includes(each.path)).map((each) => `${each.path} on ${each.node}`);
 }
 
 const describePoolPath = (volumeName: string) => `the pool's volumes/${volumeName}/data`;
@@ -90,13 +90,13 @@ export async function findTrashedData(
   { volume, snapshot }: PendingVolume,
 ): Promise<NodeTrashEntry[]> {
   if (!volume.spec.claimRef?.name) return [];
-  const savedMs = Date.parse(snapshot?.time ?? volume.metadata.creationTimestamp ?? "") || 0;
+  const backedUpAtMs = Date.parse(snapshot?.time ?? volume.metadata.creationTimestamp ?? "") || 0;
   const { signal, cancel } = abortAfter(context.clock, trashTimeoutMs);
   const { deletions } = await listDeletions(context, { signal }).finally(cancel);
   return deletions
     .flatMap(({ entries }) => entries)
     .filter((entry) => identityOf(entry.volume) === identityOf(volume))
-    .filter(({ trashedAtMs, isEmpty }) => trashedAtMs > savedMs && !isEmpty);
+    .filter(({ trashedAtMs, isEmpty }) => trashedAtMs > backedUpAtMs && !isEmpty);
 }
 
 /**
@@ -132,7 +132,7 @@ export async function findMovedData(
       movable.map(async ({ volume, oldNode }) => {
         const path = node === oldNode ? volume.spec.local?.path : undefined;
         const request = { volumeName: volume.metadata.name, path };
-        return (await nodeRpc.call(node, inspectDirectory, request, { signal })).state;
+        return (await nodeRpc.call(node, inspectDirectoryOperation, request, { signal })).state;
       }),
     );
   if (movable.length === 0 || (await statesOn(targetNode)).some((state) => state !== "missing")) return undefined;
@@ -145,9 +145,9 @@ export async function findMovedData(
   }
   if (unreadyNodes.length === 0) return undefined;
   const originallyOnTarget = movable.filter(({ oldNode }) => oldNode === targetNode);
-  const wasMoved = async (pending: PendingVolume) =>
+  const wasLikelyMoved = async (pending: PendingVolume) =>
     context.takeover.isSameHost || (await findTrashedData(context, pending)).some(({ reason }) => reason === "moved");
-  if (!(await Promise.all(originallyOnTarget.map(wasMoved))).includes(true)) return undefined;
+  if (!(await Promise.all(originallyOnTarget.map(wasLikelyMoved))).includes(true)) return undefined;
   // `resolveReadyNode` throws while the node is not ready.
   for (const node of unreadyNodes)
     if ((await statesOn(await context.resolveReadyNode(node))).includes("data")) return node;

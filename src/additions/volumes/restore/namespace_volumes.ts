@@ -48,7 +48,7 @@ export async function readVolumeState(client: Client, namespace: string, { clust
     nodes: nodes?.items.map(({ metadata }) => metadata.name) ?? [],
     isSameCluster: clusterUid !== undefined && kubeSystem?.metadata.uid === clusterUid,
   };
-  return { state, existing: existingClaims.items };
+  return { state, existingClaims: existingClaims.items };
 }
 
 /**
@@ -85,13 +85,13 @@ export class NamespaceVolumeRestorer {
     const { claims } = storage;
     if (claims.length === 0) return;
     const { client, formatError } = this.#context;
-    const { state, existing } = await readVolumeState(client, this.#namespace, storage);
+    const { state, existingClaims } = await readVolumeState(client, this.#namespace, storage);
     this.#existingVolumes = state.existingVolumes ?? [];
     for (const claim of claims) {
       const { name } = claim.metadata;
       const defaultPlan = planRestoredClaim(claim, state);
       const plan = allowEmpty ? defaultPlan : waitInsteadOfProvisioning(claim, defaultPlan);
-      const existingClaim = existing.find(({ metadata }) => metadata.name === name);
+      const existingClaim = existingClaims.find(({ metadata }) => metadata.name === name);
       if (existingClaim !== undefined && !isWaitingFor(existingClaim, plan)) continue;
       this.#plans.set(name, plan);
       if (plan.action !== "rebind" && plan.action !== "recreate") continue;
@@ -137,10 +137,10 @@ export class NamespaceVolumeRestorer {
    */
   claimToCreate(restorable: AnyRecord, original: Claim): AnyRecord | undefined {
     const plan = this.#plans.get(original.metadata.name) ?? { action: "keep" };
-    const isOwned =
+    const isCreatedByController =
       original.metadata.ownerReferences?.some(({ controller }) => controller === true) ||
       imageVolumeOf(original) !== undefined;
-    if (isOwned && (plan.action === "provision" || plan.action === "keep")) return undefined;
+    if (isCreatedByController && (plan.action === "provision" || plan.action === "keep")) return undefined;
     if (plan.action === "provision") return restorable;
     const volumeName =
       plan.action === "keep"

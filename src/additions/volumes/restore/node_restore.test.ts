@@ -26,7 +26,7 @@ const backupFiles: Tree = { "orders/1": "saved 1", "orders/[2]*": "saved 2", "lo
 const liveFiles: Tree = { "orders/1": "live 1", "orders/3": "live 3", note: "live note" };
 const volume = { metadata: { name: "pv" }, spec: { claimRef: { name: "data" } } } as Volume;
 
-function write(root: string, tree: Tree): string {
+function writeTree(root: string, tree: Tree): string {
   for (const [path, text] of Object.entries(tree)) {
     fs.mkdirSync(dirname(join(root, path)), { recursive: true });
     fs.writeFileSync(join(root, path), text);
@@ -34,30 +34,30 @@ function write(root: string, tree: Tree): string {
   return root;
 }
 
-function read(root: string, prefix = ""): Tree {
+function readTree(root: string, prefix = ""): Tree {
   if (!fs.existsSync(root)) return {};
   const entries = fs.readdirSync(root, { withFileTypes: true }).flatMap((entry) => {
     const [path, name] = [join(root, entry.name), prefix + entry.name];
-    if (entry.isDirectory()) return Object.entries(read(path, `${name}/`));
+    if (entry.isDirectory()) return Object.entries(readTree(path, `${name}/`));
     return [[name, entry.isFile() ? fs.readFileSync(path, "utf8") : "a link"]];
   });
   return Object.fromEntries(entries);
 }
 
-const source = write(join(testRoot, "source/data"), backupFiles);
+const source = writeTree(join(testRoot, "source/data"), backupFiles);
 fs.chmodSync(source, 0o2750);
 fs.chmodSync(join(source, "logo"), 0o710);
 
 const copyingRepository: Partial<ResticRepository> = {
   sizeBytes: async () => 100,
   ls: async (_snapshot, path) => [{ path, type: "file", bytes: 100 }],
-  restore: async (_snapshot, target) => void write(join(target, "data"), backupFiles),
+  restore: async (_snapshot, target) => void writeTree(join(target, "data"), backupFiles),
 };
 const copyingRestic: Restic = { version: async () => "0.14.0", open: () => copyingRepository as ResticRepository };
 
 function createHost(overrides: Partial<NodeRestoreOptions> = {}) {
   const root = fs.mkdtempSync(join(testRoot, "host-"));
-  const directory = write(join(root, "storage/pv"), liveFiles);
+  const directory = writeTree(join(root, "storage/pv"), liveFiles);
   const trashed: Tree[] = [];
   const trashedClaimNames: (string | undefined)[] = [];
   const options: NodeRestoreOptions = {
@@ -71,7 +71,7 @@ function createHost(overrides: Partial<NodeRestoreOptions> = {}) {
       markRestored: async () => {},
       async put({ path, volume }) {
         if (!fs.existsSync(path)) return undefined;
-        if (Object.keys(read(path)).length > 0) trashed.push(read(path));
+        if (Object.keys(readTree(path)).length > 0) trashed.push(readTree(path));
         trashedClaimNames.push(volume?.spec.claimRef?.name);
         fs.rmSync(path, { recursive: true });
         return { path: "in the trash" } as TrashEntry;
@@ -88,7 +88,7 @@ function createHost(overrides: Partial<NodeRestoreOptions> = {}) {
     return node.commit({ target, stageId, path: request.path, volume });
   };
   const expectUntouched = () =>
-    expect([read(directory), fs.readdirSync(dirname(directory))]).toEqual([liveFiles, ["pv"]]);
+    expect([readTree(directory), fs.readdirSync(dirname(directory))]).toEqual([liveFiles, ["pv"]]);
   return { root, directory, trashed, trashedClaimNames, options, target, stage, restore, expectUntouched };
 }
 
@@ -117,9 +117,9 @@ test.each([
       });
     const node = new NodeRestore({ ...options, files: withCrashes(options.files), trash: withCrashes(options.trash) });
     await restore({ path }, node).catch((error: Error) => expect(error.message).toBe("power cut"));
-    if (path === undefined) expect<Tree[]>([liveFiles, {}, backupFiles]).toContainEqual(read(directory));
+    if (path === undefined) expect<Tree[]>([liveFiles, {}, backupFiles]).toContainEqual(readTree(directory));
     if (hasCrashed) await restore({ path });
-    expect([read(directory), trashed[0], fs.readdirSync(dirname(directory))]).toEqual([after, replaced, ["pv"]]);
+    expect([readTree(directory), trashed[0], fs.readdirSync(dirname(directory))]).toEqual([after, replaced, ["pv"]]);
   }
 });
 
@@ -128,7 +128,7 @@ test("preserves files that backups exclude, even if the restore crashes at any s
   const excludedFiles = { "videos/a": "film", "orders/x.log": "log", "new/deep/y.log": "log" };
   for (let stepsBeforeCrash = 0, hasCrashed = true; hasCrashed; stepsBeforeCrash++) {
     const { directory, trashed, options, restore } = createHost();
-    write(directory, excludedFiles);
+    writeTree(directory, excludedFiles);
     let stepsLeft = stepsBeforeCrash;
     const crash = async () => {
       if (stepsLeft-- <= 0) throw new Error("power cut");
@@ -144,16 +144,16 @@ test("preserves files that backups exclude, even if the restore crashes at any s
       () => true,
     );
     if (hasCrashed) await restore({ excludes });
-    expect([read(directory), trashed[0]]).toEqual([
+    expect([readTree(directory), trashed[0]]).toEqual([
       { ...backupFiles, ...excludedFiles },
       { ...liveFiles, ...excludedFiles },
     ]);
     expect(fs.readdirSync(dirname(directory))).toEqual(["pv"]);
   }
   const { directory, restore } = createHost();
-  write(directory, excludedFiles);
+  writeTree(directory, excludedFiles);
   await restore({ excludes, path: "orders" });
-  expect(read(directory)).toEqual({
+  expect(readTree(directory)).toEqual({
     "orders/1": "saved 1",
     "orders/[2]*": "saved 2",
     note: "live note",
@@ -161,18 +161,18 @@ test("preserves files that backups exclude, even if the restore crashes at any s
   });
   // The backup has a file where the volume has a directory with excluded files.
   fs.rmSync(join(directory, "orders/1"));
-  write(directory, { "orders/1/z.log": "log" });
+  writeTree(directory, { "orders/1/z.log": "log" });
   await expect(restore({ excludes })).rejects.toThrow("is not a directory in the backup");
 });
 
 test("restoring a path does not follow a symbolic link that a pod created", async () => {
   const { root, directory, trashedClaimNames, restore } = createHost();
-  const outside = write(join(root, "outside"), { "big/a.png": "secret", "1": "secret" });
+  const outside = writeTree(join(root, "outside"), { "big/a.png": "secret", "1": "secret" });
   for (const name of ["logo", ".wherry-restore"]) fs.symlinkSync(outside, join(directory, name));
   await expect(restore({ path: "logo/big/a.png" })).rejects.toThrow("logo is a symbolic link");
   await restore({ path: "logo" });
-  expect(read(directory)).toEqual({ ...liveFiles, "logo/big/a.png": "saved logo" });
-  expect(read(outside)).toEqual({ "big/a.png": "secret", "1": "secret" });
+  expect(readTree(directory)).toEqual({ ...liveFiles, "logo/big/a.png": "saved logo" });
+  expect(readTree(outside)).toEqual({ "big/a.png": "secret", "1": "secret" });
   expect(trashedClaimNames).toEqual([undefined]);
 });
 
@@ -227,26 +227,28 @@ describe.skipIf(Bun.which("restic") === null)("from a repository (needs restic)"
     const { directory, trashed, restore } = createHost({ restic });
     const modeOf = (path: string) => fs.statSync(join(directory, path)).mode & 0o7777;
     await restore({ repository, snapshot, path: "logo/big/a.png" });
-    expect([read(directory), modeOf("logo")]).toEqual([{ ...liveFiles, "logo/big/a.png": "saved logo" }, 0o710]);
+    expect([readTree(directory), modeOf("logo")]).toEqual([{ ...liveFiles, "logo/big/a.png": "saved logo" }, 0o710]);
     expect(await restore({ repository, snapshot })).toEqual({ trashPath: "in the trash" });
-    expect([read(directory), modeOf(""), trashed.length]).toEqual([backupFiles, 0o2750, 1]);
+    expect([readTree(directory), modeOf(""), trashed.length]).toEqual([backupFiles, 0o2750, 1]);
   });
 
   test("leaves the volume unchanged if the password is wrong or the snapshot is missing or damaged", async () => {
     const snapshot = await snapshotOfSource();
     const { root, restore, expectUntouched } = createHost({ restic });
-    const copy = (password: string) => {
+    const copyRepositoryWithPassword = (password: string) => {
       const other = { to: root, password };
       fs.cpSync(repositoryLocation(repository), repositoryLocation(other), { recursive: true });
       return other;
     };
-    await expect(restore({ repository: copy("wrong"), snapshot })).rejects.toThrow("the password does not open");
+    await expect(restore({ repository: copyRepositoryWithPassword("wrong"), snapshot })).rejects.toThrow(
+      "the password does not open",
+    );
     await expect(restore({ repository, snapshot: { ...snapshot, id: "0".repeat(64) } })).rejects.toThrow("00000000");
-    const damaged = copy(repository.password);
+    const damaged = copyRepositoryWithPassword(repository.password);
     const data = join(repositoryLocation(damaged), "data");
     // Corrupt restic's smallest pack file. It holds the file contents, so restic fails only after it has begun to
     // write.
-    const [pack = ""] = Object.keys(read(data))
+    const [pack = ""] = Object.keys(readTree(data))
       .map((name) => join(data, name))
       .sort((a, b) => fs.statSync(a).size - fs.statSync(b).size);
     fs.chmodSync(pack, 0o600);

@@ -138,7 +138,7 @@ export class NodeRestore {
         // restore, so that it does not expire and is not mistaken for the PVC's current data.
         const claimUid = request.volume.spec.claimRef?.uid;
         if (claimUid) await trash.markRestored(claimUid);
-        const hadInterruptedSwap = directory !== undefined && (await this.#finishSwap(volume, directory));
+        const hadInterruptedSwap = directory !== undefined && (await this.#finishInterruptedSwap(volume, directory));
         const { root: staged, excludes } = stage;
         if (excludes.length > 0)
           await keepExcluded(files, {
@@ -204,7 +204,12 @@ export class NodeRestore {
     // Keep the replaced files outside the staging directory, so that cleaning up after a crash cannot delete them.
     const replacedPath = `${parentOf(directory)}/.replaced-${stage.target.volume}`;
     await moveToTrash(replacedPath);
-    await replacePath(files, { from: stage.root, to: directory, path, replacedDirectory: replacedPath });
+    await replacePath(files, {
+      restoredRoot: stage.root,
+      volumeRoot: directory,
+      path,
+      replacedDirectory: replacedPath,
+    });
     return { trashPath: await moveToTrash(replacedPath) };
   }
 
@@ -213,7 +218,7 @@ export class NodeRestore {
    * one into place. Completing the swap puts the excluded files back in the volume. Returns whether a swap was
    * completed.
    */
-  async #finishSwap(volume: string, directory: string): Promise<boolean> {
+  async #finishInterruptedSwap(volume: string, directory: string): Promise<boolean> {
     const { files } = this.#options;
     const incoming = incomingDirectory(volume, directory);
     if ((await files.kindOf(incoming)) === undefined) return false;
@@ -234,8 +239,9 @@ export class NodeRestore {
     // The replaced data is kept as a snapshot. Volumes that are restored together use the same snapshot name, so that a
     // rollback finds all of them. If an earlier attempt already used that name, generate a unique name.
     const sharedName = `${snapshotPrefixes.kept}restore-${runId}`;
-    const isFree = runId !== undefined && !(await pool.snapshots(volume)).some(({ name }) => name === sharedName);
-    const keepAs = isFree ? sharedName : `${snapshotPrefixes.kept}restore-${time}-${stage.id.slice(0, 4)}`;
+    const isSharedNameFree =
+      runId !== undefined && !(await pool.snapshots(volume)).some(({ name }) => name === sharedName);
+    const keepAs = isSharedNameFree ? sharedName : `${snapshotPrefixes.kept}restore-${time}-${stage.id.slice(0, 4)}`;
     const hadData = await pool.hasData(volume);
     if (path === undefined) {
       await files.moveContents(stage.root, stage.directory);
@@ -247,7 +253,7 @@ export class NodeRestore {
           `volume ${volume} contains the btrfs subvolume ${nested}, whose files a snapshot would not keep`,
         );
       await pool.snapshot(volume, keepAs);
-      await replacePath(files, { from: stage.root, to: pool.dataPath(volume), path });
+      await replacePath(files, { restoredRoot: stage.root, volumeRoot: pool.dataPath(volume), path });
     }
     if (epoch !== undefined) await pool.writeEpoch(volume, epoch);
     return hadData ? { keptSnapshot: keepAs } : {};

@@ -8,7 +8,7 @@ import { BackupError } from "../../backup/backup_error.ts";
 import type { BackupContents, ChosenSnapshot, MissingData } from "./contents.ts";
 import { type Member, memberDisplayName } from "./members.ts";
 
-export interface DataOptions {
+export interface DataRestoreOptions {
   /** Replace data that exists. */
   readonly inPlace?: boolean | undefined;
   /** Restore some members of a group even if the other members keep their current, newer data. */
@@ -51,7 +51,7 @@ export interface PlannedMember extends ChosenMember {
 
 export const willBeWritten = ({ action }: PlannedMember): boolean => action === "create" || action === "replace";
 
-export function chooseData(members: readonly Member[], contents: BackupContents): ChosenMember[] {
+export function chooseSnapshots(members: readonly Member[], contents: BackupContents): ChosenMember[] {
   const { chosen, missing } = contents.chooseForGroup(members.flatMap(({ saved }) => saved ?? []));
   return members.map((member) => {
     const id = member.saved?.id ?? "";
@@ -65,7 +65,7 @@ export function chooseData(members: readonly Member[], contents: BackupContents)
  */
 export function planGroup<T extends ChosenMember & { readonly presence: Presence }>(
   members: readonly T[],
-  options: DataOptions,
+  options: DataRestoreOptions,
   otherClusterUid: string | undefined,
 ): (T & PlannedMember)[] {
   const { inPlace = false, allowMixed = false, fromOtherCluster = false, path } = options;
@@ -99,7 +99,7 @@ export function planGroup<T extends ChosenMember & { readonly presence: Presence
   const replaced = planned.filter(({ action }) => action === "replace");
   if (otherClusterUid !== undefined && replaced.length > 0 && !fromOtherCluster)
     throw new BackupError(
-      `this backup is of ANOTHER CLUSTER (${otherClusterUid}), and would replace the data of ${listOf(replaced)}, so nothing was restored. Use a backup of this cluster, or restore with --new-name. If you mean to replace the data, add --from-other-cluster`,
+      `this backup is of ANOTHER CLUSTER (${otherClusterUid}), and would replace the data of ${formatMemberList(replaced)}, so nothing was restored. Use a backup of this cluster, or restore with --new-name. If you mean to replace the data, add --from-other-cluster`,
     );
 
   const keptMembers = planned.filter((member) => member.presence === "present" && !willBeWritten(member));
@@ -109,7 +109,7 @@ export function planGroup<T extends ChosenMember & { readonly presence: Presence
   for (const member of membersToWrite) member.warnings.push(...(member.data?.warnings ?? []));
   if (keptMembers.length > 0)
     membersToWrite[0]?.warnings.push(
-      `its workload also uses ${listOf(keptMembers)}, whose present data is kept and may not match`,
+      `its workload also uses ${formatMemberList(keptMembers)}, whose present data is kept and may not match`,
     );
   return planned;
 }
@@ -120,7 +120,7 @@ function isLeftOutOnPurpose({ saved, live, missing }: ChosenMember): boolean {
   return live === undefined || live.coverage.action === "excluded" || live.coverage.action === "on-request";
 }
 
-const listOf = (members: readonly Member[]): string => members.map(memberDisplayName).join(", ");
+const formatMemberList = (members: readonly Member[]): string => members.map(memberDisplayName).join(", ");
 
 function mixedDataError(
   membersToWrite: readonly PlannedMember[],
@@ -136,6 +136,6 @@ function mixedDataError(
       ? "To restore all of them, add --in-place"
       : "Use another backup, or restore with --new-name";
   return new BackupError(
-    `a workload uses ${listOf(membersToWrite)} together with ${listOf(blockingMembers)}, and would start on data of different times, so nothing was restored. ${causes.join("")}${nextStep}. If they need not match, add --allow-mixed`,
+    `a workload uses ${formatMemberList(membersToWrite)} together with ${formatMemberList(blockingMembers)}, and would start on data of different times, so nothing was restored. ${causes.join("")}${nextStep}. If they need not match, add --allow-mixed`,
   );
 }

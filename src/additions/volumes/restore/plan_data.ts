@@ -30,21 +30,21 @@ import {
   idInNamespace,
   isHostPath,
   isRestorableItem,
-  joinGroups,
   type LiveState,
   matchMembers,
   memberDisplayName,
   pairWithClaim,
+  partitionIntoGroups,
   slotFor,
 } from "./members.ts";
-import { placeholderNames } from "./paths/host_path_restorer.ts";
+import { nonDataFileNames } from "./paths/host_path_restorer.ts";
 import { inspectHostPath } from "./paths/operations.ts";
 import { pathHoldOf } from "./paths/path_hold.ts";
 import { inspectPath, type PathTarget, stagePath } from "./paths/restore_path.ts";
 import {
   type ChosenMember,
-  chooseData,
-  type DataOptions,
+  chooseSnapshots,
+  type DataRestoreOptions,
   type PlannedMember,
   type Presence,
   planGroup,
@@ -56,7 +56,7 @@ import type { StagedMember } from "./restore_group.ts";
 import { getIfExists, type RestoreListener, restoreHoldOf } from "./restore_volume.ts";
 import { formerConsumerOf } from "./unused_data.ts";
 
-export interface DataRequest extends DataOptions {
+export interface DataRequest extends DataRestoreOptions {
   /** The namespace's name in the backup. */
   readonly namespace: string;
   readonly revision?: number | undefined;
@@ -116,7 +116,7 @@ interface PlanningContext {
  * Plans the restore, and throws if any group cannot be restored. `otherClusterUid` is set only if the backup is from a
  * different cluster.
  */
-export async function planData(
+export async function planDataRestore(
   context: RestoreContext,
   backupReader: BackupDataReader,
   request: DataRequest,
@@ -128,14 +128,14 @@ export async function planData(
   const saved = backupReader.readNamespace(request.namespace, request.revision);
   const input = await readInventoryInput(context.client, namespace);
   // When restoring under a new namespace name, skip host paths, because they still belong to the original.
-  const isRestored = (item: Item) => isRestorableItem(item) && !(isCopy && isHostPath(item));
-  const live = { namespace, input, items: takeInventory(input).filter(isRestored), claims: input.claims ?? [] };
+  const shouldRestore = (item: Item) => isRestorableItem(item) && !(isCopy && isHostPath(item));
+  const live = { namespace, input, items: takeInventory(input).filter(shouldRestore), claims: input.claims ?? [] };
   const items = saved.items.filter(
-    (item) => isRestored(item) && (!item.claim || (claims?.restorable.has(item.claim.metadata.name) ?? true)),
+    (item) => shouldRestore(item) && (!item.claim || (claims?.restorable.has(item.claim.metadata.name) ?? true)),
   );
   const chosen =
     request.claim === undefined
-      ? joinGroups(matchMembers(items, live), live).map((members) => chooseData(members, saved.contents))
+      ? partitionIntoGroups(matchMembers(items, live), live).map((members) => chooseSnapshots(members, saved.contents))
       : [await chooseForClaim(context, backupReader, request, { ...saved, items }, live)];
   const hasPaths = chosen.flat().some(({ claimName, data }) => claimName === undefined && data !== undefined);
   const paths = hasPaths ? takeInventory(await readInventoryInput(context.client)).filter(isHostPath) : [];
@@ -199,11 +199,11 @@ async function chooseForClaim(
     );
 
   const group =
-    joinGroups(isRenamed ? [target] : matchedMembers, live).find((members) => members.includes(target)) ?? [];
+    partitionIntoGroups(isRenamed ? [target] : matchedMembers, live).find((members) => members.includes(target)) ?? [];
   const isRestoredAlone = isRenamed || path !== undefined || allowMixed;
-  const [standalone = target] = isRestoredAlone ? chooseData([target], saved.contents) : [];
+  const [standalone = target] = isRestoredAlone ? chooseSnapshots([target], saved.contents) : [];
   const members: ChosenMember[] = !isRestoredAlone
-    ? chooseData(group, saved.contents)
+    ? chooseSnapshots(group, saved.contents)
     : [
         allowMixed ? standalone : { ...standalone, data: chooseSnapshotFor(saved, requestedMember.saved) },
         ...group.filter((member) => member !== target && member.live).map(({ saved: _, ...member }) => member),
@@ -285,7 +285,7 @@ async function withEmptinessChecked(
   const isEmpty = entries.every(({ path: name, type }) =>
     name === ""
       ? type === "dir"
-      : placeholderNames.includes(name) || keep.some((inner) => isWithin(inner, `${path}/${name}`)),
+      : nonDataFileNames.includes(name) || keep.some((inner) => isWithin(inner, `${path}/${name}`)),
   );
   return { ...member, data: { ...data, isEmpty } };
 }

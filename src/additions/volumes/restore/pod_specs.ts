@@ -17,13 +17,13 @@ function mapSpecs(value: unknown, change: (spec: PodSpec) => PodSpec): unknown {
   return Object.fromEntries(Object.entries(value).map(([key, each]) => [key, mapSpecs(each, change)]));
 }
 
-export function withPodSpecs(object: AnyRecord, change: (spec: PodSpec) => PodSpec): AnyRecord {
+export function withMappedPodSpecs(object: AnyRecord, change: (spec: PodSpec) => PodSpec): AnyRecord {
   return object.spec === undefined ? object : { ...object, spec: mapSpecs(object.spec, change) };
 }
 
 export function podSpecsOf(object: AnyRecord): PodSpec[] {
   const specs: PodSpec[] = [];
-  withPodSpecs(object, (spec) => {
+  withMappedPodSpecs(object, (spec) => {
     specs.push(spec);
     return spec;
   });
@@ -35,5 +35,8 @@ export function podSpecsOf(object: AnyRecord): PodSpec[] {
  * restored.
  */
 export function withNodesRemapped({ plural, object }: RestorableObject, nodeMap: NodeMap): RestorableObject {
-  return { plural, object: withPodSpecs(object, (spec) => ({ ...spec, ...repinnedFields(spec, nodeMap) }) as PodSpec) };
+  return {
+    plural,
+    object: withMappedPodSpecs(object, (spec) => ({ ...spec, ...repinnedFields(spec, nodeMap) }) as PodSpec),
+  };
 }

@@ -15,7 +15,7 @@ import { ingressKind } from "../../../kinds/networking/ingress.ts";
 import { type RoleBinding, roleBindingKind } from "../../../kinds/rbac/role_binding.ts";
 import type { RestorableObject } from "../../backup/restored_objects.ts";
 import { formatPort, heldPortsOf } from "../../wherry_api/networking/held_ports.ts";
-import { recordedHosts, shareHostsAnnotation } from "../../wherry_api/networking/host_record.ts";
+import { recordedHostRoles, shareHostsAnnotation } from "../../wherry_api/networking/host_record.ts";
 import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
 import { metadataOf } from "../trash/undeleted_objects.ts";
 
@@ -42,7 +42,7 @@ const subjectsOf = ({ metadata, subjects }: Observed<RoleBinding>): string[] =>
     kind === "ServiceAccount" ? `${kind} ${namespace || metadata.namespace}/${name}` : `${kind} ${name}`,
   );
 
-function subjectsOnlyIn(bindings: readonly Observed<RoleBinding>[], others: readonly Observed<RoleBinding>[]) {
+function subjectsOnlyInFirst(bindings: readonly Observed<RoleBinding>[], others: readonly Observed<RoleBinding>[]) {
   const known = new Set(others.flatMap(subjectsOf));
   return bindings.flatMap((binding) =>
     subjectsOf(binding)
@@ -69,9 +69,9 @@ export async function describeUserConflict(
   // Skip the check if the caller may not list RoleBindings. Such a caller cannot restore them either.
   const currentBindings = await itemsUnlessForbidden(client.listAll(roleBindingKind, { namespace }));
   if (currentBindings === undefined) return undefined;
-  const newSubjects = subjectsOnlyIn(currentBindings, savedBindings);
+  const newSubjects = subjectsOnlyInFirst(currentBindings, savedBindings);
   const localAccountPrefix = `ServiceAccount ${namespace}/`;
-  const formerSubjects = subjectsOnlyIn(savedBindings, currentBindings).filter(
+  const formerSubjects = subjectsOnlyInFirst(savedBindings, currentBindings).filter(
     (subject) => !subject.startsWith(localAccountPrefix),
   );
   const exposedObject =
@@ -112,13 +112,16 @@ export async function describeHostAndPortConflicts(client: Client, namespace: st
 }
 
 async function describeHostConflicts(client: Client, namespace: string): Promise<string[]> {
-  const ingresses = Map.groupBy(await visibleItems(client.listAll(ingressKind)), ({ metadata }) => metadata.namespace);
-  const namespaceIngresses = ingresses.get(namespace);
+  const ingressesByNamespace = Map.groupBy(
+    await visibleItems(client.listAll(ingressKind)),
+    ({ metadata }) => metadata.namespace,
+  );
+  const namespaceIngresses = ingressesByNamespace.get(namespace);
   if (namespaceIngresses === undefined) return [];
   const namespaces = await visibleItems(client.listAll(namespaceKind));
-  const hostRolesByNamespace = new Map(namespaces.map((each) => [each.metadata.name, recordedHosts(each)]));
+  const hostRolesByNamespace = new Map(namespaces.map((each) => [each.metadata.name, recordedHostRoles(each)]));
   const isShared = (host: string, owner: string) =>
-    ingresses.get(owner)?.some(({ metadata, spec }) => {
+    ingressesByNamespace.get(owner)?.some(({ metadata, spec }) => {
       const sharedWith = metadata.annotations?.[shareHostsAnnotation]?.split(/[\s,]+/) ?? [];
       return (
         spec.rules?.some((rule) => rule.host === host) && (sharedWith.includes(namespace) || sharedWith.includes("*"))

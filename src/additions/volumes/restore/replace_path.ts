@@ -33,9 +33,9 @@ export async function longestExistingPrefix(files: RestoreFiles, root: string, p
 
 export interface PathReplacement {
   /** The root directory of the restored data. */
-  readonly from: string;
+  readonly restoredRoot: string;
   /** The root directory of the volume. */
-  readonly to: string;
+  readonly volumeRoot: string;
   readonly path: string;
   /**
    * A new directory in which to keep the file or directory that is replaced, under the same relative path. If unset,
@@ -46,30 +46,34 @@ export interface PathReplacement {
 
 export async function replacePath(
   files: RestoreFiles,
-  { from, to, path, replacedDirectory }: PathReplacement,
+  { restoredRoot, volumeRoot, path, replacedDirectory }: PathReplacement,
 ): Promise<void> {
-  if ((await files.kindOf(to)) !== "directory")
-    throw new StatusError(409, unsafePathReason, `the volume's directory ${to} is missing: restore the entire volume`);
-  const existingPrefix = await longestExistingPrefix(files, to, path);
+  if ((await files.kindOf(volumeRoot)) !== "directory")
+    throw new StatusError(
+      409,
+      unsafePathReason,
+      `the volume's directory ${volumeRoot} is missing: restore the entire volume`,
+    );
+  const existingPrefix = await longestExistingPrefix(files, volumeRoot, path);
   // If a parent directory is missing, restore it from the backup too, so that it gets its original owner and mode.
   const depth = existingPrefix === "" ? 0 : existingPrefix.split("/").length;
   const parts = path.split("/").slice(0, depth + 1);
   const [replacedPath, parent] = [parts.join("/"), parts.slice(0, -1).join("/")];
   // Move the restored entry to a temporary name first. `move` may fall back to a slow copy, and the old entry should
   // stay intact until that copy is complete.
-  const temporaryPath = `${to}/.wherry-restore`;
+  const temporaryPath = `${volumeRoot}/.wherry-restore`;
   await files.remove(temporaryPath);
   try {
-    await files.move(`${from}/${replacedPath}`, temporaryPath);
-    await files.sync(to);
-    if (replacedDirectory === undefined) await files.remove(`${to}/${replacedPath}`);
+    await files.move(`${restoredRoot}/${replacedPath}`, temporaryPath);
+    await files.sync(volumeRoot);
+    if (replacedDirectory === undefined) await files.remove(`${volumeRoot}/${replacedPath}`);
     else if (existingPrefix === path) {
       await files.makeDirectory(`${replacedDirectory}/${parent}`);
-      await files.rename(`${to}/${path}`, `${replacedDirectory}/${path}`);
+      await files.rename(`${volumeRoot}/${path}`, `${replacedDirectory}/${path}`);
     }
-    await files.rename(temporaryPath, `${to}/${replacedPath}`);
+    await files.rename(temporaryPath, `${volumeRoot}/${replacedPath}`);
   } finally {
     await files.remove(temporaryPath);
   }
-  await files.sync(to);
+  await files.sync(volumeRoot);
 }

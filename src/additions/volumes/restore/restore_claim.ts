@@ -133,10 +133,10 @@ async function existingVolumePlacement(
       `volume ${name} is not a local or replicated volume, so it cannot be restored in place. Restore with --new-name, and copy the files`,
     );
   await checkRestorable(cluster.client, volume, request.path);
-  const hasNode = (await getIfExists(cluster.client, nodeKind, { name: oldNode })) !== undefined;
-  const nodeName = hasNode && restoreHoldOf(volume)?.isNew ? oldNode : request.nodeName;
+  const oldNodeExists = (await getIfExists(cluster.client, nodeKind, { name: oldNode })) !== undefined;
+  const nodeName = oldNodeExists && restoreHoldOf(volume)?.isNew ? oldNode : request.nodeName;
   const isMoved = nodeName !== oldNode;
-  if (isMoved && hasNode)
+  if (isMoved && oldNodeExists)
     throw new BackupError(
       `volume ${name} is on node ${oldNode}, which may still be using it. If that node is permanently lost, run "wherry delete node ${oldNode}" first. Otherwise, use "wherry volume move"`,
     );

@@ -7,27 +7,27 @@ import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
 import type { Backup } from "../../backup/archive.ts";
 import { BackupError } from "../../backup/backup_error.ts";
-import { type BackedUpObject, namesIn, objectsOf } from "../../backup/objects.ts";
-import { hasGeneratedData, type RestorableObject, restorableObjects } from "../../backup/restored_objects.ts";
+import { type BackedUpObject, namesIn, readNamespaceFromBackup } from "../../backup/objects.ts";
+import { mayHoldGeneratedData, type RestorableObject, restorableObjects } from "../../backup/restored_objects.ts";
 import { isSameWriter, secondWriterProblem, writersIn } from "../groups/second_writers.ts";
 import { createIfMissing, kindOf } from "../trash/create_objects.ts";
 import { keyOf, metadataOf } from "../trash/undeleted_objects.ts";
 import { imageUsagePredicate, type SavedImage, type SourceBackup } from "./contents.ts";
 import type { RestoreContext } from "./context.ts";
-import { inNamespace, withoutSharedWrites } from "./copy.ts";
+import { movedToNamespace, withoutSharedWrites } from "./copy.ts";
 import { type BackedUpStorage, NamespaceVolumeRestorer, readVolumeState } from "./namespace_volumes.ts";
 import { loadImage } from "./operations.ts";
-import { type DataOptions, willBeWritten } from "./plan.ts";
-import { type DataPlan, planData } from "./plan_data.ts";
+import { type DataRestoreOptions, willBeWritten } from "./plan.ts";
+import { type DataPlan, planDataRestore } from "./plan_data.ts";
 import { withNodesRemapped } from "./pod_specs.ts";
 import { describeHostAndPortConflicts, describeUserConflict } from "./present_owners.ts";
 import type { BackupDataReader } from "./restore_data.ts";
 import { getIfExists } from "./restore_volume.ts";
 import { planRestoredClaim } from "./restored_claims.ts";
-import { type BackupOrigin, describePlan, readOrigin, runPlan } from "./run_plan.ts";
+import { type BackupOrigin, describePlan, readBackupOrigin, runPlan } from "./run_plan.ts";
 import { inventoryInputOf, objectsOfKind, savedInventoryInput } from "./saved_inventory.ts";
 
-export interface NamespaceRestoreOptions extends Omit<DataOptions, "path"> {
+export interface NamespaceRestoreOptions extends Omit<DataRestoreOptions, "path"> {
   /** The reader for the backup's volume data. Absent if only API objects are restored. */
   readonly data?: BackupDataReader | undefined;
   readonly newName?: string | undefined;
@@ -58,8 +58,10 @@ export async function planNamespaceRestore(
   const { client, random } = context;
   const { data, newName: namespace = sourceNamespace } = options;
   const isCopy = namespace !== sourceNamespace;
-  const { objects: originals, volumes } = objectsOf(backup, sourceNamespace, revision, random);
-  const restorableInTarget = restorableObjects(originals).map((each) => inNamespace(each, sourceNamespace, namespace));
+  const { objects: originals, volumes } = readNamespaceFromBackup(backup, sourceNamespace, revision, random);
+  const restorableInTarget = restorableObjects(originals).map((each) =>
+    movedToNamespace(each, sourceNamespace, namespace),
+  );
   const claimNames = new Set(restorableInTarget.filter(isClaim).map(nameOf));
   const storage = {
     clusterUid: isCopy ? undefined : backup.manifest.clusterUid,
@@ -67,7 +69,7 @@ export async function planNamespaceRestore(
     volumes: objectsOfKind(volumes, persistentVolumeKind),
   };
   await checkNotTerminating(client, namespace, claimNames);
-  const originalsInTarget = originals.map((each) => inNamespace(each, sourceNamespace, namespace));
+  const originalsInTarget = originals.map((each) => movedToNamespace(each, sourceNamespace, namespace));
   const otherUsersProblem = options.allowNewUsers
     ? undefined
     : await describeUserConflict(client, namespace, originalsInTarget, isCopy);
@@ -76,13 +78,13 @@ export async function planNamespaceRestore(
       `nothing was restored: ${otherUsersProblem}. To restore beside it, use --new-name with an unused name`,
     );
   if (!isCopy && !options.allowSecondWriter) await checkNoSecondWriter(context, backup, revision, namespace, originals);
-  const origin = await readOrigin(client, backup);
+  const origin = await readBackupOrigin(client, backup);
   const request = { ...options, namespace: sourceNamespace, revision, newName: isCopy ? namespace : undefined };
   const dataPlan =
     data &&
-    (await planData(context, data, request, origin.otherCluster, {
+    (await planDataRestore(context, data, request, origin.otherClusterUid, {
       restorable: claimNames,
-      surviving: isCopy ? new Set() : await survivingClaims(client, namespace, storage),
+      surviving: isCopy ? new Set() : await claimsWithSurvivingVolumes(client, namespace, storage),
     }));
   // A Compose service gets a PVC for each VOLUME in its image, and that PVC gets a new name whenever the service is
   // reinstalled. The plan may therefore restore data into a PVC whose name differs from the name in the backup. In that
@@ -90,21 +92,21 @@ export async function planNamespaceRestore(
   const supersededClaimNames = (dataPlan?.groups.flat() ?? []).flatMap(({ saved, claimName }) =>
     saved?.claim === undefined || saved.claim.metadata.name === claimName ? [] : [saved.claim.metadata.name],
   );
-  const copies = restorableInTarget
+  const preparedObjects = restorableInTarget
     .filter((each) => !(isClaim(each) && supersededClaimNames.includes(nameOf(each))))
     .map((each) => withNodesRemapped(each, dataPlan?.nodeChooser.replacementNodes ?? {}))
     .map((each) => ({ label: objectDisplayName(each), ...(isCopy ? withoutSharedWrites(each) : { copy: each }) }));
-  const isUsed = imageUsagePredicate(() => originals);
+  const isImageUsed = imageUsagePredicate(() => originals);
   return {
     ...{ namespace, origin, originals, dataPlan },
-    restorable: copies.flatMap(({ copy }) => copy ?? []),
+    restorable: preparedObjects.flatMap(({ copy }) => copy ?? []),
     storage: {
       ...storage,
       claims: storage.claims.filter(({ metadata }) => !supersededClaimNames.includes(metadata.name)),
     },
-    images: data?.contents.images(isUsed).filter(({ image }) => isUsed(image)) ?? [],
+    images: data?.contents.images(isImageUsed).filter(({ image }) => isImageUsed(image)) ?? [],
     warnings: [
-      ...copies.flatMap(({ label, warning }) => (warning === undefined ? [] : [`${label} ${warning}`])),
+      ...preparedObjects.flatMap(({ label, warning }) => (warning === undefined ? [] : [`${label} ${warning}`])),
       ...(isCopy ? [] : (data?.pathsOnlyInEarlierBackups(sourceNamespace, revision) ?? [])).map(
         ({ path, backup }) =>
           `no workload in this backup uses ${path}, so it is not restored. Its last data is in ${backup}. To restore it, add --volume ${path}`,
@@ -136,11 +138,15 @@ async function checkNoSecondWriter(
 }
 
 /** Returns the names of the missing claims that will be bound to a volume that still has their data. */
-async function survivingClaims(client: Client, namespace: string, storage: BackedUpStorage): Promise<Set<string>> {
-  const { state, existing } = await readVolumeState(client, namespace, storage);
+async function claimsWithSurvivingVolumes(
+  client: Client,
+  namespace: string,
+  storage: BackedUpStorage,
+): Promise<Set<string>> {
+  const { state, existingClaims } = await readVolumeState(client, namespace, storage);
   const surviving = storage.claims.filter(
     (claim) =>
-      !existing.some(({ metadata }) => metadata.name === claim.metadata.name) &&
+      !existingClaims.some(({ metadata }) => metadata.name === claim.metadata.name) &&
       "volume" in planRestoredClaim(claim, state),
   );
   return new Set(surviving.map(({ metadata }) => metadata.name));
@@ -180,9 +186,9 @@ export async function restoreNamespace(
   const plan = await planNamespaceRestore(context, backup, sourceNamespace, revision, options);
   const { namespace, restorable, dataPlan } = plan;
   for (const line of describeNamespacePlan(plan)) await context.warn(line);
-  const restoredMembers = dataPlan?.groups.flat().filter(willBeWritten) ?? [];
-  const isRestored = (name: string) => restoredMembers.some(({ claimName }) => claimName === name);
-  const creator = new ObjectCreator(context, restoredMembers.length > 0);
+  const volumesToWrite = dataPlan?.groups.flat().filter(willBeWritten) ?? [];
+  const isRestoredWithData = (name: string) => volumesToWrite.some(({ claimName }) => claimName === name);
+  const creator = new ObjectCreator(context, volumesToWrite.length > 0);
 
   // Restore the data before any workload, because a StatefulSet would create its missing PVC with an empty volume.
   const [namespaceObject, ...remainingObjects] = restorable;
@@ -194,20 +200,20 @@ export async function restoreNamespace(
   }
 
   const claims = plan.storage.claims
-    .filter(({ metadata }) => !isRestored(metadata.name))
+    .filter(({ metadata }) => !isRestoredWithData(metadata.name))
     .map((claim) => ({ ...claim, metadata: { ...claim.metadata, namespace } }));
-  const volumeRestore = new NamespaceVolumeRestorer(context, namespace);
-  await volumeRestore.reserve({ ...plan.storage, claims }, allowEmpty);
+  const volumeRestorer = new NamespaceVolumeRestorer(context, namespace);
+  await volumeRestorer.reserve({ ...plan.storage, claims }, allowEmpty);
   for (const each of remainingObjects) {
-    if (isClaim(each) && isRestored(nameOf(each))) continue;
+    if (isClaim(each) && isRestoredWithData(nameOf(each))) continue;
     const claim = isClaim(each) ? claims.find(({ metadata }) => metadata.name === nameOf(each)) : undefined;
-    const object = claim === undefined ? each.object : volumeRestore.claimToCreate(each.object, claim);
+    const object = claim === undefined ? each.object : volumeRestorer.claimToCreate(each.object, claim);
     if (object !== undefined) await creator.create({ ...each, object });
   }
-  await creator.restoreOwners(plan);
+  await creator.restoreOwnerReferences(plan);
   for (const line of await describeHostAndPortConflicts(context.client, namespace))
     await context.warn(`WARNING: ${line}`);
-  return (await volumeRestore.reportOutcomes()) && creator.isComplete && !hasImageFailed;
+  return (await volumeRestorer.reportOutcomes()) && creator.isComplete && !hasImageFailed;
 }
 
 /** Loads the saved images into the nodes. Resolves to true if no load failed. */
@@ -268,11 +274,11 @@ class ObjectCreator {
    * Sets the owner references of the restored Secrets and ConfigMaps, because a Kubernetes operator updates only the
    * objects that it owns.
    */
-  async restoreOwners({ namespace, originals }: NamespacePlan): Promise<void> {
+  async restoreOwnerReferences({ namespace, originals }: NamespacePlan): Promise<void> {
     const { client, warn, formatError } = this.#context;
     const byUid = new Map(originals.map((each) => [metadataOf(each.object).uid, each]));
     const byKey = new Map(originals.map((each) => [keyOf(each), metadataOf(each.object)]));
-    for (const each of this.#created.filter(({ plural }) => hasGeneratedData(plural)))
+    for (const each of this.#created.filter(({ plural }) => mayHoldGeneratedData(plural)))
       try {
         const ownerReferences = [];
         for (const reference of byKey.get(keyOf(each))?.ownerReferences ?? []) {

@@ -12,7 +12,7 @@ import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { formatBytes } from "../../../lib/byte_size.ts";
 import type { Backup } from "../../backup/archive.ts";
 import { isWithin } from "../../wherry_api/storage/host_paths.ts";
-import { waitForReplacements } from "../replication/wait_for_round.ts";
+import { waitForReplacedVolumesOnStandbys } from "../replication/wait_for_round.ts";
 import type { RestoreContext } from "./context.ts";
 import { memberDisplayName } from "./members.ts";
 import { pathHoldOf } from "./paths/path_hold.ts";
@@ -35,11 +35,14 @@ export function readClusterUid(client: Client): Promise<string | undefined> {
 
 export interface BackupOrigin {
   /** The UID of the cluster that the backup was taken from. Undefined if that is known to be the running cluster. */
-  readonly otherCluster: string | undefined;
+  readonly otherClusterUid: string | undefined;
   readonly text: string;
 }
 
-export async function readOrigin(client: Client, { manifest: { clusterUid, created } }: Backup): Promise<BackupOrigin> {
+export async function readBackupOrigin(
+  client: Client,
+  { manifest: { clusterUid, created } }: Backup,
+): Promise<BackupOrigin> {
   const runningClusterUid = await readClusterUid(client);
   const cluster =
     runningClusterUid === undefined
@@ -48,7 +51,7 @@ export async function readOrigin(client: Client, { manifest: { clusterUid, creat
         ? "this cluster,"
         : "ANOTHER CLUSTER,";
   const text = `The backup of ${created} is of ${cluster} ${clusterUid}`;
-  return { otherCluster: runningClusterUid === clusterUid ? undefined : clusterUid, text };
+  return { otherClusterUid: runningClusterUid === clusterUid ? undefined : clusterUid, text };
 }
 
 /** Returns the volumes and paths to report to the user. Omits host paths that the user never opted to back up. */
@@ -91,16 +94,16 @@ const shellQuote = (text: string) => (/^[\w./:=@-]+$/.test(text) ? text : `'${te
  * Returns the command that resumes the restore if it is interrupted while restoring `groupMembers`. If possible, the
  * command names one volume of this group, so that finished groups are not restored again.
  */
-function finishCommandOf(
+function resumeCommandFor(
   { source, nodeMap }: BackupDataReader,
   plan: DataPlan,
-  restoredMembers: readonly ReadyMember[],
+  groupMembers: readonly ReadyMember[],
 ): string {
   const { namespace, newName, path, revision, inPlace, allowMixed, fromOtherCluster } = plan.request;
   const canNarrowToVolume = inPlace && !allowMixed && plan.namespace === namespace;
   const claim =
     plan.request.claim ??
-    (canNarrowToVolume ? (restoredMembers.at(-1)?.claimName ?? restoredMembers.at(-1)?.saved?.path) : undefined);
+    (canNarrowToVolume ? (groupMembers.at(-1)?.claimName ?? groupMembers.at(-1)?.saved?.path) : undefined);
   const values = {
     namespace,
     volume: claim,
@@ -114,7 +117,7 @@ function finishCommandOf(
     "allow-second-writer": plan.request.allowSecondWriter && claim === undefined,
     "allow-new-users": plan.request.allowNewUsers && claim === undefined,
     "from-other-cluster": fromOtherCluster,
-    "recover-key": source.isKeyRecovered,
+    "recover-key": source.usesPasswordFromArchive,
   };
   return [
     ...["wherry", "restore", source.path],
@@ -158,7 +161,7 @@ async function prepareRun(
   group: readonly ReadyMember[],
 ) {
   const writes = group.flatMap((member) => (member.write === undefined ? [] : [{ ...member, ...member.write }]));
-  const finishCommand = finishCommandOf(data, plan, writes);
+  const finishCommand = resumeCommandFor(data, plan, writes);
   const runId = (await interruptedRunId(context, group)) ?? newRunId(context);
   const staged: StagedMember[] = [];
   const stages = writes.map((member, index) => async () => {
@@ -230,7 +233,7 @@ export async function runPlan(context: RestoreContext, data: BackupDataReader, p
     .flatMap(({ live, write }) =>
       live?.volume && write ? { volumeName: live.volume.metadata.name, holder: write.nodeName } : [],
     );
-  for (const warning of await waitForReplacements(context, restoreOperationName, replacedVolumes))
+  for (const warning of await waitForReplacedVolumesOnStandbys(context, restoreOperationName, replacedVolumes))
     await context.warn(warning);
 }
 

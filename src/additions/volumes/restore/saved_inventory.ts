@@ -14,7 +14,7 @@ import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume
 import { podKind } from "../../../kinds/core/pod.ts";
 import type { Kind, KubeObject, Observed } from "../../../kinds/kind.ts";
 import type { Backup } from "../../backup/archive.ts";
-import { type BackedUpObject, objectsOf } from "../../backup/objects.ts";
+import { type BackedUpObject, readNamespaceFromBackup } from "../../backup/objects.ts";
 import type { InventoryInput } from "../../inventory/inventory.ts";
 
 export function objectsOfKind<T extends KubeObject>(objects: readonly BackedUpObject[], kind: Kind<T>): Observed<T>[] {
@@ -31,8 +31,11 @@ export function savedInventoryInput(
   revision: number | undefined,
   random: Random,
 ): InventoryInput {
-  const contentsPerNamespace = namespaces.map((namespace) => objectsOf(backup, namespace, revision, random));
-  // PersistentVolumes are cluster-scoped, so `objectsOf` returns all of them for each namespace. Take them only once.
+  const contentsPerNamespace = namespaces.map((namespace) =>
+    readNamespaceFromBackup(backup, namespace, revision, random),
+  );
+  // PersistentVolumes are cluster-scoped, so `readNamespaceFromBackup` returns all of them for each namespace. Take
+  // them only once.
   return inventoryInputOf([
     ...(contentsPerNamespace[0]?.volumes ?? []),
     ...contentsPerNamespace.flatMap(({ objects }) => objects),

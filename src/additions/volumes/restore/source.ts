@@ -11,9 +11,9 @@ import { BackupError } from "../../backup/backup_error.ts";
 import type { Destination } from "../../backup/destination.ts";
 import type { Decryption } from "../../backup/encryption.ts";
 import { manifestFileName, parseBackupName } from "../../backup/names.ts";
-import { objectsOf } from "../../backup/objects.ts";
+import { readNamespaceFromBackup } from "../../backup/objects.ts";
 import { type DataManifest, readManifest } from "../backup/manifest.ts";
-import { passwordSecret } from "../backup/password.ts";
+import { passwordSecretRef } from "../backup/password.ts";
 import { type Repository, readKeyFile, repositoryName } from "../backup/repository.ts";
 import { type DataManifests, lostKeyFileError } from "./contents.ts";
 import type { RestoreSource } from "./context.ts";
@@ -36,8 +36,11 @@ const parallelReads = 8;
 
 /** Returns the restic password stored in the backup, or undefined if the cluster had never saved volume data. */
 export function resticPasswordIn(backup: Backup, random: Random): string | undefined {
-  const secrets = objectsOfKind(objectsOf(backup, passwordSecret.namespace, undefined, random).objects, secretKind);
-  const encoded = secrets.find(({ metadata }) => metadata.name === passwordSecret.name)?.data?.password;
+  const secrets = objectsOfKind(
+    readNamespaceFromBackup(backup, passwordSecretRef.namespace, undefined, random).objects,
+    secretKind,
+  );
+  const encoded = secrets.find(({ metadata }) => metadata.name === passwordSecretRef.name)?.data?.password;
   return encoded ? Buffer.from(encoded, "base64").toString() : undefined;
 }
 
@@ -77,7 +80,14 @@ export async function readSource(options: SourceOptions): Promise<RestoreSource>
         if (found !== undefined) manifests.set(each, found);
       }),
     );
-  return { path, backup, repository: { to, s3, password }, manifests, lacksKeyFile, isKeyRecovered: recoverKey };
+  return {
+    path,
+    backup,
+    repository: { to, s3, password },
+    manifests,
+    lacksKeyFile,
+    usesPasswordFromArchive: recoverKey,
+  };
 }
 
 /**
@@ -86,10 +96,10 @@ export async function readSource(options: SourceOptions): Promise<RestoreSource>
  */
 export function tryReadManifest(
   destination: Destination,
-  backup: string,
+  backupName: string,
   password: string,
 ): Promise<ReturnType<DataManifests["get"]>> {
-  return readManifest(destination, backup, password).catch((error: unknown) => {
+  return readManifest(destination, backupName, password).catch((error: unknown) => {
     if (error instanceof BackupError) return error;
     throw error;
   });

@@ -70,7 +70,7 @@ export function planTakeover(
   const replacedNames = replacedNodes({ nodeName, nodeMap });
   // Host paths from different nodes conflict if they would end up in the same place on one node.
   const conflictingPaths = findConflictingPaths(paths, (node) => successorOf({ nodeName, nodeMap }, node));
-  const nodeMapFor = nodeMapExceptPaths(nodeMap, conflictingPaths);
+  const nodeMapFor = createNodeMapLookup(nodeMap, conflictingPaths);
   const labels: Takeover["labels"] = {};
   // Holds an entry for each node that is expected to rejoin. If the user deletes that node instead, this server
   // inherits the labels and pods in its entry.
@@ -104,7 +104,7 @@ type Manifest = Takeover["pods"][number];
  * of `conflictingPaths` gets an empty map, so its pod is not moved. On the new node, that path contains another
  * workload's data.
  */
-const nodeMapExceptPaths =
+const createNodeMapLookup =
   (nodeMap: NodeMap, conflictingPaths: readonly PendingPath[]): NodeMapLookup =>
   (spec) =>
     conflictingPaths.some((each) => each.oldNode === pinnedNodeOf(spec) && mountsPath(spec, each)) ? {} : nodeMap;
@@ -242,7 +242,7 @@ export async function replaceDeletedNode(
 ): Promise<void> {
   const { client } = options;
   const { labels = {}, pods = [] } = expected[deletedNode] ?? {};
-  const nodeMapFor = nodeMapExceptPaths({ [deletedNode]: nodeName }, conflictingPaths);
+  const nodeMapFor = createNodeMapLookup({ [deletedNode]: nodeName }, conflictingPaths);
   await addLabels(client, nodeName, labels);
   const objects = await readInventoryInput(client);
   await applyRepins(options, planRepins(objects, nodeMapFor));

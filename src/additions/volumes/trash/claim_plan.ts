@@ -68,7 +68,7 @@ export interface ClaimState extends DeletedClaim {
   readonly currentClaim: Claim | undefined;
   readonly currentVolume: Volume | undefined;
   /** The copies that are still in a node's pool instead of its trash, because the node was down during the deletion. */
-  readonly poolCopies: readonly FallbackCopy[];
+  readonly untrashedCopies: readonly FallbackCopy[];
 }
 
 export interface PlanContext {
@@ -138,7 +138,7 @@ export function hasDataOf(volume: Volume, { key, claim, oldVolume }: DeletedClai
 const missingBecause = (why: string): ClaimDataPlan => ({ action: "missing", why });
 const unreachablePlan = (nodeName: string) => missingBecause(`its data is on node ${nodeName}, which is unreachable`);
 
-export function planData(state: ClaimState, context: PlanContext): ClaimDataPlan {
+export function planClaimData(state: ClaimState, context: PlanContext): ClaimDataPlan {
   const { trash, volumes } = context;
   const { key, currentVolume } = state;
   const entries = trash.deletions.flatMap((each) => each.entries).filter((each) => dataKeyOf(each) === key);
@@ -302,7 +302,7 @@ function planFromFallback(
     if (copy !== undefined) return [{ nodeName, entry, copy, timeMs: parseCopyName(copy)?.takenAtMs ?? 0 }];
     return pool.snapshot ? [{ nodeName, entry, timeMs: pool.snapshot.createdAtMs, snapshot: pool.snapshot.name }] : [];
   });
-  const [fallbackCopy] = [...fallbacks, ...state.poolCopies].sort((a, b) => b.timeMs - a.timeMs);
+  const [fallbackCopy] = [...fallbacks, ...state.untrashedCopies].sort((a, b) => b.timeMs - a.timeMs);
   if (oldVolume === undefined || record === undefined || fallbackCopy === undefined) return undefined;
   const { holder } = record;
   const isProtected = record.state === "Protected" && record.copiedAt === undefined;

@@ -37,10 +37,10 @@ export interface DeletionRecorderOptions {
 }
 
 /** The maximum JSON size of the objects saved for one deletion, before compression. */
-const maxDeletionBytes = 8 * 2 ** 20;
+const maxRecordBytes = 8 * 2 ** 20;
 /** The maximum compressed size of all saved deletions. It is limited because the store keeps them in memory. */
 const maxTotalBytes = 24 * 2 ** 20;
-const maxDeletions = 200;
+const maxRecords = 200;
 /** If saving the objects keeps failing for this long, they are deleted without being saved. */
 const retryForMs = 30_000;
 const expireEveryMs = 3_600_000;
@@ -81,7 +81,7 @@ export class DeletionRecorder {
       const lists = kinds
         .filter(({ plural }) => !skippedResources.has(plural))
         .map((kind) =>
-          this.#listAt(kind, name, resourceVersion).catch((error: unknown) => {
+          this.#listAtRevision(kind, name, resourceVersion).catch((error: unknown) => {
             if (hasCode(error, 404, 405)) return [];
             if (!isLastTry) throw error;
             omitted.push(`all ${kind.plural} (${describeError(error)})`);
@@ -172,7 +172,7 @@ export class DeletionRecorder {
    * Lists the objects as they were when the namespace was deleted. Some may be gone by now, because `kubectl delete -f`
    * deletes the namespace first and then each object. If that revision was compacted, lists the current objects.
    */
-  async #listAt(kind: AnyKind, namespace: string, resourceVersion: string): Promise<RestorableObject[]> {
+  async #listAtRevision(kind: AnyKind, namespace: string, resourceVersion: string): Promise<RestorableObject[]> {
     const { client } = this.#options;
     const { items } = await client
       .list(kind, { namespace, resourceVersion, resourceVersionMatch: "Exact" })
@@ -196,7 +196,7 @@ function trimToSizeLimit({ objects, omitted }: CollectedObjects): CollectedObjec
   let total = sized.reduce((sum, { bytes }) => sum + bytes, 0);
   const dropped = new Set<RestorableObject>();
   for (const { each, bytes } of sized.sort((a, b) => b.bytes - a.bytes)) {
-    if (total <= maxDeletionBytes) break;
+    if (total <= maxRecordBytes) break;
     if (each.plural === "persistentvolumeclaims" || each.plural === "namespaces") continue;
     dropped.add(each);
     total -= bytes;
@@ -221,10 +221,10 @@ function recordsToDrop(summaries: readonly DeletionSummary[], newBytes: number):
   const remaining = summaries.toSorted((a, b) => rank(a) - rank(b));
   const totalBytes = () => remaining.reduce((sum, { bytes }) => sum + bytes, newBytes);
   const dropped: DeletionSummary[] = [];
-  while (remaining.length >= maxDeletions) dropped.push(...remaining.splice(0, 1));
+  while (remaining.length >= maxRecords) dropped.push(...remaining.splice(0, 1));
   while (remaining.length > 0 && totalBytes() > maxTotalBytes) {
     // Small records free almost nothing, so they are not dropped to make space for a large one.
-    const largeIndex = remaining.findIndex(({ bytes }) => bytes > maxTotalBytes / maxDeletions);
+    const largeIndex = remaining.findIndex(({ bytes }) => bytes > maxTotalBytes / maxRecords);
     dropped.push(...remaining.splice(Math.max(largeIndex, 0), 1));
   }
   return dropped;

@@ -164,7 +164,7 @@ export function oneEntryPerVolume({ entries }: Pick<Deletion, "entries">): NodeT
 }
 
 /** Whether the primary data (as opposed to a replica) of any deleted claim is missing from the trash entries. */
-export const lacksData = ({ recordSummary, entries }: Deletion): boolean =>
+export const isMissingPrimaryData = ({ recordSummary, entries }: Deletion): boolean =>
   entries.filter((entry) => !isSecondaryCopy(entry)).length < (recordSummary?.claims.length ?? 1);
 
 /** Returns the command that undoes the deletion. */

@@ -47,7 +47,7 @@ const isSamePath = (a: ImageVolume | undefined, b: ImageVolume) => isSameService
 export function pairWithCurrentClaims(
   deletedClaims: readonly DeletedClaim[],
   namespaceState: NamespaceState,
-): Omit<ClaimState, "poolCopies">[] {
+): Omit<ClaimState, "untrashedCopies">[] {
   const { claims = [], volumes = [] } = namespaceState.input;
   const claimWithSameName = (deleted: DeletedClaim) =>
     claims.find(({ metadata }) => metadata.name === deleted.claim.metadata.name);
@@ -81,22 +81,22 @@ export function pairWithCurrentClaims(
 
 /** The image volumes that may have taken the place of a deleted one, the most likely first. */
 function successorsOf({ oldVolume, deletion }: DeletedClaim, { items, workloads }: NamespaceState): Item[] {
-  const image = imageVolumeInfoOf(oldVolume);
-  if (image === undefined) return [];
+  const deletedImageVolume = imageVolumeInfoOf(oldVolume);
+  if (deletedImageVolume === undefined) return [];
   const samePathVolumes = items.filter(
-    ({ kind, volume }) => kind === "image-volume" && isSamePath(imageVolumeInfoOf(volume), image),
+    ({ kind, volume }) => kind === "image-volume" && isSamePath(imageVolumeInfoOf(volume), deletedImageVolume),
   );
   const podCount = workloads.filter(
-    ({ composeService, pod }) => pod !== undefined && isSameService(composeService, image),
+    ({ composeService, pod }) => pod !== undefined && isSameService(composeService, deletedImageVolume),
   ).length;
   /** Whether the volume belongs to another replica, and was in use at the same time as the deleted volume. */
   const isOfConcurrentReplica = ({ volume }: Item) =>
     volume !== undefined &&
-    imageVolumeInfoOf(volume)?.slot !== image.slot &&
+    imageVolumeInfoOf(volume)?.slot !== deletedImageVolume.slot &&
     (originOf(volume)?.createdAtMs ?? createdAtMsOf(volume)) < deletion.deletedAtMs - 1000 &&
     (originOf(volume)?.deletedAtMs ?? Number.POSITIVE_INFINITY) > createdAtMsOf(oldVolume);
   const rank = (item: Item) =>
-    imageVolumeInfoOf(item.volume)?.slot === image.slot ? 0 : isOfConcurrentReplica(item) ? 2 : 1;
+    imageVolumeInfoOf(item.volume)?.slot === deletedImageVolume.slot ? 0 : isOfConcurrentReplica(item) ? 2 : 1;
   // Normally, a volume that belongs to another replica must not be replaced. The exception is when every pod already
   // has a volume: unless one of those volumes is replaced, no pod would mount the undeleted data until a restart.
   return samePathVolumes
@@ -132,17 +132,20 @@ interface TrashedVolume extends RelatedClaim {
 
 /** Finds the other data that belongs together with the claims and host paths that are being restored. */
 export function planGroup(
-  states: readonly Omit<ClaimState, "poolCopies">[],
+  claimsToRestore: readonly Omit<ClaimState, "untrashedCopies">[],
   paths: readonly string[],
   namespaceState: NamespaceState,
   deletions: readonly Deletion[],
 ): GroupPlan {
   const { items, input } = namespaceState;
   // Include the deleted claims, because `workloadsOf` lists a StatefulSet replica only if its claim exists.
-  const workloads = workloadsOf({ ...input, claims: [...(input.claims ?? []), ...states.map(({ claim }) => claim)] });
+  const workloads = workloadsOf({
+    ...input,
+    claims: [...(input.claims ?? []), ...claimsToRestore.map(({ claim }) => claim)],
+  });
   const isBeingRestored = ({ path, claim, volume }: Item) =>
     (volume === undefined && paths.includes(path ?? "")) ||
-    states.some((state) => (claim && claim === state.currentClaim) || (volume && hasDataOf(volume, state)));
+    claimsToRestore.some((state) => (claim && claim === state.currentClaim) || (volume && hasDataOf(volume, state)));
   const trashed = deletions
     .filter(({ kind }) => kind !== "path")
     .flatMap((deletion) =>
@@ -150,7 +153,7 @@ export function planGroup(
         (volume): TrashedVolume => ({ deletion, name: volume.spec.claimRef?.name ?? "", volume }),
       ),
     )
-    .filter(({ name }) => name !== "" && !states.some(({ claim }) => claim.metadata.name === name));
+    .filter(({ name }) => name !== "" && !claimsToRestore.some(({ claim }) => claim.metadata.name === name));
   const otherItemsUsedBy = (consumers: readonly Workload[]) => {
     const names = new Set(consumers.map(({ name }) => name));
     const used = items.filter((item) => isGroupMember(item) && item.workloads.some(({ name }) => names.has(name)));
@@ -166,12 +169,12 @@ export function planGroup(
     otherItemsUsedBy(items.filter((item) => !item.volume && isBeingRestored(item)).flatMap((item) => item.workloads)),
   );
 
-  for (const state of states) {
+  for (const state of claimsToRestore) {
     const { claim, oldVolume, currentVolume, deletion } = state;
-    const image = imageVolumeInfoOf(oldVolume);
+    const imageVolume = imageVolumeInfoOf(oldVolume);
     const consumers = workloads.filter(
       ({ claims, composeService }) =>
-        claims.includes(claim.metadata.name) || (image && isSameService(composeService, image)),
+        claims.includes(claim.metadata.name) || (imageVolume && isSameService(composeService, imageVolume)),
     );
     const timeApartMs = (other: TrashedVolume) => Math.abs(other.deletion.deletedAtMs - deletion.deletedAtMs);
     const trashedNearestInTime = trashed.toSorted((a, b) => timeApartMs(a) - timeApartMs(b));
@@ -196,11 +199,11 @@ export function planGroup(
 
     for (const item of otherItemsUsedBy(consumers)) {
       const { volume } = item;
-      const itemImage = imageVolumeInfoOf(volume);
+      const itemImageVolume = imageVolumeInfoOf(volume);
       const relatedClaim = trashedNearestInTime.find(
         (each) =>
-          (itemImage
-            ? isSamePath(imageVolumeInfoOf(each.volume), itemImage)
+          (itemImageVolume
+            ? isSamePath(imageVolumeInfoOf(each.volume), itemImageVolume)
             : each.name === item.claim?.metadata.name) && hasDataFromSameTime(each, volume),
       );
       if (relatedClaim !== undefined) additionalClaims.add(relatedClaim);
@@ -211,7 +214,7 @@ export function planGroup(
     // it.
     const annotatedClaimNames = consumers.length === 0 ? oldVolume && claimsUsedWith(oldVolume) : undefined;
     for (const name of annotatedClaimNames ?? []) {
-      if (states.some((each) => each.claim.metadata.name === name)) continue;
+      if (claimsToRestore.some((each) => each.claim.metadata.name === name)) continue;
       const item = items.find((each) => each.claim?.metadata.name === name);
       const relatedClaim = trashedNearestInTime.find(
         (each) => each.name === name && hasDataFromSameTime(each, item?.volume),
@@ -222,12 +225,12 @@ export function planGroup(
         mismatchedItems.add(item);
     }
     for (const each of trashedNearestInTime) {
-      const trashedImage = imageVolumeInfoOf(each.volume);
+      const trashedImageVolume = imageVolumeInfoOf(each.volume);
       if (!hasDataFromSameTime(each, undefined) || input.claims?.some(({ metadata }) => metadata.name === each.name))
         continue;
       if (consumers.length === 0 && annotatedClaimNames === undefined && timeApartMs(each) <= sameDeletionWindowMs)
         possiblyRelatedNames.add(each.name);
-      if (trashedImage === undefined) {
+      if (trashedImageVolume === undefined) {
         const isUsed = consumers.some(({ claims }) => claims.includes(each.name));
         if (!isUsed || [...additionalClaims, ...awaitedClaims].some(({ name }) => name === each.name)) continue;
         // Also restore a claim from a volumeClaimTemplate, because the StatefulSet would otherwise create an empty one.
@@ -238,9 +241,9 @@ export function planGroup(
       const pathHasVolume = [
         ...items,
         ...additionalClaims,
-        ...states.map((deleted) => ({ volume: deleted.oldVolume })),
-      ].some(({ volume }) => isSamePath(imageVolumeInfoOf(volume), trashedImage));
-      if (!pathHasVolume && consumers.some(({ composeService }) => isSameService(composeService, trashedImage)))
+        ...claimsToRestore.map((deleted) => ({ volume: deleted.oldVolume })),
+      ].some(({ volume }) => isSamePath(imageVolumeInfoOf(volume), trashedImageVolume));
+      if (!pathHasVolume && consumers.some(({ composeService }) => isSameService(composeService, trashedImageVolume)))
         additionalClaims.add(each);
     }
   }

@@ -68,7 +68,7 @@ test("data is kept for the full retention period, even if the wall clock jumps f
     expect(await files.list(`${base}/.trash`)).toEqual([]);
   }));
 
-test("data does not expire while its claim cannot be read, or once the claim is restored", () =>
+test("data does not expire while the check for a restored claim hangs, or after the check finds that the claim was restored", () =>
   simulate(1, async (sim) => {
     const { clock, start, put, names } = await setUp(sim, hourMs);
     let isClaimRestored = () => new Promise<boolean>(() => {});
@@ -192,7 +192,7 @@ test("under disk pressure, purges redundant data first and never purges replaced
     await complete(trash.purgeLeastValuable(base));
     expect(await names(trash)).toEqual(["restored", "legacy", "deleted"]);
     // Replaced data does not normally expire, but this entry does because it is empty.
-    await put("empty", { reason: "replaced", replacement: { timeMs: 0 } }, true);
+    await put("empty", { reason: "replaced", replacement: { timeMs: 0 } }, /* isEmpty */ true);
     await clock.advance(2 * hourMs);
     diskStats.stats = { ...diskStats.stats, availableBytes: 0 };
     await clock.advance(3 * 60_000);

@@ -192,13 +192,13 @@ export class NodeTrash implements Trash {
 
   async list(): Promise<readonly TrashEntry[]> {
     const entries: TrashEntry[] = [];
-    for (const entry of await this.#records()) if (await this.#exists(entry.path)) entries.push(entry);
+    for (const entry of await this.#readRecords()) if (await this.#exists(entry.path)) entries.push(entry);
     return entries;
   }
 
   recover(id: string, path: string): Promise<void> {
     return this.#mutex.run(id, async () => {
-      const entry = (await this.#records()).find((each) => each.id === id);
+      const entry = (await this.#readRecords()).find((each) => each.id === id);
       const isInTrash = entry !== undefined && (await this.#exists(entry.path));
       const isAtDestination = await this.#exists(path);
       if (!isInTrash && !isAtDestination)
@@ -284,7 +284,7 @@ export class NodeTrash implements Trash {
 
   /** Permanently deletes an entry. It does nothing if the entry does not exist. */
   async purge(id: string): Promise<void> {
-    const entry = (await this.#records()).find((each) => each.id === id);
+    const entry = (await this.#readRecords()).find((each) => each.id === id);
     if (entry !== undefined) await this.#purge(entry, "requested");
   }
 
@@ -304,7 +304,7 @@ export class NodeTrash implements Trash {
     if (conditionOf(threshold.signal) !== "DiskPressure") return;
     await this.#runAndLogErrors(async () => {
       const lowOnSpace: TrashEntry[] = [];
-      for (const entry of await this.#records())
+      for (const entry of await this.#readRecords())
         if (!(await this.#exists(entry.path))) await this.#runAndLogErrors(() => this.#purge(entry, "leftover"));
         else if (await this.#isLowOnSpace(entry, [threshold])) lowOnSpace.push(entry);
       for (const { entry, purge } of await this.#purgeCandidates(lowOnSpace))
@@ -347,7 +347,7 @@ export class NodeTrash implements Trash {
       this.#wakeUp = new AbortController();
       let isEmpty = false;
       await this.#runAndLogErrors(async () => {
-        const records = await this.#records();
+        const records = await this.#readRecords();
         isEmpty = records.length === 0;
         this.#expiry.retainOnly(records.map(({ id }) => id));
         let isLowOnSpace = false;
@@ -428,7 +428,7 @@ export class NodeTrash implements Trash {
   }
 
   /** All readable records, oldest first, including those whose data is not in the trash. */
-  async #records(): Promise<TrashEntry[]> {
+  async #readRecords(): Promise<TrashEntry[]> {
     const { disk, log } = this.#options;
     const entries: TrashEntry[] = [];
     for (const base of await this.#baseDirectories()) {

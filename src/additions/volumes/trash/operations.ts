@@ -106,16 +106,16 @@ export function serveTrash(
     nodeName,
   }: { readonly client: Client; readonly diskStats: DiskStats; readonly nodeName: string },
 ): void {
-  handlers.handle(listTrash, async ({ sizes }) => {
+  handlers.handle(listTrash, async ({ sizes: includeSizes }) => {
     const entries = await trash.list();
     const usedBytes =
-      sizes && entries.length > 0
+      includeSizes && entries.length > 0
         ? await diskStats.usedBytes(entries.map((entry) => trash.contentsPathOf(entry)))
         : undefined;
     const entriesWithStats = entries.map(async (entry) => ({
       ...entry,
       bytes: usedBytes?.get(trash.contentsPathOf(entry)),
-      disk: sizes ? await diskStats.fileSystem(parentOf(entry.path)) : undefined,
+      disk: includeSizes ? await diskStats.fileSystem(parentOf(entry.path)) : undefined,
       isEmpty: await trash.isEmpty(entry),
     }));
     return { retentionMs: trash.retentionMs, keepsData: true, entries: await Promise.all(entriesWithStats) };

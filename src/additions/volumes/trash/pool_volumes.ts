@@ -12,13 +12,15 @@ export async function trashPoolVolume(
   volume: Observed<PersistentVolume>,
 ): Promise<void> {
   const { name } = volume.metadata;
-  const { user, kept } = snapshotPrefixes;
+  const { user: userSnapshotPrefix, kept: replacedDataPrefix } = snapshotPrefixes;
   // Check the pool before calling `trash.put`. If the pool itself is missing, `pool.volumes` throws, whereas
   // `trash.put` would wrongly conclude that the volume is already gone.
   if (!(await pool.volumes()).includes(name)) return;
   const isPrimaryNode = replicaRecordOf(volume)?.holder === nodeName;
   const snapshots = await pool.snapshots(name);
-  const newest = snapshots.findLast((each) => each.name.startsWith(user) || each.name.startsWith(kept));
+  const newest = snapshots.findLast(
+    (each) => each.name.startsWith(userSnapshotPrefix) || each.name.startsWith(replacedDataPrefix),
+  );
   await trash.put({
     path: pool.directoryOf(name),
     // The primary node's data goes to the trash with the reason "deleted". Replicas on other nodes get the reason
@@ -34,7 +36,8 @@ export async function trashPoolVolume(
       // has. There are two such cases: a snapshot preserves data that was replaced (for example by a failover), or this
       // node is a former primary and still has its old data.
       hasKeptData:
-        snapshots.some((each) => each.name.startsWith(kept)) || (!isPrimaryNode && (await pool.hasData(name))),
+        snapshots.some((each) => each.name.startsWith(replacedDataPrefix)) ||
+        (!isPrimaryNode && (await pool.hasData(name))),
     },
   });
 }

@@ -34,13 +34,15 @@ export function separateDeletions<Entry extends TrashEntry>(
     const primaryCopies = keyEntries.filter((each) => !isSecondaryCopy(each)).sort((a, b) => timeOf(b) - timeOf(a));
     // Include the summary's time, because the latest deletion's entry may be missing or on an unreachable node.
     const latestMs = Math.max(summaryTimesMs.get(key) ?? 0, ...primaryCopies.map((each) => releasedAtMsOf(each) ?? 0));
-    const isEarlier = (timeMs: number) => timeMs <= latestMs - sameDeletionWindowMs;
+    const isBeforeLatestDeletion = (timeMs: number) => timeMs <= latestMs - sameDeletionWindowMs;
     // A deletion has only one primary copy, so all primary copies but the newest belong to earlier deletions.
     const earlierCopies = primaryCopies.filter(
-      (each, index) => index > 0 || isEarlier(Math.max(timeOf(each), each.trashedAtMs)),
+      (each, index) => index > 0 || isBeforeLatestDeletion(Math.max(timeOf(each), each.trashedAtMs)),
     );
     for (const copy of earlierCopies) ownKeys.set(copy, copy.id);
-    for (const secondaryCopy of keyEntries.filter((each) => isSecondaryCopy(each) && isEarlier(timeOf(each))))
+    for (const secondaryCopy of keyEntries.filter(
+      (each) => isSecondaryCopy(each) && isBeforeLatestDeletion(timeOf(each)),
+    ))
       ownKeys.set(
         secondaryCopy,
         (earlierCopies.find((each) => mayBeFromSameDeletion(each, secondaryCopy)) ?? secondaryCopy).id,

@@ -17,7 +17,7 @@ import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
 import { secondWriterProblem } from "../groups/second_writers.ts";
 import { releaseGroup, takeGroupHold } from "../hold/group_hold.ts";
 import { checkStoppable, type HoldRequest, stopGroupPods } from "../hold/hold.ts";
-import { waitForReplacements } from "../replication/wait_for_round.ts";
+import { waitForReplacedVolumesOnStandbys } from "../replication/wait_for_round.ts";
 import { releasePathHold } from "../restore/paths/path_hold.ts";
 import { stagePath } from "../restore/paths/restore_path.ts";
 import { describeHostAndPortConflicts, describeUserConflict } from "../restore/present_owners.ts";
@@ -67,7 +67,7 @@ export async function undelete(context: UndeleteContext, request: UndeleteReques
   }
   const warnings = checkPlan(plan, request);
   const { sources, claims } = plan;
-  if (request.kind === "namespace" && !request.allowSecondWriter) await checkNoSecondWriter(context, sources[0]);
+  if (request.kind === "namespace" && !request.allowSecondWriter) await checkNoOtherWriter(context, sources[0]);
   const claimsWithData = claims.filter((each) => "volume" in each.plan);
   for (const each of claimsWithData) if (each.plan.action === "swap") await checkStoppable(client, volumeNameOf(each));
   for (const { deletion, deletedClaims } of sources.slice(1)) {
@@ -85,7 +85,7 @@ export async function undelete(context: UndeleteContext, request: UndeleteReques
   const swappedVolumes = claimsWithData.flatMap(({ plan }) =>
     plan.action === "swap" ? { volumeName: plan.volume.metadata.name, holder: nodeOfVolume(plan.volume) } : [],
   );
-  for (const warning of await waitForReplacements(context, undeleteOperation, swappedVolumes))
+  for (const warning of await waitForReplacedVolumesOnStandbys(context, undeleteOperation, swappedVolumes))
     await context.warn(warning);
   if (request.kind === "namespace")
     for (const line of await describeHostAndPortConflicts(client, request.namespace))
@@ -119,7 +119,7 @@ async function hasPendingClaim({ client }: UndeleteContext, claims: readonly Pla
 }
 
 /** Throws if a re-created workload would write to data that another workload now uses. */
-async function checkNoSecondWriter({ client }: UndeleteContext, { deletion, objects }: UndeleteSource): Promise<void> {
+async function checkNoOtherWriter({ client }: UndeleteContext, { deletion, objects }: UndeleteSource): Promise<void> {
   const problem = await secondWriterProblem(client, {
     namespace: deletion.namespace,
     savedObjects: inventoryInputOf(objects),

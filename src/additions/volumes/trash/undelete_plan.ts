@@ -17,7 +17,7 @@ import {
   claimFor,
   type DeletedClaim,
   type FallbackCopy,
-  planData,
+  planClaimData,
   type Volume,
 } from "./claim_plan.ts";
 import { readDeletionRecord } from "./deletion_records.ts";
@@ -106,8 +106,8 @@ export async function planUndelete(context: UndeleteContext, request: UndeleteRe
     const planContext = { trash, volumes, nowMs: context.clock.now(), allowPartial: request.partial === true };
     const claims: PlannedClaim[] = [];
     for (const each of states) {
-      const state = { ...each, poolCopies: await findUntrashedCopies(context, each, trash, volumes) };
-      claims.push({ ...state, plan: planData(state, planContext) });
+      const claimState = { ...each, untrashedCopies: await findUntrashedCopies(context, each, trash, volumes) };
+      claims.push({ ...claimState, plan: planClaimData(claimState, planContext) });
     }
     plan = {
       sources,

@@ -113,8 +113,8 @@ export async function removeCurrentClaims(
   const { client } = context;
   // First wait until the PV controller has seen each restored volume. If a StatefulSet then re-creates a claim, the
   // controller binds the claim to that volume.
+  // The callback returns the reason to keep waiting, or undefined when the wait is over.
   for (const conflict of conflicts)
-    // The callback returns the reason to keep waiting, or undefined when the wait is over.
     await waitOrThrow(context, async () => {
       const { metadata, status } = await client.get(persistentVolumeKind, { name: volumeNameOf(conflict) });
       return status.phase === "Available" || status.phase === "Bound" ? undefined : `${metadata.name} is not available`;

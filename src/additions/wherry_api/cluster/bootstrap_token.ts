@@ -11,7 +11,7 @@ export const bootstrapTokenType = "bootstrap.kubernetes.io/token";
 export const bootstrapTokenNamespace = "kube-system";
 const namePrefix = "bootstrap-token-";
 /** The Secret data key that lets a token be used to join in any role. */
-const joinUsage = "usage-bootstrap-wherry-join";
+const anyRoleUsageKey = "usage-bootstrap-wherry-join";
 /** A witness only votes in the cluster store's quorum. An agent is a worker node. */
 export const joinRoles = ["server", "witness", "agent"] as const;
 export type JoinRole = (typeof joinRoles)[number];
@@ -19,7 +19,8 @@ export type JoinRole = (typeof joinRoles)[number];
  * Returns the Secret data key that allows a token to join in `role`. A token that is limited to one role must not also
  * have the key `anyRoleUsageKey`, because older servers do not know about roles and would accept it for every role.
  */
-const usageOf = (role: JoinRole | undefined) => (role === undefined ? joinUsage : `${joinUsage}-${role}`);
+const usageKeyFor = (role: JoinRole | undefined) =>
+  role === undefined ? anyRoleUsageKey : `${anyRoleUsageKey}-${role}`;
 /** The format is w1.CA_HASH.ID.SECRET. */
 const tokenPattern = /^w1\.([0-9a-f]{64})\.([a-z0-9]{6})\.([a-z0-9]{16})$/;
 
@@ -85,7 +86,7 @@ export function bootstrapTokenSecret(
       "token-secret": secret,
       expiration: expiresAt,
       description,
-      [usageOf(role)]: "true",
+      [usageKeyFor(role)]: "true",
     },
   };
 }
@@ -97,7 +98,9 @@ export function tokenField(stored: DeepReadonly<Secret> | undefined, key: string
 
 /** The roles that a token admits. Empty if it is not a join token. */
 export function joinRolesOf(stored: DeepReadonly<Secret> | undefined): JoinRole[] {
-  return joinRoles.filter((role) => [joinUsage, usageOf(role)].some((usage) => tokenField(stored, usage) === "true"));
+  return joinRoles.filter((role) =>
+    [anyRoleUsageKey, usageKeyFor(role)].some((usage) => tokenField(stored, usage) === "true"),
+  );
 }
 
 /** Returns the reason why the token is rejected, or undefined if it is valid. */

@@ -7,7 +7,7 @@ import { ipFamily } from "../../../lib/ip.ts";
 export const tlsSanConfigMap = { namespace: "kube-system", name: "wherry-tls-san" } as const;
 
 /** Whether the text is an IP address, a lower-case DNS name or a wildcard such as *.example.com. */
-export function isCertificateName(text: string): boolean {
+export function isValidSan(text: string): boolean {
   if (ipFamily(text) !== undefined) return true;
   // A name with only digits and dots is a mistyped IP address.
   return !/^[\d.]+$/.test(text) && dnsSubdomainProblems(text.replace(/^\*\./, "")).length === 0;

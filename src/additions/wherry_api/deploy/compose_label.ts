@@ -48,8 +48,8 @@ interface Labelled {
  * workload's pod spec does not list such a PVC.
  */
 export function isImageVolumeOf(claim: Labelled, { name, labels }: Labelled): boolean {
-  const isOfProject = claim.labels?.[composeProjectLabel] === labels?.[composeProjectLabel];
-  return claim.labels?.[imageVolumeKey] !== undefined && isOfProject && claim.name?.startsWith(`${name}.`) === true;
+  const isSameProject = claim.labels?.[composeProjectLabel] === labels?.[composeProjectLabel];
+  return claim.labels?.[imageVolumeKey] !== undefined && isSameProject && claim.name?.startsWith(`${name}.`) === true;
 }
 /** Labels a `compose run` pod that does not override the command, and so runs as a copy of its service. */
 export const oneOffCopyLabel = "compose.wherry.io/copy";

@@ -4,10 +4,10 @@
  */
 
 export const sourceSecretType = "wherry.io/git-source";
-export const sourceSecrets = { namespace: "kube-system", fieldSelector: `type=${sourceSecretType}` } as const;
+export const sourceSecretListOptions = { namespace: "kube-system", fieldSelector: `type=${sourceSecretType}` } as const;
 export const sourceSecretPrefix = "wherry-source-";
 
-export const secretOfSource = (name: string) => ({
-  namespace: sourceSecrets.namespace,
+export const sourceSecretRef = (name: string) => ({
+  namespace: sourceSecretListOptions.namespace,
   name: `${sourceSecretPrefix}${name}`,
 });

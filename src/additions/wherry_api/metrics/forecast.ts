@@ -93,13 +93,15 @@ export interface TimeSeries {
   readonly silent: readonly string[];
 }
 
-const dayMinutes = 1440;
+const minutesPerDay = 1440;
 
 /** Returns undefined if the namespace is missing, or if `minutes` or `steps` is not an integer from 1 to 1440. */
 export function parseTimeSeriesQuery(query: URLSearchParams): TimeSeriesQuery | undefined {
   const namespace = query.get("namespace");
-  const [minutes, steps] = [Number(query.get("minutes") ?? dayMinutes), Number(query.get("steps") ?? 96)];
-  const isInRange = [minutes, steps].every((number) => Number.isInteger(number) && number >= 1 && number <= dayMinutes);
+  const [minutes, steps] = [Number(query.get("minutes") ?? minutesPerDay), Number(query.get("steps") ?? 96)];
+  const isInRange = [minutes, steps].every(
+    (number) => Number.isInteger(number) && number >= 1 && number <= minutesPerDay,
+  );
   return namespace && isInRange ? { namespace, minutes, steps } : undefined;
 }
 

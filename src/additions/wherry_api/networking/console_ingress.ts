@@ -2,7 +2,7 @@
 import type { Observed } from "../../../kinds/kind.ts";
 import type { Ingress } from "../../../kinds/networking/ingress.ts";
 
-export const consoleIngress = { namespace: "kube-system", name: "wherry-console" } as const;
+export const consoleIngressRef = { namespace: "kube-system", name: "wherry-console" } as const;
 
 /**
  * The Ingress's backend. It is a resource backend rather than a Service, because of nodes whose release predates this
@@ -24,7 +24,7 @@ export const consoleHostHeader = "x-wherry-console-host";
 export const consoleServerParameter = "server";
 
 export const isConsoleIngress = ({ metadata }: Observed<Ingress>): boolean =>
-  metadata.namespace === consoleIngress.namespace && metadata.name === consoleIngress.name;
+  metadata.namespace === consoleIngressRef.namespace && metadata.name === consoleIngressRef.name;
 
 /** The console's hostnames. Empty if this is not the console's Ingress, or if it does not route to the console. */
 export function consoleHosts(ingress: Observed<Ingress>): string[] {

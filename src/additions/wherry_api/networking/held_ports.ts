@@ -47,8 +47,8 @@ export function heldPortsOf(service: Observed<Service> | undefined): ReadonlySet
  */
 export function publishedPortsOf(service: Observed<Service>) {
   const held = heldPortsOf(service);
-  const isHeld = (name: string, address: string | undefined) =>
-    held === undefined || held.has(name) || held.has(heldPortEntry(address, name));
+  const isHeld = (portText: string, address: string | undefined) =>
+    held === undefined || held.has(portText) || held.has(heldPortEntry(address, portText));
   return (service.spec.ports ?? []).filter((port) =>
     service.status.loadBalancer?.ingress?.some(({ ip }) => ip === undefined || isHeld(formatPort(port), ip)),
   );

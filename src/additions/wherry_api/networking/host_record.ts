@@ -46,7 +46,7 @@ const HostRecord = z.object({ uid: z.string(), owner: hosts, kept: hosts, guest:
 const maxRecordBytes = 128 * 1024;
 
 /** The namespace's role for each host. Undefined if there is no record, or if it was copied from another Namespace. */
-export function recordedHosts({ metadata }: Observed<Namespace>): HostRoles | undefined {
+export function recordedHostRoles({ metadata }: Observed<Namespace>): HostRoles | undefined {
   const text = metadata.annotations?.[hostRecordAnnotation];
   if (text === undefined) return undefined;
   try {

@@ -53,9 +53,9 @@ export function changesOnlyDeclaredTaints(updated: DeepReadonly<Node>, before: D
   const [taints, oldTaints] = [updated.spec?.taints ?? [], before.spec?.taints ?? []];
   const [declared, oldDeclared] = [declaredTaintsOf(updated), declaredTaintsOf(before)];
   const textWithTime = (taint: (typeof taints)[number]) => `${taintText(taint)} ${taint.timeAdded ?? ""}`;
-  const taintsMissingFrom = (others: typeof taints, all: typeof taints) =>
+  const taintsOnlyInSecond = (others: typeof taints, all: typeof taints) =>
     all.filter((taint) => !others.some((other) => textWithTime(other) === textWithTime(taint))).map(taintText);
-  const [added, removed] = [taintsMissingFrom(oldTaints, taints), taintsMissingFrom(taints, oldTaints)];
+  const [added, removed] = [taintsOnlyInSecond(oldTaints, taints), taintsOnlyInSecond(taints, oldTaints)];
   return (
     added.every((text) => declared.includes(text) && !isSystemTaint(text)) &&
     removed.every((text) => oldDeclared.includes(text) && !isSystemTaint(text)) &&

@@ -86,7 +86,7 @@ const maxCheckedKinds = 10;
  * not make the policy invalid, and are reported as warnings in its status. Kinds that are matched by a wildcard are not
  * checked.
  */
-export function typeWarnings(
+export function typeCheckWarnings(
   spec: DeepReadonly<ValidatingAdmissionPolicySpec>,
   kinds: KindRegistry,
 ): ExpressionWarning[] {

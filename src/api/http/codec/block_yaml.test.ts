@@ -48,7 +48,7 @@ const styles = fc.record({
 });
 
 test("the fast parser yields the same value, duplicate keys and errors as the full parser", () => {
-  const piece = fc.constantFrom(
+  const insertedText = fc.constantFrom(
     "\n",
     " ",
     "  ",
@@ -69,9 +69,9 @@ test("the fast parser yields the same value, duplicate keys and errors as the fu
     "---\n",
     "",
   );
-  const change = fc.record({ at: fc.nat(), drop: fc.nat(3), piece });
+  const textEdit = fc.record({ at: fc.nat(), drop: fc.nat(3), piece: insertedText });
   fc.assert(
-    fc.property(fc.dictionary(texts, values), styles, fc.array(change, { maxLength: 3 }), (value, style, changes) => {
+    fc.property(fc.dictionary(texts, values), styles, fc.array(textEdit, { maxLength: 3 }), (value, style, changes) => {
       const text = changes.reduce(
         (before, { at, drop, piece }) => {
           const offset = at % (before.length + 1);

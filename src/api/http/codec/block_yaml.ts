@@ -39,7 +39,7 @@ class UnsupportedYaml extends Error {}
 
 // biome-ignore lint/suspicious/noControlCharactersInRegex: the pattern detects control characters.
 const controlCharacters = /[\0-\x08\x0b-\x1f\x7f\ufeff]/;
-const [lineEnd, space, tab, hash, colon, dash] = [0x0a, 0x20, 0x09, 0x23, 0x3a, 0x2d];
+const [newline, space, tab, hash, colon, dash] = [0x0a, 0x20, 0x09, 0x23, 0x3a, 0x2d];
 /** YAML limits the length of implicit keys. */
 const maxKeyLength = 1000;
 /**
@@ -85,7 +85,7 @@ class BlockReader {
     for (let at = this.#offset, start = at; ; ) {
       const code = text.charCodeAt(at);
       if (code === space) at++;
-      else if (code === lineEnd) start = ++at;
+      else if (code === newline) start = ++at;
       else if (code === hash) start = at = this.#endOfLine(at) + 1;
       else if (code === tab) throw new UnsupportedYaml();
       else {
@@ -100,7 +100,7 @@ class BlockReader {
   #skipRestOfLine(from: number): void {
     const at = this.#skipSpaces(from);
     const code = this.#text.charCodeAt(at);
-    if (at < this.#text.length && code !== lineEnd && !(code === hash && at > from)) throw new UnsupportedYaml();
+    if (at < this.#text.length && code !== newline && !(code === hash && at > from)) throw new UnsupportedYaml();
     this.#nextLine(at);
   }
 
@@ -123,7 +123,7 @@ class BlockReader {
   /** Whether a space, a line break or the end of the text is at `at`. */
   #isSeparatorAt(at: number): boolean {
     const code = this.#text.charCodeAt(at);
-    return code === space || code === lineEnd || at >= this.#text.length;
+    return code === space || code === newline || at >= this.#text.length;
   }
 
   #isAtListItem(): boolean {
@@ -180,9 +180,9 @@ class BlockReader {
       if (duplicateKey !== undefined && this.duplicates.length < this.#limits.duplicates)
         this.duplicates.push({ key: duplicateKey, offset });
     };
-    if (at < this.#text.length && code !== lineEnd && code !== hash) {
+    if (at < this.#text.length && code !== newline && code !== hash) {
       recordDuplicate(at);
-      return this.#parseScalar(at, column, depth);
+      return this.#parseScalarOrFlow(at, column, depth);
     }
     this.#nextLine(at);
     // A list may have the same indentation as its key.
@@ -200,7 +200,7 @@ class BlockReader {
     if (this.#isAtListItem()) return this.#parseList(this.#column, depth + 1);
     const start = this.#text[this.#offset] ?? "";
     if (!"[{|>&*!".includes(start) && this.#isAtKey()) return this.#parseMap(this.#column, depth + 1);
-    return this.#parseScalar(this.#offset, parentColumn, depth);
+    return this.#parseScalarOrFlow(this.#offset, parentColumn, depth);
   }
 
   #parseList(column: number, depth: number): unknown {
@@ -209,7 +209,7 @@ class BlockReader {
     while (this.#column === column && this.#isAtListItem()) {
       const at = this.#skipSpaces(this.#offset + 1);
       const code = this.#text.charCodeAt(at);
-      if (at >= this.#text.length || code === lineEnd || code === hash) {
+      if (at >= this.#text.length || code === newline || code === hash) {
         this.#nextLine(at);
         list.push(this.#column > column ? this.#parseNode(column, depth) : null);
       } else {
@@ -223,7 +223,7 @@ class BlockReader {
   }
 
   /** Parses a scalar or a single-line flow collection. Continuation lines must be indented more than `parentColumn`. */
-  #parseScalar(start: number, parentColumn: number, depth: number): unknown {
+  #parseScalarOrFlow(start: number, parentColumn: number, depth: number): unknown {
     const first = this.#text[start] ?? "";
     if (first === "|" || first === ">") return this.#parseBlockScalar(start, parentColumn);
     if (first === '"' || first === "'") {
@@ -244,24 +244,24 @@ class BlockReader {
   #parsePlain(start: number, parentColumn: number): unknown {
     let end = this.#endOfPlain(start);
     let value = trimTrailingSpaces(this.#text.slice(start, end));
-    let lines = 1;
+    let lineCount = 1;
     for (;;) {
       if (this.#text.charCodeAt(end) === colon) throw new UnsupportedYaml();
-      const next = this.#endOfLine(end) + 1;
-      const hasComment = end < next - 1;
-      this.#offset = next;
+      const nextLineStart = this.#endOfLine(end) + 1;
+      const hasComment = end < nextLineStart - 1;
+      this.#offset = nextLineStart;
       this.#skipToNextToken();
       if (this.#column <= parentColumn) break;
       // A plain scalar cannot continue after a comment.
-      const between = this.#text.slice(next, this.#offset);
+      const between = this.#text.slice(nextLineStart, this.#offset);
       if (hasComment || between.includes("#")) throw new UnsupportedYaml();
       const emptyLines = between.split("\n").length - 1;
       end = this.#endOfPlain(this.#offset, false);
       value +=
         (emptyLines === 0 ? " " : "\n".repeat(emptyLines)) + trimTrailingSpaces(this.#text.slice(this.#offset, end));
-      lines++;
+      lineCount++;
     }
-    return lines === 1 ? this.#resolve(value) : value;
+    return lineCount === 1 ? this.#resolve(value) : value;
   }
 
   /** The offset at which a plain scalar ends on this line: a colon, a comment or the line break. */
@@ -271,7 +271,7 @@ class BlockReader {
     if (isFirstLine && !plainStart.test(text)) throw new UnsupportedYaml();
     for (let at = start; ; at++) {
       const code = text.charCodeAt(at);
-      if (code === lineEnd || at >= text.length) return at;
+      if (code === newline || at >= text.length) return at;
       if (code === tab) throw new UnsupportedYaml();
       if (code === colon && this.#isSeparatorAt(at + 1)) return at;
       if (code === hash && (at === start || text.charCodeAt(at - 1) === space)) return at;
@@ -288,12 +288,12 @@ class BlockReader {
     for (let at = start + 1; ; at++) {
       const code = this.#text.charCodeAt(at);
       if (at >= this.#text.length) throw new UnsupportedYaml();
-      if (isDoubleQuoted && code === 0x5c && this.#text.charCodeAt(at + 1) !== lineEnd) at++;
-      else if (code === lineEnd) {
+      if (isDoubleQuoted && code === 0x5c && this.#text.charCodeAt(at + 1) !== newline) at++;
+      else if (code === newline) {
         const contentStart = this.#skipSpaces(at + 1);
         if (
           parentColumn === undefined ||
-          (contentStart - at - 1 <= parentColumn && this.#text.charCodeAt(contentStart) !== lineEnd)
+          (contentStart - at - 1 <= parentColumn && this.#text.charCodeAt(contentStart) !== newline)
         )
           throw new UnsupportedYaml();
       } else if (code === quote) {
@@ -346,10 +346,10 @@ class BlockReader {
     this.#offset = at;
     this.#skipToNextToken();
     if (lines.every((line) => line === "") || (chomp === "+" && at > text.length)) throw new UnsupportedYaml();
-    let last = lines.length;
-    while (lines[last - 1] === "") last--;
-    const tail = chomp === "-" ? "" : chomp === "+" ? "\n".repeat(lines.length - last + 1) : "\n";
-    const contentLines = lines.slice(0, last);
+    let contentLineCount = lines.length;
+    while (lines[contentLineCount - 1] === "") contentLineCount--;
+    const tail = chomp === "-" ? "" : chomp === "+" ? "\n".repeat(lines.length - contentLineCount + 1) : "\n";
+    const contentLines = lines.slice(0, contentLineCount);
     return (style === "|" ? contentLines.join("\n") : foldBlockLines(contentLines)) + tail;
   }
 

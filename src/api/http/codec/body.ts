@@ -82,7 +82,7 @@ export function decodeObject(body: Uint8Array, context: BodyContext): DecodedBod
     case "":
     case "*/*":
     case "application/json":
-      return decodeJson(body, context);
+      return decodeJsonObject(body, context);
     case "application/yaml":
       return decodeYaml(body, context);
     case "application/vnd.kubernetes.protobuf":
@@ -135,7 +135,7 @@ function decodeText(body: Uint8Array): string {
   return decoder.decode(body);
 }
 
-function decodeJson(body: Uint8Array, context: BodyContext): DecodedBody {
+function decodeJsonObject(body: Uint8Array, context: BodyContext): DecodedBody {
   return readJson(decodeText(body), context.findDuplicates, (problem) =>
     unrecognizedObjectError(context, `couldn't get version/kind; json parse error: ${problem}`, body),
   );

@@ -59,7 +59,7 @@ export function decodeMessage(schema: Message, raw: Uint8Array): Record<string, 
  * message's fields are decoded into the parent's JSON object.
  */
 interface DecodingTable {
-  readonly schema: string;
+  readonly schemaName: string;
   readonly entries: Map<number, { readonly name: string; readonly field: Field } | { readonly inlined: DecodingTable }>;
 }
 
@@ -68,7 +68,7 @@ const decodingTables = new WeakMap<Message, DecodingTable>();
 function decodingTableOf(schema: Message): DecodingTable {
   const cached = decodingTables.get(schema);
   if (cached) return cached;
-  const table: DecodingTable = { schema: schema.name, entries: new Map() };
+  const table: DecodingTable = { schemaName: schema.name, entries: new Map() };
   decodingTables.set(schema, table);
   for (const [name, field] of Object.entries(wireFields(schema))) {
     let level = table;
@@ -81,7 +81,7 @@ function decodingTableOf(schema: Message): DecodingTable {
       const inlined: DecodingTable =
         existingEntry && "inlined" in existingEntry
           ? existingEntry.inlined
-          : { schema: table.schema, entries: new Map() };
+          : { schemaName: table.schemaName, entries: new Map() };
       level.entries.set(number, { inlined });
       level = inlined;
     }
@@ -105,7 +105,7 @@ class Decoder {
       const entry = table.entries.get(number);
       if (!entry) reader.skip(wire);
       else if ("inlined" in entry) {
-        expectWireType(wire, 2, table.schema);
+        expectWireType(wire, 2, table.schemaName);
         this.message(entry.inlined, new WireReader(reader.lengthDelimited()), target, depth + 1);
       } else this.#field(table, entry.name, entry.field, wire, reader, target, depth);
     }
@@ -131,13 +131,13 @@ class Decoder {
       } else items.push(this.#value(type.item, wire, reader, depth));
       target[name] = items;
     } else if (type.type === "map") {
-      expectWireType(wire, 2, `${table.schema}.${name}`);
+      expectWireType(wire, 2, `${table.schemaName}.${name}`);
       const entries = isRecord(previousValue) ? previousValue : {};
       this.#mapEntry(type.value, new WireReader(reader.lengthDelimited()), entries, depth);
       target[name] = entries;
     } else {
       const value = this.#value(type, wire, reader, depth);
-      if (value !== undefined && !(isZero(value) && !field.required && omitsZero(table.schema, name, type.type)))
+      if (value !== undefined && !(isZero(value) && !field.required && omitsZero(table.schemaName, name, type.type)))
         setOwnProperty(target, name, value);
     }
   }

@@ -8,7 +8,7 @@ import { stringifyJson } from "../../../lib/json/text.ts";
 import { isRecord } from "../../../lib/record.ts";
 import { stringAt } from "./json_value.ts";
 import { wireFields, wrapUnion } from "./protobuf_unions.ts";
-import { doubleField, field, integerField } from "./protobuf_writer.ts";
+import { doubleField, integerField, lengthDelimitedField } from "./protobuf_writer.ts";
 import { schemaOf } from "./wire_kinds.ts";
 
 const magic = Uint8Array.of(0x6b, 0x38, 0x73, 0x00);
@@ -19,13 +19,20 @@ export function encodeObject(kinds: KindRegistry, object: unknown): Uint8Array<A
   const [apiVersion, kind] = ["apiVersion", "kind"].map((name) => (isRecord(object) ? stringAt(object, name) : ""));
   const schema = schemaFor(kinds, apiVersion ?? "", kind ?? "");
   if (schema === undefined) throw new Error(`Cannot encode ${apiVersion} ${kind} as protobuf: it has no schema`);
-  const typeMeta = concatBytes([field(1, apiVersion ?? ""), field(2, kind ?? "")]);
-  return concatBytes([magic, field(1, typeMeta), field(2, encodeMessage(schema, object))]);
+  const typeMeta = concatBytes([lengthDelimitedField(1, apiVersion ?? ""), lengthDelimitedField(2, kind ?? "")]);
+  return concatBytes([
+    magic,
+    lengthDelimitedField(1, typeMeta),
+    lengthDelimitedField(2, encodeMessage(schema, object)),
+  ]);
 }
 
 /** Encodes a WatchEvent with a four-byte length prefix. Only the object inside it has an envelope. */
 export function encodeWatchFrame(kinds: KindRegistry, type: string, object: unknown): Uint8Array {
-  const event = concatBytes([field(1, type), field(2, field(1, encodeObject(kinds, object)))]);
+  const event = concatBytes([
+    lengthDelimitedField(1, type),
+    lengthDelimitedField(2, lengthDelimitedField(1, encodeObject(kinds, object))),
+  ]);
   const length = new Uint8Array(4);
   new DataView(length.buffer).setUint32(0, event.length);
   return concatBytes([length, event]);
@@ -50,7 +57,7 @@ export function encodeMessage(schema: Message, value: unknown): Uint8Array {
     // enclosing message may appear several times. That is valid, because a decoder merges the occurrences.
     const enclosingNumbers = descriptor.number.slice(0, -1);
     const encoded = encodeField(number, fieldType(descriptor), fieldValue);
-    parts.push(enclosingNumbers.reduceRight((inner, outer) => field(outer, inner), encoded));
+    parts.push(enclosingNumbers.reduceRight((inner, outer) => lengthDelimitedField(outer, inner), encoded));
   }
   return concatBytes(parts);
 }
@@ -58,17 +65,20 @@ export function encodeMessage(schema: Message, value: unknown): Uint8Array {
 function encodeField(number: number, type: Type, value: unknown): Uint8Array {
   switch (type.type) {
     case "message":
-      return field(number, encodeMessage(type, value));
+      return lengthDelimitedField(number, encodeMessage(type, value));
     case "list":
       return concatBytes((Array.isArray(value) ? value : []).map((item) => encodeElement(number, type.item, item)));
     case "map":
       return concatBytes(
         Object.entries(isRecord(value) ? value : {}).map(([key, entryValue]) =>
-          field(number, concatBytes([field(1, key), encodeElement(2, type.value, entryValue)])),
+          lengthDelimitedField(
+            number,
+            concatBytes([lengthDelimitedField(1, key), encodeElement(2, type.value, entryValue)]),
+          ),
         ),
       );
     case "string":
-      return field(number, String(value ?? ""));
+      return lengthDelimitedField(number, String(value ?? ""));
     case "int32":
     case "int64":
     case "boolean":
@@ -76,41 +86,43 @@ function encodeField(number: number, type: Type, value: unknown): Uint8Array {
     case "double":
       return doubleField(number, Number(value));
     case "bytes":
-      return field(
+      return lengthDelimitedField(
         number,
         Uint8Array.from(atob(String(value ?? "")), (char) => char.charCodeAt(0)),
       );
     case "quantity":
-      return field(number, field(1, String(value ?? 0)));
+      return lengthDelimitedField(number, lengthDelimitedField(1, String(value ?? 0)));
     case "intOrString":
-      return field(
+      return lengthDelimitedField(
         number,
         typeof value === "string"
-          ? concatBytes([integerField(1, 1), field(3, value)])
+          ? concatBytes([integerField(1, 1), lengthDelimitedField(3, value)])
           : concatBytes([integerField(1, 0), integerField(2, Number(value))]),
       );
     case "time":
     case "microTime":
-      return field(number, timestamp(String(value)));
+      return lengthDelimitedField(number, encodeTimestamp(String(value)));
     case "duration":
-      return field(number, integerField(1, Math.round((durationMs(String(value)) ?? 0) * 1e6)));
+      return lengthDelimitedField(number, integerField(1, Math.round((durationMs(String(value)) ?? 0) * 1e6)));
     case "fieldsV1":
     case "any":
     case "json":
-      return field(number, field(1, stringifyJson(value)));
+      return lengthDelimitedField(number, lengthDelimitedField(1, stringifyJson(value)));
   }
 }
 
 /** Encodes a list item or a map value. If that element is itself a list, it is wrapped in a message. */
 function encodeElement(number: number, type: Type, value: unknown): Uint8Array {
-  return type.type === "list" ? field(number, encodeField(1, type, value)) : encodeField(number, type, value);
+  return type.type === "list"
+    ? lengthDelimitedField(number, encodeField(1, type, value))
+    : encodeField(number, type, value);
 }
 
 /**
  * Encodes an RFC 3339 time as a protobuf Timestamp. An unparsable time becomes an empty message, which is Go's zero
  * time.
  */
-function timestamp(text: string): Uint8Array {
+function encodeTimestamp(text: string): Uint8Array {
   const ms = Date.parse(text);
   if (Number.isNaN(ms)) return new Uint8Array(0);
   const nanoseconds = Number((/\.(\d{1,9})/.exec(text)?.[1] ?? "").padEnd(9, "0"));

@@ -9,7 +9,7 @@ import { fieldType, type Message, type Type } from "../../../kinds/schema.ts";
 import { concatBytes } from "../../../lib/bytes.ts";
 import { isRecord } from "../../../lib/record.ts";
 import { decodeMessage } from "./protobuf.ts";
-import { field } from "./protobuf_writer.ts";
+import { lengthDelimitedField } from "./protobuf_writer.ts";
 
 function varint(value: bigint): Uint8Array {
   const bytes: number[] = [];
@@ -30,7 +30,7 @@ function doubleField(fieldNumber: number, value: number): Uint8Array {
 function encodeField(fieldNumber: number, type: Type, value: unknown): Uint8Array {
   switch (type.type) {
     case "message":
-      return field(fieldNumber, encodeMessage(type, value));
+      return lengthDelimitedField(fieldNumber, encodeMessage(type, value));
     case "list":
       return concatBytes((Array.isArray(value) ? value : []).map((item) => encodeField(fieldNumber, type.item, item)));
     case "map":
@@ -38,7 +38,13 @@ function encodeField(fieldNumber: number, type: Type, value: unknown): Uint8Arra
         Object.entries(isRecord(value) ? value : {}).map(([key, member]) => {
           // A list in a map is wrapped in a message.
           const inner = encodeField(type.value.type === "list" ? 1 : 2, type.value, member);
-          return field(fieldNumber, concatBytes([field(1, key), type.value.type === "list" ? field(2, inner) : inner]));
+          return lengthDelimitedField(
+            fieldNumber,
+            concatBytes([
+              lengthDelimitedField(1, key),
+              type.value.type === "list" ? lengthDelimitedField(2, inner) : inner,
+            ]),
+          );
         }),
       );
     case "int32":
@@ -49,44 +55,51 @@ function encodeField(fieldNumber: number, type: Type, value: unknown): Uint8Arra
     case "double":
       return doubleField(fieldNumber, Number(value));
     case "bytes":
-      return field(fieldNumber, Uint8Array.fromBase64(String(value)));
+      return lengthDelimitedField(fieldNumber, Uint8Array.fromBase64(String(value)));
     case "quantity":
-      return field(fieldNumber, field(1, String(value)));
+      return lengthDelimitedField(fieldNumber, lengthDelimitedField(1, String(value)));
     case "intOrString":
-      return field(
+      return lengthDelimitedField(
         fieldNumber,
-        typeof value === "number" ? varintField(2, value) : concatBytes([varintField(1, 1), field(3, String(value))]),
+        typeof value === "number"
+          ? varintField(2, value)
+          : concatBytes([varintField(1, 1), lengthDelimitedField(3, String(value))]),
       );
     case "time":
     case "microTime": {
       const ms = Date.parse(String(value));
-      return field(
+      return lengthDelimitedField(
         fieldNumber,
         concatBytes([varintField(1, Math.floor(ms / 1000)), varintField(2, (ms % 1000) * 1_000_000)]),
       );
     }
     case "duration":
-      return field(fieldNumber, varintField(1, (durationMs(String(value)) ?? 0) * 1_000_000));
+      return lengthDelimitedField(fieldNumber, varintField(1, (durationMs(String(value)) ?? 0) * 1_000_000));
     case "fieldsV1":
     case "any":
     case "json":
-      return field(fieldNumber, field(1, JSON.stringify(value)));
+      return lengthDelimitedField(fieldNumber, lengthDelimitedField(1, JSON.stringify(value)));
     default:
-      return field(fieldNumber, String(value));
+      return lengthDelimitedField(fieldNumber, String(value));
   }
 }
 
 function encodeMessage(message: Message, value: unknown): Uint8Array {
   const parts = Object.entries(isRecord(value) ? value : {}).flatMap(([name, member]) => {
     const descriptor = message.fields[name];
-    const [first, ...inner] = descriptor?.number ?? [];
+    const [first, ...nestedNumbers] = descriptor?.number ?? [];
     if (descriptor === undefined || first === undefined) return [];
-    const last = inner.pop();
+    const last = nestedNumbers.pop();
     // A field of an embedded Go struct is inlined in JSON, but nested in protobuf. So wrap the field in its enclosing
     // messages. Each sibling field gets separate wrappers, which is valid because a decoder merges repeated occurrences
     // of a message.
     const bytes = encodeField(last ?? first, fieldType(descriptor), member);
-    return [[...(last === undefined ? [] : [first, ...inner])].reduceRight((body, at) => field(at, body), bytes)];
+    return [
+      [...(last === undefined ? [] : [first, ...nestedNumbers])].reduceRight(
+        (body, at) => lengthDelimitedField(at, body),
+        bytes,
+      ),
+    ];
   });
   return concatBytes(parts);
 }

@@ -5,7 +5,7 @@ const encoder = new TextEncoder();
 const lengthDelimitedWireType = 2;
 
 /** Encodes a string, bytes or a nested message as a length-delimited field. */
-export function field(fieldNumber: number, value: string | Uint8Array): Uint8Array {
+export function lengthDelimitedField(fieldNumber: number, value: string | Uint8Array): Uint8Array {
   const bytes = typeof value === "string" ? encoder.encode(value) : value;
   return concatBytes([varint((fieldNumber << 3) | lengthDelimitedWireType), varint(bytes.length), bytes]);
 }

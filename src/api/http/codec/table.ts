@@ -16,7 +16,7 @@ export interface TableOptions {
   readonly metaVersion: string;
   readonly nowMs: number;
   /** Whether to include the column definitions. A watch includes them only in its first event. */
-  readonly columnDefinitions: boolean;
+  readonly includeColumnDefinitions: boolean;
 }
 
 /** Converts an object or a list to a meta.k8s.io Table. A Status or a non-object is returned unchanged. */
@@ -33,7 +33,7 @@ export function toTable(object: unknown, columns: readonly Column<KubeObject>[],
     kind: "Table",
     apiVersion: `meta.k8s.io/${options.metaVersion}`,
     metadata,
-    columnDefinitions: options.columnDefinitions
+    columnDefinitions: options.includeColumnDefinitions
       ? columns.map(({ name, type, format, description, priority }) => ({
           name,
           type,
@@ -61,12 +61,12 @@ function row(
     cells: hasName ? columns.map((column) => column.cell(object, options.nowMs, rows)) : columns.map(() => ""),
     ...(options.includeObject === "None"
       ? {}
-      : { object: options.includeObject === "Object" ? item : toPartial(item, options.metaVersion) }),
+      : { object: options.includeObject === "Object" ? item : toPartialObjectMetadata(item, options.metaVersion) }),
   };
 }
 
 /** Converts an object or a list to a meta.k8s.io PartialObjectMetadata or PartialObjectMetadataList. */
-export function toPartial(object: unknown, metaVersion: string): unknown {
+export function toPartialObjectMetadata(object: unknown, metaVersion: string): unknown {
   if (!isRecord(object) || stringAt(object, "kind") === "Status") return object;
   const apiVersion = `meta.k8s.io/${metaVersion}`;
   if (!isList(object)) return { kind: "PartialObjectMetadata", apiVersion, metadata: object.metadata };
@@ -74,6 +74,6 @@ export function toPartial(object: unknown, metaVersion: string): unknown {
     kind: "PartialObjectMetadataList",
     apiVersion,
     metadata: object.metadata,
-    items: arrayAt(object, "items").map((item) => toPartial(item, metaVersion)),
+    items: arrayAt(object, "items").map((item) => toPartialObjectMetadata(item, metaVersion)),
   };
 }

@@ -18,7 +18,7 @@ import {
 import { truncate } from "../../../kinds/machinery/check.ts";
 import { parseJson } from "../../../lib/json/text.ts";
 import { kubernetesTags } from "../../../lib/yaml/numbers.ts";
-import { withLineFeeds } from "../../../lib/yaml/text.ts";
+import { normalizeLineEndings } from "../../../lib/yaml/text.ts";
 import { readBlockYaml } from "./block_yaml.ts";
 import { maxJsonObjects, scanJson, tooManyObjectsMessage } from "./json_scan.ts";
 
@@ -47,15 +47,15 @@ const fastParserThreshold = 16 * 1024;
  * keys.
  */
 export function parseYaml(text: string): ParsedYaml {
-  return readYaml(withLineFeeds(text), text.length > fastParserThreshold);
+  return readYaml(normalizeLineEndings(text), text.length > fastParserThreshold);
 }
 
 /**
  * Parses the text with the first parser that can handle it: JSON, the fast block parser if enabled, or the full parser.
  */
-export function readYaml(text: string, isLong: boolean): ParsedYaml {
+export function readYaml(text: string, triesFastParser: boolean): ParsedYaml {
   try {
-    return tryParseJson(text) ?? (isLong ? tryFastParser(text) : undefined) ?? parseWithFullParser(text);
+    return tryParseJson(text) ?? (triesFastParser ? tryFastParser(text) : undefined) ?? parseWithFullParser(text);
   } catch (cause) {
     // The parser is recursive, so deep nesting overflows the stack.
     if (cause instanceof RangeError) throw new YamlError("error converting YAML to JSON: yaml: exceeded max depth");

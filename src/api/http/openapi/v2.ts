@@ -3,7 +3,7 @@ import { concatBytes } from "../../../lib/bytes.ts";
 import { stringifyJson } from "../../../lib/json/text.ts";
 import { isRecord } from "../../../lib/record.ts";
 import { verbsOf } from "../api_resources.ts";
-import { field } from "../codec/protobuf_writer.ts";
+import { lengthDelimitedField } from "../codec/protobuf_writer.ts";
 import type { Descriptions } from "./descriptions.ts";
 import { type JsonSchema, openApiV2Dialect, SchemaCollection } from "./schemas.ts";
 
@@ -60,10 +60,10 @@ export const protobufEncoding: DocumentEncoding = {
   encodeDefinitions: encodeNamedSchemas,
   assembleDocument: (version, encodedDefinitions) =>
     concatBytes([
-      field(1, swagger),
-      field(2, concatBytes([field(1, title), field(2, version)])),
-      field(8, ""),
-      field(9, concatBytes(encodedDefinitions)),
+      lengthDelimitedField(1, swagger),
+      lengthDelimitedField(2, concatBytes([lengthDelimitedField(1, title), lengthDelimitedField(2, version)])),
+      lengthDelimitedField(8, ""),
+      lengthDelimitedField(9, concatBytes(encodedDefinitions)),
     ]),
 };
 
@@ -71,7 +71,10 @@ export const protobufEncoding: DocumentEncoding = {
 function encodeNamedSchemas(schemas: Readonly<Record<string, unknown>>): Uint8Array {
   return concatBytes(
     Object.entries(schemas).map(([name, schema]) =>
-      field(1, concatBytes([field(1, name), field(2, encodeSchema(schema))])),
+      lengthDelimitedField(
+        1,
+        concatBytes([lengthDelimitedField(1, name), lengthDelimitedField(2, encodeSchema(schema))]),
+      ),
     ),
   );
 }
@@ -85,32 +88,40 @@ function encodeSchema(schema: unknown): Uint8Array {
 function encodeKeyword(keyword: string, value: unknown): Uint8Array[] {
   switch (keyword) {
     case "$ref":
-      return [field(1, String(value))];
+      return [lengthDelimitedField(1, String(value))];
     case "format":
-      return [field(2, String(value))];
+      return [lengthDelimitedField(2, String(value))];
     case "title":
-      return [field(3, String(value))];
+      return [lengthDelimitedField(3, String(value))];
     case "description":
-      return [field(4, String(value))];
+      return [lengthDelimitedField(4, String(value))];
     case "default":
-      return [field(5, encodeAny(value))];
+      return [lengthDelimitedField(5, encodeAny(value))];
     case "enum":
-      return Array.isArray(value) ? value.map((one) => field(20, encodeAny(one))) : [];
+      return Array.isArray(value) ? value.map((one) => lengthDelimitedField(20, encodeAny(one))) : [];
     case "required":
-      return Array.isArray(value) ? value.map((name) => field(19, String(name))) : [];
+      return Array.isArray(value) ? value.map((name) => lengthDelimitedField(19, String(name))) : [];
     case "additionalProperties":
-      return [field(21, field(1, encodeSchema(value)))];
+      return [lengthDelimitedField(21, lengthDelimitedField(1, encodeSchema(value)))];
     case "type":
-      return [field(22, field(1, String(value)))];
+      return [lengthDelimitedField(22, lengthDelimitedField(1, String(value)))];
     case "items":
-      return [field(23, field(1, encodeSchema(value)))];
+      return [lengthDelimitedField(23, lengthDelimitedField(1, encodeSchema(value)))];
     case "properties":
       // Omit an empty `properties`. Clients would read it as "no field is allowed", whereas without it any field is
       // allowed.
-      return isRecord(value) && Object.keys(value).length > 0 ? [field(25, encodeNamedSchemas(value))] : [];
+      return isRecord(value) && Object.keys(value).length > 0
+        ? [lengthDelimitedField(25, encodeNamedSchemas(value))]
+        : [];
     default:
       if (validationKeywords.has(keyword)) return [];
-      if (keyword.startsWith("x-")) return [field(31, concatBytes([field(1, keyword), field(2, encodeAny(value))]))];
+      if (keyword.startsWith("x-"))
+        return [
+          lengthDelimitedField(
+            31,
+            concatBytes([lengthDelimitedField(1, keyword), lengthDelimitedField(2, encodeAny(value))]),
+          ),
+        ];
       throw new Error(`Cannot write the keyword "${keyword}" of an OpenAPI v2 schema: add its field number here`);
   }
 }
@@ -136,5 +147,5 @@ export function isEncodable(keyword: string): boolean {
 
 /** Encodes openapi.v2.Any. It holds YAML text, and JSON is valid YAML. */
 function encodeAny(value: unknown): Uint8Array {
-  return field(2, stringifyJson(value));
+  return lengthDelimitedField(2, stringifyJson(value));
 }

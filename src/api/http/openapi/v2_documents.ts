@@ -74,18 +74,18 @@ export class OpenApiV2Documents {
     this.#cacheExpiry = this.#clock.schedule(cacheTtlMs, () => this.#builtInCache.clear());
     const cached = this.#builtInCache.get(encoding);
     if (cached) return cached;
-    const pending = this.#generate(encoding);
+    const pending = this.#encodeBuiltInKinds(encoding);
     this.#builtInCache.set(encoding, pending);
     pending.catch(() => this.#builtInCache.delete(encoding));
     return pending;
   }
 
-  async #generate(encoding: DocumentEncoding): Promise<EncodedBuiltInKinds> {
-    const all = await loadDescriptions();
+  async #encodeBuiltInKinds(encoding: DocumentEncoding): Promise<EncodedBuiltInKinds> {
+    const allDescriptions = await loadDescriptions();
     const builtIn = this.#kinds.kinds.filter((kind) => kind.custom === undefined);
-    const definitions = definitionsOf(builtIn, all);
+    const definitions = definitionsOf(builtIn, allDescriptions);
     const encoded = encoding.encodeDefinitions(definitions);
-    const descriptions = { [commonFieldsDefinition]: all[commonFieldsDefinition] };
+    const descriptions = { [commonFieldsDefinition]: allDescriptions[commonFieldsDefinition] };
     return { encoded, hash: hashOf(encoded), names: new Set(Object.keys(definitions)), descriptions };
   }
 }

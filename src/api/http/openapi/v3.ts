@@ -207,12 +207,12 @@ function watchPaths(kind: AnyKind, root: string, schemas: SchemaCollection): Rec
 function subresourceOperations(kinds: KindRegistry, sub: ApiSubresource, schemas: SchemaCollection): JsonSchema {
   const apiVersion = apiVersionOf(sub.group, sub.version);
   const servedKind = kinds.byKind(apiVersion, sub.kind);
-  const message = schemaOf(kinds, apiVersion, sub.kind);
+  const messageSchema = schemaOf(kinds, apiVersion, sub.kind);
   // Fall back to a generic object if the kind has no known schema, as with PodExecOptions.
   const schema = servedKind
     ? schemas.addKind(servedKind)
-    : message
-      ? schemas.add(message, [{ group: sub.group, version: sub.version, kind: sub.kind }])
+    : messageSchema
+      ? schemas.add(messageSchema, [{ group: sub.group, version: sub.version, kind: sub.kind }])
       : { type: "object" };
   // A subresource whose kind ends in "Options", such as pods/exec, has the action "connect" for every HTTP method.
   const connectAction = sub.kind.endsWith("Options") ? { "x-kubernetes-action": "connect" } : {};

@@ -33,7 +33,7 @@ export async function serveChannels(
   options: ChannelOptions,
 ): Promise<void> {
   // Input is copied in the background, and stops when the connection closes.
-  const input = copyInput(connection, stream, options).then(
+  const inputCopied = copyInput(connection, stream, options).then(
     () => stream.close(),
     () => stream.close(),
   );
@@ -48,7 +48,7 @@ export async function serveChannels(
   await sendStatus(connection, status);
   connection.close(1000);
   stream.close();
-  await input;
+  await inputCopied;
 }
 
 /** Sends an error on the error channel, and closes the connection. Used if the container stream could not be opened. */

@@ -69,10 +69,10 @@ test("an object with an items field keeps the precision of its 64-bit integers, 
     spec: { id: 9007199254740993n },
     items: Array(length).fill(1),
   });
-  const bytesOf = createCachingJsonSerializer();
+  const serialize = createCachingJsonSerializer();
   const chunks: Uint8Array[] = [];
-  for await (const chunk of listStream(objectOf(500), bytesOf, { includesTypeMeta: true })) chunks.push(chunk);
-  for (const bytes of [bytesOf(objectOf(1)), Buffer.concat(chunks)])
+  for await (const chunk of listStream(objectOf(500), serialize, { includesTypeMeta: true })) chunks.push(chunk);
+  for (const bytes of [serialize(objectOf(1)), Buffer.concat(chunks)])
     expect(new TextDecoder().decode(bytes)).toStartWith(
       '{"kind":"AllowList","spec":{"id":9007199254740993},"items":[1',
     );

@@ -6,12 +6,12 @@ import { arrayAt, recordAt, stringAt } from "../codec/json_value.ts";
 import type { HttpOptions } from "../options.ts";
 import { isTrue, type ResourceRequest } from "../resource_routes.ts";
 import { textResponse } from "../respond.ts";
-import { chooseContainer, kubeletOf, type PodTarget, podTarget } from "./pod_target.ts";
+import { authorizeAndReadPod, chooseContainer, kubeletOf, type PodTarget } from "./pod_target.ts";
 import { pullStream } from "./pull_stream.ts";
 
 /** Serves GET pods/log as streamed text. */
 export async function serveLog(options: HttpOptions, resource: ResourceRequest): Promise<Response> {
-  const target = await podTarget(options, resource, "get");
+  const target = await authorizeAndReadPod(options, resource, "get");
   const parameters = resource.url.searchParams;
   const container = chooseContainer(target, parameters.get("container"));
   const request: LogRequest = { pod: target.ref, container, ...logOptions(target.ref.name, parameters) };

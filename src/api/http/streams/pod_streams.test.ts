@@ -309,7 +309,7 @@ describe("logs", () => {
     expect((await rejectingServer.fetch(`${path}/log`)).status).toBe(400);
   });
 
-  test("the kubelet request is aborted if the log fails, or if a client disconnects while following the log", async () => {
+  test("the kubelet request is aborted if reading the log fails, or if a client disconnects while following the log", async () => {
     const signals: AbortSignal[] = [];
     const server = podServer({
       logs: async ({ follow }, signal) => {

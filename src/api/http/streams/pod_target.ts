@@ -14,7 +14,11 @@ export interface PodTarget {
 }
 
 /** Authorizes `verb` on the pod's subresource and reads the pod. */
-export async function podTarget(options: HttpOptions, resource: ResourceRequest, verb: string): Promise<PodTarget> {
+export async function authorizeAndReadPod(
+  options: HttpOptions,
+  resource: ResourceRequest,
+  verb: string,
+): Promise<PodTarget> {
   const { identity, path } = resource;
   const { namespace = "", name = "", subresource } = path;
   authorize(options.authorizer, {

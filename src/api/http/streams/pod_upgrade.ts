@@ -6,14 +6,14 @@ import type { HttpContext, HttpOptions } from "../options.ts";
 import { isTrue, type ResourceRequest, serveResource } from "../resource_routes.ts";
 import { closeWithError, jsonStatusProtocols, serveChannels, webSocketChannelProtocols } from "./channel_stream.ts";
 import { serveLog } from "./pod_log.ts";
-import { chooseContainer, kubeletOf, type PodTarget, podTarget } from "./pod_target.ts";
+import { authorizeAndReadPod, chooseContainer, kubeletOf, type PodTarget } from "./pod_target.ts";
 import {
   type Dial,
   halfClosingPortProtocol,
   portChannelProtocol,
   portStreamProtocol,
   servePortChannels,
-  serveTunnel,
+  serveSpdyPortForward,
   tunnelProtocol,
 } from "./port_forward.ts";
 import { isSpdy, serveSpdyStreams, switchToSpdy } from "./spdy_streams.ts";
@@ -37,7 +37,7 @@ export async function upgradePodStream(
     throw badRequest(
       `Cannot upgrade ${url.pathname}: only watches, pods/exec, pods/attach, pods/portforward and pods/log are streams`,
     );
-  const target = await podTarget(options, resource, "create");
+  const target = await authorizeAndReadPod(options, resource, "create");
   const { namespace, name, group, version, plural } = path;
   const connectRequest = {
     identity: resource.identity,
@@ -124,11 +124,11 @@ function upgradePortForward(
   };
   if (isSpdy(request))
     return switchToSpdy(request, [portStreamProtocol], ({ input: messages, write: send, end: close }) =>
-      serveTunnel({ messages, send, close }, dial),
+      serveSpdyPortForward({ messages, send, close }, dial),
     );
   const channels = withBase64Variants([portChannelProtocol, halfClosingPortProtocol]);
   const protocol = negotiateProtocol(request, [tunnelProtocol, ...channels]);
-  if (protocol === tunnelProtocol) return { protocol, serve: (connection) => serveTunnel(connection, dial) };
+  if (protocol === tunnelProtocol) return { protocol, serve: (connection) => serveSpdyPortForward(connection, dial) };
   const ports = url.searchParams.getAll("ports").flatMap((text) => text.split(",").map(Number));
   if (ports.length === 0 || ports.length > 32) throw badRequest("you must specify at least 1 and at most 32 ports");
   return acceptChannels(protocol, (connection) => servePortChannels(connection, ports, dial));

@@ -29,7 +29,7 @@ const maxQueuedBytes = 1 << 20;
  * Serves port forwarding over SPDY until the client disconnects. `connection` is a WebSocket tunnel or a plain SPDY
  * connection.
  */
-export async function serveTunnel(
+export async function serveSpdyPortForward(
   connection: Pick<WebSocketConnection, "send" | "messages" | "close">,
   dial: Dial,
 ): Promise<void> {
@@ -83,13 +83,13 @@ async function forward(
     // connections.
     return queuedBytes > maxQueuedBytes ? pendingWrites.then(() => undefined) : undefined;
   };
-  dataStream.onEnd = (reset) => {
+  dataStream.onEnd = (wasReset) => {
     const closeOrHalfClose = async () => {
       const stream = await podStreamPromise;
-      if (reset) stream.close();
+      if (wasReset) stream.close();
       else stream.end();
     };
-    void (reset ? closeOrHalfClose() : pendingWrites.then(closeOrHalfClose)).catch(() => undefined);
+    void (wasReset ? closeOrHalfClose() : pendingWrites.then(closeOrHalfClose)).catch(() => undefined);
   };
   try {
     const stream = await podStreamPromise;

@@ -8,7 +8,7 @@ import { Inflate, InflateError } from "../../../protocols/spdy/inflate.ts";
 import { SpdyError, SpdySession } from "../../../protocols/spdy/session.ts";
 import { until } from "../http.test_support.ts";
 import { EchoProcess } from "./echo_process.test_support.ts";
-import { servePortChannels, serveTunnel } from "./port_forward.ts";
+import { servePortChannels, serveSpdyPortForward } from "./port_forward.ts";
 import { serveSpdyStreams } from "./spdy_streams.ts";
 
 const bytesOf = (value: string) => new TextEncoder().encode(value);
@@ -123,14 +123,14 @@ function parseFrames(bytes: readonly Uint8Array[]) {
 
 function fakeClient(protocol: string) {
   // The frames that the server has sent to this client.
-  const sent: Uint8Array[] = [];
+  const received: Uint8Array[] = [];
   const queue: Uint8Array[] = [];
   let wake = () => {};
   let isClosed = false;
   const connection: WebSocketConnection = {
     protocol,
     async send(frame) {
-      sent.push(frame);
+      received.push(frame);
     },
     messages: (async function* () {
       for (;;) {
@@ -150,7 +150,7 @@ function fakeClient(protocol: string) {
   };
   return {
     connection,
-    sent,
+    received,
     send(bytes: Uint8Array) {
       queue.push(bytes);
       wake();
@@ -163,9 +163,9 @@ function fakeClient(protocol: string) {
 function upperCaseEcho(): ByteStream & { closed: boolean } {
   const queue: Uint8Array[] = [];
   let wake = () => {};
-  let isClosed = false;
+  let hasInputEnded = false;
   const finish = () => {
-    isClosed = true;
+    hasInputEnded = true;
     wake();
   };
   const stream = {
@@ -174,7 +174,7 @@ function upperCaseEcho(): ByteStream & { closed: boolean } {
       for (;;) {
         const next = queue.shift();
         if (next) yield next;
-        else if (isClosed) return;
+        else if (hasInputEnded) return;
         else
           await new Promise<void>((resolve) => {
             wake = resolve;
@@ -198,7 +198,7 @@ test("a tunnelled connection forwards data in both directions, then closes its d
   const compress = compressor(6);
   const client = fakeClient("SPDY/3.1+portforward.k8s.io");
   const dialledPorts: number[] = [];
-  const serving = serveTunnel(client.connection, async (port) => {
+  const serving = serveSpdyPortForward(client.connection, async (port) => {
     dialledPorts.push(port);
     return upperCaseEcho();
   });
@@ -211,9 +211,9 @@ test("a tunnelled connection forwards data in both directions, then closes its d
   ];
   // Send single bytes, because frames may be split anywhere.
   for (const byte of clientFrames.flatMap((part) => [...part])) client.send(Uint8Array.from([byte]));
-  await until(() => parseFrames(client.sent).filter(({ fin }) => fin).length === 2, "both streams are closed");
+  await until(() => parseFrames(client.received).filter(({ fin }) => fin).length === 2, "both streams are closed");
   expect(dialledPorts).toEqual([80]);
-  expect(parseFrames(client.sent)).toMatchObject([
+  expect(parseFrames(client.received)).toMatchObject([
     { control: true, type: 2, id: 1 },
     { control: true, type: 2, id: 3 },
     { control: false, id: 3, payload: "HELLO", fin: false },
@@ -236,8 +236,8 @@ test("a client receives the output even if it opens a stderr stream for a TTY se
   process.endStdin();
   for (const [at, streamtype] of ["error", "stdout", "stderr"].entries())
     client.send(synStream(2 * at + 1, await compress(headerBlock({ streamtype }))));
-  await until(() => parseFrames(client.sent).filter(({ fin }) => fin).length === 3, "all streams are closed");
-  const output = parseFrames(client.sent).filter(({ payload }) => payload !== "");
+  await until(() => parseFrames(client.received).filter(({ fin }) => fin).length === 3, "all streams are closed");
+  const output = parseFrames(client.received).filter(({ payload }) => payload !== "");
   expect(output).toMatchObject([{ id: 3, payload: "tide" }, { id: 1 }]);
   expect(JSON.parse(output[1]?.payload ?? "")).toMatchObject({ status: "Success" });
   client.hangUp();
@@ -247,12 +247,12 @@ test("a client receives the output even if it opens a stderr stream for a TTY se
 test("a refused connection is reported on the error stream, and the session stays open", async () => {
   const compress = compressor(6);
   const client = fakeClient("SPDY/3.1+portforward.k8s.io");
-  const serving = serveTunnel(client.connection, () => Promise.reject(new Error("connection refused")));
+  const serving = serveSpdyPortForward(client.connection, () => Promise.reject(new Error("connection refused")));
   const headers = { port: "81", requestid: "7" };
   client.send(synStream(1, await compress(headerBlock({ streamtype: "error", ...headers })), 1));
   client.send(synStream(3, await compress(headerBlock({ streamtype: "data", ...headers }))));
-  await until(() => parseFrames(client.sent).filter(({ fin }) => fin).length === 2, "both streams are closed");
-  expect(parseFrames(client.sent)).toContainEqual({
+  await until(() => parseFrames(client.received).filter(({ fin }) => fin).length === 2, "both streams are closed");
+  expect(parseFrames(client.received)).toContainEqual({
     control: false,
     id: 1,
     type: 0,
@@ -267,7 +267,7 @@ test("a client disconnect or a stream reset closes the connection to the pod", a
   const compress = compressor(6);
   const client = fakeClient("SPDY/3.1+portforward.k8s.io");
   const podStreams: ReturnType<typeof upperCaseEcho>[] = [];
-  const serving = serveTunnel(client.connection, async () => {
+  const serving = serveSpdyPortForward(client.connection, async () => {
     const stream = upperCaseEcho();
     podStreams.push(stream);
     return stream;
@@ -304,12 +304,12 @@ test("the channel protocol has two channels per port, each starting with the por
     if (port === 8080) throw new Error("connection refused");
     return upperCaseEcho();
   });
-  await until(() => client.sent.length === 6, "both ports are announced, one fails, and the early data is echoed");
-  expect(client.sent.map((frame) => [...frame])).toContainEqual([0, ...bytesOf("EARLY")]);
-  expect(client.sent.slice(0, 4).map((frame) => [...frame])).toContainEqual([2, 0x90, 0x1f]);
+  await until(() => client.received.length === 6, "both ports are announced, one fails, and the early data is echoed");
+  expect(client.received.map((frame) => [...frame])).toContainEqual([0, ...bytesOf("EARLY")]);
+  expect(client.received.slice(0, 4).map((frame) => [...frame])).toContainEqual([2, 0x90, 0x1f]);
   client.send(Uint8Array.from([0, ...bytesOf("hi")]));
-  await until(() => client.sent.length === 7, "the echo arrives");
-  expect([...(client.sent[6] ?? [])]).toEqual([0, ...bytesOf("HI")]);
+  await until(() => client.received.length === 7, "the echo arrives");
+  expect([...(client.received[6] ?? [])]).toEqual([0, ...bytesOf("HI")]);
   client.hangUp();
   await serving;
 });
@@ -325,7 +325,7 @@ test("the v5 channel protocol lets the client half-close one port", async () => 
   await until(() => halfClosedPorts.length === 1, "the pod's connection is half-closed");
   expect(halfClosedPorts).toEqual([8080]);
   client.send(Uint8Array.from([0, ...bytesOf("hi")]));
-  await until(() => client.sent.length === 5, "the other port echoes");
+  await until(() => client.received.length === 5, "the other port echoes");
   client.hangUp();
   await serving;
 });

@@ -61,12 +61,12 @@ function binaryVariantOf(protocol: string): string | undefined {
 
 /** Adds the base64 variant of each channel protocol. v5 has no base64 variant. */
 export function withBase64Variants(protocols: readonly string[]): readonly string[] {
-  const forms = protocols.flatMap((protocol) =>
+  const base64Variants = protocols.flatMap((protocol) =>
     protocol.endsWith("channel.k8s.io") && !protocol.startsWith("v5.")
       ? [protocol.replace("channel.k8s.io", "base64.channel.k8s.io")]
       : [],
   );
-  return [...protocols, ...forms];
+  return [...protocols, ...base64Variants];
 }
 
 /**

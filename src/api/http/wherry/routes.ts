@@ -9,7 +9,7 @@ import {
   timeSeriesPath,
 } from "../../../additions/wherry_api/metrics/forecast.ts";
 import { closedRoutesPath } from "../../../additions/wherry_api/networking/closed_route.ts";
-import { imagePath } from "../../image_service.ts";
+import { imageRoutePath } from "../../image_service.ts";
 import type { HttpContext } from "../options.ts";
 import type { AuthenticatedHandler, HonoEnv, Route } from "../route.ts";
 import {
@@ -57,7 +57,7 @@ export function addWherryRoutes(
   );
 
   app.get(
-    imagePath,
+    imageRoutePath,
     authenticated(({ req }, identity) => serveImage(options, identity, req.raw)),
   );
   app.post(

@@ -23,7 +23,7 @@ type ReadonlyObject = DeepReadonly<KubeObject>;
  * or undefined if the strategy is None. The webhook's changes to metadata are ignored, except for labels and
  * annotations. The converter throws StatusError 500 on failure.
  */
-export function conversionWebhook(
+export function createWebhookConverter(
   { spec }: Observed<CustomResourceDefinition>,
   client: WebhookClient,
   random: Random,

@@ -14,7 +14,7 @@ import type { StoredObject } from "../object.ts";
 import { collectionPrefix, objectKey } from "../storage/keys.ts";
 import type { ObjectStorage } from "../storage/object_storage.ts";
 import type { Subscription, WatchHub } from "../watch/hub.ts";
-import { conversionWebhook } from "./conversion_webhook.ts";
+import { createWebhookConverter } from "./conversion_webhook.ts";
 
 const prefix = collectionPrefix(customResourceDefinitionKind);
 const retryMs = 1_000;
@@ -139,10 +139,10 @@ export class CrdTracker {
 
   /** Publishes the kinds of all known definitions to the kind registry, if they have changed. */
   async #publish(): Promise<void> {
-    const isNew = ({ kinds }: TrackedDefinition) => kinds === undefined;
+    const lacksKinds = ({ kinds }: TrackedDefinition) => kinds === undefined;
     if (
       this.#compiler === undefined &&
-      [...this.#definitions.values()].some((one) => isNew(one) && needsCompiler(one.definition.spec))
+      [...this.#definitions.values()].some((one) => lacksKinds(one) && needsCompiler(one.definition.spec))
     )
       this.#compiler = await loadSchemaCompiler();
     this.#builtInKinds ??= await this.#loadBuiltIn();
@@ -172,7 +172,7 @@ export class CrdTracker {
 
   #createKinds(definition: Observed<CustomResourceDefinition>): readonly AnyKind[] {
     try {
-      const converter = conversionWebhook(definition, this.#options.webhooks, this.#options.random);
+      const converter = createWebhookConverter(definition, this.#options.webhooks, this.#options.random);
       return customKinds(definition, { compiler: this.#compiler, converter });
     } catch (error) {
       const { name } = definition.metadata;

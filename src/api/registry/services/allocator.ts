@@ -30,7 +30,7 @@ const portPrefix = "/claims/nodeports/";
  * debugging.
  */
 const claimVersion = 1;
-const randomAttempts = 16;
+const maxRandomAttempts = 16;
 
 /** The labels and spec of the IPAddress object for a Service's address. */
 export function ipAddressFieldsOf(service: { readonly namespace: string; readonly name: string }) {
@@ -242,7 +242,7 @@ export class ServiceAllocator implements ValueAllocator {
     claimKeyFor: (number: number) => string,
   ): Promise<string | undefined> {
     const size = band.last - band.first + 1;
-    for (let attempt = 0; attempt < randomAttempts; attempt++) {
+    for (let attempt = 0; attempt < maxRandomAttempts; attempt++) {
       const claim = claimKeyFor(band.first + Math.floor(this.#random.fraction() * size));
       if (!claimedByThisService.has(claim) && !(await this.#isTaken(claim))) return claim;
     }

@@ -24,7 +24,7 @@ export class IpAddressGuard implements ValueAllocator {
   async plan(object: unknown, old: StoredObject | undefined): Promise<AllocationPlan> {
     if (object !== undefined || old === undefined) return emptyPlan;
     const address = old.metadata.name;
-    const service = serviceOf(old);
+    const service = parentServiceKey(old);
     if (service === undefined) return emptyPlan;
     const serviceEntry = await this.#storage.get(collectionPrefix({ group: "", plural: "services" }) + service);
     const spec = serviceEntry?.object.spec;
@@ -39,7 +39,7 @@ export class IpAddressGuard implements ValueAllocator {
 }
 
 /** "NAMESPACE/NAME" of the Service in the IPAddress's parentRef. */
-function serviceOf(address: Observed<KubeObject> & { readonly [field: string]: unknown }): string | undefined {
+function parentServiceKey(address: Observed<KubeObject> & { readonly [field: string]: unknown }): string | undefined {
   const parent = isRecord(address.spec) ? address.spec.parentRef : undefined;
   if (!isRecord(parent) || parent.resource !== "services" || (parent.group ?? "") !== "") return undefined;
   return `${parent.namespace}/${parent.name}`;

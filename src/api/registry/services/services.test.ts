@@ -16,10 +16,10 @@ describe("a ClusterIP", () => {
     const created = await cluster.create("services", service("web"));
     const ip = String(valueAt(created, "spec.clusterIP"));
     expect(valueAt(created, "spec.clusterIPs")).toEqual([ip]);
-    const number = parseIpv4(ip) ?? 0;
+    const ipAsNumber = parseIpv4(ip) ?? 0;
     // The lowest 256 addresses are left for users to choose.
-    expect(number).toBeGreaterThan(parseIpv4("10.43.1.0") ?? 0);
-    expect(number).toBeLessThan(parseIpv4("10.43.255.255") ?? 0);
+    expect(ipAsNumber).toBeGreaterThan(parseIpv4("10.43.1.0") ?? 0);
+    expect(ipAsNumber).toBeLessThan(parseIpv4("10.43.255.255") ?? 0);
     const replaced = await cluster.update("services", "web", service("web", { ports: [{ port: 81 }] }));
     expect(valueAt(replaced, "spec.clusterIP")).toBe(ip);
   });

@@ -100,7 +100,7 @@ export class ObjectStorage {
    * internal string form of the object's key.
    */
   readonly #cache: Map<string, Entry>;
-  readonly #term: number | undefined;
+  readonly #fencingTerm: number | undefined;
   readonly #throttle: WorkThrottle;
 
   /** Without `cipher`, values are written in plain text and encrypted values cannot be read. */
@@ -116,7 +116,7 @@ export class ObjectStorage {
     this.#clock = clock;
     this.#cipher = cipher;
     this.#cache = cache;
-    this.#term = term;
+    this.#fencingTerm = term;
     this.#throttle = throttle;
   }
 
@@ -224,7 +224,7 @@ export class ObjectStorage {
       compare: [{ key, target: "mod", result: "=", operand: change.expectedModRevision }, ...(change.compare ?? [])],
       success: [objectOperation, ...(change.extraOperations ?? [])],
       failure: [{ type: "range", request: { key } }],
-      ...(this.#term === undefined ? {} : { term: this.#term }),
+      ...(this.#fencingTerm === undefined ? {} : { term: this.#fencingTerm }),
     });
     if (!response.succeeded) {
       const result = response.results[0];

@@ -71,7 +71,7 @@ export function withStoredMetadata(old: StoredObject, applied: ApiObject): ApiOb
 }
 
 /** Returns a copy of `old` with the replicas from the Scale in `body`. Throws StatusError 400 or 422. */
-export function applyScale(accessor: ScaleAccessor, old: StoredObject, body: unknown): ApiObject {
+export function withReplicasFromScale(accessor: ScaleAccessor, old: StoredObject, body: unknown): ApiObject {
   let scale: Scale;
   try {
     scale = checkMessage(Scale, body).object;

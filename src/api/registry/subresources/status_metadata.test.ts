@@ -10,7 +10,7 @@ const job = { template: { spec: { containers, restartPolicy: "Never" } } };
 const volume = { accessModes: ["ReadWriteOnce"] };
 const rule = { apiGroups: ["example.com"], apiVersions: ["v1"], operations: ["CREATE"], resources: ["things"] };
 const schema = { openAPIV3Schema: { type: "object", "x-kubernetes-preserve-unknown-fields": true } };
-const definition = (plural: string, kind: string) => ({
+const crdSpec = (plural: string, kind: string) => ({
   group: "example.com",
   scope: "Namespaced",
   names: { plural, kind },
@@ -63,7 +63,7 @@ const cases: readonly (readonly [plural: string, stored: string, owned: string, 
     { group: "example.org", version: "v1", groupPriorityMinimum: 1, versionPriority: 1 },
     "v1.example.org",
   ],
-  ["customresourcedefinitions", "lafo", "", definition("oars", "Oar"), "oars.example.com"],
+  ["customresourcedefinitions", "lafo", "", crdSpec("oars", "Oar"), "oars.example.com"],
   // A custom resource, defined by `createBoatCrd`.
   ["boats", "", "lafo", {}],
 ];
@@ -82,7 +82,7 @@ const initialsOfFieldsWhere = (has: (field: string) => boolean) =>
     .join("");
 
 async function createBoatCrd(cluster: TestCluster): Promise<void> {
-  const [name, spec] = ["boats.example.com", definition("boats", "Boat")];
+  const [name, spec] = ["boats.example.com", crdSpec("boats", "Boat")];
   const created = await cluster.create("customresourcedefinitions", { metadata: { name }, spec });
   const conditions = [{ type: "NamesAccepted", status: "True" }];
   const status = { acceptedNames: valueAt(created, "spec.names"), conditions, storedVersions: ["v1"] };

@@ -296,7 +296,7 @@ describe("pods", () => {
     expect((await rejectionOf(cluster.get("pods", "web"))).code).toBe(404);
   });
 
-  test("are evicted", async () => {
+  test("can be deleted through the eviction subresource", async () => {
     const cluster = await TestCluster.started();
     await cluster.create("pods", pod);
     const eviction = { apiVersion: "policy/v1", kind: "Eviction", metadata: { name: "web", namespace: "default" } };
@@ -409,7 +409,7 @@ describe("pods", () => {
     expect(valueAt(applied, "metadata.managedFields.0")).toMatchObject({ manager: "test", subresource });
   });
 
-  test("are resized by server-side apply too", async () => {
+  test("can be resized by server-side apply", async () => {
     const cluster = await TestCluster.started();
     const resources = { requests: { cpu: "100m" } };
     await cluster.create("pods", { ...pod, spec: { containers: [{ name: "nginx", image: "nginx", resources }] } });

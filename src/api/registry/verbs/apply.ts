@@ -35,7 +35,7 @@ import { isTrue, parseWriteOptions } from "./query.ts";
 import { yamlDuplicateKeyError } from "./strict_decoding.ts";
 import { type AdmissionView, updateObject } from "./update.ts";
 
-interface ApplyScope {
+interface ApplyOptions {
   /** The part of the object that the request can change. "main" is everything except the status. */
   readonly part: "main" | "status";
   /** Discards the changes that the subresource does not allow. */
@@ -50,7 +50,7 @@ export async function applyConfiguration(
   scope: RequestScope,
   request: CoreRequest,
   warnings: string[],
-  { part, discardDisallowedChanges = (_, desired) => desired, view }: ApplyScope,
+  { part, discardDisallowedChanges = (_, desired) => desired, view }: ApplyOptions,
 ): Promise<{ readonly object: StoredObject; readonly created: boolean }> {
   const { kind } = scope;
   const { name = "", query, subresource } = request;

@@ -13,7 +13,7 @@ import { initialManagedFields } from "./managed_fields.ts";
 import { admissionOptions, type WriteOptions } from "./query.ts";
 
 /** The maximum length of a generated name, including the random suffix, as in Kubernetes. */
-const generatedNameLength = 63;
+const maxGeneratedNameLength = 63;
 const maxAttempts = 20;
 /**
  * The status of a new object is cleared, except for these resources. A Node keeps its status, because the kubelet sends
@@ -39,7 +39,7 @@ export async function createObject(
   const generateName = (metadata.name ?? "") === "" ? (metadata.generateName ?? "") : "";
   const assignGeneratedName = () => {
     if (generateName !== "")
-      metadata.name = generateName.slice(0, generatedNameLength - 5) + nameSuffix(registry.random);
+      metadata.name = generateName.slice(0, maxGeneratedNameLength - 5) + nameSuffix(registry.random);
   };
   assignGeneratedName();
   metadata.uid = uuid(registry.random);

@@ -51,7 +51,7 @@ const foregroundFinalizer = "foregroundDeletion";
 
 /** Reads DeleteOptions from the body, where `kind` is optional, and from the query. Throws StatusError 400 or 422. */
 export function parseDeleteOptions(body: unknown, query: Query): DeleteRequest {
-  const options = bodyOptions(body);
+  const options = parseBodyOptions(body);
   const dryRun = options.dryRun?.[0] ?? query.dryRun ?? "";
   const policy = options.propagationPolicy ?? query.propagationPolicy;
   const requestedGrace = options.gracePeriodSeconds ?? parseGracePeriod(query.gracePeriodSeconds);
@@ -84,7 +84,7 @@ export function parseDeleteOptions(body: unknown, query: Query): DeleteRequest {
   };
 }
 
-function bodyOptions(body: unknown): DeleteOptions {
+function parseBodyOptions(body: unknown): DeleteOptions {
   if (body === undefined || body === null) return {};
   if (isRecord(body) && body.kind !== undefined && body.kind !== "DeleteOptions" && body.kind !== "")
     throw badRequest(`the body of a DELETE must be DeleteOptions, not ${JSON.stringify(body.kind)}`);

@@ -12,10 +12,10 @@ import { approvalUpdateFilter, csrStatusUpdateFilter } from "../subresources/cer
 import { evictPod } from "../subresources/eviction.ts";
 import { bindPod, withEphemeralContainers, withResources } from "../subresources/pod.ts";
 import {
-  applyScale,
   scaleOf,
   scaleView,
   toParentApplyConfiguration,
+  withReplicasFromScale,
   withStoredMetadata,
 } from "../subresources/scale.ts";
 import { applyConfiguration } from "./apply.ts";
@@ -214,8 +214,12 @@ async function handleScale(call: CallContext, scaleAccessor: NonNullable<AnyKind
     view: scaleView(scaleAccessor),
     warnings,
     desiredFrom: (old) => {
-      if (request.verb === "update") return applyScale(scaleAccessor, old, request.body);
-      const draft = applyScale(scaleAccessor, old, applyPatch(Scale, copyJson(scaleOf(scaleAccessor, old)), patch));
+      if (request.verb === "update") return withReplicasFromScale(scaleAccessor, old, request.body);
+      const draft = withReplicasFromScale(
+        scaleAccessor,
+        old,
+        applyPatch(Scale, copyJson(scaleOf(scaleAccessor, old)), patch),
+      );
       if (draft.metadata.resourceVersion === old.metadata.resourceVersion) delete draft.metadata.resourceVersion;
       return draft;
     },

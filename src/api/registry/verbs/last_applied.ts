@@ -14,7 +14,7 @@ import { type ApiObject, copyJson, type Fields } from "../object.ts";
  */
 export const lastAppliedAnnotation = "kubectl.kubernetes.io/last-applied-configuration";
 /** The maximum total size of an object's annotations, in bytes. */
-const annotationsLimit = 256 * 1024;
+const maxAnnotationBytes = 256 * 1024;
 
 /**
  * Removes from `conflicts` the fields whose live value equals the value in the last-applied annotation, and returns the
@@ -61,5 +61,5 @@ export function updateLastApplied(object: ApiObject, config: ApiObject): void {
     0,
   );
   object.metadata.annotations =
-    size > annotationsLimit ? otherAnnotations : { ...otherAnnotations, [lastAppliedAnnotation]: text };
+    size > maxAnnotationBytes ? otherAnnotations : { ...otherAnnotations, [lastAppliedAnnotation]: text };
 }

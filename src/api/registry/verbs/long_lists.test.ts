@@ -41,8 +41,8 @@ beforeAll(async () => {
 class BusyClock extends ManualClock {
   yieldCount = 0;
   /** The number of callbacks that will resume in the same event loop tick. */
-  waiting = 0;
-  maxWaiting = 0;
+  pendingCallbacks = 0;
+  maxPendingCallbacks = 0;
   override monotonicMs(): number {
     this.time += 2;
     return this.time;
@@ -50,9 +50,9 @@ class BusyClock extends ManualClock {
   override schedule(delayMs: number, callback: () => void) {
     if (delayMs === 0) {
       this.yieldCount++;
-      this.maxWaiting = Math.max(this.maxWaiting, ++this.waiting);
+      this.maxPendingCallbacks = Math.max(this.maxPendingCallbacks, ++this.pendingCallbacks);
       queueMicrotask(() => {
-        this.waiting--;
+        this.pendingCallbacks--;
         callback();
       });
     }
@@ -101,5 +101,5 @@ test("concurrent long lists resume one at a time after yielding", async () => {
   const cluster = new TestCluster({ store, clock });
   await Promise.all(Array.from({ length: 5 }, () => cluster.list("configmaps")));
   expect(clock.yieldCount).toBeGreaterThan(100);
-  expect(clock.maxWaiting).toBe(1);
+  expect(clock.maxPendingCallbacks).toBe(1);
 });

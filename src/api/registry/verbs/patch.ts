@@ -21,7 +21,7 @@ export interface Patch {
 
 /** Applies the patch to `old` and checks the result's types. Throws StatusError 400, 415 or 422. */
 export function patchedObject(kind: AnyKind, old: StoredObject, patch: Patch, warnings: string[]): ApiObject {
-  if (kind.custom && patch.type === "application/strategic-merge-patch+json") throw unknownPatchType(false);
+  if (kind.custom && patch.type === "application/strategic-merge-patch+json") throw unknownPatchTypeError(false);
   // A JSON patch needs a full copy, because it mutates nested values in place. The other patch types get a cheaper
   // copy, which shares the large managedFields with the stored object.
   const document = patch.type === "application/json-patch+json" ? copyJson<unknown>(old) : draftOf(old);
@@ -57,11 +57,11 @@ export function applyPatch(schema: Message, document: unknown, { type, body }: P
       case "application/strategic-merge-patch+json":
         return strategicMerge(schema, document, requireObjectBody(body));
       default:
-        throw unknownPatchType();
+        throw unknownPatchTypeError();
     }
   } catch (error) {
     if (!(error instanceof PatchError)) throw error;
-    if (error.malformed) throw badRequest(error.message, error);
+    if (error.isMalformed) throw badRequest(error.message, error);
     throw new StatusError(
       422,
       "Invalid",
@@ -82,7 +82,7 @@ function requireObjectBody(body: unknown): Fields {
  * Builds the 415 for an unsupported patch type. Pass false for a custom resource, which does not accept strategic merge
  * patches.
  */
-function unknownPatchType(acceptsStrategicMerge = true): StatusError {
+function unknownPatchTypeError(acceptsStrategicMerge = true): StatusError {
   const mergePatchTypes = [
     "application/merge-patch+json",
     ...(acceptsStrategicMerge ? ["application/strategic-merge-patch+json"] : []),

@@ -48,7 +48,7 @@ export function parseWriteOptions(query: Query, optionsKind: string, userAgent: 
   return {
     dryRun: dryRun === "All",
     fieldValidation: mode === "Strict" || mode === "Ignore" ? mode : "Warn",
-    fieldManager: manager === "" ? managerOf(userAgent ?? "unknown") : manager,
+    fieldManager: manager === "" ? fieldManagerFromUserAgent(userAgent ?? "unknown") : manager,
     isRestored: query.restored === "true",
   };
 }
@@ -63,7 +63,7 @@ export function admissionOptions({
 }
 
 /** The printable characters of a User-Agent, truncated to the maximum length of a manager name. */
-function managerOf(userAgent: string): string {
+function fieldManagerFromUserAgent(userAgent: string): string {
   const printable = userAgent.replace(/\p{C}/gu, "");
   if (byteLength(printable) <= 128) return printable;
   let name = "";
@@ -85,7 +85,7 @@ export interface Selection {
   matches(object: StoredObject): boolean;
 }
 
-export function selectionOf(kind: AnyKind, query: Query): Selection {
+export function parseSelectors(kind: AnyKind, query: Query): Selection {
   const labelText = query.labelSelector ?? "";
   const fieldText = query.fieldSelector ?? "";
   try {

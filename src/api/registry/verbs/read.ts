@@ -14,7 +14,7 @@ import {
   resourceVersionTooLarge,
   resourceVersionTooOld,
 } from "./list_cursor.ts";
-import { integerOf, type Query, revisionOf, type Selection, selectionOf } from "./query.ts";
+import { integerOf, parseSelectors, type Query, revisionOf, type Selection } from "./query.ts";
 
 export interface ObjectList {
   readonly kind: string;
@@ -113,7 +113,7 @@ async function listAt(
   maxBuffered: number,
 ): Promise<PagedList> {
   const { kind, namespace } = scope;
-  const selection = selectionOf(kind, query);
+  const selection = parseSelectors(kind, query);
   const limit = integerOf(query, "limit") ?? 0;
   if (limit < 0) throw badRequest(`limit: ${limit} is negative`);
   const prefix = collectionPrefix(kind, namespace);

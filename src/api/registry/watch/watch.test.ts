@@ -143,7 +143,7 @@ describe("a watch", () => {
     expect((await rejectionOf(cluster.watch("configmaps", { resourceVersion }).next())).code).toBe(410);
   });
 
-  test("from a compacted revision is 410 Expired", async () => {
+  test("from a compacted revision fails with 410 Expired", async () => {
     const cluster = await TestCluster.started();
     await cluster.create("configmaps", configMap("a", "x"));
     await cluster.store.compact(3);
@@ -170,7 +170,7 @@ describe("a watch", () => {
     expect(await pending).toEqual([["DELETED a"], ["DELETED a"]]);
   });
 
-  test("is 410 Expired if the history is compacted while its client is lagging", async () => {
+  test("fails with 410 Expired if the history is compacted while its client is lagging", async () => {
     const cluster = await TestCluster.started();
     await cluster.create("configmaps", configMap("a", "x"));
     const slow = cluster.watch("configmaps");

@@ -5,7 +5,7 @@ import { deepFreeze } from "../object.ts";
 import type { Registry, RequestScope } from "../registry.ts";
 import { collectionPrefix } from "../storage/keys.ts";
 import { checkWatchOptions, resourceVersionTooLarge } from "../verbs/list_cursor.ts";
-import { integerOf, isTrue, type Query, revisionOf, selectionOf } from "../verbs/query.ts";
+import { integerOf, isTrue, parseSelectors, type Query, revisionOf } from "../verbs/query.ts";
 import { listObjects } from "../verbs/read.ts";
 import { ChangeFeed } from "./change_feed.ts";
 import { WatchEventQueue } from "./event_queue.ts";
@@ -20,7 +20,7 @@ export interface ParsedWatchQuery {
   /** Whether to send the existing objects first, as ADDED events. */
   readonly sendsInitialEvents: boolean;
   /** Whether to send a bookmark after the initial events. */
-  readonly sendsInitialEventsEnd: boolean;
+  readonly sendsInitialEventsEndBookmark: boolean;
   /** The minimum revision of the initial list. */
   readonly minRevision: number;
   readonly sendsBookmarks: boolean;
@@ -31,7 +31,7 @@ export interface ParsedWatchQuery {
 /** Reads a watch's query; throws StatusError 400 or 422. */
 export function parseWatchQuery(scope: RequestScope, query: Query): ParsedWatchQuery {
   // Called only to reject invalid selectors.
-  selectionOf(scope.kind, query);
+  parseSelectors(scope.kind, query);
   const revision = revisionOf(query.resourceVersion);
   const initialEventsParameter = query.sendInitialEvents;
   checkWatchOptions(query);
@@ -43,7 +43,7 @@ export function parseWatchQuery(scope: RequestScope, query: Query): ParsedWatchQ
     selectors: { labelSelector, fieldSelector },
     startRevision: sendsInitialEvents || fromNow ? undefined : revision,
     sendsInitialEvents,
-    sendsInitialEventsEnd: initialEventsParameter !== undefined && sendsInitialEvents && sendsBookmarks,
+    sendsInitialEventsEndBookmark: initialEventsParameter !== undefined && sendsInitialEvents && sendsBookmarks,
     minRevision: sendsInitialEvents ? (revision ?? 0) : 0,
     sendsBookmarks,
     timeoutMs: Math.max(0, integerOf(query, "timeoutSeconds") ?? 0) * 1000,
@@ -125,7 +125,7 @@ export class ObjectWatch implements AsyncIterableIterator<CoreEvent> {
 
   async #start(): Promise<void> {
     const { kind } = this.#scope;
-    const { selectors, sendsInitialEvents, sendsInitialEventsEnd, minRevision, sendsBookmarks } = this.#query;
+    const { selectors, sendsInitialEvents, sendsInitialEventsEndBookmark, minRevision, sendsBookmarks } = this.#query;
     const { hub, watchFilters, clock } = this.#registry;
     hub.startRetainingEvents(collectionPrefix(kind));
     let { startRevision } = this.#query;
@@ -134,7 +134,7 @@ export class ObjectWatch implements AsyncIterableIterator<CoreEvent> {
       startRevision = Number(list.metadata.resourceVersion);
       if (minRevision > startRevision) throw resourceVersionTooLarge(minRevision, startRevision);
       if (sendsInitialEvents) for (const object of list.items) this.#initialEvents.push({ type: "ADDED", object });
-      if (sendsInitialEventsEnd) this.#initialEvents.push(bookmarkOf(kind, startRevision, true));
+      if (sendsInitialEventsEndBookmark) this.#initialEvents.push(bookmarkOf(kind, startRevision, true));
     }
     this.#hasStarted = true;
     if (this.#queue.isClosed) return;

@@ -1,7 +1,7 @@
 import type { AnyKind } from "../../../kinds/kind.ts";
 import type { CoreEvent } from "../../core.ts";
 import { collectionPrefix } from "../storage/keys.ts";
-import { type Query, type Selection, selectionOf } from "../verbs/query.ts";
+import { parseSelectors, type Query, type Selection } from "../verbs/query.ts";
 import { atRevision, type HubEvent } from "./hub.ts";
 
 interface WatchScope {
@@ -18,7 +18,7 @@ export class WatchFilter {
 
   constructor({ kind, namespace }: WatchScope, selectors: Query, release: () => void) {
     this.#prefix = namespace === undefined ? undefined : collectionPrefix(kind, namespace);
-    this.#selection = selectionOf(kind, selectors);
+    this.#selection = parseSelectors(kind, selectors);
     this.release = release;
   }
 

@@ -266,8 +266,8 @@ test("doctor --bundle writes the cluster's state without secrets", async () => {
       events: [event],
     },
   };
-  const { saved } = await wherry(["doctor", "--bundle", "report.txt"], withFault(fault));
-  const text = saved["/home/me/report.txt"] ?? "";
+  const { writtenFiles } = await wherry(["doctor", "--bundle", "report.txt"], withFault(fault));
+  const text = writtenFiles["/home/me/report.txt"] ?? "";
   for (const expected of ["shop/web-1", "shop:1", "cannot reach postgres://***@db/shop", "hostName: a"])
     expect(text).toContain(expected);
   for (const hidden of [secret, Buffer.from(secret).toString("base64")]) expect(text).not.toContain(hidden);
@@ -349,10 +349,10 @@ test("doctor --before-install supports -o json and --bundle", async () => {
   for (const missingPrograms of [[], ["nft"]]) {
     const hostInspector = { inspect: async () => ({ ...healthyHost, missingPrograms }), run: async () => 0 };
     const args = ["doctor", "--before-install", "-o", "json", "--bundle", "report.txt"];
-    const { code, out, saved, requests } = await wherry(args, withFault({}, { hostInspector }));
+    const { code, out, writtenFiles, requests } = await wherry(args, withFault({}, { hostInspector }));
     expect([code, requests]).toEqual([missingPrograms.length, []]);
     expect(JSON.parse(out)).toMatchObject(missingPrograms.map(() => ({ severity: "high" })));
-    expect(saved["/home/me/report.txt"]).toContain("hostName: a");
+    expect(writtenFiles["/home/me/report.txt"]).toContain("hostName: a");
   }
 });
 

@@ -1,7 +1,7 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import { closedRouteFindings } from "../../../additions/diagnosis/closed_routes.ts";
 import { type Finding, severities } from "../../../additions/diagnosis/finding.ts";
-import { buildFindings } from "../../../additions/diagnosis/findings/build_findings.ts";
+import { buildxFindings } from "../../../additions/diagnosis/findings/build_findings.ts";
 import {
   type ClusterSnapshot,
   clusterFindings,
@@ -25,7 +25,7 @@ import { writeBundle } from "../../doctor/write_bundle.ts";
 import { ExitError, formatError, UsageError } from "../../errors.ts";
 import { textWidth, wrapText } from "../../output/word_wrap.ts";
 import { absolutePath } from "../../path.ts";
-import { visibleSources } from "../../sources/source_api.ts";
+import { listSourcesOrEmpty } from "../../sources/source_api.ts";
 import { inspectAgentIfNoKubeconfig } from "../../status/agents.ts";
 import { readApps, readDiskFindings } from "../../status/apps.ts";
 
@@ -64,28 +64,28 @@ export function define(cli: Cli) {
       const [appsResult, diskFindings] = canListObjects
         ? await Promise.all([readApps(cli, { ...cluster, closedRoutes }), readDiskFindings(cli)])
         : [undefined, []];
-      const sources = canListObjects ? await visibleSources(cli) : [];
-      const apps = appsResult instanceof StatusError ? undefined : appsResult;
-      const failingPods = apps?.apps.flatMap(({ status }) => status.failingPods);
+      const sources = canListObjects ? await listSourcesOrEmpty(cli) : [];
+      const appsReport = appsResult instanceof StatusError ? undefined : appsResult;
+      const failingPods = appsReport?.apps.flatMap(({ status }) => status.failingPods);
       const snapshot = typeof cluster === "string" ? cluster : { ...cluster, failingPods };
       const unfilteredFindings = sortBySeverity([
         ...(agent === undefined
           ? clusterAndHostFindings(hostInfo, snapshot, await nodeCertificates(cli, dataDir))
           : [...localAgentFindings(agent), ...(hostInfo === undefined ? [] : hostFindings(hostInfo))]),
         ...(await tokenFindings(cli.env.disk, dataDir)),
-        ...(apps?.findings ?? []),
+        ...(appsReport?.findings ?? []),
         ...(appsResult instanceof StatusError ? [appsNotCheckedFinding(appsResult)] : []),
         // If the host was inspected, its checks already report the current disk usage. In that case, keep only the
         // forecasts that a disk will fill up ("DiskFills").
         ...diskFindings.filter(({ id }) => id === "DiskFills" || hostInfo === undefined),
         ...closedRouteFindings(closedRoutes),
-        ...buildFindings(hostInfo?.hasBuildx),
+        ...buildxFindings(hostInfo?.hasBuildx),
         ...sourceFindings(sources, agent === undefined ? hostInfo?.hasGit : undefined),
       ]);
       // If an app is down, its finding already covers its failing pods, so the text output omits the per-pod findings.
       // The JSON output keeps them, because existing scripts read them.
       const findings =
-        apps === undefined ? unfilteredFindings : unfilteredFindings.filter((finding) => !isPodFinding(finding));
+        appsReport === undefined ? unfilteredFindings : unfilteredFindings.filter((finding) => !isPodFinding(finding));
       if (output === "json") await cli.print(JSON.stringify(unfilteredFindings.map(withLegacyFieldNames), null, 4));
       else {
         const width = textWidth(cli.env.terminal);

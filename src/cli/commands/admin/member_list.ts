@@ -2,7 +2,7 @@ import { Command } from "@commander-js/extra-typings";
 import { isConflict } from "../../../kinds/meta/status_error.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
-import { alignTabs, describeTabStops } from "../../output/tab_writer.ts";
+import { alignTabs, kubectlDescribeTabStops } from "../../output/tab_writer.ts";
 import { readAgents } from "../../status/agents.ts";
 import { faultToleranceText, readMembers } from "../../status/members.ts";
 
@@ -38,7 +38,7 @@ export function define(cli: Cli) {
       for (const { name, servers } of agents)
         lines.push([name, "-", "agent", servers.length > 0 ? "connected" : "lost", "-", "-"].join("\t"));
       await cli.print(
-        alignTabs(["NAME\tID\tROLE\tSTATE\tROUND TRIP\tPEER ADDRESS", ...lines].join("\n"), describeTabStops),
+        alignTabs(["NAME\tID\tROLE\tSTATE\tROUND TRIP\tPEER ADDRESS", ...lines].join("\n"), kubectlDescribeTabStops),
       );
       if (membership !== undefined) await cli.print(`\n${faultToleranceText(membership)}`);
     });

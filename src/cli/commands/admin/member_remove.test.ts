@@ -28,7 +28,7 @@ function runMemberRemove(volumes: object) {
   return wherry(["member", "remove", "b1"], { respond });
 }
 
-test("member remove lists the server's local volumes on standard error only", async () => {
+test("member remove lists the server's local volumes on standard error, and leaves standard output unchanged", async () => {
   const noVolumes = await runMemberRemove({ items: [] });
   expect([noVolumes.code, noVolumes.err]).toEqual([0, ""]);
   const items = [volume("db", "b", "Bound"), volume("old", "b", "Released"), volume("other", "a", "Bound")];

@@ -9,7 +9,7 @@ import type { Cli } from "../../cli.ts";
 import { readAgents } from "../../status/agents.ts";
 import { readMembers } from "../../status/members.ts";
 import { freezeNote, removalWarnings } from "../../volumes/removal_warnings.ts";
-import { volumeCluster } from "../../volumes/volume_cluster.ts";
+import { connectVolumeCluster } from "../../volumes/volume_cluster.ts";
 
 export function define(cli: Cli) {
   return new Command()
@@ -46,7 +46,7 @@ export function define(cli: Cli) {
 /** Returns a warning that lists the volume data lost by removing `node`, or undefined if no data would be lost. */
 async function volumeWarning(cli: Cli, node: string): Promise<string | undefined> {
   try {
-    const cluster = await volumeCluster(cli);
+    const cluster = await connectVolumeCluster(cli);
     const input = await readInventoryInput(cluster.client);
     // The "holder" of a replicated volume is the node that serves it.
     const volumesOnNode = (input.volumes ?? []).filter((volume) => replicaRecordOf(volume)?.holder === node);
@@ -55,15 +55,15 @@ async function volumeWarning(cli: Cli, node: string): Promise<string | undefined
     // Lists the replicas on another node. A replica is "mixed" if the node has no snapshots of all the workload's
     // volumes from one instant. The node then reports no `ageMs` for the set, so use `ownAgeMs`, the age of this
     // volume's newest snapshot.
-    const copiesOn = async (other: string) =>
+    const replicasOn = async (other: string) =>
       ((await readNonHolderCopies(cluster, other, otherNodes, volumesOnNode)) ?? []).flatMap(
         ({ volume, ageMs, ownAgeMs }) =>
           ownAgeMs === undefined
             ? []
             : [{ node: other, volume, ageMs: ageMs ?? ownAgeMs, isMixed: ageMs === undefined }],
       );
-    const copies = (await Promise.all(otherNodes.map(copiesOn))).flat();
-    return removalWarnings(takeInventory(input), node, copies).join("\n") || undefined;
+    const replicas = (await Promise.all(otherNodes.map(replicasOn))).flat();
+    return removalWarnings(takeInventory(input), node, replicas).join("\n") || undefined;
   } catch (error) {
     return `Warning: cannot list the local volumes on ${node}: ${describeError(error)}. Check "wherry get pv" before you run wherry uninstall there.`;
   }

@@ -14,18 +14,18 @@ import type { Observed } from "../../../kinds/kind.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { ageOf } from "../../../lib/duration.ts";
 import { isRecord } from "../../../lib/record.ts";
-import { versionInKubelet } from "../../../lib/version.ts";
+import { wherryVersionFromKubeletVersion } from "../../../lib/version.ts";
 import { clientOf, findBackupState } from "../../backup/schedule.ts";
 import type { Cli } from "../../cli.ts";
 import { readClosedRoutes } from "../../doctor/closed_routes.ts";
 import { readLastKnownVolumes, readNodeStorage } from "../../doctor/volume_info.ts";
 import { ExitError } from "../../errors.ts";
-import { alignTabs, describeTabStops } from "../../output/tab_writer.ts";
-import { visibleSources } from "../../sources/source_api.ts";
+import { alignTabs, kubectlDescribeTabStops } from "../../output/tab_writer.ts";
+import { listSourcesOrEmpty } from "../../sources/source_api.ts";
 import { sourceCounts } from "../../sources/source_details.ts";
 import { agentsText, inspectAgentIfNoKubeconfig, localAgentLines, readAgents } from "../../status/agents.ts";
 import { alertsLine } from "../../status/alerts.ts";
-import { appCounts, appStatus, findingLines, readApps, readDiskFindings } from "../../status/apps.ts";
+import { appToJson, findingLines, formatAppCounts, readApps, readDiskFindings } from "../../status/apps.ts";
 import { cloneReports } from "../../status/clones.ts";
 import { faultToleranceText, fullDisksText, readMembers, unreachableMembersText } from "../../status/members.ts";
 import { backupNoteLines, otherDataLines, otherDataReport } from "../../status/other_data.ts";
@@ -56,50 +56,51 @@ function statusCommand(cli: Cli, probeCache: ProbeCache) {
       }
       const localAgent = await inspectAgentIfNoKubeconfig(cli);
       if (localAgent !== undefined) {
-        await cli.print(alignTabs(localAgentLines(localAgent).join("\n"), describeTabStops));
+        await cli.print(alignTabs(localAgentLines(localAgent).join("\n"), kubectlDescribeTabStops));
         if (localAgent.ready?.status !== "True") throw new ExitError(1);
         return;
       }
       const { api } = await cli.session();
       const response = await api.json({ method: "GET", path: "/version" });
       const version = isRecord(response) ? String(response.gitVersion) : "unknown";
-      const problems = await readinessProblems(cli);
+      const apiProblems = await readinessProblems(cli);
       const lines = [
         `Server:\t${api.server}`,
         `Version:\t${version}`,
-        `API:\t${problems.length === 0 ? "ready" : `not ready: ${problems.join(", ")}`}`,
+        `API:\t${apiProblems.length === 0 ? "ready" : `not ready: ${apiProblems.join(", ")}`}`,
       ];
-      let healthy = problems.length === 0;
-      const report: Record<string, unknown> = { server: api.server, version, apiProblems: problems };
+      let isClusterHealthy = apiProblems.length === 0;
+      const report: Record<string, unknown> = { server: api.server, version, apiProblems };
       let areAppsUp = true;
       const printReport = async (clusterHealthy: boolean) => {
         const isHealthy = clusterHealthy && areAppsUp;
         await cli.print(
           output === "json"
             ? JSON.stringify({ healthy: isHealthy, clusterHealthy, ...report }, null, 4)
-            : alignTabs(lines.join("\n"), describeTabStops),
+            : alignTabs(lines.join("\n"), kubectlDescribeTabStops),
         );
         if (!isHealthy) throw new ExitError(1);
       };
       const membership = await readMembers(api).catch(() => undefined);
       if (membership !== undefined) {
         report.cluster = membership;
-        healthy = healthy && membership.hasQuorum && membership.members.every(({ connected }) => connected);
+        isClusterHealthy =
+          isClusterHealthy && membership.hasQuorum && membership.members.every(({ connected }) => connected);
         lines.push(`Cluster:\t${faultToleranceText(membership)}`);
         const unreachableText = unreachableMembersText(membership, cli.env.clock.now());
         if (unreachableText !== "") lines.push(`Unreachable:\t${unreachableText}`);
         const diskFullText = fullDisksText(membership);
         if (diskFullText !== "") lines.push(`Disk full:\t${diskFullText}`);
-        healthy = healthy && diskFullText === "";
+        isClusterHealthy = isClusterHealthy && diskFullText === "";
       }
       const agents = await readAgents(api);
       if (agents.length > 0) lines.push(`Agents:\t${agentsText(agents)}`);
-      healthy = healthy && agents.every((agent) => agent.servers.length > 0);
+      isClusterHealthy = isClusterHealthy && agents.every((agent) => agent.servers.length > 0);
       // A "clone" is a second host that presents an existing node's key, such as a copied VM.
       const clones = cloneReports([...(membership?.members ?? []), ...agents], cli.env.clock.now());
       if (clones.length > 0) report.clones = clones;
       lines.push(...clones.map(({ node, message }) => `Clone of ${node}:\t${message}`));
-      healthy = healthy && !clones.some(({ isProblem }) => isProblem);
+      isClusterHealthy = isClusterHealthy && !clones.some(({ isProblem }) => isProblem);
       if (membership?.hasQuorum === false) {
         // Use the last known volumes instead of a consistent list, which would time out without quorum.
         const volumes = await readLastKnownVolumes(cli);
@@ -149,13 +150,13 @@ function statusCommand(cli: Cli, probeCache: ProbeCache) {
       const nodeReports: object[] = [];
       report.nodes = nodeReports;
       for (const node of nodes) {
-        const ready = node.status.conditions?.find(({ type }) => type === "Ready");
-        const isReady = ready?.status === "True";
-        healthy = healthy && isReady;
+        const readyCondition = node.status.conditions?.find(({ type }) => type === "Ready");
+        const isReady = readyCondition?.status === "True";
+        isClusterHealthy = isClusterHealthy && isReady;
         const address = node.status.addresses?.find(({ type }) => type === "InternalIP")?.address ?? "no address";
         const runtime = node.status.nodeInfo?.containerRuntimeVersion ?? "no container runtime";
-        const wherryVersion = versionInKubelet(node.status.nodeInfo?.kubeletVersion);
-        const state = isReady ? "Ready" : `NotReady (${ready?.message || "no status reported"})`;
+        const wherryVersion = wherryVersionFromKubeletVersion(node.status.nodeInfo?.kubeletVersion);
+        const state = isReady ? "Ready" : `NotReady (${readyCondition?.message || "no status reported"})`;
         lines.push(
           `Node ${node.metadata.name}:\t${state}, ${address}, ${runtime}, age ${ageOf(node.metadata.creationTimestamp, now)}${wherryVersion === undefined ? "" : `, wherry ${wherryVersion}`}`,
         );
@@ -164,7 +165,7 @@ function statusCommand(cli: Cli, probeCache: ProbeCache) {
         const networkCondition = condition("NetworkProblem");
         const { podCIDR } = node.spec;
         const conflictingNode = nodes.find((other) => other !== node && podCIDR && other.spec.podCIDR === podCIDR);
-        const problems = [
+        const nodeProblemLines = [
           ...(conflictingNode === undefined
             ? []
             : [
@@ -177,19 +178,19 @@ function statusCommand(cli: Cli, probeCache: ProbeCache) {
             ? [`Ingress on ${node.metadata.name}:\t${ingressCondition.message}`]
             : []),
         ];
-        healthy = healthy && problems.length === 0;
-        lines.push(...problems);
-        const messages = problems.map((line) => line.replace("\t", " "));
+        isClusterHealthy = isClusterHealthy && nodeProblemLines.length === 0;
+        lines.push(...nodeProblemLines);
+        const messages = nodeProblemLines.map((line) => line.replace("\t", " "));
         nodeReports.push({ name: node.metadata.name, ready: isReady, problems: messages });
       }
       if (nodes.length === 0) {
-        healthy = false;
+        isClusterHealthy = false;
         lines.push("Nodes:\tnone registered");
       }
       // A pod in a crash loop also has the phase Running, so use the Ready condition.
-      const isReady = (pod: Observed<Pod>) =>
+      const isPodReady = (pod: Observed<Pod>) =>
         pod.status.conditions?.some(({ type, status }) => type === "Ready" && status === "True") === true;
-      const ready = pods.filter(isReady).length;
+      const ready = pods.filter(isPodReady).length;
       const completed = pods.filter(({ status }) => status.phase === "Succeeded").length;
       report.pods = { ready, completed, notReady: pods.length - ready - completed };
       lines.push(
@@ -200,15 +201,15 @@ function statusCommand(cli: Cli, probeCache: ProbeCache) {
         // "Closed routes" are the routes that the ingress proxy refuses to serve.
         readClosedRoutes(cli).then((closedRoutes) => readApps(cli, { pods, services, closedRoutes }, probeCache)),
         readDiskFindings(cli),
-        visibleSources(cli),
+        listSourcesOrEmpty(cli),
       ]);
       if (apps instanceof StatusError) {
         lines.push(`Apps:\tcannot be checked: ${apps.message}`);
         report.appsError = apps.message;
         areAppsUp = apps.code < 500;
       } else {
-        lines.push(`Apps:\t${appCounts(apps.apps)}`, ...findingLines(apps.findings));
-        report.apps = apps.apps.map(appStatus);
+        lines.push(`Apps:\t${formatAppCounts(apps.apps)}`, ...findingLines(apps.findings));
+        report.apps = apps.apps.map(appToJson);
         report.appProblems = apps.findings;
         areAppsUp = !apps.findings.some(({ severity }) => severity === "high");
       }
@@ -219,12 +220,12 @@ function statusCommand(cli: Cli, probeCache: ProbeCache) {
       }
       lines.push(...findingLines(diskFindings));
       report.diskProblems = diskFindings;
-      healthy = healthy && !diskFindings.some(({ severity }) => severity === "high");
+      isClusterHealthy = isClusterHealthy && !diskFindings.some(({ severity }) => severity === "high");
       const backups = await findBackupState(api).catch(() => undefined);
       const problem = backups && backupProblem(backups, now);
       if (backups !== undefined) {
         report.backups = { to: backups.to, last: backups.last, due: backups.due, checked: backups.checked, problem };
-        healthy = healthy && problem === undefined;
+        isClusterHealthy = isClusterHealthy && problem === undefined;
         lines.push(
           `Backups:\t${problem ?? `${backups.last === undefined ? "none taken yet" : `last taken ${backups.last}`}, destination ${backups.to}`}`,
         );
@@ -250,14 +251,14 @@ function statusCommand(cli: Cli, probeCache: ProbeCache) {
       const otherData = otherDataReport(reportInput);
       Object.assign(report, volumesReport, otherData);
       lines.push(...volumeLines(volumesReport, otherDataLines(otherData)), ...backupNoteLines(otherData));
-      healthy = healthy && !volumesReport.volumeProblems.some(({ severity }) => severity === "high");
+      isClusterHealthy = isClusterHealthy && !volumesReport.volumeProblems.some(({ severity }) => severity === "high");
       const alerts = await alertsLine(api).catch(() => undefined);
       if (alerts !== undefined) {
-        healthy = healthy && alerts.isHealthy;
+        isClusterHealthy = isClusterHealthy && alerts.isHealthy;
         report.alerts = { healthy: alerts.isHealthy, message: alerts.text };
         lines.push(`Alerts:\t${alerts.text}`);
       }
-      await printReport(healthy);
+      await printReport(isClusterHealthy);
     });
 }
 
@@ -266,7 +267,7 @@ const pluralize = (count: number, noun: string) => `${count} ${noun}${count === 
 /** Returns the reason for each failed /readyz check. Returns an empty list if the API is ready. */
 async function readinessProblems(cli: Cli): Promise<string[]> {
   const { api } = await cli.session();
-  const check = async (path: string): Promise<string | undefined> => {
+  const failureOf = async (path: string): Promise<string | undefined> => {
     try {
       for await (const _ of await api.stream({ method: "GET", path, accept: "*/*" }));
       return undefined;
@@ -275,10 +276,12 @@ async function readinessProblems(cli: Cli): Promise<string[]> {
       return error.message;
     }
   };
-  const failure = await check("/readyz");
+  const failure = await failureOf("/readyz");
   if (failure === undefined) return [];
   const failedChecks = [...failure.matchAll(/^\[-\]([\w./-]+)/gm)].map((match) => match[1] ?? "");
   if (failedChecks.length === 0) return [failure];
-  const texts = await Promise.all(failedChecks.map(async (name) => [name, await check(`/readyz/${name}`)] as const));
+  const texts = await Promise.all(
+    failedChecks.map(async (name) => [name, await failureOf(`/readyz/${name}`)] as const),
+  );
   return texts.map(([name, cause]) => cause?.replace(/^.*internal server error: /, "").trim() || name);
 }

@@ -9,7 +9,7 @@ import {
 import { readList } from "../../../client/rest/object.ts";
 import { secretKind } from "../../../kinds/core/secret.ts";
 import type { Cli } from "../../cli.ts";
-import { alignTabs, describeTabStops } from "../../output/tab_writer.ts";
+import { alignTabs, kubectlDescribeTabStops } from "../../output/tab_writer.ts";
 import { printable } from "../../output/table.ts";
 
 export function define(cli: Cli) {
@@ -35,6 +35,6 @@ export function define(cli: Cli) {
         const role = roles.length === joinRoles.length ? "any" : roles.join(",");
         return [id, role, expiry, description.replace(/\s+/g, " ")].map((cell) => printable(cell)).join("\t");
       });
-      await cli.print(alignTabs(["ID\tROLE\tEXPIRES\tDESCRIPTION", ...lines].join("\n"), describeTabStops));
+      await cli.print(alignTabs(["ID\tROLE\tEXPIRES\tDESCRIPTION", ...lines].join("\n"), kubectlDescribeTabStops));
     });
 }

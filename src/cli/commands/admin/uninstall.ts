@@ -42,14 +42,14 @@ export function define(cli: Cli) {
       if (dockerHost === "")
         throw new UsageError("--docker-host is empty: specify the node's Docker daemon, or omit the flag");
       const directory = localNode.dataDir;
-      const node = {
+      const uninstallTarget = {
         dataDir: directory,
         dockerHost: localNode.dockerHost,
         removesBinary: !keepProgram && requestedDataDir === undefined,
       };
       const warning = await describeUnrecognizedEntries(disk, directory);
       if (warning !== undefined) await cli.warn(`Warning: ${warning}`);
-      const itemsToRemove = await uninstall.list(node);
+      const itemsToRemove = await uninstall.list(uninstallTarget);
       if (itemsToRemove.length === 0) return cli.print(`There is no node in ${directory}: nothing to remove.`);
       if (yes !== true) {
         if (!terminal.inputIsTerminal)
@@ -57,6 +57,6 @@ export function define(cli: Cli) {
         await cli.print(`This permanently removes:\n${itemsToRemove.map((line) => `  ${line}`).join("\n")}`);
         if (!(await askForConfirmation(cli))) return cli.print("Nothing was removed.");
       }
-      await uninstall.remove(node, cli.print);
+      await uninstall.remove(uninstallTarget, cli.print);
     });
 }

@@ -93,8 +93,8 @@ async function verifiedArchives(cli: Cli, archivePaths: readonly string[], sha25
   for (const file of files) archives.push(await verifyArchive(cli, file, sha256));
   // Sort the amd64 archive last, so that it is uploaded last. A server that runs an older Wherry release keeps only the
   // most recent upload, and it needs the amd64 archive, because those releases exist only for amd64.
-  const isAmd64 = ({ path }: LocalArchive) => Number(/amd64[^/]*$/.test(path));
-  return archives.sort((a, b) => isAmd64(a) - isAmd64(b));
+  const uploadOrder = ({ path }: LocalArchive) => Number(/amd64[^/]*$/.test(path));
+  return archives.sort((a, b) => uploadOrder(a) - uploadOrder(b));
 }
 
 async function startUpgrade(cli: Cli, archives: readonly LocalArchive[], settings: object): Promise<Upgrade> {

@@ -41,7 +41,7 @@ export function define(cli: Cli) {
       if (!knownVerbs.has(verb)) await cli.warn(`Warning: verb '${verb}' is not a known verb\n`);
       const spec: SelfSubjectAccessReviewSpec = target.startsWith("/")
         ? { nonResourceAttributes: { verb, path: target } }
-        : await resourceAttributes(cli, verb, target, flags.subresource, flags.allNamespaces === true ? "" : namespace);
+        : await resourceReviewSpec(cli, verb, target, flags.subresource, flags.allNamespaces === true ? "" : namespace);
       const { status } = await submitReview(cli, selfSubjectAccessReviewKind, { spec });
       const allowed = status?.allowed === true;
       const reason = [status?.reason, status?.evaluationError].filter((text) => text).join(" - ");
@@ -50,7 +50,7 @@ export function define(cli: Cli) {
     });
 }
 
-async function resourceAttributes(
+async function resourceReviewSpec(
   cli: Cli,
   verb: string,
   target: string,

@@ -34,7 +34,7 @@ export function define(cli: Cli) {
       for (const manifest of manifests) {
         if (manifest.kind.group !== "rbac.authorization.k8s.io") continue;
         try {
-          const { object, operation, isProtected, notes } = await reconcileObject(
+          const { object, operation, isAutoupdateDisabled, notes } = await reconcileObject(
             cli,
             manifest,
             removals,
@@ -44,7 +44,7 @@ export function define(cli: Cli) {
           isFirst = false;
           await printChange(cli, object, "reconciled", { output, dryRun });
           if (operation === "none") continue;
-          const caveat = isProtected
+          const caveat = isAutoupdateDisabled
             ? ", but object opted out (rbac.authorization.kubernetes.io/autoupdate: false)"
             : "";
           for (const line of [`\treconciliation required ${operation}${caveat}`, ...notes]) await cli.warn(line);
@@ -68,7 +68,7 @@ async function reconcileObject(
   for (let attempt = 1; ; attempt++) {
     const existing = await findObject(api, path);
     const result = reconcile(desired, existing, removals);
-    if (isDryRun || result.isProtected || result.operation === "none") return result;
+    if (isDryRun || result.isAutoupdateDisabled || result.operation === "none") return result;
     try {
       return { ...result, object: await write(cli, kind, namespace, name, result) };
     } catch (error) {

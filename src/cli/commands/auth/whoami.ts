@@ -15,7 +15,7 @@ export function define(cli: Cli) {
     .action(async (flags) => {
       const format = await outputFormat(cli, flags);
       const review = await submitReview<SelfSubjectReview>(cli, selfSubjectReviewKind, {});
-      if (format.type === "text") return cli.env.terminal.write(await format.text(anyObject(review)));
+      if (format.type === "text") return cli.env.terminal.write(await format.render(anyObject(review)));
       const { username, uid, groups = [], extra = {} } = review.status?.userInfo ?? {};
       const rows = [
         ["ATTRIBUTE", "VALUE"],

@@ -5,11 +5,11 @@ import { ageOf } from "../../../lib/duration.ts";
 import { openDestination } from "../../backup/destination.ts";
 import { findBackupState, findSchedule } from "../../backup/schedule.ts";
 import { keptBackupsText } from "../../backup/schedule_report.ts";
-import { volumeAgeTable } from "../../backup/volume_ages.ts";
+import { backupAgeTable } from "../../backup/volume_ages.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
-import { alignTabs, describeTabStops } from "../../output/tab_writer.ts";
-import { volumeCluster } from "../../volumes/volume_cluster.ts";
+import { alignTabs, kubectlDescribeTabStops } from "../../output/tab_writer.ts";
+import { connectVolumeCluster } from "../../volumes/volume_cluster.ts";
 
 export function define(cli: Cli) {
   return new Command()
@@ -18,7 +18,7 @@ export function define(cli: Cli) {
     .option("--volumes", "List only the cluster's volumes, with the age of each one's last good backup")
     .addHelpText("after", "\nExample:\n  wherry backup list /mnt/backups")
     .action(async (destinationArgument, { volumes }) => {
-      const readVolumeAges = async () => volumeAgeTable((await volumeCluster(cli)).client, cli.env.clock.now());
+      const readVolumeAges = async () => backupAgeTable((await connectVolumeCluster(cli)).client, cli.env.clock.now());
       if (volumes && destinationArgument !== undefined)
         throw new UsageError("--volumes lists the cluster's volumes, in any destination: omit the destination");
       if (volumes) return cli.print((await readVolumeAges()) ?? "The cluster has no volumes.");
@@ -35,7 +35,7 @@ export function define(cli: Cli) {
       const lines = backups.map(
         ({ name, created, bytes }) => `${name}\t${formatFileSize(bytes)}\t${ageOf(created, now)}`,
       );
-      await cli.print(alignTabs(["NAME\tSIZE\tAGE", ...lines].join("\n"), describeTabStops));
+      await cli.print(alignTabs(["NAME\tSIZE\tAGE", ...lines].join("\n"), kubectlDescribeTabStops));
       const keptBackupsNote = schedule && keptBackupsText(await findBackupState((await cli.session()).api));
       if (keptBackupsNote !== undefined) await cli.warn(`\n${keptBackupsNote}`);
       // Skip the volumes' backup ages if the user named a destination, because that form of the command must work

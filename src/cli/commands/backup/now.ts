@@ -1,15 +1,20 @@
 import { Command } from "@commander-js/extra-typings";
-import { archivePath } from "../../../additions/backup/archive.ts";
+import { backupApiPath } from "../../../additions/backup/archive.ts";
 import { saveBackup } from "../../../additions/backup/save.ts";
 import { checkDestination } from "../../../additions/volumes/backup/destination_history.ts";
 import { formatFileSize } from "../../../lib/byte_size.ts";
 import { bucketHelp, isBucket, openDestination, resolveLocation, s3AccessOf } from "../../backup/destination.ts";
-import { adaptEncryptionToMemory, readEncryptionKey } from "../../backup/keys.ts";
-import { commandLimitOption, dumpLimitOption, memoryLimitOption, prepareVolumeData } from "../../backup/volume_data.ts";
+import { lowerWorkFactorOnSmallHost, readEncryptionKey } from "../../backup/keys.ts";
+import {
+  commandLimitOption,
+  dumpLimitOption,
+  memoryLimitOption,
+  prepareVolumeDataBackup,
+} from "../../backup/volume_data.ts";
 import type { Cli } from "../../cli.ts";
 import { ExitError, UsageError } from "../../errors.ts";
 import { collect } from "../../flags.ts";
-import { volumeCluster } from "../../volumes/volume_cluster.ts";
+import { connectVolumeCluster } from "../../volumes/volume_cluster.ts";
 
 export function define(cli: Cli) {
   return new Command()
@@ -46,12 +51,12 @@ export function define(cli: Cli) {
       const destination = await openDestination(cli, to);
       // Fail early if the destination is inaccessible.
       await destination.list();
-      const encryption = await adaptEncryptionToMemory(
+      const encryption = await lowerWorkFactorOnSmallHost(
         await readEncryptionKey(cli, flags),
         cli.env.memoryBytes,
         cli.warn,
       );
-      await checkDestination((await volumeCluster(cli)).client, destination, { acceptMissing });
+      await checkDestination((await connectVolumeCluster(cli)).client, destination, { acceptMissing });
       const settings = { bindMounts: bindMounts ?? true, commandLimitMs, dumpLimitBytes };
       const target = {
         to: resolveLocation(cli, to),
@@ -59,14 +64,16 @@ export function define(cli: Cli) {
         memoryLimitBytes,
       };
       const volumeData =
-        volumes === false ? undefined : await prepareVolumeData(cli, { target, destination, encryption, settings });
-      const path = archivePath(volumeData?.hasVolumeData ?? false);
+        volumes === false
+          ? undefined
+          : await prepareVolumeDataBackup(cli, { target, destination, encryption, settings });
+      const path = backupApiPath(volumeData?.hasVolumeData ?? false);
       const archive = await api.stream({ method: "GET", path, accept: "*/*" });
       const saved = await saveBackup({ archive, encryption, destination, nowMs: cli.env.clock.now() });
       await cli.print(`${destination.name}/${saved.name} ${formatFileSize(saved.bytes)}, read back and verified`);
-      const verdict = await volumeData?.save(saved.name);
+      const volumeOutcome = await volumeData?.save(saved.name);
       // "unavailable" means that a node lacks restic or cannot access the destination. That is an error only with an
       // explicit --volumes.
-      if (verdict === "failed" || (verdict === "unavailable" && volumes === true)) throw new ExitError(1);
+      if (volumeOutcome === "failed" || (volumeOutcome === "unavailable" && volumes === true)) throw new ExitError(1);
     });
 }

@@ -6,7 +6,7 @@ import { checkHasNoCluster } from "../../../additions/backup/restore.ts";
 import { findLocalNode } from "../../../additions/installation/local_node.ts";
 import type { RestoreContext } from "../../../additions/volumes/restore/context.ts";
 import { parseNodeMap } from "../../../additions/volumes/restore/node_map.ts";
-import { planData, UnknownClaimError } from "../../../additions/volumes/restore/plan_data.ts";
+import { planDataRestore, UnknownClaimError } from "../../../additions/volumes/restore/plan_data.ts";
 import { BackupDataReader } from "../../../additions/volumes/restore/restore_data.ts";
 import {
   describeNamespacePlan,
@@ -14,7 +14,12 @@ import {
   previewObjects,
   restoreNamespace,
 } from "../../../additions/volumes/restore/restore_namespace.ts";
-import { describePlan, readClusterUid, readOrigin, runPlan } from "../../../additions/volumes/restore/run_plan.ts";
+import {
+  describePlan,
+  readBackupOrigin,
+  readClusterUid,
+  runPlan,
+} from "../../../additions/volumes/restore/run_plan.ts";
 import { dnsLabelProblems, dnsSubdomainProblems } from "../../../kinds/machinery/names.ts";
 import { restoreCluster } from "../../backup/restore_cluster.ts";
 import { createRestoreContext } from "../../backup/restore_context.ts";
@@ -122,7 +127,7 @@ export function define(cli: Cli) {
         throw new BackupError(
           `${source.path} has NO VOLUME DATA, so nothing was restored: it was made without volumes, or ${keyFileName(baseName(source.path))} is missing beside it`,
         );
-      const origin = await readOrigin(context.client, backup);
+      const origin = await readBackupOrigin(context.client, backup);
       if (dump !== undefined) {
         const chosenDump = data.dumpOf(namespace, dump);
         await show(`${origin.text}\nThe dump is of ${chosenDump.time} (${chosenDump.backup})`);
@@ -130,11 +135,14 @@ export function define(cli: Cli) {
         if (!flags.dryRun) for await (const chunk of await data.readDump(chosenDump)) await env.terminal.write(chunk);
         return;
       }
-      const plan = await planData(context, data, { ...flags, namespace, claim: volume }, origin.otherCluster).catch(
-        (error: unknown) => {
-          throw error instanceof UnknownClaimError ? new UsageError(error.message) : error;
-        },
-      );
+      const plan = await planDataRestore(
+        context,
+        data,
+        { ...flags, namespace, claim: volume },
+        origin.otherClusterUid,
+      ).catch((error: unknown) => {
+        throw error instanceof UnknownClaimError ? new UsageError(error.message) : error;
+      });
       for (const line of [origin.text, ...describePlan(plan)]) await show(line);
       if (!flags.dryRun) await runPlan(context, data, plan);
     });

@@ -4,7 +4,7 @@ import { verifyVolumes } from "../../backup/verify_volumes.ts";
 import { memoryLimitOption } from "../../backup/volume_data.ts";
 import type { Cli } from "../../cli.ts";
 import { ExitError, UsageError } from "../../errors.ts";
-import { alignTabs, describeTabStops } from "../../output/tab_writer.ts";
+import { alignTabs, kubectlDescribeTabStops } from "../../output/tab_writer.ts";
 import { printable } from "../../output/table.ts";
 
 export function define(cli: Cli) {
@@ -33,7 +33,7 @@ export function define(cli: Cli) {
         `Cluster:\t${manifest.clusterUid}`,
         `Revisions:\t${manifest.oldestRevision} to ${manifest.revision}`,
       ];
-      await cli.print(alignTabs(lines.join("\n"), describeTabStops));
+      await cli.print(alignTabs(lines.join("\n"), kubectlDescribeTabStops));
       for (const line of volumeResult?.lines ?? []) await cli.print(printable(line));
       if (volumeResult?.isComplete === false || (volumeResult?.wasSkipped && volumes === true)) throw new ExitError(1);
     });

@@ -50,7 +50,7 @@ export function define(cli: Cli) {
         .sort((a, b) => compareStrings(sortKey(a), sortKey(b)) || compareStrings(a.resource, b.resource));
       if (format.type === "text")
         await cli.env.terminal.write(
-          await format.text({
+          await format.render({
             kind: "APIResourceList",
             apiVersion: "v1",
             groupVersion: "",

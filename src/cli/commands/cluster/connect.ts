@@ -1,5 +1,5 @@
 import { Command } from "@commander-js/extra-typings";
-import { isCertificateName } from "../../../additions/wherry_api/cluster/tls_san.ts";
+import { isValidSan } from "../../../additions/wherry_api/cluster/tls_san.ts";
 import type { ApiConnection } from "../../../client/rest/api_connection.ts";
 import { sleep } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
@@ -9,7 +9,7 @@ import { httpConnection } from "../../client/http_connection.ts";
 import { UsageError } from "../../errors.ts";
 import { addCertificateName } from "../../kubeconfig/certificate_name.ts";
 import { type MergeOptions, mergeRemoteKubeconfig, readUserKubeconfig } from "../../kubeconfig/connect.ts";
-import { sortedKubeconfig } from "../../kubeconfig/edit.ts";
+import { normalizeKubeconfig } from "../../kubeconfig/edit.ts";
 import { clusterAccess, type Kubeconfig } from "../../kubeconfig/parse.ts";
 import { directoryOf } from "../../path.ts";
 import { readOutput, runOverSsh } from "../../ssh.ts";
@@ -38,7 +38,7 @@ export function define(cli: Cli) {
       );
       const merged = merge(address);
       await cli.env.disk.makeDirectory(directoryOf(path));
-      const text = goYaml(sortedKubeconfig(merged.file));
+      const text = goYaml(normalizeKubeconfig(merged.file));
       await cli.env.disk.writeFileAtomic(path, new TextEncoder().encode(text), { mode: 0o600 });
       await cli.print(`Switched to context "${name}", saved in ${path}.`);
       if (failure !== undefined)
@@ -59,7 +59,7 @@ type ServerAddress = Pick<MergeOptions, "host" | "port" | "serverName">;
 function candidateAddresses(target: string, server: string | undefined): ServerAddress[] {
   const normalizeHost = (host: string) => host.replace(/^\[|\]$/g, "").toLowerCase();
   if (server === undefined)
-    return [...[normalizeHost(hostOf(target))].filter(isCertificateName).map((host) => ({ host })), {}];
+    return [...[normalizeHost(hostOf(target))].filter(isValidSan).map((host) => ({ host })), {}];
   if (!server.startsWith("https://") || !URL.canParse(server))
     throw new UsageError(`--server "${server}" is not a valid URL: use the form https://api.example.com:6443`);
   const { hostname, port } = new URL(server);
@@ -90,18 +90,18 @@ async function chooseAddress(
   for (const address of addresses) {
     // Every API server certificate is valid for "kubernetes". With that TLS server name, the connection can be verified
     // against the CA even if the certificate does not include the hostname yet.
-    const withKubernetesName = { ...address, serverName: "kubernetes" };
-    const failures = await Promise.all([failureOf(address), failureOf(withKubernetesName)]);
+    const addressWithFallbackTlsName = { ...address, serverName: "kubernetes" };
+    const failures = await Promise.all([failureOf(address), failureOf(addressWithFallbackTlsName)]);
     failure = failures[0];
     if (failure === undefined) return { address };
     if (failures[1] !== undefined) continue;
-    const verifiedConnection = await connect(withKubernetesName);
+    const verifiedConnection = await connect(addressWithFallbackTlsName);
     const host = new URL(verifiedConnection.server).hostname.replace(/^\[|\]$/g, "");
     try {
       await addCertificateName(verifiedConnection, host);
     } catch (error) {
       await cli.warn(`Warning: cannot add ${host} to the API server's certificate: ${describeError(error)}`);
-      return { address: withKubernetesName };
+      return { address: addressWithFallbackTlsName };
     }
     for (let attempt = 0; attempt < 20; attempt++) {
       await sleep(cli.env.clock, 250);
@@ -110,7 +110,7 @@ async function chooseAddress(
       return { address };
     }
     // The certificate did not change, as happens with older servers. Keep using "kubernetes" as the TLS server name.
-    return { address: withKubernetesName };
+    return { address: addressWithFallbackTlsName };
   }
   return { address: addresses.at(-1) ?? {}, failure };
 }

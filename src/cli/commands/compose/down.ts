@@ -24,13 +24,13 @@ export function define(cli: Cli) {
     .option("--dry-run", "Print what would be removed, and change nothing")
     .addHelpText("after", "\nExamples:\n  wherry compose down\n  wherry compose -p shop down -v")
     .action(async (services, flags) => {
-      const { volumes, removeOrphans: removesOrphans, timeout: graceSeconds, dryRun: isDry, allow } = flags;
+      const { volumes, removeOrphans: removesOrphans, timeout: graceSeconds, dryRun: isDryRun, allow } = flags;
       await takeDown(cli, await findTarget(cli, flags), {
         services,
-        volumes,
+        removesVolumes: volumes,
         removesOrphans,
         graceSeconds,
-        isDry,
+        isDryRun,
         allow,
       });
     });

@@ -2,7 +2,7 @@ import { Option } from "@commander-js/extra-typings";
 import type { Cli } from "../../cli.ts";
 import { dockerDuration } from "../../compose/container_rows.ts";
 import { type Container, findServices, listContainers, specOf } from "../../compose/containers.ts";
-import { localImageId, reachableDockerHosts } from "../../compose/node_images.ts";
+import { dockerHostsIfAllReachable, localImageId } from "../../compose/node_images.ts";
 import { composeCommand } from "../../compose/project_flags.ts";
 import { findTarget } from "../../compose/target.ts";
 import { inspectImage } from "../../images/docker_hosts.ts";
@@ -22,7 +22,7 @@ export function define(cli: Cli) {
       );
       const withoutDigestPrefix = (id: string) => id.replace(/^.*sha256:/, "");
       const needsDocker = containers.some(({ imageId }) => !flags.quiet || imageId.includes("@"));
-      const hosts = needsDocker ? await reachableDockerHosts(cli) : [];
+      const hosts = needsDocker ? await dockerHostsIfAllReachable(cli) : [];
       const findHostAndImageId = async (container: Container) => {
         const host = hosts.find(({ name }) => name === container.pod.spec.nodeName);
         return { host, imageId: (host && (await localImageId(host, container))) ?? container.imageId };

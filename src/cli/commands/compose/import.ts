@@ -204,11 +204,11 @@ async function cancelImport(
   const isOriginalMissing = record.containers.some(
     ({ id }) => !currentContainers.some((container) => container.id === id),
   );
-  const wherryHasOnlyCopy =
+  const areOriginalsGone =
     record.phase === "done"
       ? isOriginalMissing || record.containers.length === 0
       : isOriginalMissing && record.phase === "starting";
-  if (wherryHasOnlyCopy)
+  if (areOriginalsGone)
     throw new Error(`the original containers of ${target.name} no longer exist, so nothing was changed`);
   const plan = `Remove ${target.name} from Wherry, move its volumes to the trash, and start the original containers. They have the data from before the import.`;
   if (await confirmPlan([plan])) await revertImport(cli, store, target, { ...record, phase: "reverting" });

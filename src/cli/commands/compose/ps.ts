@@ -9,7 +9,7 @@ import { composeCommand } from "../../compose/project_flags.ts";
 import { findTarget, projectSelector } from "../../compose/target.ts";
 import { UsageError } from "../../errors.ts";
 import { collect } from "../../flags.ts";
-import { goTemplate } from "../../output/go_template.ts";
+import { compileGoTemplate } from "../../output/go_template.ts";
 import { alignTabs } from "../../output/tab_writer.ts";
 
 const states = ["paused", "restarting", "removing", "running", "dead", "created", "exited"];
@@ -34,11 +34,11 @@ export function define(cli: Cli) {
     .addOption(new Option("--no-orphans").hideHelp())
     .addHelpText("after", "\nExample:\n  wherry compose ps --format json")
     .action(async (serviceArguments, flags) => {
-      const filters = [
+      const stateFilters = [
         ...(flags.status ?? []),
         ...(flags.filter === undefined ? [] : [flags.filter.replace(/^status=/, "")]),
       ];
-      const invalidState = filters.find((state) => !states.includes(state));
+      const invalidState = stateFilters.find((state) => !states.includes(state));
       if (invalidState !== undefined)
         throw new UsageError(`"${invalidState}" is not a container state: use ${states.join(", ")}`);
       const format = flags.format === "table" ? defaultTableFormat : flags.format.replaceAll("\\t", "\t");
@@ -55,7 +55,7 @@ export function define(cli: Cli) {
         services,
         kubernetesServices,
         nowMs: cli.env.clock.now(),
-        isShortened: flags.trunc,
+        shouldTruncate: flags.trunc,
       };
       const containers = [
         ...(await listContainers(cli, target)),
@@ -63,7 +63,7 @@ export function define(cli: Cli) {
       ];
       const isListed = ({ State, Service }: Row) =>
         (services.selected.has(objectName(Service)) || (serviceArguments.length === 0 && flags.orphans)) &&
-        (filters.length > 0 ? filters.includes(State) : flags.all || State !== "exited");
+        (stateFilters.length > 0 ? stateFilters.includes(State) : flags.all || State !== "exited");
       const rows = [
         ...containers.map((container) => containerRow(rowContext, container)),
         ...rowsForServicesWithoutPods(rowContext, containers),
@@ -78,7 +78,7 @@ export function define(cli: Cli) {
       else if (flags.services) lines = [...new Set(rows.map(({ Service }) => Service))];
       else if (format === "json") lines = rows.map((row) => JSON.stringify(row));
       else if (format.startsWith("table ")) lines = [tableOf(format.slice("table ".length), rows)];
-      else lines = rows.map(goTemplate(format));
+      else lines = rows.map(compileGoTemplate(format));
       for (const line of lines) await cli.print(line);
     });
 }
@@ -87,5 +87,5 @@ function tableOf(template: string, rows: readonly Row[]): string {
   const header = template.replaceAll(/\{\{\s*\.(\w+)\s*\}\}/g, (_, key: string) =>
     key === "RunningFor" ? "CREATED" : key.toUpperCase(),
   );
-  return alignTabs([header, ...rows.map(goTemplate(template))].join("\n"), { minWidth: 10, padding: 3 });
+  return alignTabs([header, ...rows.map(compileGoTemplate(template))].join("\n"), { minWidth: 10, padding: 3 });
 }

@@ -37,8 +37,8 @@ export function define(cli: Cli) {
       const unbuildableImages = new Set<string>();
       for (const name of flags.includeDeps ? withDependencies(project, serviceNames) : serviceNames) {
         const { image, build, pull_policy: policy } = serviceSpec(project, name);
-        const isLocal = policy === "never" || policy === "build" || (build !== undefined && flags.ignoreBuildable);
-        if (image !== undefined && !isLocal) images.push(image);
+        const skipsPull = policy === "never" || policy === "build" || (build !== undefined && flags.ignoreBuildable);
+        if (image !== undefined && !skipsPull) images.push(image);
         else if (!flags.quiet) await reportStep(cli, "Service", name, "Skipped: no image to be pulled");
         if (image !== undefined && build === undefined) unbuildableImages.add(image);
       }
@@ -46,9 +46,11 @@ export function define(cli: Cli) {
       const failedImages = await pullImages(cli, await nodeDockerHosts(cli, flags.to), images, options);
       // If a service was built in the cluster before, forget that build, so that the next `up` uses the pulled image.
       // Passing `{}` to `recordBuilds` clears the stored result.
-      const replaced = buildsOf(project).filter(({ image }) => images.includes(image) && !failedImages.includes(image));
-      if (replaced.length > 0 && flags.to === undefined && !options.onlyMissing)
-        await recordBuilds((await cli.session()).api, await resolveTarget(cli, definition), replaced, {});
+      const buildsReplacedByPull = buildsOf(project).filter(
+        ({ image }) => images.includes(image) && !failedImages.includes(image),
+      );
+      if (buildsReplacedByPull.length > 0 && flags.to === undefined && !options.onlyMissing)
+        await recordBuilds((await cli.session()).api, await resolveTarget(cli, definition), buildsReplacedByPull, {});
       if (!flags.ignorePullFailures && failedImages.some((image) => unbuildableImages.has(image)))
         throw new ExitError(1);
     });

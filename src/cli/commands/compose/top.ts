@@ -1,6 +1,6 @@
 import type { Cli } from "../../cli.ts";
 import { findServices, listContainers, listOneOffContainers } from "../../compose/containers.ts";
-import { dockerOutput, reachableDockerHosts } from "../../compose/node_images.ts";
+import { dockerHostsIfAllReachable, dockerOutput } from "../../compose/node_images.ts";
 import { composeCommand } from "../../compose/project_flags.ts";
 import { findTarget } from "../../compose/target.ts";
 import { alignTabs } from "../../output/tab_writer.ts";
@@ -17,7 +17,7 @@ export function define(cli: Cli) {
       const containers = [...(await listContainers(cli, target)), ...(await listOneOffContainers(cli, target))].filter(
         ({ name, state }) => state === "running" && (serviceArguments.length === 0 || selected.has(name)),
       );
-      const hosts = containers.length === 0 ? [] : await reachableDockerHosts(cli);
+      const hosts = containers.length === 0 ? [] : await dockerHostsIfAllReachable(cli);
       const lines: string[] = [];
       const unreachableNodes = new Set<string | undefined>();
       for (const { name, index, id, pod } of containers) {

@@ -23,10 +23,10 @@ import {
 import { allowOption } from "../../compose/hazards.ts";
 import { warnOfDockerProject } from "../../compose/import/docker_project.ts";
 import { workloadNameOf } from "../../compose/lifecycle.ts";
-import { outdatedContainers, reachableDockerHosts } from "../../compose/node_images.ts";
+import { dockerHostsIfAllReachable, outdatedContainers } from "../../compose/node_images.ts";
 import { composeCommand, parseCount } from "../../compose/project_flags.ts";
 import { awaitWorkloads } from "../../compose/readiness.ts";
-import { checkServiceChange, stopOrStartServices } from "../../compose/stop_start.ts";
+import { checkCanStopOrStart, stopOrStartServices } from "../../compose/stop_start.ts";
 import { checkRemoval, isClaim, performRemoval } from "../../compose/take_down.ts";
 import { findTargetFromFiles, listObjects, projectExists, workloadKinds } from "../../compose/target.ts";
 import { planImages, prepareImages, pullOption } from "../../compose/up_images.ts";
@@ -168,7 +168,7 @@ export function define(cli: Cli) {
         : undefined;
     const printNotes = async () => {
       for (const note of plan.composed.notes) await cli.warn(`note: ${note}`);
-      if (cli.flags.namespace === undefined && target.namespace !== plan.composed.ownNamespace)
+      if (cli.flags.namespace === undefined && target.namespace !== plan.composed.dedicatedNamespace)
         await cli.warn(
           `note: the project ${target.name} stays in the namespace ${target.namespace}, which has its data`,
         );
@@ -185,8 +185,8 @@ export function define(cli: Cli) {
       ({ name, object }) => workloadNames.includes(name) && isLeftUnchanged(name) && isStopped(object),
     );
     const resumeRequest = { action: "resume", workloads: stopped, allow: flags.allow } as const;
-    await checkServiceChange(cli, target, resumeRequest);
-    const hosts = await reachableDockerHosts(cli);
+    await checkCanStopOrStart(cli, target, resumeRequest);
+    const hosts = await dockerHostsIfAllReachable(cli);
     const imagePlan = await planImages(cli, hosts, deployment, { ...flags, pullsMissing: volumeRenewal !== undefined });
     if (flags.dryRun) {
       const { changes, notes } = await checkDeployment(cli, deployment, options);
@@ -211,10 +211,14 @@ export function define(cli: Cli) {
     const hasImageWork = imagePlan.pulls.length + imagePlan.builds.length > 0;
     if (hasImageWork) await checkDeployment(cli, deployment, options);
     await printNotes();
-    const prepared = await withFailureRecorded(cli, deployment, prepareImages(cli, deployment, imagePlan, flags));
+    const deploymentWithImages = await withFailureRecorded(
+      cli,
+      deployment,
+      prepareImages(cli, deployment, imagePlan, flags),
+    );
     const start = async (signal?: AbortSignal) => {
       if (volumeRenewal !== undefined) {
-        await checkDeployment(cli, prepared, options);
+        await checkDeployment(cli, deploymentWithImages, options);
         await performRemoval(await composeContext(cli), volumeRenewal);
         await cli.warn(
           `note: the earlier anonymous volumes are in the trash: see wherry undelete --list -n ${target.namespace}`,
@@ -226,7 +230,12 @@ export function define(cli: Cli) {
         await stopOrStartServices(cli, target, resumeRequest, signal);
       };
       const mustRecreate = ({ name }: Manifest) => workloadsToRecreate.has(name);
-      const { isOk } = await applyDeployment(cli, prepared, { ...options, mustRecreate, onPreviewed, signal });
+      const { isOk } = await applyDeployment(cli, deploymentWithImages, {
+        ...options,
+        mustRecreate,
+        onPreviewed,
+        signal,
+      });
       if (!isOk) throw new ExitError(1);
     };
     if (flags.detach || flags.wait) {

@@ -31,17 +31,19 @@ export function define(cli: Cli) {
     .action(async (serviceArguments, flags) => {
       const target = await findTarget(cli, flags);
       const { selected } = await findServices(cli, target, serviceArguments);
-      const all = [...(await listContainers(cli, target)), ...(await listOneOffContainers(cli, target))].filter(
-        ({ name }) => serviceArguments.length === 0 || selected.has(name),
-      );
-      const active = all.filter(({ state }) => state !== "exited");
-      const containers = active.length > 0 ? active : all.toSorted((a, b) => a.sinceMs - b.sinceMs);
-      if (containers.length === 0) throw new Error(`no containers for project "${target.name}"`);
+      const selectedContainers = [
+        ...(await listContainers(cli, target)),
+        ...(await listOneOffContainers(cli, target)),
+      ].filter(({ name }) => serviceArguments.length === 0 || selected.has(name));
+      const active = selectedContainers.filter(({ state }) => state !== "exited");
+      const awaitedContainers =
+        active.length > 0 ? active : selectedContainers.toSorted((a, b) => a.sinceMs - b.sinceMs);
+      if (awaitedContainers.length === 0) throw new Error(`no containers for project "${target.name}"`);
       const timeoutMs = (flags.timeout || Number.POSITIVE_INFINITY) * 1000;
       const stillRunning: string[] = [];
       let code = 0;
       await Promise.all(
-        containers.map(async (container) => {
+        awaitedContainers.map(async (container) => {
           const exit = await waitForExit(cli, target, container, timeoutMs);
           if (exit === undefined) return void stillRunning.push(container.name);
           code = exit.code;

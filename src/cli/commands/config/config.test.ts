@@ -20,8 +20,8 @@ users:
 const run = (...args: string[]): Promise<CliResult> =>
   wherry(["config", ...args], { files: { [path]: kubeconfig, "/home/me/ca.crt": "the CA" } });
 const runAndReadBack = async (...args: string[]) => {
-  const { saved, out } = await run(...args);
-  return { out, file: parse(saved[path] ?? "") };
+  const { writtenFiles, out } = await run(...args);
+  return { out, file: parse(writtenFiles[path] ?? "") };
 };
 
 describe("config", () => {
@@ -63,7 +63,7 @@ describe("config", () => {
     expect(out).toBe('Switched to context "lake".\n');
     expect(file["current-context"]).toBe("lake");
     expect(file.clusters[0].cluster["proxy-url"]).toBe("http://p");
-    expect(await run("use-context", "pond")).toMatchObject({ code: 1, saved: {} });
+    expect(await run("use-context", "pond")).toMatchObject({ code: 1, writtenFiles: {} });
   });
 
   test("set-context changes the current context's namespace, or adds a context", async () => {
@@ -86,9 +86,9 @@ describe("config", () => {
     const { file } = await runAndReadBack("rename-context", "sea", "ocean");
     expect(file["current-context"]).toBe("ocean");
     expect((await run("rename-context", "sea", "lake")).err).toContain('the context "lake" already exists');
-    const { err, saved } = await run("delete-context", "sea");
+    const { err, writtenFiles } = await run("delete-context", "sea");
     expect(err).toContain("this removed your active context");
-    expect(parse(saved[path] ?? "").contexts).toHaveLength(1);
+    expect(parse(writtenFiles[path] ?? "").contexts).toHaveLength(1);
     expect((await run("delete-context", "pond")).err).toContain("cannot delete context pond, not in");
   });
 });

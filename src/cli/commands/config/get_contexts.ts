@@ -1,6 +1,6 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import type { Cli } from "../../cli.ts";
-import { openKubeconfig, sortedKubeconfig } from "../../kubeconfig/edit.ts";
+import { normalizeKubeconfig, openKubeconfig } from "../../kubeconfig/edit.ts";
 import { alignTabs, kubectlTableTabStops } from "../../output/tab_writer.ts";
 import { didYouMean } from "../../suggestions.ts";
 
@@ -12,7 +12,7 @@ export function define(cli: Cli) {
     .addOption(new Option("-o, --output <format>", "Output format").choices(["name"] as const))
     .addHelpText("after", "\nExample:\n  wherry config get-contexts")
     .action(async (requestedName, { headers, output }) => {
-      const file = sortedKubeconfig((await openKubeconfig(cli)).file);
+      const file = normalizeKubeconfig((await openKubeconfig(cli)).file);
       const shown = file.contexts.filter(({ name }) => requestedName === undefined || name === requestedName);
       if (output === "name") for (const { name } of shown) await cli.print(name);
       else {

@@ -1,7 +1,7 @@
 import { Command } from "@commander-js/extra-typings";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
-import { type LoadedKubeconfig, openKubeconfig, sortedKubeconfig } from "../../kubeconfig/edit.ts";
+import { type LoadedKubeconfig, normalizeKubeconfig, openKubeconfig } from "../../kubeconfig/edit.ts";
 import type { Kubeconfig } from "../../kubeconfig/parse.ts";
 import { outputFormat } from "../../output/formats.ts";
 
@@ -21,7 +21,9 @@ export function define(cli: Cli) {
       if (cli.flags.context !== undefined) file = { ...file, "current-context": cli.flags.context };
       if (minify === true) file = minifyKubeconfig(file);
       if (flatten === true) file = await flattenKubeconfig({ ...opened, file });
-      await cli.env.terminal.write(await format.text(sortedKubeconfig(raw === true ? file : withoutSecrets(file))));
+      await cli.env.terminal.write(
+        await format.render(normalizeKubeconfig(raw === true ? file : withoutSecrets(file))),
+      );
     });
 }
 

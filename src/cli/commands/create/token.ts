@@ -26,7 +26,7 @@ export function define(cli: Cli) {
       const body = { apiVersion: "authentication.k8s.io/v1", kind: "TokenRequest", spec };
       const response = anyObject(await api.json({ method: "POST", path, body }));
       // The "text" formats, such as -o json and -o yaml, print the whole TokenRequest.
-      if (format.type === "text") return cli.env.terminal.write(await format.text(response));
+      if (format.type === "text") return cli.env.terminal.write(await format.render(response));
       const { status } = response;
       if (!isRecord(status) || typeof status.token !== "string")
         throw new Error("the server's response contains no token");

@@ -94,7 +94,7 @@ const files = { "/home/me/.kube/config": userKubeconfig };
 
 test("connect adds a context with the server's SSH address, and keeps the existing contexts", async () => {
   const { commandRunner } = fakeDockers();
-  const { saved: savedFiles, err } = await wherry(["connect", "root@boat"], {
+  const { writtenFiles: savedFiles, err } = await wherry(["connect", "root@boat"], {
     commandRunner,
     environment,
     files,
@@ -134,7 +134,7 @@ test.each([
   ["already has that layer", `${blobPathOf("low")}\n${blobPathOf("top")}\n`, [false]],
   ["has that layer with a different compression", `${blobPathOf("top")}\n`, [false, true]],
 ])(
-  "push skips a shared layer, and sends it in a second attempt only if needed (the node's containerd store %s)",
+  "push retries with the base layer only if the node cannot reuse its copy: containerd %s",
   async (_, listing, includesBaseLayerByAttempt) => {
     const { started, commandRunner } = fakeDockers([
       [/^docker image save/, tarOf(ociFiles("shop:2", { amd64: ["low", "top"] }))],

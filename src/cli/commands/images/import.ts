@@ -1,6 +1,6 @@
 import { Command } from "@commander-js/extra-typings";
 import { describeError } from "../../../env/log.ts";
-import { replacementManifest, scanArchive, verifiedArchive } from "../../../lib/images/archive.ts";
+import { copyAndVerifyArchive, replacementManifest, scanArchive } from "../../../lib/images/archive.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { collect } from "../../flags.ts";
@@ -36,7 +36,7 @@ export function define(cli: Cli) {
           const size = canSendUnchanged
             ? entry.size
             : [...contents.sizes.values()].reduce((sum, fileSize) => sum + fileSize, 0);
-          const archive = canSendUnchanged ? entry.read() : verifiedArchive(read(), { architecture });
+          const archive = canSendUnchanged ? entry.read() : copyAndVerifyArchive(read(), { architecture });
           const upload = withProgress(cli, host.name, size, archive);
           const output = await loadArchive(destination, upload, `import ${file} on ${host.name}`);
           for (const line of output.trim().split("\n")) await cli.print(`${host.name}: ${line}`);

@@ -2,10 +2,10 @@ import { Command, Option } from "@commander-js/extra-typings";
 import { readList } from "../../../client/rest/object.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
-import { megabytes } from "../../../lib/byte_size.ts";
+import { formatMegabytes } from "../../../lib/byte_size.ts";
 import type { Cli } from "../../cli.ts";
 import { listNodeImages } from "../../images/node_api.ts";
-import { sameImage } from "../../images/references.ts";
+import { isSameImage } from "../../images/references.ts";
 import { alignTabs, kubectlTableTabStops } from "../../output/tab_writer.ts";
 
 interface Row {
@@ -46,13 +46,20 @@ export function define(cli: Cli) {
           const image = names.find((name) => !name.includes("@")) ?? names[0];
           if (image === undefined) continue;
           const nodesSoFar = rows.get(image)?.nodes ?? [];
-          const count = usedImages.filter((usedImage) => usedImage !== undefined && sameImage(usedImage, image)).length;
-          rows.set(image, { image, sizeBytes: Number(sizeBytes), nodes: [...nodesSoFar, metadata.name], pods: count });
+          const containerCount = usedImages.filter(
+            (usedImage) => usedImage !== undefined && isSameImage(usedImage, image),
+          ).length;
+          rows.set(image, {
+            image,
+            sizeBytes: Number(sizeBytes),
+            nodes: [...nodesSoFar, metadata.name],
+            pods: containerCount,
+          });
         }
       const sorted = [...rows.values()].sort((a, b) => (a.image < b.image ? -1 : 1));
       if (output === "json") return cli.print(JSON.stringify(sorted, null, 4));
-      const lines = sorted.map(({ image, sizeBytes, nodes: nodeNames, pods: count }) =>
-        [image, `${megabytes(sizeBytes)} MB`, nodeNames.join(","), String(count)].join("\t"),
+      const lines = sorted.map(({ image, sizeBytes, nodes: nodeNames, pods: containerCount }) =>
+        [image, `${formatMegabytes(sizeBytes)} MB`, nodeNames.join(","), String(containerCount)].join("\t"),
       );
       await cli.print(alignTabs(["IMAGE\tSIZE\tNODES\tCONTAINERS", ...lines].join("\n"), kubectlTableTabStops));
     });

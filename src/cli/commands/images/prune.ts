@@ -11,7 +11,7 @@ import { cronJobKind } from "../../../kinds/batch/cron_job.ts";
 import { jobKind } from "../../../kinds/batch/job.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
-import { megabytes } from "../../../lib/byte_size.ts";
+import { formatMegabytes } from "../../../lib/byte_size.ts";
 import { isRecord } from "../../../lib/record.ts";
 import type { Cli } from "../../cli.ts";
 import { ExitError, UsageError } from "../../errors.ts";
@@ -37,7 +37,7 @@ export function define(cli: Cli) {
         try {
           const images = await findUnusedImages(cli, host, referencedNames);
           for (const image of images)
-            await cli.print(`${host.name}: ${image.names[0] ?? image.id}, ${megabytes(image.sizeBytes)} MB`);
+            await cli.print(`${host.name}: ${image.names[0] ?? image.id}, ${formatMegabytes(image.sizeBytes)} MB`);
           if (images.length > 0) unusedByHost.push({ host, ids: new Set(images.map(({ id }) => id)) });
         } catch (error) {
           hasFailed = true;

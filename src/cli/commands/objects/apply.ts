@@ -17,7 +17,7 @@ import {
   validateOption,
 } from "../../flags.ts";
 import { cascadeOption, deleteObject } from "../../objects/delete.ts";
-import { warnIfForceIsUnused } from "../../objects/force_conflicts.ts";
+import { warnIfForceConflictsHasNoEffect } from "../../objects/force_conflicts.ts";
 import { manifestSelectorOption } from "../../objects/manifest_filter.ts";
 import { type Manifest, readManifestsAndErrors } from "../../objects/manifests.ts";
 import { kindsToPrune, type LiveObject, objectsToPrune, pruneAllowlistOption } from "../../objects/prune.ts";
@@ -54,7 +54,7 @@ export function define(cli: Cli) {
     )
     .action(async ({ filename, recursive, dryRun = "none", output, profile = [], ...flags }) => {
       if (filename === undefined) throw new UsageError("wherry apply requires -f FILE (or - for standard input)");
-      await warnIfForceIsUnused(cli, flags);
+      await warnIfForceConflictsHasNoEffect(cli, flags);
       checkPruneFlags(flags);
       const prunableKinds = flags.prune ? await kindsToPrune(cli, flags.pruneAllowlist) : [];
       const writeOptions: WriteOptions = {
@@ -95,7 +95,7 @@ export function define(cli: Cli) {
               // An object that is not in `manifests` comes from a Compose file. If a user has switched one of its
               // environment variables between `value` and `valueFrom`, restore the file's version instead of failing as
               // kubectl does.
-              resetsVariables: !manifests.includes(manifest),
+              resetsEnvSources: !manifests.includes(manifest),
             });
       const show = async ({ object, operation }: ApplyObjectResult) => {
         if (printsObjects) objectsToPrint.push(object);
@@ -204,6 +204,11 @@ async function applyServerSide(
   if (dryRun === "client")
     throw new UsageError("--dry-run=client does not work with --server-side (did you mean --dry-run=server?)");
   const { api } = await cli.session();
-  const object = await serverSideApply(api, manifest, { manager, fieldValidation, force, isDry: dryRun === "server" });
+  const object = await serverSideApply(api, manifest, {
+    manager,
+    fieldValidation,
+    force,
+    isDryRun: dryRun === "server",
+  });
   return { object, operation: "configured" };
 }

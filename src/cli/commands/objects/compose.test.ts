@@ -162,24 +162,24 @@ test("commands fail if COMPOSE_PROJECT_NAME differs from the name under which th
   const filesWithEnv = { ...files, "/home/me/.env": "COMPOSE_PROJECT_NAME=fromenv" };
   const projectOf = ({ stored }: ReturnType<typeof fakeApiServer>) =>
     JSON.stringify(stored.get("/apis/apps/v1/namespaces/default/deployments/db")).match(/project":"(\w+)"/)?.[1];
-  const [fresh, old] = [fakeApiServer(), fakeApiServer()];
-  await wherry(["apply", "-f", "compose.yaml"], { files: filesWithEnv, respond: fresh.respond });
-  expect(projectOf(fresh)).toBe("fromenv");
-  await wherry(["apply", "-f", "compose.yaml"], { files, respond: old.respond });
-  const before = JSON.stringify([...old.stored]);
+  const [emptyCluster, clusterWithProject] = [fakeApiServer(), fakeApiServer()];
+  await wherry(["apply", "-f", "compose.yaml"], { files: filesWithEnv, respond: emptyCluster.respond });
+  expect(projectOf(emptyCluster)).toBe("fromenv");
+  await wherry(["apply", "-f", "compose.yaml"], { files, respond: clusterWithProject.respond });
+  const before = JSON.stringify([...clusterWithProject.stored]);
   for (const line of [
     "apply -f compose.yaml",
     "delete -f compose.yaml --volumes",
     "compose up -d",
     "compose down -v",
   ]) {
-    const { code, err } = await wherry(line.split(" "), { files: filesWithEnv, respond: old.respond });
+    const { code, err } = await wherry(line.split(" "), { files: filesWithEnv, respond: clusterWithProject.respond });
     expect([code, err]).toEqual([2, expect.stringContaining(".env names the project fromenv")]);
   }
-  expect(JSON.stringify([...old.stored])).toBe(before);
+  expect(JSON.stringify([...clusterWithProject.stored])).toBe(before);
 });
 
-test("a service keeps the Recreate strategy as long as a PVC exists for a VOLUME that its image declares", async () => {
+test("a service keeps the Recreate strategy while its image's VOLUME still has a PVC", async () => {
   const record = { namespace: "default", project: "shop", service: "db", slot: "s", path: "/var/lib/db", node: "n1" };
   const annotations = { "compose.wherry.io/image-volume": JSON.stringify({ ...record, dockerVolume: "v" }) };
   const { respond } = fakeApiServer({

@@ -91,9 +91,9 @@ export function define(cli: Cli) {
           );
         const { deleteProject } = await import("../../compose/delete.ts");
         projectExisted = await deleteProject(cli, project, {
-          ...{ volumes: flags.volumes, allow: flags.allow, isDry: dryRun !== "none", timeoutMs: flags.timeout },
+          ...{ volumes: flags.volumes, allow: flags.allow, isDryRun: dryRun !== "none", timeoutMs: flags.timeout },
           graceSeconds: grace < 0 ? undefined : grace,
-          show: async ({ apiVersion, kind: kindName, namespace, name }) => {
+          printDeleted: async ({ apiVersion, kind: kindName, namespace, name }) => {
             const kind = cli.kinds.byKind(apiVersion, kindName);
             if (kind !== undefined) await printDeleted(cli, { kind, namespace, name }, printOptions);
           },

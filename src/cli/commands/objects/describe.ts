@@ -7,7 +7,7 @@ import { ExitError, formatError } from "../../errors.ts";
 import { allNamespacesOption, collect, selectorOption } from "../../flags.ts";
 import { parseTargets } from "../../objects/resource_args.ts";
 import { type SelectedObject, selectObjects } from "../../objects/selection.ts";
-import { alignTabs, describeTabStops } from "../../output/tab_writer.ts";
+import { alignTabs, kubectlDescribeTabStops } from "../../output/tab_writer.ts";
 
 export function define(cli: Cli) {
   return new Command()
@@ -26,7 +26,7 @@ export function define(cli: Cli) {
         args.length > 1 ||
         flags.selector !== undefined;
       const targets = hasExplicitTargets
-        ? await selectObjects(cli, args, "describe", { ...flags, allowsEmptySelector: true })
+        ? await selectObjects(cli, args, "describe", { ...flags, emptySelectorMatchesAll: true })
         : await selectObjects(cli, args, "describe", { ...flags, all: true });
       const nowMs = cli.env.clock.now();
       const failures: string[] = [];
@@ -37,7 +37,7 @@ export function define(cli: Cli) {
           const describe = await describerOf(match.kind);
           try {
             const lines = await describe({ api, ...match, nowMs });
-            const text = alignTabs(lines.join("\n"), describeTabStops);
+            const text = alignTabs(lines.join("\n"), kubectlDescribeTabStops);
             // Match kubectl's spacing: two blank lines between objects, but one blank line after each object found by
             // name prefix.
             await cli.print(isPrefixMatch ? `${text}\n` : first ? text : `\n\n${text}`);

@@ -15,7 +15,7 @@ import { goYaml } from "../../../lib/yaml/go_yaml.ts";
 import type { Cli } from "../../cli.ts";
 import { ExitError, formatError, UsageError } from "../../errors.ts";
 import { collect, kustomizeOption } from "../../flags.ts";
-import { warnIfForceIsUnused } from "../../objects/force_conflicts.ts";
+import { warnIfForceConflictsHasNoEffect } from "../../objects/force_conflicts.ts";
 import { manifestSelectorOption } from "../../objects/manifest_filter.ts";
 import { type Manifest, readManifests } from "../../objects/manifests.ts";
 import { kindsToPrune, type LiveObject, objectsToPrune, pruneAllowlistOption } from "../../objects/prune.ts";
@@ -38,7 +38,7 @@ export function define(cli: Cli) {
     .addHelpText("after", "\nExample:\n  wherry diff -f web.yaml")
     .action(async ({ filename, recursive, ...flags }) => {
       if (filename === undefined) throw new UsageError("wherry diff requires -f FILE (or - for standard input)");
-      await warnIfForceIsUnused(cli, flags);
+      await warnIfForceConflictsHasNoEffect(cli, flags);
       if (flags.pruneAllowlist && !flags.prune) throw new UsageError("--prune-allowlist requires --prune");
       const code = await compare(cli, filename, recursive === true, flags).catch(async (error: unknown) => {
         await cli.warn(formatError(error));
@@ -96,7 +96,7 @@ async function dryRunApply(
   { serverSide, forceConflicts, fieldManager }: Flags,
 ): Promise<AnyObject> {
   if (serverSide === true)
-    return serverSideApply(api, manifest, { manager: fieldManager, force: forceConflicts === true, isDry: true });
+    return serverSideApply(api, manifest, { manager: fieldManager, force: forceConflicts === true, isDryRun: true });
   const { kind, namespace, name, object } = manifest;
   const dryRunQuery = query({ dryRun: "All", fieldManager: fieldManager ?? "kubectl-client-side-apply" });
   if (existing === undefined)

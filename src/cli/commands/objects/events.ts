@@ -67,7 +67,7 @@ export function define(cli: Cli) {
         if (format.type === "name")
           for (const { metadata } of rows) await cli.print(kindSlashName(eventKind, metadata.name));
         else if (format.type === "text")
-          await cli.env.terminal.write(await format.text(isInitialList ? asList(rows) : (rows[0] ?? {})));
+          await cli.env.terminal.write(await format.render(isInitialList ? asList(rows) : (rows[0] ?? {})));
         else
           await cli.print(
             eventTable(rows, { headers, withNamespace: listNamespace === undefined, nowMs: cli.env.clock.now() }),

@@ -20,14 +20,14 @@ const table = (...rows: object[]) => ({
   columnDefinitions: columns,
   rows,
 });
-const pods: Responder = ({ path }) =>
+const respondWithPods: Responder = ({ path }) =>
   path.startsWith("/api/v1/namespaces/default/pods?")
     ? table(row("web", "Running"), row("a-longer-name", "Pending"))
     : undefined;
 
 describe("get", () => {
   test("requests a Table and prints it as kubectl does", async () => {
-    const { code, out, requests } = await wherry(["get", "pods"], { respond: pods });
+    const { code, out, requests } = await wherry(["get", "pods"], { respond: respondWithPods });
     expect(out).toBe(
       [
         "NAME            READY   STATUS    RESTARTS   AGE",
@@ -41,10 +41,12 @@ describe("get", () => {
   });
 
   test("-o wide, --show-labels and -L add columns, and --no-headers omits the header", async () => {
-    expect((await wherry(["get", "po", "-o", "wide"], { respond: pods })).out).toContain("AGE   IP\nweb ");
-    expect((await wherry(["get", "po", "--show-labels"], { respond: pods })).out).toContain("5m    app=web\n");
-    expect((await wherry(["get", "po", "-L", "app"], { respond: pods })).out).toContain("AGE   APP\n");
-    expect((await wherry(["get", "po", "--no-headers"], { respond: pods })).out).toStartWith("web ");
+    expect((await wherry(["get", "po", "-o", "wide"], { respond: respondWithPods })).out).toContain("AGE   IP\nweb ");
+    expect((await wherry(["get", "po", "--show-labels"], { respond: respondWithPods })).out).toContain(
+      "5m    app=web\n",
+    );
+    expect((await wherry(["get", "po", "-L", "app"], { respond: respondWithPods })).out).toContain("AGE   APP\n");
+    expect((await wherry(["get", "po", "--no-headers"], { respond: respondWithPods })).out).toStartWith("web ");
   });
 
   test("-A adds the namespace", async () => {
@@ -216,10 +218,10 @@ describe("get", () => {
   });
 
   test("uses colours only on a terminal", async () => {
-    expect((await wherry(["get", "pods"], { respond: pods, terminal: true })).out).toContain(
+    expect((await wherry(["get", "pods"], { respond: respondWithPods, terminal: true })).out).toContain(
       "\u001b[32mRunning\u001b[0m",
     );
-    expect((await wherry(["get", "pods"], { respond: pods })).out).not.toContain("\u001b");
+    expect((await wherry(["get", "pods"], { respond: respondWithPods })).out).not.toContain("\u001b");
   });
 
   test("--subresource works for a named object, and is rejected for a list", async () => {

@@ -80,10 +80,11 @@ export function define(cli: Cli) {
       if (flags.raw !== undefined) return printRaw(cli, args, flags.raw);
       const format = await outputFormat(cli, flags);
       const requests = await parseRequests(cli, args, flags);
-      const hasList = requests.some(({ name }) => name === undefined);
-      if (hasList && flags.subresource !== undefined)
+      const hasListRequest = requests.some(({ name }) => name === undefined);
+      if (hasListRequest && flags.subresource !== undefined)
         throw new UsageError("subresource cannot be used when bulk resources are specified: name an object");
-      if (!hasList && flags.fieldSelector) await cli.warn("warning: --field-selector has no effect with names or -f");
+      if (!hasListRequest && flags.fieldSelector)
+        await cli.warn("warning: --field-selector has no effect with names or -f");
       const session = await cli.session();
       const tableOptions: TableOptions = {
         wide: format.type === "table" && format.wide,
@@ -98,7 +99,7 @@ export function define(cli: Cli) {
       };
       if (flags.watch === true || flags.watchOnly === true)
         return watch(cli, session, requests, format, flags, tableOptions);
-      if (format.type !== "table") return printObjects(cli, session, requests, format, flags, hasList);
+      if (format.type !== "table") return printObjects(cli, session, requests, format, flags, hasListRequest);
       return printTables(cli, session, requests, flags, tableOptions);
     });
 }
@@ -287,7 +288,7 @@ async function printObjects(
   requests: readonly GetRequest[],
   format: Exclude<OutputFormat, { type: "table" }>,
   flags: Flags,
-  hasList: boolean,
+  hasListRequest: boolean,
 ): Promise<void> {
   const { results, reportFailures } = await readEach(cli, requests, flags, (request) =>
     readObjects(session, request, flags),
@@ -297,8 +298,9 @@ async function printObjects(
   const objects = sorted.map(({ object }) => object);
   if (format.type === "name") {
     for (const { kind, object } of sorted) await cli.print(kindSlashName(kind, object.metadata?.name ?? ""));
-  } else if (hasList || requests.length !== 1) await cli.env.terminal.write(await format.text(asList(objects)));
-  else if (objects[0] !== undefined) await cli.env.terminal.write(await format.text(objects[0]));
+  } else if (hasListRequest || requests.length !== 1)
+    await cli.env.terminal.write(await format.render(asList(objects)));
+  else if (objects[0] !== undefined) await cli.env.terminal.write(await format.render(objects[0]));
   await reportFailures();
 }
 
@@ -345,7 +347,7 @@ async function watch(
   let isFirstObject = true;
   const showObject = async (object: AnyObject) => {
     if (format.type !== "text") return cli.print(kindSlashName(request.kind, object.metadata?.name ?? ""));
-    const render = isFirstObject ? format.text : (format.subsequentText ?? format.text);
+    const render = isFirstObject ? format.render : (format.renderSubsequent ?? format.render);
     isFirstObject = false;
     await cli.env.terminal.write(await render(object));
   };

@@ -59,9 +59,9 @@ describe("create", () => {
       },
     });
     const spec = { template: { spec: { containers: [{ name: "backup", image: "busybox" }] } } };
-    const source = { metadata: { name: "backup", uid: "u" }, spec: { schedule: "0 2 * * *", jobTemplate: { spec } } };
+    const cronJob = { metadata: { name: "backup", uid: "u" }, spec: { schedule: "0 2 * * *", jobTemplate: { spec } } };
     const fromCronJob = await wherry(["create", "job", "now", "--from=cj/backup"], {
-      respond: (request) => (request.method === "GET" ? source : echo(request)),
+      respond: (request) => (request.method === "GET" ? cronJob : echo(request)),
     });
     expect(fromCronJob.requests[1]?.body).toMatchObject({
       metadata: {
@@ -337,7 +337,7 @@ describe("apply", () => {
     expect(created).toMatchObject({ code: 1, out: "configmap/settings created\nconfigmap/more created\n" });
   });
 
-  test("--validate sets fieldValidation, and -k suggests an alternative", async () => {
+  test("--validate sets fieldValidation, and -k is rejected with a hint to use kustomize build", async () => {
     const apply = (...flags: string[]) =>
       wherry(["apply", "-f", "-", ...flags], { respond: postOnly, input: manifest("one") });
     for (const [flag, expected] of [

@@ -1,5 +1,5 @@
 import { Command, Option } from "@commander-js/extra-typings";
-import { updateLastApplied, withLastApplied } from "../../../additions/deploy/patch/last_applied.ts";
+import { updateLastAppliedIfPresent, withLastApplied } from "../../../additions/deploy/patch/last_applied.ts";
 import { query, resourcePath } from "../../../client/rest/api_connection.ts";
 import { type AnyObject, anyObject } from "../../../client/rest/object.ts";
 import { isNotFound } from "../../../kinds/meta/status_error.ts";
@@ -65,7 +65,7 @@ export function define(cli: Cli) {
       const writeParams = { fieldManager: flags.fieldManager, fieldValidation: flags.validate ?? "Strict" };
       await forEachManifest(cli, { filename, recursive }, errorFormatterFor("replacing"), async (manifest) => {
         const object =
-          flags.saveConfig === true ? withLastApplied(manifest.object) : updateLastApplied(manifest.object);
+          flags.saveConfig === true ? withLastApplied(manifest.object) : updateLastAppliedIfPresent(manifest.object);
         if (force === true) {
           await deleteExisting(cli, manifest, flags);
           await createObject(

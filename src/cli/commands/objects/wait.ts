@@ -76,7 +76,7 @@ async function selectWithRetry(
   remainingMs: () => number,
 ): Promise<readonly SelectedObject[]> {
   for (;;) {
-    const targets = await selectObjects(cli, args, "wait", { ...flags, allowsEmptySelector: true });
+    const targets = await selectObjects(cli, args, "wait", { ...flags, emptySelectorMatchesAll: true });
     if (targets.length > 0 || type === "delete") return targets;
     if (type !== "create") throw new Error("no matching resources found");
     if (remainingMs() === 0) throw new Error("timed out waiting for the condition");

@@ -58,7 +58,9 @@ function fakeContainer(directories: readonly string[], output: readonly Uint8Arr
     const command = params.getAll("command");
     commands.push(command.join(" "));
     let closeInput: () => void = () => undefined;
-    const input = params.has("stdin") ? new Promise<void>((resolve) => (closeInput = resolve)) : Promise.resolve();
+    const stdinClosed = params.has("stdin")
+      ? new Promise<void>((resolve) => (closeInput = resolve))
+      : Promise.resolve();
     const code = command[0] !== "test" ? exitCode : directories.includes(command[2] ?? "") ? 0 : 1;
     return {
       protocol: "v5.channel.k8s.io",
@@ -69,7 +71,7 @@ function fakeContainer(directories: readonly string[], output: readonly Uint8Arr
         else stdin.push(frame.slice(1));
       },
       messages: (async function* () {
-        await input;
+        await stdinClosed;
         for (const chunk of command[0] === "test" ? [] : output) yield Uint8Array.of(1, ...chunk);
         yield Uint8Array.of(3, ...bytes(JSON.stringify(code === 0 ? { status: "Success" } : failure(code))));
       })(),

@@ -192,14 +192,14 @@ export async function runTar(
 }
 
 export async function* entriesWithin(archive: AsyncIterable<Uint8Array>, path: string): AsyncGenerator<CopiedEntry> {
-  const root = path.split("/").filter((part) => part !== "" && part !== ".");
+  const rootParts = path.split("/").filter((part) => part !== "" && part !== ".");
   const partsOf = (text: string) => text.split("/").filter((part) => part !== "" && part !== ".");
   const previousEntries = new Map<string, Pick<CopiedEntry, "type" | "target" | "relativeParts">>();
   for await (const entry of readTar(archive, { hardLinks: true })) {
     const parts = partsOf(entry.path);
-    const relativeParts = parts.slice(root.length);
+    const relativeParts = parts.slice(rootParts.length);
     // The container is untrusted: reject entries outside the requested path.
-    if (root.some((part, index) => parts[index] !== part) || relativeParts.includes(".."))
+    if (rootParts.some((part, index) => parts[index] !== part) || relativeParts.includes(".."))
       throw new Error(`tar contents corrupted: "${entry.path}" is not within ${path}`);
     previousEntries.delete(parts.join("/"));
     let copied: CopiedEntry = { ...entry, relativeParts };

@@ -16,7 +16,7 @@ import { canUseTty } from "../../streams/tty.ts";
 const profileNames = ["legacy", "general", "baseline", "restricted", "netadmin", "sysadmin"] as const;
 type Profile = (typeof profileNames)[number];
 /** The profiles have the same names as those of `kubectl debug`. */
-const profiles: Readonly<Record<Profile, object | undefined>> = {
+const securityContextByProfile: Readonly<Record<Profile, object | undefined>> = {
   legacy: undefined,
   general: { capabilities: { add: ["SYS_PTRACE"] } },
   baseline: undefined,
@@ -57,7 +57,7 @@ export function define(cli: Cli) {
       if (image === undefined) throw new UsageError("you must specify --image");
       const report = async (line: string) => (flags.quiet === true ? undefined : cli.warn(line));
       const { kind, name } = parsePodTarget(cli.kinds, target, "debug");
-      const securityContext = profiles[profile];
+      const securityContext = securityContextByProfile[profile];
       const container = {
         image,
         ...(command.length === 0 ? {} : { command }),
@@ -79,7 +79,7 @@ export function define(cli: Cli) {
     });
 }
 
-type DebugContainer = { readonly namespace: string; readonly pod: string; readonly container: string };
+type DebugContainerRef = { readonly namespace: string; readonly pod: string; readonly container: string };
 type Report = (line: string) => Promise<void>;
 
 /**
@@ -94,7 +94,7 @@ async function debugPod(
   }: { readonly container?: string | undefined; readonly target?: string | undefined },
   container: object,
   report: Report,
-): Promise<DebugContainer> {
+): Promise<DebugContainerRef> {
   const session = await cli.session();
   const pod = await findPod(cli.kinds, session, target, "debug");
   const { initContainers = [], containers, ephemeralContainers = [] } = pod.spec;
@@ -132,7 +132,7 @@ async function debugNode(
   node: string,
   container: { readonly name: string },
   report: Report,
-): Promise<DebugContainer> {
+): Promise<DebugContainerRef> {
   const { api, namespace } = await cli.session();
   await readObject(api, nodeKind, undefined, node);
   const body = {

@@ -14,13 +14,13 @@ export function define(cli: Cli) {
     .option("-q, --quiet", "Print only the command's output")
     .addHelpText("after", "\nExample:\n  wherry exec -it deployment/web -- sh")
     .action(async (target, command, flags) => {
-      const afterDash = cli.afterDash ?? [];
+      const argsAfterDash = cli.afterDash ?? [];
       if (target === undefined) throw new UsageError("pod, type/name or --filename must be specified");
       if (command.length === 0) throw new UsageError("you must specify at least one command for the container");
-      if (afterDash.length === 0)
+      if (argsAfterDash.length === 0)
         throw new UsageError(
           "exec [POD] [COMMAND] is not supported anymore. Use exec [POD] -- [COMMAND] instead\nSee wherry exec --help.",
         );
-      await streamPod(cli, "exec", target, flags, afterDash);
+      await streamPod(cli, "exec", target, flags, argsAfterDash);
     });
 }

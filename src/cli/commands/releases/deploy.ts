@@ -6,7 +6,7 @@ import { detectAppType } from "../../deploy/detect.ts";
 import { findProject } from "../../deploy/find_project.ts";
 import { deployManifests } from "../../deploy/manifests.ts";
 import { deployProject } from "../../deploy/project.ts";
-import { awaitAndReport } from "../../deploy/report.ts";
+import { awaitRolloutAndReport } from "../../deploy/report.ts";
 import type { DeployRequest } from "../../deploy/settings.ts";
 import { withDomainFlags } from "../../domain_flags.ts";
 import { UsageError } from "../../errors.ts";
@@ -60,7 +60,7 @@ export function define(cli: Cli) {
           ? await withAllowFlagHints(deployManifests(cli, request, detected))
           : await deployProject(cli, await findProject(cli, request, detected), request);
       if (applied !== undefined)
-        await awaitAndReport(cli, applied, {
+        await awaitRolloutAndReport(cli, applied, {
           timeoutMs: flags.timeout ?? defaultTimeoutMs,
           rollsBack: flags.autoRollback,
         });

@@ -1,5 +1,5 @@
 import { Command } from "@commander-js/extra-typings";
-import { readBuildLog, readLog } from "../../../additions/deploy/releases/content.ts";
+import { readBuildLog, readDeployLog } from "../../../additions/deploy/releases/content.ts";
 import { readReleases } from "../../../additions/deploy/releases/ledger.ts";
 import { isForbidden } from "../../../kinds/meta/status_error.ts";
 import type { Cli } from "../../cli.ts";
@@ -27,7 +27,7 @@ export function define(cli: Cli) {
       const release = items.find((one) => one.number === number);
       if (release === undefined)
         throw new Error(`${app} has no release ${number}. To list the releases, run: wherry releases ${app}`);
-      const logs = Promise.all([readLog(api, id, number), readBuildLog(api, id, number)]);
+      const logs = Promise.all([readDeployLog(api, id, number), readBuildLog(api, id, number)]);
       const [log, buildLog] = await logs.catch(async (error: unknown) => {
         if (!isForbidden(error)) throw error;
         await cli.warn(`note: the log is not shown, because you may not read Secrets in the namespace ${id.namespace}`);

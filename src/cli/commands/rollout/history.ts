@@ -3,7 +3,7 @@ import { kindSlashName } from "../../../client/rest/object.ts";
 import type { Cli } from "../../cli.ts";
 import { podTemplateLines } from "../../describe/pod_template.ts";
 import { parseInteger } from "../../flags.ts";
-import { alignTabs, describeTabStops } from "../../output/tab_writer.ts";
+import { alignTabs, kubectlDescribeTabStops } from "../../output/tab_writer.ts";
 import { rolloutHistory } from "../../rollout/history.ts";
 import { kindOf, readWorkloadFromArgs } from "../../rollout/workload.ts";
 
@@ -31,6 +31,8 @@ export function define(cli: Cli) {
       }
       if (revisions.length === 0) return cli.print(`${title} \nNo rollout history found.`);
       const rows = revisions.map(({ number, changeCause }) => `${number}\t${changeCause || "<none>"}`);
-      await cli.print(`${title} \n${alignTabs(["REVISION\tCHANGE-CAUSE", ...rows].join("\n"), describeTabStops)}\n`);
+      await cli.print(
+        `${title} \n${alignTabs(["REVISION\tCHANGE-CAUSE", ...rows].join("\n"), kubectlDescribeTabStops)}\n`,
+      );
     });
 }

@@ -24,7 +24,7 @@ export function define(cli: Cli) {
         cli,
         args,
         "rollout restart",
-        { ...flags, allowsEmptySelector: true },
+        { ...flags, emptySelectorMatchesAll: true },
         "kubectl-rollout",
         (object, kind) => {
           if (kind.group !== "apps" || !restartableKinds.has(kind.kind))

@@ -20,7 +20,7 @@ export function define(cli: Cli) {
         cli,
         args,
         "rollout resume",
-        { ...flags, allowsEmptySelector: true },
+        { ...flags, emptySelectorMatchesAll: true },
         "kubectl-rollout",
         (object, kind) => {
           if (kind !== deploymentKind)

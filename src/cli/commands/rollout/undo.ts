@@ -37,10 +37,11 @@ export function define(cli: Cli) {
       }
       // Warn if a Compose service's secrets, configs or copied files have changed since the target revision. They are
       // updated in place, so rolling back the pod template does not restore their old contents.
-      const filesAnnotationOf = ({ metadata }: RolloutRevision["template"]) => metadata?.annotations?.[filesAnnotation];
+      const filesFingerprintOf = ({ metadata }: RolloutRevision["template"]) =>
+        metadata?.annotations?.[filesAnnotation];
       if (
-        filesAnnotationOf(target.template) !== undefined &&
-        filesAnnotationOf(target.template) !== filesAnnotationOf(object.spec.template)
+        filesFingerprintOf(target.template) !== undefined &&
+        filesFingerprintOf(target.template) !== filesFingerprintOf(object.spec.template)
       )
         await cli.warn(
           `warning: the secrets, configs or mounted files of ${object.metadata.name} have changed since revision ${target.number}, and are not rolled back. To get the earlier contents, restore those files and deploy the project again`,

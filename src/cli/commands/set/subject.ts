@@ -29,13 +29,13 @@ export function define(cli: Cli) {
           throw new Error(
             `${kind.plural}/${object.metadata?.name} setting subjects is only supported for RoleBinding/ClusterRoleBinding`,
           );
-        const existing: readonly unknown[] = Array.isArray(object.subjects) ? object.subjects : [];
+        const existingSubjects: readonly unknown[] = Array.isArray(object.subjects) ? object.subjects : [];
         const added = subjects.filter(
-          (subject) => !existing.some((existingSubject) => sameValue(existingSubject, subject)),
+          (subject) => !existingSubjects.some((existingSubject) => sameValue(existingSubject, subject)),
         );
         return {
           contentType: "application/merge-patch+json",
-          patch: added.length === 0 ? undefined : { subjects: [...existing, ...added] },
+          patch: added.length === 0 ? undefined : { subjects: [...existingSubjects, ...added] },
           operation: added.length === 0 ? undefined : "subjects updated",
         };
       });

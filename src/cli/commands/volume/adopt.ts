@@ -5,7 +5,7 @@ import { holdOf } from "../../../kinds/storage/volume_hold.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { resolveVolumeArgument } from "../../volumes/volume_argument.ts";
-import { volumeCluster } from "../../volumes/volume_cluster.ts";
+import { connectVolumeCluster } from "../../volumes/volume_cluster.ts";
 
 export function define(cli: Cli) {
   const cancelOption = new Option("--cancel", "Cancel an interrupted adoption, and let the pods start again");
@@ -28,7 +28,7 @@ export function define(cli: Cli) {
     )
     .action(async (claim, { node, cancel, ...flags }) => {
       if (node === undefined && !cancel) throw new UsageError("specify the node that has the directory with --node");
-      const cluster = await volumeCluster(cli);
+      const cluster = await connectVolumeCluster(cli);
       const volume = await resolveVolumeArgument(cli, cluster.client, claim);
       const { name } = volume.metadata;
       if (node === undefined) {

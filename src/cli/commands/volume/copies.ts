@@ -6,7 +6,7 @@ import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { alignTabs, kubectlTableTabStops } from "../../output/tab_writer.ts";
 import { askForConfirmation, volumeNameOf } from "../../volumes/replica_prompts.ts";
-import { volumeCluster } from "../../volumes/volume_cluster.ts";
+import { connectVolumeCluster } from "../../volumes/volume_cluster.ts";
 
 export function define(cli: Cli) {
   return new Command()
@@ -19,7 +19,7 @@ export function define(cli: Cli) {
     .addHelpText("after", "\nExample:\n  wherry volume copies data-db-0 -n shop")
     .action(async (claim, { delete: snapshot, node, yes, output }) => {
       if (snapshot !== undefined && claim === undefined) throw new UsageError("--delete needs the name of a claim");
-      const cluster = await volumeCluster(cli);
+      const cluster = await connectVolumeCluster(cli);
       const volume = claim === undefined ? undefined : await volumeNameOf(cli, cluster.client, claim);
       const { copies: all, unreachable } = await listCopies(cluster, volume);
       const copies = all.filter((row) => node === undefined || row.node === node);

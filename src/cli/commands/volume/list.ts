@@ -4,8 +4,8 @@ import { listDeletions } from "../../../additions/volumes/trash/deletions.ts";
 import type { Cli } from "../../cli.ts";
 import { allNamespacesOption } from "../../flags.ts";
 import { printable } from "../../output/table.ts";
-import { printTrashTable, trashJson, warnOfUnreachable } from "../../volumes/trash_table.ts";
-import { volumeCluster } from "../../volumes/volume_cluster.ts";
+import { printTrashTable, trashJson, warnAboutUnreachableNodes } from "../../volumes/trash_table.ts";
+import { connectVolumeCluster } from "../../volumes/volume_cluster.ts";
 import { volumeTable } from "../../volumes/volume_table.ts";
 
 export function define(cli: Cli) {
@@ -16,7 +16,7 @@ export function define(cli: Cli) {
     .addOption(new Option("-o, --output <format>", "Output format").choices(["json"]))
     .addHelpText("after", "\nExamples:\n  wherry volume list -A\n  wherry volume list --trash -n shop")
     .action(async ({ allNamespaces, trash, output }) => {
-      const cluster = await volumeCluster(cli);
+      const cluster = await connectVolumeCluster(cli);
       const namespace = allNamespaces ? undefined : (await cli.session()).namespace;
       const namespaceHint = namespace === undefined ? "" : ` in namespace ${namespace} (-A lists all namespaces)`;
       if (trash) {
@@ -24,7 +24,7 @@ export function define(cli: Cli) {
         const deletions = trashListing.deletions.filter(
           (each) => namespace === undefined || each.namespace === namespace,
         );
-        await warnOfUnreachable(cli, trashListing);
+        await warnAboutUnreachableNodes(cli, trashListing);
         if (output === "json") return cli.print(trashJson({ ...trashListing, deletions }));
         if (deletions.length === 0) return cli.warn(`Nothing found in the trash${namespaceHint}.`);
         return printTrashTable(cli, deletions);

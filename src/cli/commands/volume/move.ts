@@ -4,7 +4,7 @@ import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { progressText } from "../../images/progress.ts";
 import { resolveVolumeArgument } from "../../volumes/volume_argument.ts";
-import { volumeCluster } from "../../volumes/volume_cluster.ts";
+import { connectVolumeCluster } from "../../volumes/volume_cluster.ts";
 
 export function define(cli: Cli) {
   return new Command()
@@ -20,7 +20,7 @@ export function define(cli: Cli) {
     .addHelpText("after", "\nExample:\n  wherry volume move data-db-0 -n shop --to node2")
     .action(async (claim, { to, force, cancel }) => {
       if (to === undefined && !cancel) throw new UsageError("specify the node to move the volume to with --to");
-      const cluster = await volumeCluster(cli);
+      const cluster = await connectVolumeCluster(cli);
       const { clock, terminal } = cli.env;
       const volume = await resolveVolumeArgument(cli, cluster.client, claim);
       const { name } = volume.metadata;

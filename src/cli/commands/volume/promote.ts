@@ -1,7 +1,7 @@
 import { Command } from "@commander-js/extra-typings";
 import { displayNameOf } from "../../../additions/volumes/replication/groups.ts";
 import {
-  alreadyPromotedTo,
+  findAlreadyPromotedNode,
   type PreparedPromotion,
   preparePromotion,
   promote,
@@ -12,7 +12,7 @@ import { humanDuration } from "../../../lib/duration.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { askForConfirmation, volumeNameOf } from "../../volumes/replica_prompts.ts";
-import { volumeCluster } from "../../volumes/volume_cluster.ts";
+import { connectVolumeCluster } from "../../volumes/volume_cluster.ts";
 
 export function define(cli: Cli) {
   return new Command()
@@ -28,10 +28,10 @@ export function define(cli: Cli) {
     .action(async (claim, { to, snapshot, allowMixed, yes }) => {
       if (snapshot !== undefined && to === undefined)
         throw new UsageError("--snapshot needs --to, to name the node that has the snapshot");
-      const cluster = await volumeCluster(cli);
+      const cluster = await connectVolumeCluster(cli);
       const name = await volumeNameOf(cli, cluster.client, claim);
       const volume = await cluster.client.get(persistentVolumeKind, { name });
-      const promotedNode = await alreadyPromotedTo(cluster, volume, { to, snapshot });
+      const promotedNode = await findAlreadyPromotedNode(cluster, volume, { to, snapshot });
       if (promotedNode !== undefined)
         return cli.print(`persistentvolume/${name} was already promoted on ${promotedNode}`);
       const promotion = await preparePromotion(cluster, volume, { to, snapshot, allowMixed });
@@ -57,7 +57,7 @@ function describeSource({ source }: PreparedPromotion["members"][number], node: 
 }
 
 function describeConsequences(
-  { volume, record, node, members, mixingRisk, holderResponds }: PreparedPromotion,
+  { volume, record, node, members, inconsistencyWarning, isHolderReachable }: PreparedPromotion,
   nowMs: number,
 ): string[] {
   // `members` are the volumes that are promoted together. `holder` is the node that currently serves them. If `armed`
@@ -65,13 +65,14 @@ function describeConsequences(
   const { holder, armed, state, reason } = record;
   const otherVolumeNames = members.slice(1).map(displayNameOf).join(", ");
   const lines = [
-    ...(mixingRisk === undefined
+    ...(inconsistencyWarning === undefined
       ? members.slice(0, 1).map((member) => describeSource(member, node, nowMs))
       : members.map((member) => `${displayNameOf(member)}: ${describeSource(member, node, nowMs)}`)),
     `Other data is not overwritten. "wherry volume copies ${volume}" lists it once its node is running.`,
     "Pods that use the replaced data are deleted.",
   ];
-  if (mixingRisk !== undefined) lines.push(`Warning: ${mixingRisk}. Check the application's data afterwards.`);
+  if (inconsistencyWarning !== undefined)
+    lines.push(`Warning: ${inconsistencyWarning}. Check the application's data afterwards.`);
   else if (otherVolumeNames !== "")
     lines.push(`Also promoting ${otherVolumeNames} from the same instant, which the same workload uses.`);
   // `holdOf` returns the unfinished operation, if any, that keeps the volume's pods stopped.
@@ -80,7 +81,7 @@ function describeConsequences(
   if (state === "Behind" && reason !== undefined) lines.push(`The volume is Behind: ${reason}`);
   // Omit the last sentence of `reason` ("Compare ..."), because it only advises the user to run this command.
   if (state === "Conflict" && reason !== undefined) lines.push(`The copies disagree: ${reason.split(". Compare")[0]}.`);
-  if (!holderResponds && !armed)
+  if (!isHolderReachable && !armed)
     lines.push(`Make sure that ${holder} is off. If it is only cut off, its pods keep writing to their own copy.`);
   return lines;
 }

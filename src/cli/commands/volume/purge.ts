@@ -1,11 +1,11 @@
 import { Command } from "@commander-js/extra-typings";
-import { lacksData, listDeletions, purgeDeletion } from "../../../additions/volumes/trash/deletions.ts";
+import { isMissingPrimaryData, listDeletions, purgeDeletion } from "../../../additions/volumes/trash/deletions.ts";
 import { readLines } from "../../../client/rest/watch.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { rejectEmptyNamespace } from "../../global_flags.ts";
-import { parseTrashTarget, trashTable, warnOfUnreachable } from "../../volumes/trash_table.ts";
-import { volumeCluster } from "../../volumes/volume_cluster.ts";
+import { parseTrashTarget, trashTable, warnAboutUnreachableNodes } from "../../volumes/trash_table.ts";
+import { connectVolumeCluster } from "../../volumes/volume_cluster.ts";
 
 export function define(cli: Cli) {
   return new Command()
@@ -25,7 +25,7 @@ export function define(cli: Cli) {
       const target = type === undefined ? undefined : await parseTrashTarget(cli, type, name);
       if (target === undefined) rejectEmptyNamespace(cli.flags);
       const namespace = target?.namespace ?? cli.flags.namespace;
-      const cluster = await volumeCluster(cli);
+      const cluster = await connectVolumeCluster(cli);
       const trash = await listDeletions(cluster, { withSizes: true });
       const matchingDeletions = trash.deletions.filter(
         (each) =>
@@ -35,7 +35,7 @@ export function define(cli: Cli) {
             target.kind === "namespace" ||
             (each.kind === target.kind && each.name === target.name)),
       );
-      await warnOfUnreachable(cli, trash);
+      await warnAboutUnreachableNodes(cli, trash);
       if (matchingDeletions.length === 0 && !all)
         throw new Error("nothing in the trash matches. To see what is there: wherry undelete --list");
       if (matchingDeletions.length === 0) await cli.print("There is nothing to purge.");
@@ -47,7 +47,7 @@ export function define(cli: Cli) {
       }
       // Only reachable nodes were purged. Data may remain on an unreachable node if the user asked to purge everything,
       // or if the reachable nodes did not have all the data of the selected deletions.
-      const dataMayRemain = all || matchingDeletions.some(lacksData);
+      const dataMayRemain = all || matchingDeletions.some(isMissingPrimaryData);
       if (trash.unreachableNodes.size > 0 && dataMayRemain)
         throw new Error(
           `data may remain on ${[...trash.unreachableNodes.keys()].join(", ")}. When it is reachable again, see: wherry undelete --list`,

@@ -3,7 +3,7 @@ import { cancelRollback, rollBack } from "../../../additions/volumes/pool/snapsh
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { rejectEmptyNamespace } from "../../global_flags.ts";
-import { volumeCluster } from "../../volumes/volume_cluster.ts";
+import { connectVolumeCluster } from "../../volumes/volume_cluster.ts";
 
 export function define(cli: Cli) {
   return new Command()
@@ -21,7 +21,7 @@ export function define(cli: Cli) {
         throw new UsageError("specify either a snapshot or --cancel");
       rejectEmptyNamespace(cli.flags);
       const claim = { namespace: (await cli.session()).namespace, name };
-      const cluster = await volumeCluster(cli);
+      const cluster = await connectVolumeCluster(cli);
       if (snapshot === undefined) {
         const isCancelled = await cancelRollback(cluster, claim);
         return cli.print(

@@ -1,7 +1,7 @@
 import { Command } from "@commander-js/extra-typings";
 import { createSnapshot } from "../../../additions/volumes/pool/snapshots.ts";
 import type { Cli } from "../../cli.ts";
-import { volumeCluster } from "../../volumes/volume_cluster.ts";
+import { connectVolumeCluster } from "../../volumes/volume_cluster.ts";
 
 export function define(cli: Cli) {
   return new Command()
@@ -11,7 +11,7 @@ export function define(cli: Cli) {
     .addHelpText("after", "\nExample:\n  wherry volume snapshot create data-db-0 before-upgrade -n shop")
     .action(async (name, snapshot) => {
       const { namespace } = await cli.session();
-      const created = await createSnapshot(await volumeCluster(cli), { namespace, name }, snapshot);
+      const created = await createSnapshot(await connectVolumeCluster(cli), { namespace, name }, snapshot);
       const { nodeName, otherClaims, excludedDisplayNames, isNew } = created;
       if (!isNew)
         return cli.print(

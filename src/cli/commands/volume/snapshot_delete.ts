@@ -2,7 +2,7 @@ import { Command } from "@commander-js/extra-typings";
 import { deleteSnapshot } from "../../../additions/volumes/pool/snapshots.ts";
 import type { Cli } from "../../cli.ts";
 import { rejectEmptyNamespace } from "../../global_flags.ts";
-import { volumeCluster } from "../../volumes/volume_cluster.ts";
+import { connectVolumeCluster } from "../../volumes/volume_cluster.ts";
 
 export function define(cli: Cli) {
   return new Command()
@@ -15,7 +15,7 @@ export function define(cli: Cli) {
       rejectEmptyNamespace(cli.flags);
       const { namespace } = await cli.session();
       const otherClaimsWithSnapshot = await deleteSnapshot(
-        await volumeCluster(cli),
+        await connectVolumeCluster(cli),
         { namespace, name },
         snapshot,
         node,

@@ -3,7 +3,7 @@ import { listSnapshots } from "../../../additions/volumes/pool/snapshots.ts";
 import { humanDuration } from "../../../lib/duration.ts";
 import type { Cli } from "../../cli.ts";
 import { alignTabs, kubectlTableTabStops } from "../../output/tab_writer.ts";
-import { volumeCluster } from "../../volumes/volume_cluster.ts";
+import { connectVolumeCluster } from "../../volumes/volume_cluster.ts";
 
 export function define(cli: Cli) {
   return new Command()
@@ -13,7 +13,7 @@ export function define(cli: Cli) {
     .addHelpText("after", "\nExample:\n  wherry volume snapshot list data-db-0 -n shop")
     .action(async (name, { output }) => {
       const { namespace } = await cli.session();
-      const cluster = await volumeCluster(cli);
+      const cluster = await connectVolumeCluster(cli);
       const listing = await listSnapshots(cluster, { namespace, name });
       if (output === "json") return cli.print(JSON.stringify(listing, null, 4));
       for (const { nodeName, error } of listing.failures)

@@ -3,8 +3,8 @@ import { listDeletions } from "../../../additions/volumes/trash/deletions.ts";
 import { undelete } from "../../../additions/volumes/trash/undelete.ts";
 import type { Cli } from "../../cli.ts";
 import { ExitError, UsageError } from "../../errors.ts";
-import { parseTrashTarget, printTrashTable, trashJson, warnOfUnreachable } from "../../volumes/trash_table.ts";
-import { volumeCluster } from "../../volumes/volume_cluster.ts";
+import { parseTrashTarget, printTrashTable, trashJson, warnAboutUnreachableNodes } from "../../volumes/trash_table.ts";
+import { connectVolumeCluster } from "../../volumes/volume_cluster.ts";
 
 export function define(cli: Cli) {
   return new Command()
@@ -39,19 +39,19 @@ export function define(cli: Cli) {
       if (output !== undefined) throw new UsageError("--output can be used only with --list");
       const target = await parseTrashTarget(cli, type, name);
       if (usedNamespaceOnlyFlag && target.kind !== "namespace") throw namespaceOnlyError;
-      const context = { ...(await volumeCluster(cli)), print: cli.print, warn: cli.warn };
+      const context = { ...(await connectVolumeCluster(cli)), print: cli.print, warn: cli.warn };
       if (!(await undelete(context, { ...target, id, replace, partial, allowMixed, ...namespaceUndeleteFlags })))
         throw new ExitError(1);
     });
 }
 
 async function printTrash(cli: Cli, asJson: boolean): Promise<void> {
-  const trash = await listDeletions(await volumeCluster(cli), { withSizes: true });
+  const trash = await listDeletions(await connectVolumeCluster(cli), { withSizes: true });
   const namespaceFlag = cli.flags.namespace;
   const deletions = trash.deletions.filter(
     ({ namespace }) => namespaceFlag === undefined || namespace === namespaceFlag,
   );
-  await warnOfUnreachable(cli, trash);
+  await warnAboutUnreachableNodes(cli, trash);
   if (asJson) await cli.print(trashJson({ ...trash, deletions }));
   else if (deletions.length > 0) await printTrashTable(cli, deletions);
   else

@@ -1,14 +1,14 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import { diagnoseDeleted } from "../../../additions/diagnosis/causes/deleted_object.ts";
 import { diagnose } from "../../../additions/diagnosis/causes/diagnose.ts";
-import { diagnoseSavedPod } from "../../../additions/diagnosis/storage/held_volumes.ts";
+import { diagnosePodDeletedByHold } from "../../../additions/diagnosis/storage/held_volumes.ts";
 import { readList } from "../../../client/rest/object.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { textWidth } from "../../output/word_wrap.ts";
-import { pastEvents, readDiagnosisInput } from "../../why/diagnosis_input.ts";
+import { readDiagnosisInput, readPastEvents } from "../../why/diagnosis_input.ts";
 import { findTarget } from "../../why/target.ts";
 import { whyText } from "../../why/why_text.ts";
 
@@ -31,8 +31,8 @@ export function define(cli: Cli) {
           // The target was not found. A volume operation may have deleted the pod temporarily and saved its manifest on
           // the PersistentVolume, so check that first. Then look for a deleted object in the event history.
           const deletedTargetDiagnosis =
-            diagnoseSavedPod(name, namespace, volumes) ??
-            diagnoseDeleted(name, namespace, await pastEvents(api, namespace, nowMs), nowMs);
+            diagnosePodDeletedByHold(name, namespace, volumes) ??
+            diagnoseDeleted(name, namespace, await readPastEvents(api, namespace, nowMs), nowMs);
           if (deletedTargetDiagnosis === undefined) throw error;
           return deletedTargetDiagnosis;
         },

@@ -49,16 +49,17 @@ async function tryClusterBuild(
   builds: readonly ServiceBuild[],
   { builder, quietBuild }: BuilderFlags,
 ): Promise<BuiltServices | undefined> {
-  const fallsBackToDocker = async (reason: string | undefined) => {
+  const decideFallbackAndWarn = async (reason: string | undefined) => {
     if (builder === "cluster" || reason === undefined || !(await canBuildLocally(cli))) return false;
     await cli.warn(`note: the local Docker builds, without the cluster's memory limit, because ${reason}`);
     return true;
   };
-  if (builder === "local" || (await fallsBackToDocker(fallbackReasonFromFiles(deployment, builds)))) return undefined;
+  if (builder === "local" || (await decideFallbackAndWarn(fallbackReasonFromFiles(deployment, builds))))
+    return undefined;
   try {
     return await buildInCluster(cli, deployment, builds, quietBuild);
   } catch (error) {
-    if (await fallsBackToDocker(fallbackReasonFromError(error))) return undefined;
+    if (await decideFallbackAndWarn(fallbackReasonFromError(error))) return undefined;
     throw error;
   }
 }

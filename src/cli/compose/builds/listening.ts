@@ -5,7 +5,7 @@
 
 import type { Bundle } from "../../../additions/deploy/bundle.ts";
 import type { Manifest } from "../../../additions/deploy/manifest.ts";
-import { assumedPort } from "../../../additions/deploy/plan/rolling_updates.ts";
+import { candidateProbePort } from "../../../additions/deploy/plan/rolling_updates.ts";
 import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import type { Cli } from "../../cli.ts";
@@ -19,7 +19,7 @@ export async function findListeningWorkloads(
   deployment: { readonly target: TargetProject; readonly bundle: Bundle; readonly workloads: readonly Manifest[] },
 ): Promise<string[]> {
   const candidates = deployment.workloads.flatMap((workload) => {
-    const port = assumedPort(deployment.bundle, workload);
+    const port = candidateProbePort(deployment.bundle, workload);
     return port === undefined ? [] : { name: workload.name, port };
   });
   if (candidates.length === 0) return [];

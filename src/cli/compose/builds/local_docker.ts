@@ -9,7 +9,7 @@ import { type DockerHost, nodeDockerHosts, shellDockerHost } from "../../images/
 import { describeDaemon } from "../../images/load_archive.ts";
 import { type PushResult, pushImage } from "../../images/push_image.ts";
 import { shellQuote } from "../../ssh.ts";
-import { dockerOutput, reachableDockerHosts } from "../node_images.ts";
+import { dockerHostsIfAllReachable, dockerOutput } from "../node_images.ts";
 
 /**
  * Returns the `docker build --platform` flags needed to build for the nodes. Returns no flags if the local Docker
@@ -31,7 +31,7 @@ export async function canBuildLocally(cli: Cli): Promise<boolean> {
   } catch {
     return false;
   }
-  return (await reachableDockerHosts(cli)).length > 0;
+  return (await dockerHostsIfAllReachable(cli)).length > 0;
 }
 
 /**
@@ -82,14 +82,14 @@ export async function buildWithLocalDocker(
   const built = new Map<string, PushResult>();
   const hosts = builds.length === 0 ? [] : await nodeDockerHosts(cli);
   const commonFlags = [...(await platformFlags(cli, hosts)), ...(isQuiet ? ["--quiet"] : [])];
-  for (const service of builds) {
-    const { image, build } = service;
-    const argv = ["docker", "build", "--tag", image, ...commonFlags, ...dockerArguments(cli, service, builds)];
+  for (const serviceBuild of builds) {
+    const { image, build } = serviceBuild;
+    const argv = ["docker", "build", "--tag", image, ...commonFlags, ...dockerArguments(cli, serviceBuild, builds)];
     const input = build.dockerfile_inline === undefined ? "" : `printf %s ${shellQuote(build.dockerfile_inline)} | `;
     // Disable build attestations. They differ in every build, so an unchanged image would get a new ID in Docker's
     // containerd image store.
-    const isConfigured = cli.env.environment.BUILDX_NO_DEFAULT_ATTESTATIONS !== undefined;
-    const prefix = isConfigured ? "" : "BUILDX_NO_DEFAULT_ATTESTATIONS=1 ";
+    const hasUserAttestationSetting = cli.env.environment.BUILDX_NO_DEFAULT_ATTESTATIONS !== undefined;
+    const prefix = hasUserAttestationSetting ? "" : "BUILDX_NO_DEFAULT_ATTESTATIONS=1 ";
     const code = await cli.env.hostInspector.run(input + prefix + argv.map(shellQuote).join(" "));
     if (code !== 0) throw new Error(`cannot build ${image}: docker build exited with code ${code}`);
     built.set(image, await pushImage(cli, image, hosts));

@@ -120,15 +120,15 @@ export async function checkSettings(
     )
       // The image may have been replaced, which checkImages reports.
       .catch(() => JSON.stringify(container.config));
-    const image = DockerConfig.parse(JSON.parse(text) ?? {});
+    const imageConfig = DockerConfig.parse(JSON.parse(text) ?? {});
     // Ignore a different restart policy if an earlier import changed it.
-    for (const { key, values } of differencesOf(project, spec, container, image))
+    for (const { key, values } of differencesOf(project, spec, container, imageConfig))
       if (key !== "restart" || !wasImported)
         hazards.push({
           id: `changed:${objectName(service)}:${key}`,
           text: `${name} differs from the files in ${key}${values ? ` (it has ${values.running}, and the files give ${values.file})` : ""}. ${remedy}`,
         });
-    const imageVariables = image.Env ?? [];
+    const imageVariables = imageConfig.Env ?? [];
     const entries = fileVariables.flatMap(([key, value]) => (value === null ? [] : `${key}=${value}`));
     // Ignore variables that come from the image, and the proxy settings that the Docker CLI adds.
     const isIgnored = (item: string) =>
@@ -194,14 +194,14 @@ export async function checkSharedVolumes(
     const otherContainers = (await dockerContainers(cli, `volume=${volume}`)).filter(
       ({ project }) => project !== target.name,
     );
-    const recorded = records.filter(({ services }) =>
+    const deploymentsUsingVolume = records.filter(({ services }) =>
       services.some(({ mounts }) =>
         mounts.some(({ identity }) => identity?.type === "volume" && identity.name === volume),
       ),
     );
     const users = new Set([
       ...otherContainers.map(({ project, name }) => project ?? name),
-      ...recorded.map(({ id }) => id.name),
+      ...deploymentsUsingVolume.map(({ id }) => id.name),
     ]);
     if (users.size > 0)
       findings.hazards.push({

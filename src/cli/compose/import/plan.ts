@@ -58,19 +58,19 @@ export async function selectServicesToImport(
   target: TargetWithFiles,
   projectContainers: readonly DockerContainer[],
 ) {
-  const { fullProject, enabledProject: enabled } = target.definition;
+  const { fullProject, enabledProject: loadEnabledProject } = target.definition;
   const ownContainers = projectContainers.filter(
     ({ service, isOneOff }) => !isOneOff && service in fullProject.services,
   );
   // Skip stopped services of optional profiles: such a service may be a one-time task, like a database reset, that must
   // not run again.
-  const defaultServices = (await enabled()).services;
+  const defaultServices = (await loadEnabledProject()).services;
   const activeContainers = ownContainers.filter(
     ({ service }) =>
       service in defaultServices || ownContainers.some((item) => item.service === service && item.isRunning),
   );
   const byService = Map.groupBy(activeContainers, ({ service }) => service);
-  const enabledProject = await enabled([...byService.keys()]);
+  const enabledProject = await loadEnabledProject([...byService.keys()]);
   const replicaOverrides = [...byService].flatMap(([name, { length }]) => {
     const { deploy, scale } = serviceSpec(enabledProject, name);
     return length === (deploy?.replicas ?? scale ?? 1) ? [] : [[name, length] as const];

@@ -92,7 +92,7 @@ type Maybe<T> = T | null | undefined;
 const sortedUnique = (list: Maybe<readonly string[]>) => [...new Set(list ?? [])].sort();
 const pairsOf = (values: Maybe<Readonly<Record<string, string | null>>>) =>
   sortedUnique(Object.entries(values ?? {}).map(([key, value]) => `${key}=${value ?? ""}`));
-const capabilities = (list: Maybe<readonly string[]>) =>
+const normalizeCapabilities = (list: Maybe<readonly string[]>) =>
   sortedUnique(list?.map((entry) => entry.toUpperCase().replace("CAP_", "")));
 const normalizePath = (path: string) => path.replaceAll(/\/+/g, "/").replace(/(?<=.)\/$/, "");
 /**
@@ -111,7 +111,7 @@ const formatPort = (ip: Maybe<string>, published: Maybe<string | number>, target
  * Normalizes security options for comparison: unifies their syntax, and drops "label=disable", which Docker adds to
  * privileged containers.
  */
-const securityOptions = (list: Maybe<readonly string[]>) =>
+const normalizeSecurityOptions = (list: Maybe<readonly string[]>) =>
   sortedUnique(
     list
       ?.map((entry) => entry.replace(":", "=").replace(/=true$/, ""))
@@ -197,10 +197,10 @@ export function differencesOf(
     init: [host.Init === true, spec.init === true],
     pid: [normalizeMode(host.PidMode), normalizeMode(spec.pid)],
     ipc: [normalizeMode(host.IpcMode), normalizeMode(spec.ipc)],
-    cap_add: [capabilities(host.CapAdd), capabilities(spec.cap_add)],
-    cap_drop: [capabilities(host.CapDrop), capabilities(spec.cap_drop)],
+    cap_add: [normalizeCapabilities(host.CapAdd), normalizeCapabilities(spec.cap_add)],
+    cap_drop: [normalizeCapabilities(host.CapDrop), normalizeCapabilities(spec.cap_drop)],
     group_add: [sortedUnique(host.GroupAdd), sortedUnique(spec.group_add)],
-    security_opt: [securityOptions(host.SecurityOpt), securityOptions(spec.security_opt)],
+    security_opt: [normalizeSecurityOptions(host.SecurityOpt), normalizeSecurityOptions(spec.security_opt)],
     sysctls: [pairsOf(host.Sysctls), pairsOf(spec.sysctls)],
     devices: [
       sortedUnique(host.Devices?.map(({ PathOnHost }) => PathOnHost)),

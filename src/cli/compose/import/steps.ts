@@ -79,7 +79,7 @@ export async function performImport(
     for (const volume of volumes) {
       signal.throwIfAborted();
       await fillVolume(cli, volume);
-      await reportStep(cli, "Volume", volume.copy.volume, "Copied");
+      await reportStep(cli, "Volume", volume.plannedCopy.volume, "Copied");
     }
     // Disable restarts only after the copy. If the power fails during the copy, the containers then still have their
     // original restart policies, so Docker can restart them.
@@ -96,10 +96,10 @@ export async function performImport(
     await store.write({ ...recordAfterCopy, phase: "starting" });
     record = { ...recordAfterCopy, phase: "starting" };
     await startServices(cli, deployment, record, options);
-    for (const { dockerVolume, copy } of volumes)
+    for (const { dockerVolume, plannedCopy } of volumes)
       if (dockerVolume !== undefined && (await dockerContainers(cli, `volume=${dockerVolume}`)).length === 0)
         throw new Error(
-          `no pod has mounted the copy of ${copy.volume}. Check that the node uses this Docker daemon, and that the image has a VOLUME there`,
+          `no pod has mounted the copy of ${plannedCopy.volume}. Check that the node uses this Docker daemon, and that the image has a VOLUME there`,
         );
   } catch (error) {
     await cli.warn(`error: ${signal.aborted ? "the import was interrupted" : describeError(error)}`);
@@ -166,14 +166,15 @@ export async function revertImport(
   // Record that the import is being reverted. In the "copying" phase there are no pods to remove, so the Docker
   // containers can be restarted even if the cluster is down. A failed write is therefore ignored in that phase. A
   // conflict is never ignored, because it means that another command has changed the record.
-  const hasPods = record.phase !== "copying";
+  const mayHavePods = record.phase !== "copying";
   await store.write({ ...record, phase: "reverting" }).catch((error: unknown) => {
-    if (hasPods || isConflict(error)) throw error;
+    if (mayHavePods || isConflict(error)) throw error;
   });
   // Also remove the pods of `compose run`: they may write to the bind mounts, and they block the removal of the copied
   // volumes.
-  if (hasPods) await removeOneOffContainers(cli, await listOneOffContainers(cli, target));
-  if (hasPods) await performRemoval(await composeContext(cli), { namespace: target.namespace, project: target.name });
+  if (mayHavePods) await removeOneOffContainers(cli, await listOneOffContainers(cli, target));
+  if (mayHavePods)
+    await performRemoval(await composeContext(cli), { namespace: target.namespace, project: target.name });
   const existingContainers = await projectContainers(cli, target.name);
   const failures: unknown[] = [];
   for (const container of record.containers.filter(({ id }) =>

@@ -18,7 +18,7 @@ import { fieldOf } from "../../../lib/record.ts";
 import type { Cli } from "../../cli.ts";
 import { waitForObject } from "../../client/wait_for_object.ts";
 import { deleteObject } from "../../objects/delete.ts";
-import { volumeCluster } from "../../volumes/volume_cluster.ts";
+import { connectVolumeCluster } from "../../volumes/volume_cluster.ts";
 import { composeContext } from "../deployment.ts";
 import { reportStep } from "../lifecycle.ts";
 import { performRemoval } from "../take_down.ts";
@@ -30,7 +30,7 @@ import type { ImportPlan } from "./plan.ts";
 const bindTimeoutMs = 60_000;
 
 export interface EmptyVolume {
-  readonly copy: SizedVolumeCopy;
+  readonly plannedCopy: SizedVolumeCopy;
   readonly directory: string;
   /** The name of the new Docker volume. Set only for a path that the image declares as a VOLUME. */
   readonly dockerVolume?: string;
@@ -68,18 +68,18 @@ export async function createVolumes(
       );
     return readObject(api, persistentVolumeKind, undefined, volumeName);
   };
-  const { client } = await volumeCluster(cli);
+  const { client } = await connectVolumeCluster(cli);
   // Each replica has its own set of image volumes, identified by a "slot". A slot starts with a timestamp, so that
   // newer slots sort after older slots.
   const slotPrefix = Math.floor(clock.now()).toString(36);
   const created: EmptyVolume[] = [];
-  for (const copy of plan.copies) {
-    const { to } = copy;
+  for (const plannedCopy of plan.copies) {
+    const { to } = plannedCopy;
     if ("claim" in to) {
       const location = localPathLocation(await awaitBound(to.claim));
       if (location?.nodeName !== nodeName)
         throw new Error(`the claim ${to.claim} was bound to a volume that is not a new directory of this node`);
-      created.push({ copy, directory: location.path });
+      created.push({ plannedCopy, directory: location.path });
       continue;
     }
     const [id, project] = [nameSuffix(random, 12), objectName(name)];
@@ -99,7 +99,7 @@ export async function createVolumes(
     const slot = `${slotPrefix}-${String(to.replica).padStart(5, "0")}`;
     const record = { namespace, project, service: to.workload, slot, path: to.path, node: nodeName, dockerVolume };
     await awaitBound(await recordImageVolume(client, record, { id, hostPath: directory }));
-    created.push({ copy, directory, dockerVolume });
+    created.push({ plannedCopy, directory, dockerVolume });
   }
   return created;
 }
@@ -108,13 +108,21 @@ export async function createVolumes(
  * Copies the data into the new volume. Preserves owners, modes, times, links, sparse files and extended attributes, and
  * does not follow symbolic links.
  */
-export async function fillVolume(cli: Cli, { copy, directory }: EmptyVolume): Promise<void> {
+export async function fillVolume(cli: Cli, { plannedCopy, directory }: EmptyVolume): Promise<void> {
   if ((await runProgram(cli, `list ${directory}`, "ls", "-A", "--", directory)) !== "")
     throw new Error(`the new volume ${directory} is not empty, so it is not overwritten`);
   // With --archive alone, cp does not report an extended attribute that it fails to copy.
   const options = ["--archive", "--preserve=xattr", "--reflink=auto", "--no-target-directory"];
-  await runProgram(cli, `copy the volume ${copy.volume}`, "cp", ...options, "--", copy.directory, directory);
-  await runProgram(cli, `write the copy of ${copy.volume} to disk`, "sync", "--file-system", "--", directory);
+  await runProgram(
+    cli,
+    `copy the volume ${plannedCopy.volume}`,
+    "cp",
+    ...options,
+    "--",
+    plannedCopy.directory,
+    directory,
+  );
+  await runProgram(cli, `write the copy of ${plannedCopy.volume} to disk`, "sync", "--file-system", "--", directory);
 }
 
 /**

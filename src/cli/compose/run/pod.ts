@@ -62,12 +62,12 @@ export function oneOffPod(workload: AnyObject, service: string, overrides: Overr
 
   const command = overrides.command.map(escapeVariableReferences);
   const lacksEntrypoint = overrides.entrypoint ? overrides.entrypoint.length === 0 : overrides.hasNoEntrypoint;
-  const isOverridden = overrides.entrypoint !== undefined || command.length > 0;
+  const overridesCommandLine = overrides.entrypoint !== undefined || command.length > 0;
   const invocation = lacksEntrypoint
     ? { command, args: undefined }
     : { command: overrides.entrypoint?.map(escapeVariableReferences) ?? container.command, args: command };
   const runsServiceCommand =
-    !isOverridden ||
+    !overridesCommandLine ||
     equalJson([invocation.command ?? [], invocation.args ?? []], [container.command ?? [], container.args ?? []]);
   const extraMounts = overrides.mounts.map((mount, index) => ({ ...mount, name: `run${index}` }));
   const volumeMounts = [
@@ -81,7 +81,7 @@ export function oneOffPod(workload: AnyObject, service: string, overrides: Overr
   );
   const settings = {
     ...serviceSettings,
-    ...(isOverridden ? { noEntrypoint: lacksEntrypoint && command.length === 0 } : {}),
+    ...(overridesCommandLine ? { noEntrypoint: lacksEntrypoint && command.length === 0 } : {}),
     ...(overrides.user === undefined ? {} : { user: overrides.user }),
     // `fill` lists the mounts that are filled with the image's files when they are empty, as Docker does for volumes.
     fill: [
@@ -126,7 +126,7 @@ export function oneOffPod(workload: AnyObject, service: string, overrides: Overr
       containers: [
         {
           ...container,
-          ...(isOverridden ? invocation : {}),
+          ...(overridesCommandLine ? invocation : {}),
           workingDir: overrides.workdir ?? container.workingDir,
           env: [
             ...(container.env ?? []).filter(({ name }) => !Object.hasOwn(overrides.variables, name)),
@@ -168,7 +168,7 @@ export function oneOffPod(workload: AnyObject, service: string, overrides: Overr
  * pod's published ports are open to all sources.
  */
 export function oneOffPolicy(policy: AnyObject, { name, ports }: Pick<Overrides, "name" | "ports">): AnyObject {
-  const rules = [fieldOf(policy, "spec", "ingress") ?? []].flat().filter((rule) => fieldOf(rule, "from"));
+  const rulesWithPeers = [fieldOf(policy, "spec", "ingress") ?? []].flat().filter((rule) => fieldOf(rule, "from"));
   const publishedPorts = ports.map(({ target, protocol }) => ({ port: target, protocol: protocol.toUpperCase() }));
   return {
     apiVersion: "networking.k8s.io/v1",
@@ -177,7 +177,7 @@ export function oneOffPolicy(policy: AnyObject, { name, ports }: Pick<Overrides,
     spec: {
       ...(isRecord(policy.spec) ? policy.spec : {}),
       podSelector: { matchLabels: { [runLabel]: name } },
-      ingress: [...rules, ...(publishedPorts.length === 0 ? [] : [{ ports: publishedPorts }])],
+      ingress: [...rulesWithPeers, ...(publishedPorts.length === 0 ? [] : [{ ports: publishedPorts }])],
     },
   };
 }

@@ -1,7 +1,7 @@
 /** Deploys what a `compose run` container needs: the service's dependencies, volumes, Secrets and ConfigMaps. */
 
 import { objectName } from "../../../additions/compose/names.ts";
-import { hasHostIp } from "../../../additions/compose/ports.ts";
+import { hasSpecificHostIp } from "../../../additions/compose/ports.ts";
 import type { Project } from "../../../additions/compose/project.ts";
 import { withDependencies } from "../../../additions/compose/selection.ts";
 import type { PortSpec, VolumeSpec } from "../../../additions/compose/service_spec.ts";
@@ -9,8 +9,8 @@ import type { Manifest } from "../../../additions/deploy/manifest.ts";
 import { planDeploy } from "../../../additions/deploy/plan/deploy.ts";
 import { type Hazard, hazardText } from "../../../additions/deploy/plan/hazard.ts";
 import { reuseExistingVolumes } from "../../../additions/deploy/plan/reuse_volumes.ts";
-import { dependenciesOf, selects, uses } from "../../../additions/deploy/plan/usage.ts";
-import { isolates } from "../../../additions/deploy/record/exposure.ts";
+import { dependenciesOf, referencesObject, selects } from "../../../additions/deploy/plan/usage.ts";
+import { isolatesDirection } from "../../../additions/deploy/record/exposure.ts";
 import { observe } from "../../../additions/deploy/record/observe.ts";
 import type { RecordedMount } from "../../../additions/deploy/record/record.ts";
 import type { Cli } from "../../cli.ts";
@@ -27,7 +27,7 @@ import {
 } from "../deployment.ts";
 import { localNodeName } from "../files.ts";
 import { allowHint, unconfirmedHazards } from "../hazards.ts";
-import { reachableDockerHosts } from "../node_images.ts";
+import { dockerHostsIfAllReachable } from "../node_images.ts";
 import { awaitWorkloads, stateForCondition } from "../readiness.ts";
 import type { TargetWithFiles } from "../target.ts";
 import { type ImageFlags, planImages, prepareImages } from "../up_images.ts";
@@ -58,7 +58,7 @@ export async function prepareRun(cli: Cli, target: TargetWithFiles, project: Pro
   await checkDataNotInUseOnHost(cli, planned);
   const options = { prunes: request.prunes, allow };
   let runPlan = await planRun(cli, planned, request);
-  const imagePlan = await planImages(cli, await reachableDockerHosts(cli), planned, request);
+  const imagePlan = await planImages(cli, await dockerHostsIfAllReachable(cli), planned, request);
   if (imagePlan.pulls.length + imagePlan.builds.length > 0) {
     await checkDeployment(cli, runPlan.deployment, options);
     runPlan = await planRun(cli, await prepareImages(cli, planned, imagePlan, request), request);
@@ -92,7 +92,7 @@ async function planRun(cli: Cli, fullDeployment: ComposeDeployment, request: Run
   const plan = planDeploy(observed, fullDeployment.bundle, options);
   const plannedManifests = plan.steps.flatMap((step) => (step.type === "apply" ? [step.manifest] : []));
   const serviceWorkload = fullDeployment.workloads.find((item) => item.name === name);
-  const workload = plannedManifests.find((item) => item.name === name && item.kind === serviceWorkload?.kind);
+  const plannedWorkload = plannedManifests.find((item) => item.name === name && item.kind === serviceWorkload?.kind);
   const hazards = plan.hazards.filter(
     ({ kind, id }) => kind !== "restriction" && (request.runsDefaultCommand || id !== `writer:${name}:run`),
   );
@@ -103,13 +103,17 @@ async function planRun(cli: Cli, fullDeployment: ComposeDeployment, request: Run
   if (request.runsDefaultCommand && writableMount !== undefined && (await isRunning()))
     hazards.push(secondWriterHazard(service, writableMount.path));
   const remainingHazards = unconfirmedHazards(hazards, allow);
-  if (remainingHazards.length + plan.problems.length > 0 || serviceWorkload === undefined || workload === undefined)
+  if (
+    remainingHazards.length + plan.problems.length > 0 ||
+    serviceWorkload === undefined ||
+    plannedWorkload === undefined
+  )
     throw new Error(
       `nothing was changed:\n  ${[...plan.problems, ...remainingHazards.map(hazardText)].join("\n  ")}${allowHint(remainingHazards)}`,
     );
   // Replace the service's anonymous volumes with emptyDirs, because in Compose a `run` container does not share them
   // with the service.
-  const emptyMounts = mounts
+  const emptyDirMounts = mounts
     .filter(({ identity }) => identity?.type === "anonymous" && objectName(identity.service) === name)
     .map(({ path }) => ({ path, isReadOnly: false, source: { emptyDir: {} } }));
   const networkPolicy = fullDeployment.bundle.manifests.find(
@@ -117,8 +121,8 @@ async function planRun(cli: Cli, fullDeployment: ComposeDeployment, request: Run
   );
   // An egress policy exists only if all of the service's networks are internal. Docker publishes no ports for such a
   // service.
-  const ports = networkPolicy !== undefined && isolates(networkPolicy.object, "Egress") ? [] : request.ports;
-  const needsThisHost = request.volumes.some(({ type }) => type === "bind") || ports.some(hasHostIp);
+  const ports = networkPolicy !== undefined && isolatesDirection(networkPolicy.object, "Egress") ? [] : request.ports;
+  const needsThisHost = request.volumes.some(({ type }) => type === "bind") || ports.some(hasSpecificHostIp);
   const node = needsThisHost ? await localNodeName(cli) : undefined;
   // Collect the project's mounts from both the Compose file and the record of the last deployment. Neither is complete:
   // the parsed file lacks disabled services, and the record lacks services that were never deployed.
@@ -128,23 +132,26 @@ async function planRun(cli: Cli, fullDeployment: ComposeDeployment, request: Run
   ].flatMap((item): readonly RecordedMount[] => item.mounts);
   const requestedMounts = request.volumes.map((volume) => extraMount(project, knownMounts, node, volume));
   const declaredMounts = fullDeployment.composed.services.flatMap((item) => item.mounts);
-  const extraClaims = request.volumes.flatMap((volume) => claimOf(project, declaredMounts, volume) ?? []);
+  const extraClaims = request.volumes.flatMap((volume) => claimNameOf(project, declaredMounts, volume) ?? []);
 
   const workloads = fullDeployment.workloads.filter((item) => item !== serviceWorkload);
   const anonymousClaimNames = mounts.flatMap(({ path, backing }) =>
-    backing.type === "claim" && emptyMounts.some((item) => item.path === path) ? backing.name : [],
+    backing.type === "claim" && emptyDirMounts.some((item) => item.path === path) ? backing.name : [],
   );
   const isNeeded = ({ kind, name, object }: Manifest) =>
     kind.kind === "PersistentVolumeClaim"
-      ? extraClaims.includes(name) || (uses(serviceWorkload.object, object) && !anonymousClaimNames.includes(name))
-      : uses(serviceWorkload.object, object);
-  const remainingEmptyMounts = emptyMounts.filter(({ path }) => !requestedMounts.some((item) => item.path === path));
+      ? extraClaims.includes(name) ||
+        (referencesObject(serviceWorkload.object, object) && !anonymousClaimNames.includes(name))
+      : referencesObject(serviceWorkload.object, object);
+  const remainingEmptyDirMounts = emptyDirMounts.filter(
+    ({ path }) => !requestedMounts.some((item) => item.path === path),
+  );
   return {
     deployment: { ...fullDeployment, workloads, alsoApplies: isNeeded },
     dependencies: request.startsDependencies ? dependenciesOf(serviceWorkload.object) : {},
-    workload: workload.object,
+    workload: plannedWorkload.object,
     policy: networkPolicy?.object,
-    mounts: [...remainingEmptyMounts, ...requestedMounts],
+    mounts: [...remainingEmptyDirMounts, ...requestedMounts],
     node,
     ports,
   };
@@ -157,7 +164,11 @@ const secondWriterHazard = (service: string, path: string): Hazard => ({
   remedy: `Give a command, use wherry compose exec, or first run: wherry compose stop ${service}`,
 });
 
-function claimOf(project: Project, mounts: readonly RecordedMount[], { source = "" }: VolumeSpec): string | undefined {
+function claimNameOf(
+  project: Project,
+  mounts: readonly RecordedMount[],
+  { source = "" }: VolumeSpec,
+): string | undefined {
   const entry = project.volumes[source];
   const volumeName = entry === undefined ? source : dockerName(project, source, entry);
   const { backing } = mounts.find(({ identity }) => identity?.type === "volume" && identity.name === volumeName) ?? {};
@@ -178,7 +189,7 @@ function extraMount(
       `--volume ${source} is a path of this host, which is not a node. Run the command on a node, or use standard input and output`,
     );
   }
-  const claimName = claimOf(project, knownMounts, volume);
+  const claimName = claimNameOf(project, knownMounts, volume);
   if (claimName !== undefined) return { path, isReadOnly, source: { persistentVolumeClaim: { claimName } } };
   throw new UsageError(
     `--volume ${source} is not a volume that a service of the project has. Add it to the Compose file`,

@@ -66,7 +66,7 @@ export class AcmeIssuer {
    * orders for a host.
    */
   readonly #hostsInFlight = new Set<string>();
-  #withoutNodesSinceMs: number | undefined;
+  #noIngressNodesSinceMs: number | undefined;
 
   constructor(
     context: ControlContext,
@@ -94,12 +94,12 @@ export class AcmeIssuer {
   /** Orders a certificate if the Secret needs one. Returns the time until the next reconcile. */
   async sync(spec: CertificateSpec, secret: Observed<Secret> | undefined, state: WritableState): Promise<number> {
     const { clock } = this.#context;
-    const { renewAtMs, nextCheckMs } = await this.#renewalSchedule(secret, state);
+    const { renewAtMs, nextCheckAtMs } = await this.#renewalSchedule(secret, state);
     const isRenewalDue = renewAtMs <= clock.now();
     if (!isRenewalDue && uncoveredHosts(state.current, spec.hosts).length === 0)
-      return Math.min(renewAtMs, nextCheckMs) - clock.now();
+      return Math.min(renewAtMs, nextCheckAtMs) - clock.now();
     if (this.#challenges.nodes().length === 0) return this.#handleNoIngressNodes(spec);
-    this.#withoutNodesSinceMs = undefined;
+    this.#noIngressNodesSinceMs = undefined;
     if (spec.hosts.some((host) => this.#hostsInFlight.has(host))) return 1000;
     for (const host of spec.hosts) this.#hostsInFlight.add(host);
     try {
@@ -127,24 +127,24 @@ export class AcmeIssuer {
     const { client, clock } = this.#context;
     const { directoryUrl } = this.#options;
     if (current === undefined || secret?.metadata.labels?.[managedLabel] !== "auto" || renewAtMs <= clock.now())
-      return { renewAtMs, nextCheckMs: renewAtMs };
+      return { renewAtMs, nextCheckAtMs: renewAtMs };
     const advice = await this.#advisor.advice(current.certificate);
     if (secret.metadata.annotations?.[directoryAnnotation] === undefined) {
       // An older version of Wherry wrote the Secret without recording the CA. Renew now if the certificate appears to
       // come from another CA: the configured CA does not know it, or it is a leftover staging certificate.
       const isStaging = /\(STAGING\)/.test(new X509Certificate(current.certificate).issuer);
       if (advice.result === "unknownCertificate" || (isStaging && !directoryUrl.includes("staging")))
-        return { renewAtMs: 0, nextCheckMs: 0 };
+        return { renewAtMs: 0, nextCheckAtMs: 0 };
       if (advice.result !== "failed") await recordAcmeDirectory(client, secret, directoryUrl);
     }
-    return { renewAtMs: Math.min(renewAtMs, advice.renewAtMs), nextCheckMs: advice.nextCheckMs };
+    return { renewAtMs: Math.min(renewAtMs, advice.renewAtMs), nextCheckAtMs: advice.nextCheckAtMs };
   }
 
   /** Reports a warning once the grace period has passed. Returns the time until the next reconcile. */
   #handleNoIngressNodes(spec: CertificateSpec): number {
     const nowMs = this.#context.clock.monotonicMs();
-    this.#withoutNodesSinceMs ??= nowMs;
-    const graceLeftMs = this.#withoutNodesSinceMs + nodeGraceMs - nowMs;
+    this.#noIngressNodesSinceMs ??= nowMs;
+    const graceLeftMs = this.#noIngressNodesSinceMs + nodeGraceMs - nowMs;
     if (graceLeftMs > 0) return graceLeftMs;
     const message =
       "no node serves Ingresses on port 80 yet: check the IngressReady condition with wherry describe nodes";
@@ -174,13 +174,13 @@ export class AcmeIssuer {
       return true;
     };
     for (const host of records.keys())
-      if (isBackingOff(this.#hostKey(host))) problems.push({ host, isUnreachable: false });
+      if (isBackingOff(this.#hostBackoffKey(host))) problems.push({ host, lacksDnsRecords: false });
     const hosts = hostsToOrder(spec.hosts, problems, current, isRenewalDue, clock.now());
     // While a host has a problem, the renewal may be postponed. Close to expiry, the certificate is renewed without
     // that host (a "partial renewal"), so reconcile again by then.
     const untilPartialRenewalMs = current === undefined ? 0 : partialRenewalTimeMs(current) - clock.now();
     if (hosts.length === 0) return untilPartialRenewalMs > 0 ? Math.min(waitMs, untilPartialRenewalMs) : waitMs;
-    if (isBackingOff(this.#orderKey(hosts))) return waitMs;
+    if (isBackingOff(this.#orderBackoffKey(hosts))) return waitMs;
 
     const replacedCertificateId = isSameCa && current !== undefined ? certificateId(current.certificate) : undefined;
     const failures = await this.#issue(
@@ -191,7 +191,9 @@ export class AcmeIssuer {
     // After a failure, extend the back-off of each failed host or order. After a success, clear the back-offs of the
     // order and of all its hosts.
     const backoffKeys =
-      failures.size > 0 ? [...failures.keys()] : [this.#orderKey(hosts), ...hosts.map((host) => this.#hostKey(host))];
+      failures.size > 0
+        ? [...failures.keys()]
+        : [this.#orderBackoffKey(hosts), ...hosts.map((host) => this.#hostBackoffKey(host))];
     await this.#store.updateBackoffs((before) => {
       const backoffFor = (key: string) => {
         const failure = failures.get(key);
@@ -218,7 +220,7 @@ export class AcmeIssuer {
       if (message !== undefined) {
         // Only a host without DNS records can safely be dropped from the certificate. A host that resolves elsewhere
         // may still reach the cluster through a proxy.
-        problems.push({ host, isUnreachable: typeof addressesOrError !== "string" && addressesOrError.length === 0 });
+        problems.push({ host, lacksDnsRecords: typeof addressesOrError !== "string" && addressesOrError.length === 0 });
         this.#events.reportState(spec, "Warning", "CertificateWaits", message);
       } else if (typeof addressesOrError !== "string") records.set(host, addressesOrError);
     };
@@ -239,7 +241,7 @@ export class AcmeIssuer {
       const confirmedProblems = ipv6Issues.filter(({ isConfirmed }) => isConfirmed);
       if (confirmedProblems.length > 0)
         return new Map(
-          confirmedProblems.map(({ host, message }) => [this.#hostKey(host), { kind: "failed", message }]),
+          confirmedProblems.map(({ host, message }) => [this.#hostBackoffKey(host), { kind: "failed", message }]),
         );
       for (const { message } of ipv6Issues) this.#events.reportState(spec, "Warning", "CertificateCheckAAAA", message);
       const { requestPem, privateKeyPem } = await this.#options.pki.createRequest(hosts);
@@ -258,7 +260,7 @@ export class AcmeIssuer {
       this.#events.reportIssued(spec, `for ${hosts.join(", ")}`);
       if (!isAlreadyDue) return new Map();
       const message = "the new certificate is already due for renewal: check this server's clock";
-      return new Map([[this.#orderKey(hosts), { kind: "refused", message }]]);
+      return new Map([[this.#orderBackoffKey(hosts), { kind: "refused", message }]]);
     } catch (error) {
       if (this.#challenges.signal.aborted) throw error;
       return this.#failuresOf(error, hosts);
@@ -283,11 +285,14 @@ export class AcmeIssuer {
     const retryAfterMs = acmeError?.retryAfterMs;
     if (acmeError !== undefined && kind === "refused" && acmeError.hostErrors.size > 0)
       return new Map(
-        [...acmeError.hostErrors].map(([host, message]) => [this.#hostKey(host), { kind, message, retryAfterMs }]),
+        [...acmeError.hostErrors].map(([host, message]) => [
+          this.#hostBackoffKey(host),
+          { kind, message, retryAfterMs },
+        ]),
       );
     this.#session.reset();
     const message = `no certificate for ${hosts.join(", ")}: ${describeError(error)}`;
-    return new Map([[this.#orderKey(hosts), { kind, message, retryAfterMs }]]);
+    return new Map([[this.#orderBackoffKey(hosts), { kind, message, retryAfterMs }]]);
   }
 
   #reportBackoff(spec: CertificateSpec, { kind, message, notBeforeMs }: Backoff): void {
@@ -300,7 +305,7 @@ export class AcmeIssuer {
     );
   }
 
-  #hostKey(host: string): string {
+  #hostBackoffKey(host: string): string {
     return `${this.#options.directoryUrl} host ${host}`;
   }
 
@@ -308,7 +313,7 @@ export class AcmeIssuer {
    * Returns the back-off key of an order. The key includes the account settings, so that correcting them ends the
    * back-off.
    */
-  #orderKey(hosts: readonly string[]): string {
+  #orderBackoffKey(hosts: readonly string[]): string {
     const { directoryUrl, email, externalAccount } = this.#options;
     const digest = createHash("sha256")
       .update(JSON.stringify([hosts, email, externalAccount]))

@@ -35,7 +35,11 @@ async function startPebble(cluster: CertificateCluster, config: object = {}) {
   const challengeServer = createServer(({ headers, url = "" }, response) =>
     response.end(cluster.responseTo(headers.host?.split(":")[0] ?? "", url)),
   );
-  const [listenAddress, managementListenAddress, dns] = [await freeAddress(), await freeAddress(), await freeAddress()];
+  const [listenAddress, managementListenAddress, dnsAddress] = [
+    await freeAddress(),
+    await freeAddress(),
+    await freeAddress(),
+  ];
   const ca = await pki.createCa("Pebble HTTPS", 1);
   const serverPair = await pki.issue(ca, {
     commonName: "pebble",
@@ -61,7 +65,7 @@ async function startPebble(cluster: CertificateCluster, config: object = {}) {
   const dnsServer = spawn(join(binaryDir, "pebble-challtestsrv"), [
     ...disabledServerFlags,
     "-dnsserver",
-    dns,
+    dnsAddress,
     "-management",
     await freeAddress(),
   ]);
@@ -70,7 +74,7 @@ async function startPebble(cluster: CertificateCluster, config: object = {}) {
     "-config",
     writeTempFile("config.json", JSON.stringify({ pebble: pebbleConfig })),
     "-dnsserver",
-    dns,
+    dnsAddress,
   ];
   const server = spawn(join(binaryDir, "pebble"), flags, {
     env: { PEBBLE_VA_NOSLEEP: "1", PEBBLE_WFE_NONCEREJECT: "20" },

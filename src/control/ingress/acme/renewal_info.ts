@@ -15,7 +15,7 @@ export interface RenewalAdvice {
   readonly result: "window" | "unsupported" | "unknownCertificate" | "failed";
   /** A time within the CA's suggested window, or Infinity if there is no window. */
   readonly renewAtMs: number;
-  readonly nextCheckMs: number;
+  readonly nextCheckAtMs: number;
 }
 
 const hourMs = 3_600_000;
@@ -36,14 +36,14 @@ export class RenewalAdvisor {
   async advice(certificatePem: string): Promise<RenewalAdvice> {
     const nowMs = this.#clock.now();
     const id = certificateId(certificatePem);
-    if (id === undefined) return { result: "unsupported", renewAtMs: never, nextCheckMs: never };
+    if (id === undefined) return { result: "unsupported", renewAtMs: never, nextCheckAtMs: never };
     const cached = this.#cache.get(id);
-    if (cached !== undefined && cached.nextCheckMs > nowMs) return cached;
+    if (cached !== undefined && cached.nextCheckAtMs > nowMs) return cached;
     const advice = await this.#fetch(id, nowMs).catch(
-      (): RenewalAdvice => ({ result: "failed", renewAtMs: cached?.renewAtMs ?? never, nextCheckMs: nowMs + hourMs }),
+      (): RenewalAdvice => ({ result: "failed", renewAtMs: cached?.renewAtMs ?? never, nextCheckAtMs: nowMs + hourMs }),
     );
-    for (const [other, { nextCheckMs }] of this.#cache)
-      if (nextCheckMs < nowMs - 24 * hourMs) this.#cache.delete(other);
+    for (const [cachedId, { nextCheckAtMs }] of this.#cache)
+      if (nextCheckAtMs < nowMs - 24 * hourMs) this.#cache.delete(cachedId);
     this.#cache.set(id, advice);
     return advice;
   }
@@ -55,11 +55,11 @@ export class RenewalAdvisor {
   ignoreAdviceForFirstHour(certificatePem: string): void {
     const id = certificateId(certificatePem);
     if (id !== undefined)
-      this.#cache.set(id, { result: "window", renewAtMs: never, nextCheckMs: this.#clock.now() + hourMs });
+      this.#cache.set(id, { result: "window", renewAtMs: never, nextCheckAtMs: this.#clock.now() + hourMs });
   }
 
   async #fetch(id: string, nowMs: number): Promise<RenewalAdvice> {
-    const withoutWindow = { renewAtMs: never, nextCheckMs: nowMs + 6 * hourMs };
+    const withoutWindow = { renewAtMs: never, nextCheckAtMs: nowMs + 6 * hourMs };
     const { renewalInfo } = await this.#session.directory();
     if (renewalInfo === undefined) return { result: "unsupported", ...withoutWindow };
     try {
@@ -69,7 +69,7 @@ export class RenewalAdvisor {
       // time.
       const fraction = createHash("sha256").update(id).digest().readUInt32BE() / 2 ** 32;
       const intervalMs = Math.min(Math.max(response.retryAfterMs ?? 6 * hourMs, 60_000), 24 * hourMs);
-      return { result: "window", renewAtMs: start + (end - start) * fraction, nextCheckMs: nowMs + intervalMs };
+      return { result: "window", renewAtMs: start + (end - start) * fraction, nextCheckAtMs: nowMs + intervalMs };
     } catch (error) {
       if (error instanceof AcmeError && (error.status === 400 || error.status === 404))
         return { result: "unknownCertificate", ...withoutWindow };

@@ -54,7 +54,7 @@ function simulateJobs(
 }
 
 const jobNames = ({ api }: TestCluster) => api.stored(jobKind).map(({ metadata }) => metadata.name);
-const reasons = ({ api }: TestCluster) => new Set(api.stored(eventKind).map(({ reason }) => reason));
+const eventReasons = ({ api }: TestCluster) => new Set(api.stored(eventKind).map(({ reason }) => reason));
 const jobNameAt = (minute: number) => `nightly-${startMs / minuteMs + minute}`;
 
 async function withCronJob(
@@ -87,7 +87,7 @@ describe("a CronJob", () => {
         lastScheduleTime: "2026-01-01T00:05:00Z",
         lastSuccessfulTime: "2026-01-01T00:05:05Z",
       });
-      expect(reasons(cluster)).toEqual(new Set(["SuccessfulCreate", "SawCompletedJob", "SuccessfulDelete"]));
+      expect(eventReasons(cluster)).toEqual(new Set(["SuccessfulCreate", "SawCompletedJob", "SuccessfulDelete"]));
     });
   });
 
@@ -128,7 +128,7 @@ describe("a CronJob", () => {
       cluster.run(runCronJobController);
       await cluster.clock.advance(1000);
       expect(jobNames(cluster)).toEqual([jobNameAt(500)]);
-      expect(reasons(cluster)).toEqual(new Set(["TooManyMissedTimes", "SuccessfulCreate"]));
+      expect(eventReasons(cluster)).toEqual(new Set(["TooManyMissedTimes", "SuccessfulCreate"]));
     });
   });
 

@@ -44,14 +44,14 @@ export function runCronJobController(context: ControlContext, signal: AbortSigna
     for (const { type, reason, message } of plan.events) events.report(cronJob, type, reason, message);
     const removedUids = new Set<string | undefined>();
     for (const job of plan.remove) {
-      await remove(cronJob, job);
+      await deleteJob(cronJob, job);
       removedUids.add(job.metadata.uid);
     }
     const { active: plannedActive = [], ...otherStatus } = plan.status;
     const active = plannedActive.filter(({ uid }) => !removedUids.has(uid));
     let status = active.length > 0 ? { ...otherStatus, active } : otherStatus;
     if (plan.start !== undefined) {
-      const startedJob = await start(cronJob, plan.start.job);
+      const startedJob = await createJob(cronJob, plan.start.job);
       if (startedJob !== undefined) status = withStartedJob(status, startedJob, plan.start.atMs);
     }
     if (!jsonEqual(status, cronJob.status)) {
@@ -76,7 +76,7 @@ export function runCronJobController(context: ControlContext, signal: AbortSigna
     return found;
   };
 
-  const remove = async (cronJob: Observed<CronJob>, { metadata }: Observed<Job>) => {
+  const deleteJob = async (cronJob: Observed<CronJob>, { metadata }: Observed<Job>) => {
     try {
       await client.delete(jobKind, metadata, {
         propagationPolicy: "Background",
@@ -91,7 +91,7 @@ export function runCronJobController(context: ControlContext, signal: AbortSigna
   };
 
   /** Creates the Job. Returns undefined if the name is taken by a Job that this CronJob does not own. */
-  const start = async (cronJob: Observed<CronJob>, job: Job): Promise<Observed<Job> | undefined> => {
+  const createJob = async (cronJob: Observed<CronJob>, job: Job): Promise<Observed<Job> | undefined> => {
     try {
       const created = await client.create(jobKind, job);
       events.report(cronJob, "Normal", "SuccessfulCreate", `Created job ${created.metadata.name}`);

@@ -84,7 +84,7 @@ export function planCronJob(view: CronJobView): CronJobPlan {
     return planWithoutStart();
   }
   const untilNextMs = nextRunMs + startDelayMs - nowMs;
-  const dueRun = latestScheduledTime(schedule.times, missedSinceMs(cronJob, nowMs), nowMs, timeZone);
+  const dueRun = latestScheduledTime(schedule.times, catchUpWindowStartMs(cronJob, nowMs), nowMs, timeZone);
   if (dueRun === undefined) return planWithoutStart(untilNextMs);
   if (dueRun.hasTooManyMissed)
     report(
@@ -92,7 +92,7 @@ export function planCronJob(view: CronJobView): CronJobPlan {
       "TooManyMissedTimes",
       "too many missed start times. Set or decrease .spec.startingDeadlineSeconds or check clock skew",
     );
-  const job = jobAt(cronJob, dueRun.atMs);
+  const job = buildJob(cronJob, dueRun.atMs);
   const running = status.active ?? [];
   if (running.some(({ name }) => name === job.metadata?.name)) return planWithoutStart(untilNextMs);
   if (concurrencyPolicy === "Forbid" && running.length > 0) {
@@ -108,7 +108,7 @@ export function planCronJob(view: CronJobView): CronJobPlan {
 /**
  * Returns the time from which to look for missed runs: the last run, but no earlier than `startingDeadlineSeconds` ago.
  */
-function missedSinceMs({ metadata, spec, status }: Observed<CronJob>, nowMs: number): number {
+function catchUpWindowStartMs({ metadata, spec, status }: Observed<CronJob>, nowMs: number): number {
   const sinceMs = timeMs(status.lastScheduleTime) ?? timeMs(metadata.creationTimestamp) ?? nowMs;
   const { startingDeadlineSeconds } = spec;
   return startingDeadlineSeconds === undefined
@@ -169,22 +169,25 @@ export function withStartedJob(status: CronJobStatus, job: Observed<Job>, atMs: 
 /** The oldest finished Jobs that exceed the history limits. Successful and failed Jobs have separate limits. */
 function jobsOverHistoryLimit({ spec }: Observed<CronJob>, jobs: readonly Observed<Job>[]): Observed<Job>[] {
   const startMs = ({ status, metadata }: Observed<Job>) => timeMs(status.startTime ?? metadata.creationTimestamp) ?? 0;
-  const excess = (outcome: string, limit: number | undefined) => {
+  const excessJobs = (outcome: string, limit: number | undefined) => {
     const finished = jobs.filter((job) => findTrueCondition(job, outcome) !== undefined);
-    const surplus = limit === undefined ? 0 : Math.max(0, finished.length - limit);
+    const excessCount = limit === undefined ? 0 : Math.max(0, finished.length - limit);
     const oldestFirst = finished.sort(
       (a, b) => startMs(a) - startMs(b) || (a.metadata.name < b.metadata.name ? -1 : 1),
     );
-    return oldestFirst.slice(0, surplus).filter(({ metadata }) => metadata.deletionTimestamp === undefined);
+    return oldestFirst.slice(0, excessCount).filter(({ metadata }) => metadata.deletionTimestamp === undefined);
   };
-  return [...excess("Complete", spec.successfulJobsHistoryLimit), ...excess("Failed", spec.failedJobsHistoryLimit)];
+  return [
+    ...excessJobs("Complete", spec.successfulJobsHistoryLimit),
+    ...excessJobs("Failed", spec.failedJobsHistoryLimit),
+  ];
 }
 
 /**
  * Builds the Job for a scheduled time. The name contains the scheduled minute, so that two leaders cannot both create
  * the Job.
  */
-function jobAt(cronJob: Observed<CronJob>, atMs: number): Job {
+function buildJob(cronJob: Observed<CronJob>, atMs: number): Job {
   const { metadata = {}, spec } = mutableCopy(cronJob.spec.jobTemplate);
   const { namespace, name } = cronJob.metadata;
   return {

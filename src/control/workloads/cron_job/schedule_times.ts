@@ -40,7 +40,8 @@ export function latestScheduledTime(
   let last: number | undefined;
   let next = nextScheduledTime(times, afterMs, timeZone);
   for (let count = 0; isPast(next); count++) {
-    if (count === 100) return { atMs: latestBefore(times, untilMs, timeZone) ?? next, hasTooManyMissed: true };
+    if (count === 100)
+      return { atMs: searchBackwardsForLatest(times, untilMs, timeZone) ?? next, hasTooManyMissed: true };
     last = next;
     next = nextScheduledTime(times, next, timeZone);
   }
@@ -51,7 +52,7 @@ export function latestScheduledTime(
  * Finds the latest scheduled time up to `untilMs`. It scans a window that ends at `untilMs`, and doubles the window
  * until it contains a scheduled time.
  */
-function latestBefore(times: CalendarSchedule, untilMs: number, timeZone: string): number | undefined {
+function searchBackwardsForLatest(times: CalendarSchedule, untilMs: number, timeZone: string): number | undefined {
   for (let windowMs = minuteMs; windowMs < 6 * 366 * dayMs; windowMs *= 2) {
     let last: number | undefined;
     let next = nextScheduledTime(times, untilMs - windowMs, timeZone);
@@ -84,7 +85,7 @@ function firstTimeOnDay(
   const candidates: number[] = [];
   // A day with a daylight saving change has two UTC offsets.
   for (const offset of new Set([offsetAt(midnight - dayMs), offsetAt(midnight + 2 * dayMs)])) {
-    const first = minutesOf(hours, minutes).find((minute) => {
+    const first = minutesSinceMidnight(hours, minutes).find((minute) => {
       const atMs = midnight + minute * minuteMs - offset;
       return atMs > afterMs && offsetAt(atMs) === offset;
     });
@@ -93,7 +94,7 @@ function firstTimeOnDay(
   return candidates.length > 0 ? Math.min(...candidates) : undefined;
 }
 
-function minutesOf(hours: ReadonlySet<number>, minutes: ReadonlySet<number>): number[] {
+function minutesSinceMidnight(hours: ReadonlySet<number>, minutes: ReadonlySet<number>): number[] {
   return [...hours].flatMap((hour) => [...minutes].map((minute) => hour * 60 + minute)).sort((a, b) => a - b);
 }
 

@@ -1,7 +1,7 @@
 import type { DaemonSetStatus } from "../../../kinds/apps/daemon_set.ts";
 import type { Node } from "../../../kinds/core/node.ts";
 import type { Observed } from "../../../kinds/kind.ts";
-import { isPodReady, isPodTerminal, type ObservedPod, untilAvailableMs } from "../../pod_state.ts";
+import { isPodReady, isPodTerminal, msUntilAvailable, type ObservedPod } from "../../pod_state.ts";
 import { resolveIntOrPercent } from "../deployment/rollout.ts";
 import { omitZeroCounts } from "../deployment/status.ts";
 import { revisionHashLabel } from "../revisions.ts";
@@ -51,15 +51,15 @@ export function planDaemonSet(view: DaemonSetView): DaemonSetPlan {
   const nodeStates = nodeStatesOf(view);
   const steps: Steps = { create: [], remove: [], replace: [] };
   if (set.metadata.deletionTimestamp === undefined) {
-    const bounds = rollingUpdateLimitsOf(set, nodeStates.filter(({ shouldRun }) => shouldRun).length);
-    for (const nodeState of nodeStates) planNode(view, nodeState, bounds.maxSurge > 0, steps);
+    const limits = rollingUpdateLimitsOf(set, nodeStates.filter(({ shouldRun }) => shouldRun).length);
+    for (const nodeState of nodeStates) planNode(view, nodeState, limits.maxSurge > 0, steps);
     steps.remove.push(...podsOfMissingNodes(view));
     if (set.spec.updateStrategy?.type !== "OnDelete") {
-      if (bounds.maxSurge > 0) updateWithSurge(view, nodeStates, bounds.maxSurge, steps);
-      else updateWithoutSurge(view, nodeStates, bounds.maxUnavailable, steps);
+      if (limits.maxSurge > 0) updateWithSurge(view, nodeStates, limits.maxSurge, steps);
+      else updateWithoutSurge(view, nodeStates, limits.maxUnavailable, steps);
     }
   }
-  const availabilityDelaysMs = pods.flatMap((pod) => untilAvailableMs(pod, set.spec.minReadySeconds ?? 0, nowMs) || []);
+  const availabilityDelaysMs = pods.flatMap((pod) => msUntilAvailable(pod, set.spec.minReadySeconds ?? 0, nowMs) || []);
   return {
     ...steps,
     status: daemonSetStatus(view, nodeStates),
@@ -95,10 +95,13 @@ function scheduledThenOldestFirst(a: ObservedPod, b: ObservedPod): number {
  * Resolves maxSurge and maxUnavailable. Percentages refer to the number of eligible nodes. The results are never both
  * 0, because a rollout could then make no progress.
  */
-function rollingUpdateLimitsOf(set: ObservedDaemonSet, desired: number): { maxSurge: number; maxUnavailable: number } {
+function rollingUpdateLimitsOf(
+  set: ObservedDaemonSet,
+  eligibleNodeCount: number,
+): { maxSurge: number; maxUnavailable: number } {
   const { maxSurge = 0, maxUnavailable = 1 } = set.spec.updateStrategy?.rollingUpdate ?? {};
-  const surge = resolveIntOrPercent(maxSurge, desired, Math.ceil);
-  const unavailable = resolveIntOrPercent(maxUnavailable, desired, Math.ceil);
+  const surge = resolveIntOrPercent(maxSurge, eligibleNodeCount, Math.ceil);
+  const unavailable = resolveIntOrPercent(maxUnavailable, eligibleNodeCount, Math.ceil);
   return { maxSurge: surge, maxUnavailable: surge === 0 ? Math.max(1, unavailable) : unavailable };
 }
 
@@ -145,7 +148,7 @@ function isUpdated({ set, hash }: DaemonSetView, { metadata }: ObservedPod): boo
 }
 
 function isAvailable({ set, nowMs }: DaemonSetView, pod: ObservedPod): boolean {
-  return untilAvailableMs(pod, set.spec.minReadySeconds ?? 0, nowMs) === 0;
+  return msUntilAvailable(pod, set.spec.minReadySeconds ?? 0, nowMs) === 0;
 }
 
 /**

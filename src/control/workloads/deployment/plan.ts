@@ -233,8 +233,8 @@ function planReplicaSetUpdate(
   }
   const minReadySeconds = deployment.spec.minReadySeconds ?? 0;
   const minReadySecondsChanged = revision !== undefined && (observed.spec.minReadySeconds ?? 0) !== minReadySeconds;
-  const isUnchanged = Object.keys(annotations).every((key) => annotations[key] === before[key]);
-  if (isUnchanged && draft.replicas === from && !minReadySecondsChanged) return [];
+  const areAnnotationsUnchanged = Object.keys(annotations).every((key) => annotations[key] === before[key]);
+  if (areAnnotationsUnchanged && draft.replicas === from && !minReadySecondsChanged) return [];
   const copy = mutableCopy(observed);
   copy.metadata.annotations = annotations;
   copy.spec.replicas = draft.replicas;

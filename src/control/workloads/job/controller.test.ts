@@ -42,7 +42,7 @@ function jobOf(spec: Partial<JobSpec> = {}): Job {
 
 const indexedJob = (completions: number, spec: Partial<JobSpec> = {}) =>
   jobOf({ completionMode: "Indexed", completions, parallelism: completions, ...spec });
-const indexOf = ({ metadata }: ObservedPod) =>
+const completionIndexOf = ({ metadata }: ObservedPod) =>
   Number(metadata.annotations?.["batch.kubernetes.io/job-completion-index"]);
 const conditions = ({ status }: Observed<Job>) =>
   (status.conditions ?? []).map((each) => `${each.type} ${each.status} ${each.reason}`);
@@ -85,7 +85,11 @@ describe("a Job", () => {
           "SuccessCriteriaMet True CompletionsReached",
           "Complete True CompletionsReached",
         ]);
-        await clock.runUntil(() => api.stored(podKind).every(({ metadata }) => !metadata.finalizers), 10_000, "freed");
+        await clock.runUntil(
+          () => api.stored(podKind).every(({ metadata }) => !metadata.finalizers),
+          10_000,
+          "finalizers removed",
+        );
         expect(api.stored(podKind)).toHaveLength(1);
       },
     );
@@ -125,8 +129,8 @@ describe("a Job", () => {
         await until("complete", isFinished);
         expect(api.stored(jobKind)[0]?.status).toMatchObject({ completedIndexes: "0-2", succeeded: 3 });
         const pods = api.stored(podKind);
-        expect(pods.map(indexOf).sort()).toEqual([0, 1, 2]);
-        const first = pods.find((pod) => indexOf(pod) === 0);
+        expect(pods.map(completionIndexOf).sort()).toEqual([0, 1, 2]);
+        const first = pods.find((pod) => completionIndexOf(pod) === 0);
         expect(first?.metadata.generateName).toBe("work-0-");
         expect(first?.spec.hostname).toBe("work-0");
         expect(first?.spec.containers[0]?.env?.[0]?.name).toBe("JOB_COMPLETION_INDEX");
@@ -137,13 +141,13 @@ describe("a Job", () => {
   test("reports its completed and failed indexes if backoffLimitPerIndex is set", async () => {
     await withJob(
       indexedJob(4, { backoffLimitPerIndex: 1, backoffLimit: 2 ** 31 - 1 }),
-      exitWith((pod) => indexOf(pod) % 2),
+      exitWith((pod) => completionIndexOf(pod) % 2),
       async ({ api }, until) => {
         await until("failed", isFinished);
         const [job] = api.stored(jobKind);
         expect(job?.status).toMatchObject({ completedIndexes: "0,2", failedIndexes: "1,3", succeeded: 2, failed: 4 });
         expect(job && conditions(job)).toContain("Failed True FailedIndexes");
-        const indexOnePods = api.stored(podKind).filter((pod) => indexOf(pod) === 1);
+        const indexOnePods = api.stored(podKind).filter((pod) => completionIndexOf(pod) === 1);
         expect(
           indexOnePods
             .map(({ metadata }) => metadata.annotations?.["batch.kubernetes.io/job-index-failure-count"])
@@ -173,7 +177,7 @@ describe("a Job", () => {
   });
 
   test("deletes its remaining pods when maxFailedIndexes is exceeded, without marking their indexes as failed", async () => {
-    const exit = (pod: ObservedPod) => (indexOf(pod) === 0 ? { afterMs: 1000, code: 1 } : undefined);
+    const exit = (pod: ObservedPod) => (completionIndexOf(pod) === 0 ? { afterMs: 1000, code: 1 } : undefined);
     const limits = { backoffLimitPerIndex: 0, maxFailedIndexes: 0, backoffLimit: 2 ** 31 - 1 };
     await withJob(indexedJob(3, limits), exit, async ({ api }, until) => {
       await until("failed", isFinished);
@@ -185,14 +189,14 @@ describe("a Job", () => {
 
   test("deletes its remaining pods without counting them as failures when the success policy is met", async () => {
     const successPolicy = { rules: [{ succeededIndexes: "1" }] };
-    const exit = (pod: ObservedPod) => (indexOf(pod) === 1 ? { afterMs: 1000, code: 0 } : undefined);
+    const exit = (pod: ObservedPod) => (completionIndexOf(pod) === 1 ? { afterMs: 1000, code: 0 } : undefined);
     await withJob(indexedJob(3, { successPolicy, backoffLimit: 0 }), exit, async ({ api }, until) => {
       await until("complete", isFinished);
       const [job] = api.stored(jobKind);
       expect(job && conditions(job)).toEqual(["SuccessCriteriaMet True SuccessPolicy", "Complete True SuccessPolicy"]);
       expect(job?.status).toMatchObject({ completedIndexes: "1", succeeded: 1 });
       expect(job?.status.failed).toBeUndefined();
-      expect(api.stored(podKind).map(indexOf)).toEqual([1]);
+      expect(api.stored(podKind).map(completionIndexOf)).toEqual([1]);
     });
   });
 
@@ -224,7 +228,7 @@ describe("a Job", () => {
       await simulate(seed, async (sim) => {
         const cluster = testCluster(sim);
         const { api, client, clock } = cluster;
-        const exit = (pod: ObservedPod) => (indexOf(pod) === 1 ? { afterMs: 1000, code: 0 } : undefined);
+        const exit = (pod: ObservedPod) => (completionIndexOf(pod) === 1 ? { afterMs: 1000, code: 0 } : undefined);
         runFakeNode(cluster, { readyAfterMs: () => 500, exit });
         cluster.informers.start(sim.signal);
         const successPolicy = { rules: [{ succeededIndexes: "1" }] };
@@ -289,7 +293,7 @@ test("every pod is counted exactly once despite failed requests, dropped watches
       await clock.runUntil(() => api.stored(jobKind).some(isFinished), 24 * 3600_000, "the end of the Job");
       const [job] = api.stored(jobKind);
       const succeeded = [...terminated.values()].filter(({ status }) => status.phase === "Succeeded");
-      const indexes = isIndexed ? succeeded.map(indexOf).sort((a, b) => a - b) : succeeded.map((_, at) => at);
+      const indexes = isIndexed ? succeeded.map(completionIndexOf).sort((a, b) => a - b) : succeeded.map((_, at) => at);
       expect({ seed, indexes, counted: job?.status.succeeded, failed: job?.status.failed ?? 0 }).toEqual({
         seed,
         indexes: Array.from({ length: 12 }, (_, at) => at),

@@ -41,7 +41,7 @@ export function union(a: IndexRanges, b: IndexRanges): IndexRanges {
 }
 
 /** Counts the indexes that are in both `a` and `b`. */
-export function countShared(a: IndexRanges, b: IndexRanges): number {
+export function countCommonIndexes(a: IndexRanges, b: IndexRanges): number {
   let shared = 0;
   for (const [first, last] of a)
     for (const [from, to] of b) shared += Math.max(0, Math.min(last, to) - Math.max(first, from) + 1);

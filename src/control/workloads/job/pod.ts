@@ -110,10 +110,10 @@ function failureAnnotations(job: Observed<Job>, replacedPod: ObservedPod | undef
   if (replacedPod === undefined) return { [failuresKey]: "0" };
   const { counted, ignored } = earlierFailures(replacedPod);
   const isCounted = matchFailurePolicy(job.spec.podFailurePolicy, replacedPod).countsTowardsLimit;
-  const ignoredNow = ignored + (isCounted ? 0 : 1);
+  const newIgnoredCount = ignored + (isCounted ? 0 : 1);
   return {
     [failuresKey]: String(counted + (isCounted ? 1 : 0)),
-    ...(ignoredNow > 0 ? { [ignoredFailuresKey]: String(ignoredNow) } : {}),
+    ...(newIgnoredCount > 0 ? { [ignoredFailuresKey]: String(newIgnoredCount) } : {}),
   };
 }
 

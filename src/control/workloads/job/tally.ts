@@ -49,7 +49,7 @@ export function tallyJob(job: Observed<Job>, pods: readonly ObservedPod[]): JobT
       )
     : [];
   const limit = spec.backoffLimitPerIndex;
-  const isDecided = recordedVerdict(job) !== undefined;
+  const hasJobSucceededOrFailed = recordedVerdict(job) !== undefined;
   const failedIndexes =
     limit === undefined
       ? undefined
@@ -59,7 +59,7 @@ export function tallyJob(job: Observed<Job>, pods: readonly ObservedPod[]): JobT
             .filter((pod) => {
               // Once the Job has succeeded or failed, the controller deletes the remaining pods. These deletions do not
               // mark the pods' indexes as failed.
-              if (isDecided && pod.metadata.deletionTimestamp !== undefined) return false;
+              if (hasJobSucceededOrFailed && pod.metadata.deletionTimestamp !== undefined) return false;
               const { countsTowardsLimit, failsIndex } = matchFailurePolicy(spec.podFailurePolicy, pod);
               return failsIndex || (countsTowardsLimit && earlierFailures(pod).counted >= limit);
             })
@@ -68,13 +68,13 @@ export function tallyJob(job: Observed<Job>, pods: readonly ObservedPod[]): JobT
 
   const failedPodsToReplace = new Map<number, ObservedPod>();
   if (failedIndexes !== undefined) {
-    const indexesWithoutRetry = withIndexes(
+    const finishedOrActiveIndexes = withIndexes(
       [...completedIndexes, ...failedIndexes],
       active.flatMap((pod) => indexOf(pod) ?? []),
     );
     for (const pod of newlyFailed) {
       const index = indexOf(pod);
-      if (index === undefined || hasIndex(indexesWithoutRetry, index)) continue;
+      if (index === undefined || hasIndex(finishedOrActiveIndexes, index)) continue;
       const other = failedPodsToReplace.get(index);
       if (other === undefined || isLaterAttempt(pod, other)) failedPodsToReplace.set(index, pod);
     }

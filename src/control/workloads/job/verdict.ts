@@ -4,7 +4,7 @@ import { timeMs } from "../../../kinds/meta/timestamp.ts";
 import type { ObservedPod } from "../../pod_state.ts";
 import type { JobVerdict } from "./conditions.ts";
 import { matchFailurePolicy } from "./failure_policy.ts";
-import { countIndexes, countShared, parseIndexes } from "./index_ranges.ts";
+import { countCommonIndexes, countIndexes, parseIndexes } from "./index_ranges.ts";
 import { hasFailed } from "./pod.ts";
 import type { JobTally } from "./tally.ts";
 
@@ -81,7 +81,7 @@ function matchingSuccessRule({ spec }: Observed<Job>, { completedIndexes, succee
   return (spec.successPolicy?.rules ?? []).findIndex(({ succeededIndexes, succeededCount }) => {
     if (succeededIndexes === undefined) return succeededCount !== undefined && succeeded >= succeededCount;
     const requiredIndexes = parseIndexes(succeededIndexes, spec.completions ?? 0);
-    const succeededRequiredCount = countShared(requiredIndexes, completedIndexes);
+    const succeededRequiredCount = countCommonIndexes(requiredIndexes, completedIndexes);
     return requiredIndexes.length > 0 && succeededRequiredCount >= (succeededCount ?? countIndexes(requiredIndexes));
   });
 }

@@ -9,7 +9,7 @@ export function runReplicaSetController(context: ControlContext, signal: AbortSi
       kind: replicaSetKind,
       component: "replicaset-controller",
       asReplicaSet: (replicaSet) => replicaSet,
-      supportedStatus: (status) => status,
+      dropUnsupportedStatusFields: (status) => status,
       withStatus: (replicaSet, status) => ({ ...mutableCopy(replicaSet), status }),
     },
     context,

@@ -9,9 +9,9 @@ import {
   isPodActive,
   isPodReady,
   isPodTerminal,
+  msUntilAvailable,
   type ObservedPod,
   podCondition,
-  untilAvailableMs,
 } from "../../pod_state.ts";
 import { omitZeroCounts } from "../deployment/status.ts";
 
@@ -133,7 +133,7 @@ export function replicaSetStatus(
       fullyLabeledReplicas: replicaPods.filter(({ metadata }) => matchesMap(templateLabels, metadata.labels)).length,
       readyReplicas: replicaPods.filter((pod) => isPodReady(pod) || hasSucceeded(pod)).length,
       availableReplicas: replicaPods.filter(
-        (pod) => hasSucceeded(pod) || untilAvailableMs(pod, minReadySeconds, nowMs) === 0,
+        (pod) => hasSucceeded(pod) || msUntilAvailable(pod, minReadySeconds, nowMs) === 0,
       ).length,
     }),
     terminatingReplicas: pods.filter((pod) => pod.metadata.deletionTimestamp !== undefined && !isPodTerminal(pod))
@@ -151,7 +151,7 @@ export function untilNextAvailableMs(
 ): number | undefined {
   const waits = pods
     .filter(isPodActive)
-    .flatMap((pod) => untilAvailableMs(pod, replicaSet.spec.minReadySeconds ?? 0, nowMs) ?? [])
+    .flatMap((pod) => msUntilAvailable(pod, replicaSet.spec.minReadySeconds ?? 0, nowMs) ?? [])
     .filter((ms) => ms > 0);
   return waits.length > 0 ? Math.min(...waits) : undefined;
 }

@@ -34,7 +34,7 @@ export interface ReplicaKindAdapter<T extends KubeObject> {
   /** Presents the object as a ReplicaSet, without changing its apiVersion, kind and metadata. */
   asReplicaSet(object: Observed<T>): Observed<ReplicaSet>;
   /** Drops the ReplicaSet status fields that this kind does not have. */
-  supportedStatus(status: ReplicaSetStatus): ReplicaSetStatus;
+  dropUnsupportedStatusFields(status: ReplicaSetStatus): ReplicaSetStatus;
   withStatus(object: Observed<T>, status: ReplicaSetStatus): T;
 }
 
@@ -50,7 +50,7 @@ export function runReplicaController<T extends KubeObject>(
   const volumes = informers.of(persistentVolumeKind);
   owners.addIndex(byControllerUid, (owner) => controllerUids(asAnyObserved<T>(owner)));
   pods.addIndex(byControllerUid, controllerUids);
-  const podsFor = indexOwnershipCandidates(pods);
+  const candidatePodsFor = indexOwnershipCandidates(pods);
   const events = eventRecorder(context, adapter.component);
   const queue = new WorkQueue(clock);
   const expectations = new Expectations(pods);
@@ -73,7 +73,7 @@ export function runReplicaController<T extends KubeObject>(
     }
     const areExpectationsSatisfied = await podControl.areExpectationsSatisfied(key);
     const replicaSet = adapter.asReplicaSet(object);
-    const ownership = planOwnership(replicaSet, replicaSet.spec.selector, podsFor(replicaSet));
+    const ownership = planOwnership(replicaSet, replicaSet.spec.selector, candidatePodsFor(replicaSet));
     if (await applyOwnershipPlan(client, adapter.kind, replicaSet, podKind, ownership)) return;
     let failure: ReplicaFailure | undefined;
     let cause: unknown;
@@ -104,8 +104,10 @@ export function runReplicaController<T extends KubeObject>(
         cause = error;
         if (failure !== undefined) failure = { ...failure, message: describeError(error) };
       }
-    } else failure = failureOf(replicaSet);
-    const status = adapter.supportedStatus(replicaSetStatus(replicaSet, ownership.owned, failure, clock.now()));
+    } else failure = recordedFailureOf(replicaSet);
+    const status = adapter.dropUnsupportedStatusFields(
+      replicaSetStatus(replicaSet, ownership.owned, failure, clock.now()),
+    );
     if (!jsonEqual(status, replicaSet.status))
       await client.updateStatus(adapter.kind, adapter.withStatus(object, status));
     if (cause !== undefined) throw cause;
@@ -139,7 +141,7 @@ export function runReplicaController<T extends KubeObject>(
 }
 
 /** Returns the failure in the ReplicaFailure condition, so that a reconcile that skips scaling can preserve it. */
-function failureOf(replicaSet: Observed<ReplicaSet>): ReplicaFailure | undefined {
+function recordedFailureOf(replicaSet: Observed<ReplicaSet>): ReplicaFailure | undefined {
   const condition = replicaSet.status.conditions?.find(({ type }) => type === "ReplicaFailure");
   if (condition === undefined) return undefined;
   return {

@@ -13,7 +13,7 @@ export function runReplicationController(context: ControlContext, signal: AbortS
         ...controller,
         spec: { ...controller.spec, selector: { matchLabels: controller.spec.selector } },
       }),
-      supportedStatus: ({ terminatingReplicas: _unsupported, ...status }) => status,
+      dropUnsupportedStatusFields: ({ terminatingReplicas: _unsupported, ...status }) => status,
       withStatus: (controller, status) => ({ ...mutableCopy(controller), status }),
     },
     context,

@@ -1,5 +1,5 @@
 import type { StatefulSetStatus } from "../../../kinds/apps/stateful_set.ts";
-import { isPodReady, isPodTerminal, type ObservedPod, untilAvailableMs } from "../../pod_state.ts";
+import { isPodReady, isPodTerminal, msUntilAvailable, type ObservedPod } from "../../pod_state.ts";
 import { resolveIntOrPercent } from "../deployment/rollout.ts";
 import { omitZeroCounts } from "../deployment/status.ts";
 import { type Revision, revisionHashLabel } from "../revisions.ts";
@@ -57,7 +57,7 @@ export function planStatefulSet(view: StatefulSetView): StatefulSetPlan {
     if (canUpdate && set.spec.updateStrategy?.type !== "OnDelete") planRollingUpdate(view, replicas, steps);
   }
   const availabilityDelaysMs = pods.flatMap(
-    (pod) => untilAvailableMs(pod, set.spec.minReadySeconds ?? 0, view.nowMs) || [],
+    (pod) => msUntilAvailable(pod, set.spec.minReadySeconds ?? 0, view.nowMs) || [],
   );
   return {
     ...steps,
@@ -99,7 +99,7 @@ function isRunningAndReady(pod: ObservedPod): boolean {
 /** Whether the pod exists, is not being deleted, and has been ready for `minReadySeconds`. */
 function isAvailable({ set, isTerminating, nowMs }: StatefulSetView, pod: ObservedPod | undefined): pod is ObservedPod {
   if (pod === undefined || isTerminating(pod) || !isRunningAndReady(pod)) return false;
-  return untilAvailableMs(pod, set.spec.minReadySeconds ?? 0, nowMs) === 0;
+  return msUntilAvailable(pod, set.spec.minReadySeconds ?? 0, nowMs) === 0;
 }
 
 /**
@@ -189,7 +189,7 @@ function statefulSetStatus(view: StatefulSetView): StatefulSetStatus {
   return {
     observedGeneration: set.metadata.generation,
     replicas: pods.length,
-    availableReplicas: ready.filter((pod) => untilAvailableMs(pod, minReadySeconds, view.nowMs) === 0).length,
+    availableReplicas: ready.filter((pod) => msUntilAvailable(pod, minReadySeconds, view.nowMs) === 0).length,
     ...omitZeroCounts({
       readyReplicas: ready.length,
       currentReplicas: isDone ? updated : countAtRevision(currentRevision),

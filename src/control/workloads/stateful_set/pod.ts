@@ -13,8 +13,8 @@ const podIndexLabel = "apps.kubernetes.io/pod-index";
  * The ordinal in the pod's name. Undefined unless the name has the form "SETNAME-ORDINAL". Labels are not considered.
  */
 export function ordinalOf(set: ObservedStatefulSet, { metadata }: ObservedPod): number | undefined {
-  const [, parent, digits] = /^(.*)-(\d+)$/.exec(metadata.name) ?? [];
-  if (parent !== set.metadata.name || digits === undefined) return undefined;
+  const [, setName, digits] = /^(.*)-(\d+)$/.exec(metadata.name) ?? [];
+  if (setName !== set.metadata.name || digits === undefined) return undefined;
   const ordinal = Number(digits);
   return ordinal < 2 ** 31 ? ordinal : undefined;
 }

@@ -59,8 +59,8 @@ export async function writeDirectory(
 
   // Create the top-level links even if the files were up to date, because an earlier call may have crashed before it
   // created them.
-  const names = new Set([...filesByPath.keys()].map((path) => path.split("/")[0] ?? path));
-  for (const name of names) {
+  const topLevelNames = new Set([...filesByPath.keys()].map((path) => path.split("/")[0] ?? path));
+  for (const name of topLevelNames) {
     const entryPath = join(directory, name);
     const target = join(dataLink, name);
     if ((await readlink(entryPath).catch(() => undefined)) === target) continue;
@@ -68,7 +68,7 @@ export async function writeDirectory(
     await symlink(target, entryPath);
   }
   for (const name of await readdir(directory))
-    if (name !== dataLink && name !== currentDirectory && !names.has(name))
+    if (name !== dataLink && name !== currentDirectory && !topLevelNames.has(name))
       await rm(join(directory, name), { recursive: true, force: true });
 }
 

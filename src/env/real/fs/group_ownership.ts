@@ -11,9 +11,9 @@ const directoryGroupBits = setgidBit | 0o770;
  * are not followed. Call this on a newly mounted volume, before containers use it. `onlyIfRootDiffers` implements the
  * OnRootMismatch policy: nothing is done if `path` itself already has the right group and mode.
  */
-export async function applyFsGroup(path: string, group: number, onRootMismatch: boolean): Promise<void> {
+export async function applyFsGroup(path: string, group: number, onlyIfRootDiffers: boolean): Promise<void> {
   const { gid, mode } = await lstat(path);
-  if (onRootMismatch && gid === group && (mode & directoryGroupBits) === directoryGroupBits) return;
+  if (onlyIfRootDiffers && gid === group && (mode & directoryGroupBits) === directoryGroupBits) return;
   await applyRecursively(path, group);
 }
 

@@ -61,7 +61,7 @@ test("a large heap is not shrunk, because the pause would be too long", async ()
   expect(state.shrinkCount).toBe(0);
 });
 
-test("after heavy work, memory is released five extra times, because cached data expires later", async () => {
+test("after heavy work, memory is released five more times, to free cached data that expires in the following minutes", async () => {
   const { state, run } = startProcess();
   await run(0, 10);
   state.heapBytes = 100 * megabyte;

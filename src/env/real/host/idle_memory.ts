@@ -39,8 +39,8 @@ export const maxHeapBytes = 192 * 2 ** 20;
  * heap is therefore shrunk five more times, 2.5 minutes apart.
  */
 const heavyWorkMs = 5000;
-const extraReleases = 5;
-const idleChecksPerExtraRelease = 30;
+const extraShrinks = 5;
+const idleChecksPerExtraShrink = 30;
 
 /**
  * Releases unused memory once the process has been idle for a few seconds after startup, or for a minute after later
@@ -54,7 +54,7 @@ export function releaseMemoryWhenIdle(clock: Clock, memory = processMemory): voi
   let workedMs = minWorkMs;
   let requiredIdleChecks = idleChecksAfterStart;
   let idleChecks = 0;
-  let extraReleasesLeft = 0;
+  let extraShrinksLeft = 0;
   let previousCpuMs = memory.cpuMs();
   const check = () => {
     const cpuMs = memory.cpuMs();
@@ -65,9 +65,9 @@ export function releaseMemoryWhenIdle(clock: Clock, memory = processMemory): voi
       idleChecks = 0;
     } else if (
       ++idleChecks >= requiredIdleChecks &&
-      (workedMs >= minWorkMs || (extraReleasesLeft > 0 && idleChecks >= idleChecksPerExtraRelease))
+      (workedMs >= minWorkMs || (extraShrinksLeft > 0 && idleChecks >= idleChecksPerExtraShrink))
     ) {
-      extraReleasesLeft = workedMs >= heavyWorkMs ? extraReleases : Math.max(0, extraReleasesLeft - 1);
+      extraShrinksLeft = workedMs >= heavyWorkMs ? extraShrinks : Math.max(0, extraShrinksLeft - 1);
       workedMs = 0;
       idleChecks = 0;
       requiredIdleChecks = idleChecksAfterWork;

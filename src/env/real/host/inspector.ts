@@ -38,7 +38,7 @@ export const realHostInspector: HostInspector = {
       clockSynchronised,
       docker,
       dockerSettings: settings,
-      dockerSetsGogc: await dockerSetsGogc(),
+      dockerSetsGogc: await isGogcSetForDocker(),
       ...listenersAndInotify,
       units: inspectUnits(),
       routes: parseRoutes(routes),
@@ -145,7 +145,7 @@ async function isClockSynchronised(): Promise<boolean | undefined> {
   return code === 0 && stdout.trim() !== "" ? stdout.trim() === "yes" : undefined;
 }
 
-async function dockerSetsGogc(): Promise<boolean | undefined> {
+async function isGogcSetForDocker(): Promise<boolean | undefined> {
   if (!existsSync("/run/systemd/system")) return undefined;
   const result = await run("systemctl", ["show", "-p", "Environment", "docker"]).catch(() => undefined);
   return result?.code === 0 ? /\bGOGC=/.test(result.stdout) : undefined;

@@ -22,11 +22,11 @@ const processHeap: Heap = {
  * and a heap above `maxHeapBytes` is not collected by this function at all.
  */
 export function transferGarbageCollector(heap = processHeap): (transferredBytes: number) => void {
-  let remainingBytes = minBytesBetweenCollections;
+  let bytesUntilNextCollection = minBytesBetweenCollections;
   return (transferredBytes) => {
-    remainingBytes -= transferredBytes;
-    if (remainingBytes > 0) return;
+    bytesUntilNextCollection -= transferredBytes;
+    if (bytesUntilNextCollection > 0) return;
     if (heap.sizeBytes() <= maxHeapBytes) heap.collect();
-    remainingBytes = Math.max(minBytesBetweenCollections, heap.sizeBytes() / 6);
+    bytesUntilNextCollection = Math.max(minBytesBetweenCollections, heap.sizeBytes() / 6);
   };
 }

@@ -69,7 +69,7 @@ async function listen(
   const server = tlsServer ?? http1;
   const connections = new Map<Socket, ConnectionActivity>();
   const track = (socket: Socket) => {
-    connections.set(socket, { activeRequests: 0, idleSince: performance.now(), wasUsed: false });
+    connections.set(socket, { activeRequests: 0, idleSince: performance.now(), hasReceivedRequest: false });
     socket.setKeepAlive(true, keepAliveMs);
     // Without a listener, a connection reset would crash the process.
     socket.on("error", () => socket.destroy());
@@ -83,7 +83,7 @@ async function listen(
     const activity = connections.get(socket);
     if (activity) {
       activity.activeRequests += change;
-      activity.wasUsed = true;
+      activity.hasReceivedRequest = true;
       activity.idleSince = performance.now();
     }
     requestsInFlight += change;
@@ -152,8 +152,9 @@ async function listen(
   const sweepTimer = setInterval(() => {
     const now = performance.now();
     for (const [socket, activity] of connections) {
-      const { activeRequests, idleSince, wasUsed, session } = activity;
-      if (activeRequests > 0 || now - idleSince <= (wasUsed ? timeouts.idleMs : timeouts.firstRequestMs)) continue;
+      const { activeRequests, idleSince, hasReceivedRequest, session } = activity;
+      if (activeRequests > 0 || now - idleSince <= (hasReceivedRequest ? timeouts.idleMs : timeouts.firstRequestMs))
+        continue;
       // On HTTP/2, send GOAWAY instead of destroying the socket, so that the client retries any request that it has
       // just sent.
       if (session) session.sendGoAway("idle for too long");
@@ -189,7 +190,7 @@ interface ConnectionActivity {
   activeRequests: number;
   /** When the last request ended, or the connection was opened. */
   idleSince: number;
-  wasUsed: boolean;
+  hasReceivedRequest: boolean;
   /** Set for HTTP/2 connections. */
   session?: Http2Session;
 }
@@ -357,7 +358,7 @@ async function writeResponse(response: Response, incoming: IncomingMessage, outg
   const reader = response.body.getReader();
   const cancel = () => void reader.cancel().catch(() => undefined);
   outgoing.once("close", cancel);
-  const yieldAfter = createChunkYielder();
+  const yieldIfDue = createChunkYielder();
   try {
     for (;;) {
       const { done, value } = await reader.read();
@@ -365,7 +366,7 @@ async function writeResponse(response: Response, incoming: IncomingMessage, outg
       for (let at = 0; at < value.length && !outgoing.destroyed; at += writeChunkBytes) {
         const slice = value.subarray(at, at + writeChunkBytes);
         if (!outgoing.write(slice)) await drained(outgoing);
-        const pause = yieldAfter(slice.length);
+        const pause = yieldIfDue(slice.length);
         if (pause) await pause;
       }
       if (outgoing.destroyed) break;

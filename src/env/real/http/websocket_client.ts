@@ -49,8 +49,8 @@ export const cliWebSocketClient: WebSocketClient = {
   async connect(url, options) {
     if (proxyFor(url.replace(/^ws/, "http"), process.env) === undefined)
       return realWebSocketClient.connect(url, options);
-    const { cliHttpRelay: commandHttpRelay } = await import("./relay.ts");
-    return (await import("./websocket_upgrade.ts")).connectWebSocketViaRelay(url, options, commandHttpRelay);
+    const { cliHttpRelay: httpRelay } = await import("./relay.ts");
+    return (await import("./websocket_upgrade.ts")).connectWebSocketViaRelay(url, options, httpRelay);
   },
 };
 

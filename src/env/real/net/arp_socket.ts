@@ -4,11 +4,11 @@ import { ipv4Octets } from "../../../lib/ipv4.ts";
 import { abi } from "../linux_abi.ts";
 import { type Libc, loadLibc } from "./libc.ts";
 
-const sockaddrBytes = abi["sizeof(struct sockaddr_ll)"];
+const sockaddrLength = abi["sizeof(struct sockaddr_ll)"];
 const arpProtocol = 0x0806;
-const arpBytes = 28;
+const arpPacketLength = 28;
 const [requestOperation, replyOperation] = [1, 2];
-const broadcast = [255, 255, 255, 255, 255, 255];
+const broadcastMac = [255, 255, 255, 255, 255, 255];
 
 export interface NetworkInterface {
   readonly name: string;
@@ -44,7 +44,8 @@ export function encodeArp(operation: number, mac: string, sender: string, target
 
 /** Decodes an ARP packet. Returns undefined unless it is ARP for Ethernet and IPv4. */
 export function decodeArp(bytes: Uint8Array): ArpMessage | undefined {
-  if (bytes.length < arpBytes || bytes[1] !== 1 || bytes[2] !== 8 || bytes[4] !== 6 || bytes[5] !== 4) return undefined;
+  if (bytes.length < arpPacketLength || bytes[1] !== 1 || bytes[2] !== 8 || bytes[4] !== 6 || bytes[5] !== 4)
+    return undefined;
   const mac = [...bytes.subarray(8, 14)].map((byte) => byte.toString(16).padStart(2, "0")).join(":");
   return { mac, address: bytes.subarray(14, 18).join(".") };
 }
@@ -53,7 +54,7 @@ export class ArpSocket {
   readonly #libc: Libc;
   readonly #fd: number;
   readonly #frame = new Uint8Array(64);
-  readonly #senderSockaddr = new Uint8Array(sockaddrBytes);
+  readonly #senderSockaddr = new Uint8Array(sockaddrLength);
 
   private constructor(libc: Libc, fd: number) {
     this.#libc = libc;
@@ -86,12 +87,12 @@ export class ArpSocket {
   #send({ name }: NetworkInterface, message: Uint8Array): boolean {
     const index = this.#libc.if_nametoindex(Buffer.from(`${name}\0`));
     if (index === 0) return false;
-    const to = Buffer.alloc(sockaddrBytes);
+    const to = Buffer.alloc(sockaddrLength);
     to.writeUInt16LE(abi.AF_PACKET, 0);
     to.writeUInt16BE(arpProtocol, abi["offsetof(struct sockaddr_ll, sll_protocol)"]);
     to.writeInt32LE(index, abi["offsetof(struct sockaddr_ll, sll_ifindex)"]);
-    to[abi["offsetof(struct sockaddr_ll, sll_halen)"]] = broadcast.length;
-    to.set(broadcast, abi["offsetof(struct sockaddr_ll, sll_addr)"]);
+    to[abi["offsetof(struct sockaddr_ll, sll_halen)"]] = broadcastMac.length;
+    to.set(broadcastMac, abi["offsetof(struct sockaddr_ll, sll_addr)"]);
     return this.#libc.sendto(this.#fd, message, message.length, 0, to, to.length) >= 0;
   }
 

@@ -59,11 +59,11 @@ export class FloatingAddress {
         return `it is already assigned to ${name} on this host; choose an unused address`;
     const networks = hostNetworks(interfaces);
     for (const network of networks) {
-      const [first = "", prefix] = network.split("/");
-      const offset = ipv4ToNumber(this.#address) - ipv4ToNumber(first);
-      const last = 2 ** (32 - Number(prefix)) - 1;
-      if (offset > 0 && offset < last) return undefined;
-      if (offset === 0 || offset === last)
+      const [networkAddress = "", prefix] = network.split("/");
+      const offset = ipv4ToNumber(this.#address) - ipv4ToNumber(networkAddress);
+      const broadcastOffset = 2 ** (32 - Number(prefix)) - 1;
+      if (offset > 0 && offset < broadcastOffset) return undefined;
+      if (offset === 0 || offset === broadcastOffset)
         return `it is the network or broadcast address of ${network}; choose another address`;
     }
     return `it is outside this host's subnets (${networks.join(", ") || "none"}), so ARP cannot announce it; choose an unused address on the servers' subnet`;

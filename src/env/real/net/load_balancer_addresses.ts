@@ -177,9 +177,9 @@ export class LoadBalancerAddresses {
   async poll(
     targets: readonly string[],
     neighbours?: readonly string[],
-  ): Promise<{ readonly addresses: ReadonlySet<string>; readonly probed: ReadonlySet<string> }> {
+  ): Promise<{ readonly repliedAddresses: ReadonlySet<string>; readonly probed: ReadonlySet<string> }> {
     await this.#openArpSocket();
-    if (this.#socket === undefined) return { addresses: noAddresses, probed: noAddresses };
+    if (this.#socket === undefined) return { repliedAddresses: noAddresses, probed: noAddresses };
     const interfaces = networkInterfaces();
     const ownMacs = new Set(Object.values(interfaces).flatMap((entries) => (entries ?? []).map(({ mac }) => mac)));
     const received = this.#socket.read().filter(({ mac }) => !ownMacs.has(mac));
@@ -188,7 +188,7 @@ export class LoadBalancerAddresses {
       const networkInterface = interfaceFor(address, interfaces);
       if (networkInterface !== undefined && this.#socket.probe(networkInterface, address)) probed.add(address);
     }
-    return { addresses: new Set(received.map(({ address }) => address)), probed };
+    return { repliedAddresses: new Set(received.map(({ address }) => address)), probed };
   }
 
   close(): void {

@@ -29,7 +29,7 @@ const lingerTicks = 2;
 /** The round trip is measured this often: 10 s. */
 const roundTripIntervalTicks = 20;
 /** The maximum number of bytes passed to the socket at a time. Further data is queued here, where it can be counted. */
-const windowBytes = 256 << 10;
+const maxSocketBufferBytes = 256 << 10;
 
 const emptyPayload = new Uint8Array(0);
 
@@ -96,7 +96,7 @@ export class PeerConnection {
     this.#enqueue(messageTypes.hello, encodeHello(owner.hello));
   }
 
-  get isUp(): boolean {
+  get isActive(): boolean {
     return this.#state === "active";
   }
 
@@ -197,10 +197,10 @@ export class PeerConnection {
   }
 
   #flush(): void {
-    while (this.#sendQueue.length > 0 && this.#writingBytes < windowBytes && !this.#socket.destroyed) {
+    while (this.#sendQueue.length > 0 && this.#writingBytes < maxSocketBufferBytes && !this.#socket.destroyed) {
       let count = 0;
       let bytes = 0;
-      while (count < this.#sendQueue.length && (count === 0 || bytes < windowBytes))
+      while (count < this.#sendQueue.length && (count === 0 || bytes < maxSocketBufferBytes))
         bytes += this.#sendQueue[count++]?.length ?? 0;
       const messages = this.#sendQueue.splice(0, count);
       this.#sendQueueBytes -= bytes;

@@ -30,8 +30,8 @@ test("each dial failure reason is logged only once until the peer reconnects", (
   // The first address rejects the handshake. That rejection is still remembered after a second address fails.
   dialer.recordFailure("192.0.2.1:2380", "not admitted", { isRejection: true });
   dialer.recordFailure("other:2380", "getaddrinfo ENOTFOUND other", { isRejection: false });
-  expect(dialer.hasFailedFor("not admitted")).toBe(true);
+  expect(dialer.hasFailedWith("not admitted")).toBe(true);
   dialer.recordFailure("192.0.2.1:2380", "no answer", { isRejection: false });
-  expect(dialer.hasFailedFor("not admitted")).toBe(false);
+  expect(dialer.hasFailedWith("not admitted")).toBe(false);
   dialer.stop();
 });

@@ -64,7 +64,7 @@ export class Dialer {
    * Whether there is an address whose latest attempt failed with `reason`. One address is enough, because the peer may
    * reject the connection at one address and be unreachable at the others.
    */
-  hasFailedFor(reason: string): boolean {
+  hasFailedWith(reason: string): boolean {
     return [...this.#lastFailures.values()].includes(reason);
   }
 

@@ -92,7 +92,7 @@ export class ProtocolError extends Error {
  */
 export class MessageReader {
   readonly #header = Buffer.alloc(headerBytes);
-  #headerLength = 0;
+  #headerBytesRead = 0;
   /** An incomplete message that began in an earlier chunk. */
   #partial: { readonly type: number; readonly payload: Uint8Array; length: number } | undefined;
   #hasReadFirstHeader = false;
@@ -115,12 +115,12 @@ export class MessageReader {
         if (!onMessage(type, payload)) return;
         continue;
       }
-      const taken = Math.min(headerBytes - this.#headerLength, chunk.length - at);
-      this.#header.set(chunk.subarray(at, at + taken), this.#headerLength);
-      this.#headerLength += taken;
+      const taken = Math.min(headerBytes - this.#headerBytesRead, chunk.length - at);
+      this.#header.set(chunk.subarray(at, at + taken), this.#headerBytesRead);
+      this.#headerBytesRead += taken;
       at += taken;
-      if (this.#headerLength < headerBytes) return;
-      this.#headerLength = 0;
+      if (this.#headerBytesRead < headerBytes) return;
+      this.#headerBytesRead = 0;
       const { type, length } = this.#parseHeader();
       if (chunk.length - at >= length) {
         // Do not use a Buffer here. The `slice()` below must make a copy, and `Buffer.slice` only returns a view.

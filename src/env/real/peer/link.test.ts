@@ -71,7 +71,7 @@ describe("the real link", () => {
   const waitUntilConnected = (...nodes: readonly TestNode[]) =>
     until(() => nodes.every(({ events }) => events.at(-1) === "connected"), "all nodes to connect");
   /** Connects as an admitted peer and sends the hello. The test controls everything after that. */
-  const greet = async (node: TestNode, identity: KeyPair) => {
+  const connectAndSendHello = async (node: TestNode, identity: KeyPair) => {
     const raw = await rawPeer(node.network.port, identity);
     closers.push(() => raw.close());
     const hello = { version: protocolVersion, clusterId: 7n, instance: Buffer.alloc(16).toString("base64"), build: "" };
@@ -79,8 +79,8 @@ describe("the real link", () => {
     return raw;
   };
   /** Like `connectAndSendHello`, but waits until `node` has chosen this connection as the one to use for the peer. */
-  const greetAndWaitUntilChosen = async (node: TestNode, identity: KeyPair) => {
-    const raw = await greet(node, identity);
+  const connectAndWaitUntilChosen = async (node: TestNode, identity: KeyPair) => {
+    const raw = await connectAndSendHello(node, identity);
     await until(() => raw.messages.some(({ type }) => type === messageTypes.use), "the node to choose this connection");
     return raw;
   };
@@ -188,7 +188,7 @@ describe("the real link", () => {
       ["random bytes", realRandom.bytes(100_000)],
     ];
     for (const [description, bytes] of garbage) {
-      const member = await greetAndWaitUntilChosen(a, followerIdentity);
+      const member = await connectAndWaitUntilChosen(a, followerIdentity);
       member.write(encodeMessage(messageTypes.data, Buffer.from(description)));
       member.write(bytes);
       await until(() => member.isClosed, `the connection to close after ${description}`);
@@ -236,7 +236,7 @@ describe("the real link", () => {
     const b = await open(other, [deciderIdentity.publicKeySha256]);
     dial(b, a);
     await waitUntilConnected(a, b);
-    const stuckPeer = await greetAndWaitUntilChosen(a, followerIdentity);
+    const stuckPeer = await connectAndWaitUntilChosen(a, followerIdentity);
     stuckPeer.pause();
     const frame = new Uint8Array(64 << 10);
     const fillQueue = () => {
@@ -285,10 +285,10 @@ describe("the real link", () => {
     const { clock, tick } = manualHeartbeatClock();
     const a = await open(deciderIdentity, [followerIdentity.publicKeySha256], clock);
     // Neither connection responds to pings.
-    const first = await greetAndWaitUntilChosen(a, followerIdentity);
+    const first = await connectAndWaitUntilChosen(a, followerIdentity);
     const pings = () => first.messages.filter(({ type }) => type === messageTypes.ping).length;
     await until(() => pings() === 1, "the first ping");
-    await greet(a, followerIdentity);
+    await connectAndSendHello(a, followerIdentity);
     await until(() => pings() === 2, "a second ping on the first connection");
     let silentMs = 0;
     while (a.network.status()[0]?.connected === true && silentMs < 10_000) {
@@ -321,7 +321,7 @@ describe("the real link", () => {
   test("a peer that reads slowly and sends nothing is not dropped", async () => {
     const clock = fastClock(10);
     const a = await open(deciderIdentity, [followerIdentity.publicKeySha256], clock);
-    const slowPeer = await greetAndWaitUntilChosen(a, followerIdentity);
+    const slowPeer = await connectAndWaitUntilChosen(a, followerIdentity);
     const frame = new Uint8Array(256 << 10);
     const endMs = clock.monotonicMs() + 10_000;
     let polls = 0;

@@ -167,7 +167,7 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
         connected: connection !== undefined,
         // `deniedAdmission`: the peer does not admit this member. `hasOurKey`: the peer is connected to a clone of this
         // member.
-        deniedAdmission: connection === undefined && this.#dialers.get(publicKey)?.hasFailedFor(notAdmitted) === true,
+        deniedAdmission: connection === undefined && this.#dialers.get(publicKey)?.hasFailedWith(notAdmitted) === true,
         ...(this.#wasRejectedAsClone(publicKey) ? { hasOurKey: true } : {}),
         ...(clone && { clone: { address: clone.address, agoMs: this.monotonicMs() - clone.atMs } }),
         address: connection?.address,
@@ -342,7 +342,7 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
         this.#handler.connected?.(key);
       },
       drop: ({ connection }, reason) => {
-        const wasUp = connection.isUp;
+        const wasUp = connection.isActive;
         connection.end(reason);
         if (wasUp) this.#notifyLost(key, reason);
       },

@@ -53,7 +53,7 @@ export class Pair<C extends Candidate> {
    * reported only if it connects repeatedly, because a single connection may have arrived late from a process that has
    * since exited.
    */
-  #rival: { readonly connection: C; readonly isRepeated: boolean } | undefined;
+  #suspectedClone: { readonly connection: C; readonly isRepeated: boolean } | undefined;
 
   constructor(isDecidingSide: boolean, actions: PairActions<C>) {
     this.#isDecidingSide = isDecidingSide;
@@ -71,10 +71,10 @@ export class Pair<C extends Candidate> {
 
   helloReceived(connection: C): void {
     if (!this.#isDecidingSide) {
-      if (!this.#rejectIfRival(connection)) this.#waiting.add(connection);
+      if (!this.#rejectIfSuspectedClone(connection)) this.#waiting.add(connection);
     } else if (
       this.#inUse !== undefined &&
-      (this.#inUse.instance === connection.instance || this.#recordIfRival(connection))
+      (this.#inUse.instance === connection.instance || this.#recordIfSuspectedClone(connection))
     ) {
       for (const older of this.#waiting) this.#actions.drop(older, "replaced by a newer connection");
       this.#waiting.clear();
@@ -86,14 +86,14 @@ export class Pair<C extends Candidate> {
 
   /** The peer is the deciding side, and has chosen this connection. */
   onChosenByPeer(connection: C): void {
-    if (this.#waiting.delete(connection) && !this.#rejectIfRival(connection)) this.#use(connection);
+    if (this.#waiting.delete(connection) && !this.#rejectIfSuspectedClone(connection)) this.#use(connection);
   }
 
   /** A connection responded to its probe. */
   probeSucceeded(connection: C): void {
     if (connection !== this.#inUse) return;
-    if (this.#rival?.isRepeated) this.#actions.reportClone(this.#rival.connection);
-    if (this.#rival !== undefined) this.#rival = { ...this.#rival, isRepeated: false };
+    if (this.#suspectedClone?.isRepeated) this.#actions.reportClone(this.#suspectedClone.connection);
+    if (this.#suspectedClone !== undefined) this.#suspectedClone = { ...this.#suspectedClone, isRepeated: false };
     // The non-deciding side keeps its waiting connections, because the peer may be about to choose one of them.
     if (!this.#isDecidingSide) return;
     for (const other of this.#waiting)
@@ -126,10 +126,13 @@ export class Pair<C extends Candidate> {
    * If the connection comes from a different process on a different host, records it as a suspected clone and returns
    * true. A different process on the same host only means that the peer has restarted.
    */
-  #recordIfRival(connection: C): boolean {
+  #recordIfSuspectedClone(connection: C): boolean {
     const inUse = this.#inUse;
     if (inUse === undefined || inUse.instance === connection.instance || inUse.host === connection.host) return false;
-    this.#rival = { connection, isRepeated: this.#rival?.connection.instance === connection.instance };
+    this.#suspectedClone = {
+      connection,
+      isRepeated: this.#suspectedClone?.connection.instance === connection.instance,
+    };
     return true;
   }
 
@@ -138,15 +141,15 @@ export class Pair<C extends Candidate> {
    * side. A clone then decides too, so it would choose this connection and start sending data at once. Dropping is safe
    * even if the suspicion is wrong: a peer that has moved to another host simply dials again.
    */
-  #rejectIfRival(connection: C): boolean {
-    if (!this.#recordIfRival(connection)) return false;
+  #rejectIfSuspectedClone(connection: C): boolean {
+    if (!this.#recordIfSuspectedClone(connection)) return false;
     this.#actions.drop(connection, alreadyConnected);
     this.#inUse?.probe();
     return true;
   }
 
   #use(connection: C): void {
-    this.#rival = undefined;
+    this.#suspectedClone = undefined;
     const before = this.#inUse;
     this.#waiting.delete(connection);
     this.#inUse = connection;

@@ -1,6 +1,6 @@
 import * as x509 from "@peculiar/x509";
 import type { Clock } from "../../clock.ts";
-import type { CertificateRequest, KeyPair, Pki } from "../../pki.ts";
+import type { CertificateTemplate, KeyPair, Pki } from "../../pki.ts";
 import type { Random } from "../../random.ts";
 
 const dayMs = 86_400_000;
@@ -31,7 +31,7 @@ export function certificateIssuer(clock: Clock, random: Random): CertificateIssu
     bytes[0] = ((bytes[0] ?? 0) & 0x3f) | 0x40;
     return Buffer.from(bytes).toString("hex");
   };
-  const sign = async (ca: KeyPair, publicKey: CryptoKey, request: CertificateRequest): Promise<string> => {
+  const sign = async (ca: KeyPair, publicKey: CryptoKey, request: CertificateTemplate): Promise<string> => {
     const issuer = new x509.X509Certificate(ca.certificatePem);
     const signingKey = await importKey(ca.privateKeyPem);
     const names = [
@@ -94,7 +94,7 @@ export function certificateIssuer(clock: Clock, random: Random): CertificateIssu
       return { certificatePem: toPem(certificate), privateKeyPem: await exportKey(keys.privateKey) };
     },
 
-    async issue(ca: KeyPair, request: CertificateRequest): Promise<KeyPair> {
+    async issue(ca: KeyPair, request: CertificateTemplate): Promise<KeyPair> {
       const keys = await crypto.subtle.generateKey(algorithm, true, ["sign", "verify"]);
       return {
         certificatePem: await sign(ca, keys.publicKey, request),

@@ -1,4 +1,4 @@
-import { addResourceLists, maxOfEach, type Quantities, quantitiesOf } from "../../machinery/quantities.ts";
+import { addResourceLists, maxResourceLists, parseQuantities, type Quantities } from "../../machinery/quantities.ts";
 import type { DeepReadonly } from "../../schema.ts";
 import type { PodSpec } from "./spec.ts";
 
@@ -12,19 +12,22 @@ export function podResources(spec: DeepReadonly<PodSpec>, part: "requests" | "li
   let total: Quantities = new Map();
   let sidecars: Quantities = new Map();
   let peak: Quantities = new Map();
-  for (const { resources } of spec.containers) total = addResourceLists(total, quantitiesOf(resources?.[part]));
+  for (const { resources } of spec.containers) total = addResourceLists(total, parseQuantities(resources?.[part]));
   for (const { resources, restartPolicy } of spec.initContainers ?? []) {
-    const concurrentAmounts = addResourceLists(sidecars, quantitiesOf(resources?.[part]));
-    if (restartPolicy === "Always") sidecars = concurrentAmounts;
-    peak = maxOfEach(peak, concurrentAmounts);
+    const withEarlierSidecars = addResourceLists(sidecars, parseQuantities(resources?.[part]));
+    if (restartPolicy === "Always") sidecars = withEarlierSidecars;
+    peak = maxResourceLists(peak, withEarlierSidecars);
   }
-  return new Map([...maxOfEach(addResourceLists(total, sidecars), peak), ...quantitiesOf(spec.resources?.[part])]);
+  return new Map([
+    ...maxResourceLists(addResourceLists(total, sidecars), peak),
+    ...parseQuantities(spec.resources?.[part]),
+  ]);
 }
 
 /** Like `podResources`, plus the pod overhead. Overhead is added to a limit only if that limit is set. */
 export function podResourcesWithOverhead(spec: DeepReadonly<PodSpec>, part: "requests" | "limits"): Quantities {
   const amounts = podResources(spec, part);
-  const overhead = [...quantitiesOf(spec.overhead)];
+  const overhead = [...parseQuantities(spec.overhead)];
   return addResourceLists(
     amounts,
     new Map(part === "requests" ? overhead : overhead.filter(([name]) => amounts.has(name))),

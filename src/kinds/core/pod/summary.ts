@@ -80,10 +80,10 @@ export function podSummary(pod: PodView): PodSummary {
     let hasRunningContainer = false;
     for (const containerStatus of [...statuses].reverse()) {
       restartsAfterInit.add(containerStatus);
-      const { terminated, waiting, running: state } = containerStatus.state ?? {};
+      const { terminated, waiting, running: runningState } = containerStatus.state ?? {};
       if (waiting?.reason) reason = waiting.reason;
       else if (terminated !== undefined) reason = terminated.reason || exitText(terminated);
-      else if (containerStatus.ready && state !== undefined) {
+      else if (containerStatus.ready && runningState !== undefined) {
         hasRunningContainer = true;
         ready++;
       }

@@ -39,7 +39,7 @@ export function validatePodSpecUpdate(spec: Spec, old: Spec): Errors {
   errors.push(...validateTolerationsUpdate(spec, old), ...validateGatesUpdate(spec, old));
 
   // Reset the mutable fields to their old values, so that any remaining difference is a forbidden change.
-  const comparable: Spec = {
+  const specWithoutAllowedChanges: Spec = {
     ...spec,
     containers: withImagesOf(spec.containers, old.containers),
     initContainers: withImagesOf(spec.initContainers ?? [], old.initContainers ?? []),
@@ -53,7 +53,7 @@ export function validatePodSpecUpdate(spec: Spec, old: Spec): Errors {
     // While the pod has a scheduling gate, entries may still be added to its node selector.
     nodeSelector: isAllowedNodeSelectorUpdate(spec, old) ? old.nodeSelector : spec.nodeSelector,
   };
-  const difference = firstDifference(comparable, old, "spec");
+  const difference = firstDifference(specWithoutAllowedChanges, old, "spec");
   if (difference !== undefined)
     errors.push(
       forbiddenValue(

@@ -1,6 +1,6 @@
 import { dnsLabelProblems } from "../../machinery/names.ts";
 import { parseQuantity } from "../../machinery/quantity.ts";
-import { ratcheted, ratchetedOnlyOnUpdate } from "../../machinery/ratchet.ts";
+import { ratcheted, ratchetedExceptOnCreate } from "../../machinery/ratchet.ts";
 import { checkLocalPath, checkNoBacksteps, checkOneOf, type Errors, requireName } from "../../machinery/validation.ts";
 import { duplicateValue, forbiddenValue, invalidValue, requiredValue } from "../../meta/status_error.ts";
 import type { DeepReadonly } from "../../schema.ts";
@@ -186,7 +186,7 @@ function validateCertificateSources(
     errors.push(
       ...ratcheted(validateBundleProjection(clusterTrustBundle, at)),
       // Path errors always reject a new object, even one that is restored from a backup.
-      ...ratchetedOnlyOnUpdate(checkFilePath(clusterTrustBundle.path, `${at}.path`)),
+      ...ratchetedExceptOnCreate(checkFilePath(clusterTrustBundle.path, `${at}.path`)),
     );
   }
   if (podCertificate === undefined) return errors;
@@ -194,7 +194,7 @@ function validateCertificateSources(
   errors.push(...ratcheted(validateCertificateProjection(podCertificate, at)));
   for (const field of certificatePathFields)
     if (podCertificate[field])
-      errors.push(...ratchetedOnlyOnUpdate(checkFilePath(podCertificate[field], `${at}.${field}`)));
+      errors.push(...ratchetedExceptOnCreate(checkFilePath(podCertificate[field], `${at}.${field}`)));
   return errors;
 }
 

@@ -114,12 +114,15 @@ function pvcUsage({ metadata, spec, status }: PvcFields): Quantities {
 function deviceUsage({ devices }: DeepReadonly<ResourceClaimSpec>): Quantities {
   let usage: Quantities = new Map();
   for (const { exactly, firstAvailable = [] } of devices?.requests ?? []) {
-    const largest = new Map<string, number>();
+    const maxCountByClass = new Map<string, number>();
     for (const { deviceClassName, allocationMode, count = 1 } of exactly ? [exactly] : firstAvailable) {
       const name = deviceClassName + devicesSuffix;
-      largest.set(name, Math.max(largest.get(name) ?? 0, allocationMode === "All" ? maxDraListItems : Number(count)));
+      maxCountByClass.set(
+        name,
+        Math.max(maxCountByClass.get(name) ?? 0, allocationMode === "All" ? maxDraListItems : Number(count)),
+      );
     }
-    usage = addResourceLists(usage, new Map([...largest].map(([name, number]) => [name, quantityOf(number)])));
+    usage = addResourceLists(usage, new Map([...maxCountByClass].map(([name, number]) => [name, quantityOf(number)])));
   }
   return usage;
 }

@@ -4,10 +4,10 @@ import { copyJson } from "../../../lib/json/fields.ts";
 import { jsonPatch } from "./json_patch.ts";
 import { PatchError } from "./patch_error.ts";
 
-const document = () => ({ metadata: { labels: { a: "1" } }, list: ["x", "y"], "a/b": { "m~n": 1 } });
+const sampleDocument = () => ({ metadata: { labels: { a: "1" } }, list: ["x", "y"], "a/b": { "m~n": 1 } });
 
 test("each operation follows RFC 6902", () => {
-  const patched = jsonPatch(document(), [
+  const patched = jsonPatch(sampleDocument(), [
     { op: "add", path: "/metadata/labels/b", value: "2" },
     { op: "replace", path: "/metadata/labels/a", value: "3" },
     { op: "add", path: "/list/0", value: "w" },
@@ -51,11 +51,11 @@ test.each([
   [{ op: "add" }, "a JSON patch is a list of operations", true],
 ])("%j is rejected", (patch, message, malformed) => {
   try {
-    jsonPatch(document(), patch);
+    jsonPatch(sampleDocument(), patch);
     throw new Error("it was applied");
   } catch (error) {
     if (!(error instanceof PatchError)) throw error;
-    expect([error.message, error.malformed]).toEqual([message, malformed]);
+    expect([error.message, error.isMalformed]).toEqual([message, malformed]);
   }
 });
 
@@ -107,7 +107,7 @@ test("any patch either applies or throws PatchError", () => {
   fc.assert(
     fc.property(fc.array(operation, { maxLength: 8 }), (operations) => {
       try {
-        jsonPatch(document(), operations);
+        jsonPatch(sampleDocument(), operations);
       } catch (error) {
         expect(error).toBeInstanceOf(PatchError);
       }

@@ -49,7 +49,7 @@ const { value: arbitraryDocument } = fc.letrec<{ value: unknown }>((tie) => ({
   ),
 }));
 
-test("applying a computed patch yields the target without modifying the original", () => {
+test("applying the patch computed from a to b yields b, and does not modify a", () => {
   fc.assert(
     fc.property(arbitraryDocument, arbitraryDocument, (a, b) => {
       const before = copyJson(a);

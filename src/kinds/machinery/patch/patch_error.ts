@@ -4,10 +4,10 @@
  */
 export class PatchError extends Error {
   override readonly name = "PatchError";
-  readonly malformed: boolean;
+  readonly isMalformed: boolean;
 
   constructor(message: string, malformed = false) {
     super(message);
-    this.malformed = malformed;
+    this.isMalformed = malformed;
   }
 }

@@ -127,7 +127,7 @@ describe("objects", () => {
     });
   });
 
-  test("that the patch adds are stored without directives, deleted items or nulls", () => {
+  test("added by the patch contain no directives, deleted items or nulls", () => {
     const patch = {
       spec: {
         containers: [

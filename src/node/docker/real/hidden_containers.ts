@@ -102,10 +102,10 @@ export class HiddenContainers {
    * Terminates the expected containers that Docker no longer lists. Also starts tracking running containers that have
    * no marker, such as those started by an earlier Wherry release.
    */
-  async reconcile(expected: readonly string[], listed: readonly ContainerSummary[]): Promise<void> {
-    const ids = new Set(listed.map(({ Id }) => Id));
-    await this.terminate(expected.filter((id) => !ids.has(id)));
-    for (const { Id, State } of listed) if (State === "running" || State === "paused") this.track(Id);
+  async reconcile(expectedIds: readonly string[], listedByDocker: readonly ContainerSummary[]): Promise<void> {
+    const ids = new Set(listedByDocker.map(({ Id }) => Id));
+    await this.terminate(expectedIds.filter((id) => !ids.has(id)));
+    for (const { Id, State } of listedByDocker) if (State === "running" || State === "paused") this.track(Id);
   }
 
   /** Terminates containers that Docker no longer lists. Resolves when none of them has a process left. */

@@ -2,10 +2,10 @@
 import { Readable } from "node:stream";
 import {
   ArchiveError,
-  archivedSources,
+  copyAndVerifyArchive,
+  findUnpackFailure,
   scanArchive,
-  unpackFailure,
-  verifiedArchive,
+  sourceRepositoriesOf,
 } from "../../../lib/images/archive.ts";
 import { type ObservedImage, type RegistryCredentials, RuntimeError } from "../../container/runtime.ts";
 import { dockerError, pullError, statusOf } from "../errors.ts";
@@ -59,7 +59,7 @@ export class DockerImages {
     const requestOptions = { signal: AbortSignal.timeout(loadTimeoutMs), timeoutMs: slowRequestTimeoutMs };
     const contents = await scanArchive(await this.#connection.stream("GET", `/images/${imageId}/get`, requestOptions));
     if (!contents.documents.has("index.json")) throw new Error("its archive has no index");
-    return archivedSources(contents);
+    return sourceRepositoriesOf(contents);
   }
 
   async pull(image: string, signal?: AbortSignal, credentials?: RegistryCredentials): Promise<void> {
@@ -96,7 +96,7 @@ export class DockerImages {
   async save(tag: string, signal: AbortSignal): Promise<AsyncIterable<Uint8Array>> {
     try {
       const requestOptions = { signal, timeoutMs: slowRequestTimeoutMs };
-      return verifiedArchive(await this.#connection.stream("GET", `/images/${tag}/get`, requestOptions));
+      return copyAndVerifyArchive(await this.#connection.stream("GET", `/images/${tag}/get`, requestOptions));
     } catch (error) {
       throw dockerError(`save the image ${tag}`, error);
     }
@@ -105,7 +105,7 @@ export class DockerImages {
   async load(archive: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void> {
     const cancelUpload = new AbortController();
     try {
-      const verified = verifiedArchive(archive, { architecture: await this.#connection.architecture() });
+      const verified = copyAndVerifyArchive(archive, { architecture: await this.#connection.architecture() });
       await this.#upload(verified, {
         signal: AbortSignal.any([signal, cancelUpload.signal]),
         timeoutMs: loadTimeoutMs,
@@ -137,7 +137,7 @@ export class DockerImages {
       const { error, errorDetail, stream = "" } = Progress.parse(line);
       const problem = errorDetail?.message ?? error;
       if (problem !== undefined) throw new RuntimeError("Unknown", `Cannot load the image: ${problem}`);
-      const failure = unpackFailure(stream);
+      const failure = findUnpackFailure(stream);
       if (failure === undefined) continue;
       // Remove the image's tag. Otherwise the broken image would count as present and would never be pulled.
       await this.remove(failure.image);

@@ -76,7 +76,7 @@ export class DockerProcesses {
       // Avoid an unhandled rejection if the caller reads only the output.
       exitCode.catch(() => undefined);
       const resize = (columns: number, rows: number) => this.#resize(`/exec/${id}/resize`, columns, rows);
-      const stream = this.#processStream(socket, options.tty, exitCode, resize);
+      const stream = this.#toRuntimeStream(socket, options.tty, exitCode, resize);
       const close = () => {
         clientClosed.abort();
         stream.close();
@@ -153,7 +153,7 @@ export class DockerProcesses {
         return inspected && inspected.State.Status === "exited" ? inspected.State.ExitCode : undefined;
       });
       exitCode.catch(() => undefined);
-      const stream = this.#processStream(socket, options.tty, exitCode, (columns, rows) =>
+      const stream = this.#toRuntimeStream(socket, options.tty, exitCode, (columns, rows) =>
         this.#resize(`/containers/${containerId}/resize`, columns, rows),
       );
       return keepsStdinOpen ? { ...stream, endStdin: () => undefined } : stream;
@@ -170,7 +170,7 @@ export class DockerProcesses {
     }
   }
 
-  #processStream(
+  #toRuntimeStream(
     socket: Duplex,
     tty: boolean,
     exitCode: Promise<number | undefined>,

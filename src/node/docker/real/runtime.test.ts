@@ -130,7 +130,7 @@ const runtimeOf = (clusterUid: string, host = dockerHost) =>
   createDockerRuntime({ dockerHost: host, clusterUid, clock: realClock, log });
 
 describe.skipIf(!isDockerAvailable)("a real runtime (needs Docker)", () => {
-  const clusters: string[] = [];
+  const clusterUids: string[] = [];
   beforeAll(async () => {
     // Build the test images only if they are missing. The build downloads a package, which fails in an isolated network
     // namespace.
@@ -140,7 +140,7 @@ describe.skipIf(!isDockerAvailable)("a real runtime (needs Docker)", () => {
     expect(build.status, build.stderr).toBe(0);
   });
   afterAll(async () => {
-    for (const cluster of clusters) {
+    for (const cluster of clusterUids) {
       const leftovers = await docker.listContainers({
         all: true,
         filters: { label: [`${labels.cluster}=${cluster}`] },
@@ -151,7 +151,7 @@ describe.skipIf(!isDockerAvailable)("a real runtime (needs Docker)", () => {
 
   containerRuntimeContract("Docker", async (): Promise<RuntimeUnderTest> => {
     const cluster = uid();
-    clusters.push(cluster);
+    clusterUids.push(cluster);
     return {
       runtime: runtimeOf(cluster),
       otherClusterRuntime: runtimeOf(uid()),
@@ -169,7 +169,7 @@ describe.skipIf(!isDockerAvailable)("a real runtime (needs Docker)", () => {
 
   test("reads an image's users and groups, and leaves no temporary container behind", async () => {
     const cluster = uid();
-    clusters.push(cluster);
+    clusterUids.push(cluster);
     const runtime = runtimeOf(cluster);
     const listClusterContainers = () =>
       docker.listContainers({ all: true, filters: { label: [`${labels.cluster}=${cluster}`] } });
@@ -186,7 +186,7 @@ describe.skipIf(!isDockerAvailable)("a real runtime (needs Docker)", () => {
     /** Starts a sandbox with a new cluster UID. */
     async function startSandbox(name: string, overrides: Partial<SandboxConfig> = {}) {
       const cluster = uid();
-      clusters.push(cluster);
+      clusterUids.push(cluster);
       const runtime = runtimeOf(cluster);
       const pod = { namespace: "default", name, uid: uid() };
       const sandboxId = await runtime.createPodSandbox({

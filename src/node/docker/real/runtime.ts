@@ -36,7 +36,7 @@ import { DockerConnection, slowRequestTimeoutMs } from "./connection.ts";
 import { ContainerList } from "./container_list.ts";
 import { watchDockerEvents } from "./events.ts";
 import { HiddenContainers, markerDirectory } from "./hidden_containers.ts";
-import { hostDevices } from "./host_devices.ts";
+import { listHostDevices } from "./host_devices.ts";
 import { DockerImageFiles } from "./image_files.ts";
 import { DockerImages } from "./images.ts";
 import { type AllPodsLimits, podCgroup, removePodCgroup, setAllPodsLimits, setPodLimits } from "./pod_cgroups.ts";
@@ -59,7 +59,7 @@ export interface DockerOptions {
    * Returns the combined limits for all pods, or undefined if the node reserves no resources. If this option is absent,
    * existing limits are left unchanged.
    */
-  readonly podsLimits?: () => Promise<AllPodsLimits | undefined>;
+  readonly getAllPodsLimits?: () => Promise<AllPodsLimits | undefined>;
   readonly clock: Clock;
   readonly log: Log;
 }
@@ -200,9 +200,9 @@ class DockerRuntime implements ContainerRuntime {
    */
   #applyReservations(): Promise<boolean> {
     const apply = async () => {
-      const { podsLimits } = this.#options;
-      if (podsLimits === undefined) return false;
-      const limits = await podsLimits();
+      const { getAllPodsLimits } = this.#options;
+      if (getAllPodsLimits === undefined) return false;
+      const limits = await getAllPodsLimits();
       await setAllPodsLimits(await this.#cgroupDriver(), limits).catch((error: unknown) => {
         if (limits !== undefined) throw error;
         this.#options.log.warn("cannot remove the limits of an earlier reservation", { error: describeError(error) });
@@ -229,7 +229,7 @@ class DockerRuntime implements ContainerRuntime {
     const { detectsMissingCapabilities } = this.#connection;
     return needsNoHostDevices
       ? restrictions
-      : { ...restrictions, detectsMissingCapabilities, devices: await hostDevices() };
+      : { ...restrictions, detectsMissingCapabilities, devices: await listHostDevices() };
   }
 
   /**
@@ -305,8 +305,8 @@ class DockerRuntime implements ContainerRuntime {
   }
 
   async stopPodSandbox(sandboxId: string): Promise<void> {
-    const members = await this.#containerList.summaries([`${labels.sandbox}=${sandboxId}`]);
-    const running = members.filter((member) => member.State === "running").map((member) => member.Id);
+    const podContainers = await this.#containerList.summaries([`${labels.sandbox}=${sandboxId}`]);
+    const running = podContainers.filter((member) => member.State === "running").map((member) => member.Id);
     await Promise.all(running.map((id) => this.#kill(id)));
     await this.#kill(sandboxId);
   }

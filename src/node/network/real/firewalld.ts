@@ -58,12 +58,13 @@ export async function setOpenIpv6Ports(ports: readonly number[]): Promise<boolea
   let added = false;
   for (const zone of await zones()) {
     const rules = ((await firewallCmd(`--zone=${zone}`, "--list-rich-rules")) ?? "").split("\n");
-    const remove = rules.filter((rule) => rule.startsWith(ipv6RulePrefix) && !wanted.includes(rule));
-    const add = wanted.filter((rule) => !rules.includes(rule));
-    if (remove.length > 0) await firewallCmd(`--zone=${zone}`, ...remove.map((rule) => `--remove-rich-rule=${rule}`));
+    const rulesToRemove = rules.filter((rule) => rule.startsWith(ipv6RulePrefix) && !wanted.includes(rule));
+    const rulesToAdd = wanted.filter((rule) => !rules.includes(rule));
+    if (rulesToRemove.length > 0)
+      await firewallCmd(`--zone=${zone}`, ...rulesToRemove.map((rule) => `--remove-rich-rule=${rule}`));
     if (
-      add.length > 0 &&
-      (await firewallCmd(`--zone=${zone}`, ...add.map((rule) => `--add-rich-rule=${rule}`))) !== undefined
+      rulesToAdd.length > 0 &&
+      (await firewallCmd(`--zone=${zone}`, ...rulesToAdd.map((rule) => `--add-rich-rule=${rule}`))) !== undefined
     )
       added = true;
   }

@@ -14,12 +14,12 @@ import {
   iptablesTools,
 } from "../../../env/real/net/iptables.ts";
 import {
-  chainChange,
   type FirewallConfig,
   firewallComment,
+  hasRulesForPods,
   legacyIptablesMessage,
   manualFixFor,
-  mentionsPods,
+  planChainChange,
   publishedPorts,
   scriptForChange,
 } from "../nftables_firewall.ts";
@@ -50,7 +50,7 @@ export interface FirewallOpenResult {
   acceptsAllDnat: boolean;
 }
 
-export async function openForPods(network: Omit<FirewallConfig, "ipv6Ports">): Promise<FirewallOpenResult> {
+export async function openFirewallsForPods(network: Omit<FirewallConfig, "ipv6Ports">): Promise<FirewallOpenResult> {
   const result = await openForwardChain();
   const { opened, problems } = result;
   if (await areLegacyTablesUnreadable()) problems.push(legacyIptablesMessage);
@@ -62,8 +62,8 @@ export async function openForPods(network: Omit<FirewallConfig, "ipv6Ports">): P
     const { family, table, name } = chain;
     const { stdout: listing } = await run("nft", ["-a", "list", "chain", family, table, name]);
     if (family !== "ip6" && acceptsAllDnat(listing)) result.acceptsAllDnat = true;
-    const change = chainChange(chain, listing, config);
-    if (change.missing.length + change.outdated.length === 0) continue;
+    const change = planChainChange(chain, listing, config);
+    if (change.missing.length + change.outdatedHandles.length === 0) continue;
     const { code } = await run("nft", ["-f", "-"], scriptForChange(chain, change));
     if (change.missing.length === 0) continue;
     if (code === 0) {
@@ -72,7 +72,7 @@ export async function openForPods(network: Omit<FirewallConfig, "ipv6Ports">): P
     }
     // nft rejected the change, usually because another process owns the table.
     isFirewalldTableReadOnly ||= table === firewalldTable;
-    if (mentionsPods((await run("nft", ["list", "table", family, table])).stdout, config)) continue;
+    if (hasRulesForPods((await run("nft", ["list", "table", family, table])).stdout, config)) continue;
     if (table === firewalldTable && (await addToTrustedZone(config.clusterCidr)))
       opened.push("pod network in firewalld's trusted zone");
     else problems.push(manualFixFor(chain, change.missing, config));
@@ -165,7 +165,7 @@ export async function updateSourceFilter(config: Omit<SourceFilterConfig, "docke
 }
 
 /** Removes everything that this file's functions have created. `networks` must include the cluster CIDR. */
-export async function closeForPods(networks: readonly string[]): Promise<void> {
+export async function removePodFirewallRules(networks: readonly string[]): Promise<void> {
   const chains = await listChains();
   await removeRules(firewallComment, chains);
   await run("nft", ["delete", "table", "ip", sourceTable]);

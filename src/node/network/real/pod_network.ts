@@ -24,8 +24,14 @@ import type {
 } from "../pod_network_link.ts";
 import { bridgeName, bridgeRules, natRules, podTable } from "../pod_rules.ts";
 import { sourceTable } from "../source_rules.ts";
-import { vethOf } from "../veth_name.ts";
-import { closeForPods, ensureSourceFilter, openForPods, openForwardChain, updateSourceFilter } from "./pod_firewall.ts";
+import { hostVethNameOf } from "../veth_name.ts";
+import {
+  ensureSourceFilter,
+  openFirewallsForPods,
+  openForwardChain,
+  removePodFirewallRules,
+  updateSourceFilter,
+} from "./pod_firewall.ts";
 import { PodRoutes } from "./pod_routes.ts";
 import { loadOrCreatePrivateKey, publicKeyOf } from "./wireguard_key.ts";
 
@@ -167,7 +173,7 @@ class LinuxPodNetwork implements PodNetwork {
     if (missingRoutes.length > 0) await this.#routes.restore();
     if (shouldCheckFirewalls || missingParts.length > 0) {
       restored.push(...(await this.#routes.openFirewalls()));
-      restored.push(...(await this.#openForPods(config)));
+      restored.push(...(await this.#openFirewallsForPods(config)));
     }
     const problems = [...this.#bridgeProblems, ...this.#firewallProblems, ...this.#routes.problems];
     return { restored, problems, rulesMayHaveChanged: shouldCheckRules };
@@ -177,10 +183,10 @@ class LinuxPodNetwork implements PodNetwork {
    * Opens the host's firewalls for pods, and returns the rules that were missing. Calls are serialised, because
    * concurrent calls would insert and delete the same rules.
    */
-  #openForPods({ clusterCidr, serviceCidr }: NodeNetworkConfig): Promise<string[]> {
+  #openFirewallsForPods({ clusterCidr, serviceCidr }: NodeNetworkConfig): Promise<string[]> {
     const open = async () => {
       const firewallConfig = { bridge: bridgeName, proxyAddress: this.#proxyAddress, clusterCidr };
-      const { opened, problems, acceptsAllDnat } = await openForPods(firewallConfig);
+      const { opened, problems, acceptsAllDnat } = await openFirewallsForPods(firewallConfig);
       this.#firewallProblems = problems;
       const sourceFilterConfig = { clusterCidr, serviceCidr, nodes: this.#routes.directPeerIps, acceptsAllDnat };
       return (await updateSourceFilter(sourceFilterConfig)) ? [...opened, `nft table ${sourceTable}`] : opened;
@@ -216,7 +222,8 @@ class LinuxPodNetwork implements PodNetwork {
     const links = new Set([...devices.matchAll(/^\s*(\S+):/gm)].map((match) => match[1] ?? ""));
     if (!links.has(bridgeName)) missing.push(`bridge ${bridgeName}`);
     for (const [uid, { pid, netns }] of this.#pods)
-      if (!links.has(vethOf(uid)) && (await netnsOf(pid)) === netns) missing.push(`link ${vethOf(uid)}`);
+      if (!links.has(hostVethNameOf(uid)) && (await netnsOf(pid)) === netns)
+        missing.push(`link ${hostVethNameOf(uid)}`);
     const wanted = [`${podCidr} dev ${bridgeName}`, `${clusterCidr} unreachable`, `${serviceCidr} unreachable`];
     for (const route of wanted) if (!routes.has(route)) missing.push(`route ${route}`);
     const isTableMissing = [rules?.stdout.includes("masquerade"), bridgeChain?.stdout.includes("daddr set")].includes(
@@ -229,16 +236,16 @@ class LinuxPodNetwork implements PodNetwork {
   }
 
   async setRoutes(routes: readonly NodeRoute[], localEndpoint: LocalEndpoint): Promise<void> {
-    const before = [this.#nodeIp, ...this.#routes.directPeerIps].join();
+    const previousIps = [this.#nodeIp, ...this.#routes.directPeerIps].join();
     this.#nodeIp = localEndpoint.nodeIp;
     try {
       await this.#routes.set(routes, localEndpoint);
     } finally {
       const { directPeerIps } = this.#routes;
       const config = this.#nodeConfig;
-      if (config !== undefined && [localEndpoint.nodeIp, ...directPeerIps].join() !== before) {
+      if (config !== undefined && [localEndpoint.nodeIp, ...directPeerIps].join() !== previousIps) {
         await runOrThrow("nft", ["-f", "-"], natRules(config, directPeerIps, localEndpoint.nodeIp));
-        const opened = await this.#openForPods(config);
+        const opened = await this.#openFirewallsForPods(config);
         if (opened.length > 0) this.#log.info("opened the host's firewall for pods", { added: opened.join(", ") });
       }
     }
@@ -255,7 +262,7 @@ class LinuxPodNetwork implements PodNetwork {
   }
 
   async #attachWithRetry(podUid: string, pid: number, address: string): Promise<void> {
-    const veth = vethOf(podUid);
+    const veth = hostVethNameOf(podUid);
     try {
       await this.#attach(veth, pid, address);
     } catch (error) {
@@ -314,7 +321,7 @@ class LinuxPodNetwork implements PodNetwork {
 
   async detach(podUid: string): Promise<void> {
     this.#pods.delete(podUid);
-    await this.#removeVeth(vethOf(podUid));
+    await this.#removeVeth(hostVethNameOf(podUid));
   }
 
   async #removeVeth(veth: string): Promise<void> {
@@ -336,7 +343,7 @@ class LinuxPodNetwork implements PodNetwork {
     for (const network of networks)
       await run("ip", ["route", "del", "unreachable", network, "metric", String(lastResortMetric)]);
     for (const family of ["ip", "bridge"]) await run("nft", ["delete", "table", family, podTable]);
-    await closeForPods(networks);
+    await removePodFirewallRules(networks);
   }
 }
 

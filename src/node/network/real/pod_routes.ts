@@ -7,12 +7,12 @@ import { describeError, type Log } from "../../../env/log.ts";
 import { batchInput, run, runOrThrow } from "../../../env/real/host/run_tool.ts";
 import { measurePathMtu } from "../../../env/real/net/path_mtu.ts";
 import {
+  ipRouteArguments,
   kernelRouteText,
   type NodePath,
   nodePathOf,
   peersWithHandshake,
   routeProtocol,
-  routeText,
   type Underlay,
   vxlan,
   vxlanDeviceCommand,
@@ -22,7 +22,7 @@ import {
   wireguardConfig,
 } from "../node_paths.ts";
 import type { LocalEndpoint, NodeRoute } from "../pod_network_link.ts";
-import { closeForTunnels, openForTunnels } from "./tunnel_firewall.ts";
+import { addTunnelFirewallRules, removeTunnelFirewallRules } from "./tunnel_firewall.ts";
 import { loadOrCreatePrivateKey } from "./wireguard_key.ts";
 
 /** How long a measured path MTU is cached. It expires because the network can change. */
@@ -80,7 +80,7 @@ export class PodRoutes {
         await run("ip", ["route", "del", podCidr, "proto", String(routeProtocol)]);
     const installedPaths: NodePath[] = [];
     for (const nodePath of nodePaths) {
-      const text = routeText(nodePath, localEndpoint.podCidr);
+      const text = ipRouteArguments(nodePath, localEndpoint.podCidr);
       const isSet = await tryOrRecordFailure(text, () =>
         runOrThrow("ip", ["route", "replace", ...text.split(" ")]).then(() => true),
       );
@@ -119,7 +119,7 @@ export class PodRoutes {
           link: linkMtu,
         });
         const corrected = nodePathOf(nodePath, await this.#inspectUnderlay(nodePath));
-        await runOrThrow("ip", ["route", "replace", ...routeText(corrected, localEndpoint.podCidr).split(" ")]);
+        await runOrThrow("ip", ["route", "replace", ...ipRouteArguments(corrected, localEndpoint.podCidr).split(" ")]);
       } catch (error) {
         this.#log.debug("cannot measure the path MTU to another node", {
           via: nodePath.via,
@@ -204,7 +204,7 @@ export class PodRoutes {
 
   /** Opens the host's firewalls for tunnels, and returns the rules that were added. */
   async openFirewalls(): Promise<readonly string[]> {
-    const { opened, problems } = await openForTunnels(this.#nodePaths);
+    const { opened, problems } = await addTunnelFirewallRules(this.#nodePaths);
     this.#firewallProblems = problems;
     return opened;
   }
@@ -219,7 +219,7 @@ export class PodRoutes {
     this.#localEndpoint = undefined;
     await run("ip", ["-4", "route", "flush", "proto", String(routeProtocol)]);
     for (const { device } of [vxlan, wireguard]) if (await hasDevice(device)) await run("ip", ["link", "del", device]);
-    await closeForTunnels();
+    await removeTunnelFirewallRules();
   }
 }
 

@@ -77,7 +77,7 @@ async function updateVxlanFilter(nodePaths: readonly NodePath[]): Promise<boolea
  * Allows the nodes' tunnel packets through every firewall that could drop them. Returns the rules that were added, and
  * the problems that remain.
  */
-export async function openForTunnels(
+export async function addTunnelFirewallRules(
   nodePaths: readonly NodePath[],
 ): Promise<{ opened: string[]; problems: string[] }> {
   const sources = allowedSourcesOf(nodePaths);
@@ -131,7 +131,7 @@ async function addIptablesRules(tool: IptablesTool, sources: readonly TunnelSour
 }
 
 /** Removes everything that this file's functions have created. */
-export async function closeForTunnels(): Promise<void> {
+export async function removeTunnelFirewallRules(): Promise<void> {
   await run("nft", ["delete", "table", "ip", tableName]);
   const chains = await listChains();
   await removeRules(ruleComment, chains);

@@ -3,8 +3,8 @@ import { createPrivateKey, createPublicKey, generateKeyPairSync } from "node:cry
 import { readFile, writeFile } from "node:fs/promises";
 
 /** The PKCS #8 prefix that precedes the 32 bytes of an X25519 key (RFC 8410). */
-const privatePrefix = Buffer.from("302e020100300506032b656e04220420", "hex");
-const publicPrefixBytes = 12;
+const pkcs8Prefix = Buffer.from("302e020100300506032b656e04220420", "hex");
+const spkiPrefixLength = 12;
 
 /** Reads or generates the private key, in the base64 format of `wg genkey`. */
 export async function loadOrCreatePrivateKey(file: string): Promise<string> {
@@ -21,10 +21,10 @@ export async function loadOrCreatePrivateKey(file: string): Promise<string> {
 
 /** Derives the public key, like `wg pubkey`. */
 export function publicKeyOf(privateKey: string): string {
-  const der = Buffer.concat([privatePrefix, Buffer.from(privateKey, "base64")]);
+  const der = Buffer.concat([pkcs8Prefix, Buffer.from(privateKey, "base64")]);
   const keyObject = createPrivateKey({ key: der, format: "der", type: "pkcs8" });
   return createPublicKey(keyObject)
     .export({ type: "spki", format: "der" })
-    .subarray(publicPrefixBytes)
+    .subarray(spkiPrefixLength)
     .toString("base64");
 }

@@ -5,7 +5,7 @@ import { strict as assert } from "node:assert";
 import { type ChildProcess, execFileSync, spawn, spawnSync } from "node:child_process";
 import type { NetworkPolicyEgressRule, NetworkPolicySpec } from "../../../kinds/networking/network_policy.ts";
 import { proxyAddress } from "../../ingress_proxy.ts";
-import { type PolicyPod, policyView } from "../../policy_plan.ts";
+import { buildPolicyView, type PolicyPod } from "../../policy_plan.ts";
 import { KernelPolicies, removePolicies } from "../kernel_policies.ts";
 
 const run = (command: string, ...args: string[]) => execFileSync(command, args, { encoding: "utf8", stdio: "pipe" });
@@ -54,7 +54,7 @@ try {
   }));
   const node = { podCidr: "10.42.0.0/24", clusterCidr: "10.42.0.0/16", bridge: "link*" };
   const view = (currentPods: readonly PolicyPod[], ...specs: NetworkPolicySpec[]) =>
-    policyView({
+    buildPolicyView({
       node,
       frontends: ["192.0.2.1", "192.0.2.7", "192.0.2.80", "192.0.2.81"].map((address) => ({ address, port: 80 })),
       policies: specs.map((spec, at) => ({ metadata: { name: `p${at}`, namespace: "shop" }, spec })),

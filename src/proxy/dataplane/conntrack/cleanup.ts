@@ -9,7 +9,7 @@ import {
   matchesStaleEntry,
   parseFlow,
 } from "./messages.ts";
-import { anyPort, currentFlowPredicate, type StaleEntry } from "./stale_entries.ts";
+import { anyPort, type StaleEntry, validFlowPredicate } from "./stale_entries.ts";
 
 /**
  * Deletes the conntrack entries of UDP flows, so that each flow's next datagram is routed again. Uses the conntrack
@@ -37,14 +37,14 @@ export async function deleteFlows(staleEntries: readonly StaleEntry[], netlink: 
  * At startup, deletes the UDP flows whose destination no longer matches the nftables table. A flow stops matching if
  * its endpoint was removed, or if it pointed to a socket of the previous proxy process.
  */
-export async function deleteStaleFlowsAtStartup(view: TableSpec, netlink: Netlink | undefined): Promise<void> {
+export async function deleteStaleFlowsAtStartup(tableSpec: TableSpec, netlink: Netlink | undefined): Promise<void> {
   if (netlink === undefined) {
-    await deleteWithTool(["--reply-src", view.privateAddress]);
-    await deleteWithTool(["--orig-dst", view.serviceCidr]);
+    await deleteWithTool(["--reply-src", tableSpec.privateAddress]);
+    await deleteWithTool(["--orig-dst", tableSpec.serviceCidr]);
     return;
   }
-  const isCurrent = currentFlowPredicate(view);
-  deleteMatching(({ address, port, endpoint }) => !isCurrent(address, port, endpoint), netlink);
+  const isValidFlow = validFlowPredicate(tableSpec);
+  deleteMatching(({ address, port, endpoint }) => !isValidFlow(address, port, endpoint), netlink);
 }
 
 function deleteMatching(matches: (flow: Flow) => boolean, netlink: Netlink): void {

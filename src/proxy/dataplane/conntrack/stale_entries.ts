@@ -26,8 +26,8 @@ export interface StaleEntry extends TrackedFrontend {
 const isUdpDestination = ({ setName, key }: Element) => /(endpoints|relays)$/.test(setName) && key.includes("udp . ");
 
 /** Returns the UDP flows whose destination is no longer valid after the change. */
-export function staleFlows(change: ElementChange, privateAddress: string): StaleEntry[] {
-  return [...staleFlowsToListedPorts(change, privateAddress), ...staleFlowsToUnlistedPorts(change)];
+export function staleFlows(change: ElementChange, proxyAddress: string): StaleEntry[] {
+  return [...staleFlowsToListedPorts(change, proxyAddress), ...staleFlowsToUnlistedPorts(change)];
 }
 
 /** The wildcard port of a StaleEntry. With this port, the entry's `endpoint` is an address without a port. */
@@ -38,13 +38,13 @@ export const anyPort = 0;
  * "other_ports_targets" has the endpoints for such ports.
  */
 function staleFlowsToUnlistedPorts({ removed, changedGroups }: ElementChange): StaleEntry[] {
-  const pairsOf = (elements: readonly Element[]) =>
+  const addressEndpointPairsOf = (elements: readonly Element[]) =>
     elements.flatMap(({ setName, key, value }) =>
       setName === "other_ports_targets" ? [`${key.split(" . ")[0]} ${value}`] : [],
     );
-  const removedPairs = new Set(pairsOf(removed));
+  const removedPairs = new Set(addressEndpointPairsOf(removed));
   if (removedPairs.size > 0)
-    for (const pair of changedGroups.flatMap(({ after }) => pairsOf(after))) removedPairs.delete(pair);
+    for (const pair of changedGroups.flatMap(({ after }) => addressEndpointPairsOf(after))) removedPairs.delete(pair);
   return [...removedPairs].map((pair) => {
     const [address = "", endpoint = ""] = pair.split(" ");
     return { address, protocol: "udp", port: anyPort, endpoint };
@@ -52,20 +52,17 @@ function staleFlowsToUnlistedPorts({ removed, changedGroups }: ElementChange): S
 }
 
 /** Returns the stale UDP flows to the ports that Services list explicitly. */
-function staleFlowsToListedPorts(
-  { added, removed, changedGroups }: ElementChange,
-  privateAddress: string,
-): StaleEntry[] {
+function staleFlowsToListedPorts({ added, removed, changedGroups }: ElementChange, proxyAddress: string): StaleEntry[] {
   if (![...added, ...removed].some(isUdpDestination)) return [];
-  const idOf = (element: Element) => `${frontendId(element)} ${endpointOf(element, privateAddress)}`;
+  const idOf = (element: Element) => `${frontendId(element)} ${endpointOf(element, proxyAddress)}`;
   const currentIds = new Set(changedGroups.flatMap(({ after }) => after.filter(isUdpDestination).map(idOf)));
   const previousFrontends = new Set(
-    changedGroups.flatMap((part) => part.before.filter(isUdpDestination).map(frontendId)),
+    changedGroups.flatMap((group) => group.before.filter(isUdpDestination).map(frontendId)),
   );
   const stale = new Map<string, StaleEntry>();
   for (const element of removed.filter(isUdpDestination))
     if (!currentIds.has(idOf(element)))
-      stale.set(idOf(element), { ...frontendOf(element), endpoint: endpointOf(element, privateAddress) });
+      stale.set(idOf(element), { ...frontendOf(element), endpoint: endpointOf(element, proxyAddress) });
   // A flow that started before the frontend existed was not translated, so it would keep bypassing the Service.
   for (const element of added.filter(isUdpDestination))
     if (!previousFrontends.has(frontendId(element))) stale.set(frontendId(element), frontendOf(element));
@@ -88,16 +85,16 @@ export function removedTcpEndpoints({ removed, changedGroups }: ElementChange): 
  * true if a flow's destination matches the current table, or if the flow is unrelated to Services. Its `address` and
  * `port` are the flow's original destination.
  */
-export function currentFlowPredicate(view: TableSpec): (address: string, port: number, endpoint: string) => boolean {
+export function validFlowPredicate(table: TableSpec): (address: string, port: number, endpoint: string) => boolean {
   const destinations = new Map<string, Set<string>>();
-  for (const part of view.elementGroups.values())
-    for (const element of part) {
+  for (const group of table.elementGroups.values())
+    for (const element of group) {
       if (!isUdpDestination(element)) continue;
       const id = frontendId(element);
-      const endpoint = endpointOf(element, view.privateAddress);
+      const endpoint = endpointOf(element, table.privateAddress);
       destinations.set(id, (destinations.get(id) ?? new Set()).add(endpoint));
     }
-  const isServiceAddress = cidrMatcher(view.serviceCidr);
+  const isServiceAddress = cidrMatcher(table.serviceCidr);
   return (address, port, endpoint) => {
     const candidates = [destinations.get(`${address} udp ${port}`), destinations.get(` udp ${port}`)];
     if (candidates.some((endpoints) => endpoints?.has(endpoint))) return true;
@@ -145,5 +142,5 @@ function frontendId(element: Element): string {
   return `${address} ${protocol} ${port}`;
 }
 
-const endpointOf = ({ setName, value }: Element, privateAddress: string) =>
-  setName.endsWith("relays") ? `${privateAddress} . ${value}` : value;
+const endpointOf = ({ setName, value }: Element, proxyAddress: string) =>
+  setName.endsWith("relays") ? `${proxyAddress} . ${value}` : value;

@@ -29,7 +29,7 @@ function checkEach(value: unknown, at: string, check: (item: unknown, at: string
   for (const [index, item] of checkArray(value, at).entries()) check(item, `${at}[${index}]`);
 }
 
-function oneOf(value: unknown, allowed: readonly string[], at: string): void {
+function checkOneOf(value: unknown, allowed: readonly string[], at: string): void {
   if (typeof value !== "string" || !allowed.includes(value))
     throw new ProtocolError(`${at} is ${JSON.stringify(value)}, expected one of ${allowed.join(", ")}`);
 }
@@ -47,7 +47,7 @@ function checkListener(value: unknown, at: string): void {
   checkEach(listener.tlsRoutes ?? [], `${at}.tlsRoutes`, (item, itemPath) => {
     const route = checkObject(item, itemPath);
     checkString(route.name, `${itemPath}.name`);
-    oneOf(route.mode, ["passthrough", "terminate", "https"], `${itemPath}.mode`);
+    checkOneOf(route.mode, ["passthrough", "terminate", "https"], `${itemPath}.mode`);
     checkEach(route.backends, `${itemPath}.backends`, checkBackend);
   });
 }
@@ -56,7 +56,7 @@ function checkRoute(value: unknown, at: string): void {
   const route = checkObject(value, at);
   checkString(route.key, `${at}.key`);
   const path = checkObject(route.path, `${at}.path`);
-  oneOf(path.type, ["exact", "prefix", "textPrefix", "regex"], `${at}.path.type`);
+  checkOneOf(path.type, ["exact", "prefix", "textPrefix", "regex"], `${at}.path.type`);
   checkString(path.value, `${at}.path.value`);
   checkEach(route.backends, `${at}.backends`, checkBackend);
   checkFilters(route.filters, `${at}.filters`);
@@ -66,7 +66,7 @@ function checkBackend(value: unknown, at: string): void {
   const backend = checkObject(value, at);
   checkString(backend.key, `${at}.key`);
   checkInteger(backend.weight, `${at}.weight`, 0);
-  oneOf(backend.protocol, ["http", "https", "h2c", "h2"], `${at}.protocol`);
+  checkOneOf(backend.protocol, ["http", "https", "h2c", "h2"], `${at}.protocol`);
   checkEach(backend.endpoints, `${at}.endpoints`, (item, itemPath) => {
     const endpoint = checkObject(item, itemPath);
     if (!isAddress(checkString(endpoint.address, `${itemPath}.address`)))
@@ -96,7 +96,7 @@ function checkFilters(value: unknown, at: string): void {
   if (value === undefined) return;
   checkEach(value, at, (item, itemPath) => {
     const filter = checkObject(item, itemPath);
-    oneOf(filter.type, filterTypes, `${itemPath}.type`);
+    checkOneOf(filter.type, filterTypes, `${itemPath}.type`);
     if (filter.backend !== undefined) checkBackend(filter.backend, `${itemPath}.backend`);
   });
 }

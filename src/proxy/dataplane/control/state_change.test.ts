@@ -20,7 +20,7 @@ const state = (generation: number, listeners: readonly Listener[], services: rea
   });
 
 test("applying the diff of two states to the first state produces the second state", () => {
-  const names = fc.uniqueArray(fc.constantFrom("a", "b", "c", "d", "e", "f"));
+  const serviceNames = fc.uniqueArray(fc.constantFrom("a", "b", "c", "d", "e", "f"));
   const ports = fc.dictionary(fc.constantFrom("a", "b", "c", "d", "e", "f"), fc.integer({ min: 1, max: 2 }));
   const listenerCache = new Map<string, Listener>();
   const cachedListener = (name: string, port: number) => {
@@ -33,7 +33,7 @@ test("applying the diff of two states to the first state produces the second sta
       .sort(([a], [b]) => (a < b ? -1 : 1))
       .map(([name, port]) => cachedListener(name, port));
   fc.assert(
-    fc.property(ports, ports, names, names, (before, after, namesBefore, namesAfter) => {
+    fc.property(ports, ports, serviceNames, serviceNames, (before, after, namesBefore, namesAfter) => {
       const from = state(1, listenersOf(before), namesBefore.sort().map(dnsService));
       const to = state(2, listenersOf(after), namesAfter.sort().map(dnsService));
       const change = changeBetween(from, to);
@@ -48,7 +48,7 @@ test("applying the diff of two states to the first state produces the second sta
   );
 });
 
-test("requires the full state if the base state differs or a non-list field changes", () => {
+test("the full state must be sent if the base generation differs, a non-list field changes, or a list is unsorted", () => {
   const [from, to] = [state(1, []), state(2, [listener("a", 1)])];
   const change = changeBetween(from, to);
   expect(change).toMatchObject({ from: 1, to: 2, listeners: { put: [{ key: "a" }], drop: [] } });

@@ -38,7 +38,7 @@ const isSame = (a: unknown, b: unknown) => a === b || JSON.stringify(a) === JSON
  * change is too large or affects a field that StateChange does not cover.
  */
 export function changeBetween(from: ProxyState, to: ProxyState): StateChange | undefined {
-  const otherFields = (state: ProxyState) => {
+  const undiffedFieldsOf = (state: ProxyState) => {
     // `names` holds the DNS records.
     const { serviceCidr, otherClusterIps, clusterCidr, nodePortRange, http, names } = state;
     return [serviceCidr, otherClusterIps, clusterCidr, nodePortRange, http, names && withoutServices(names)];
@@ -47,7 +47,7 @@ export function changeBetween(from: ProxyState, to: ProxyState): StateChange | u
   const areSorted =
     [from, to].every(({ listeners }) => isSorted(listeners, listenerKey)) &&
     dnsServiceLists.every((services) => isSorted(services, dnsServiceKey));
-  if (!areSorted || !isSame(otherFields(from), otherFields(to))) return undefined;
+  if (!areSorted || !isSame(undiffedFieldsOf(from), undiffedFieldsOf(to))) return undefined;
   const change = {
     from: from.generation,
     to: to.generation,

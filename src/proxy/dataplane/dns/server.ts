@@ -24,7 +24,7 @@ export interface DnsServer {
 const maxTcpConnections = 256;
 const idleTimeoutMs = 10_000;
 /** The maximum number of concurrent queries per connection. It bounds memory use: a response can be 64 KiB. */
-const maxPipelined = 16;
+const maxPipelinedQueries = 16;
 
 /** Answers DNS queries on a private address, over UDP and TCP. */
 export async function startDnsServer(options: DnsServerOptions): Promise<DnsServer> {
@@ -91,7 +91,7 @@ class QueryStream implements StreamEvents {
   /** Processes the buffered queries. Pauses reading if the write buffer is full or too many queries are in flight. */
   #processQueries(): void {
     if (this.#closed.signal.aborted) return;
-    const isBusy = () => this.#isWriteBufferFull || this.#inFlight >= maxPipelined;
+    const isBusy = () => this.#isWriteBufferFull || this.#inFlight >= maxPipelinedQueries;
     while (!isBusy()) {
       const message = this.#reader.next();
       if (message === undefined) break;

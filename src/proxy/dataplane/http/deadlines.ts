@@ -1,12 +1,12 @@
 import type { Clock, Timer } from "../../../env/clock.ts";
 
-export interface Expiring {
+export interface DeadlineItem {
   /** The deadline, in monotonic time. */
   deadlineMs: number;
   /** The item's index in the `Deadlines` array, or -1 if the item is not watched. Only `Deadlines` may change it. */
   deadlineIndex: number;
   /** Called once after the deadline. The item is no longer watched by then. */
-  expired(): void;
+  onExpired(): void;
 }
 
 /**
@@ -16,7 +16,7 @@ export interface Expiring {
  */
 export class Deadlines {
   readonly #clock: Clock;
-  readonly #watched: Expiring[] = [];
+  readonly #watched: DeadlineItem[] = [];
   #timer: Timer | undefined;
   #nextSweepAtMs = Number.POSITIVE_INFINITY;
 
@@ -27,12 +27,12 @@ export class Deadlines {
   /**
    * Starts watching an item. Call this again if `deadlineMs` is moved earlier. Extending the deadline needs no call.
    */
-  watch(item: Expiring): void {
+  watch(item: DeadlineItem): void {
     if (item.deadlineIndex < 0) item.deadlineIndex = this.#watched.push(item) - 1;
     if (item.deadlineMs + precisionMs < this.#nextSweepAtMs) this.#schedule(item.deadlineMs);
   }
 
-  unwatch(item: Expiring): void {
+  unwatch(item: DeadlineItem): void {
     if (item.deadlineIndex < 0) return;
     const last = this.#watched.pop();
     if (last !== undefined && last !== item) {
@@ -60,7 +60,7 @@ export class Deadlines {
         // An earlier callback may have removed the item or extended its deadline.
         if (item.deadlineIndex < 0 || item.deadlineMs > nowMs) continue;
         this.unwatch(item);
-        item.expired();
+        item.onExpired();
       }
     } finally {
       this.#nextSweepAtMs = Number.POSITIVE_INFINITY;

@@ -7,7 +7,7 @@ import { RequestPlan } from "./filters/plan.ts";
 import type { Client, ClientRequest, UpstreamRequestHead } from "./interfaces.ts";
 import { inheritedGuards } from "./routing/inherited_guards.ts";
 import { chooseBackend, type LiveBackend, type LiveRoute } from "./routing/live_route.ts";
-import { patternsLoading } from "./routing/pattern.ts";
+import { pendingRe2Load } from "./routing/pattern.ts";
 import type { Match, NoMatch, RouteTable } from "./routing/route_table.ts";
 import { type Affinity, affinityOf } from "./upstream/affinity.ts";
 
@@ -58,7 +58,7 @@ export function routeRequest(
   table: RouteTable<LiveRoute>,
   dependencies: DecisionDependencies,
 ): RoutingDecision | Promise<RoutingDecision> {
-  const loading = patternsLoading();
+  const loading = pendingRe2Load();
   if (loading !== undefined) return loading.then(() => routeRequest(client, request, table, dependencies));
   const match = table.find(request);
   if (typeof match === "string") return errorDecision(statusWithoutRoute[match]);

@@ -1,7 +1,7 @@
 import { Buffer } from "node:buffer";
 import type { HttpHeaderChange, HttpRoute } from "../../../ingress/http_state.ts";
 import type { AccessLog } from "./access_log.ts";
-import type { Deadlines, Expiring } from "./deadlines.ts";
+import type { DeadlineItem, Deadlines } from "./deadlines.ts";
 import { type DecisionDependencies, type RoutingDecision, routeRequest } from "./decision.ts";
 import type { SharedListenerState } from "./edge/edge.ts";
 import { errorPage, type LocalResponse } from "./error_pages.ts";
@@ -52,7 +52,7 @@ const mirrorTimeoutMs = 60_000;
 const unlimited = Number.POSITIVE_INFINITY;
 
 /** Proxies one request and its response. Handles endpoint selection, retries, timeouts and back-pressure. */
-export class Exchange implements ClientEvents, UpstreamEvents, ConnectCallbacks, Expiring, TunnelOwner {
+export class Exchange implements ClientEvents, UpstreamEvents, ConnectCallbacks, DeadlineItem, TunnelOwner {
   deadlineMs = unlimited;
   /** This exchange's index in the `Deadlines` array, or -1 if no timeout is running. */
   deadlineIndex = -1;
@@ -337,7 +337,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, ConnectCallbacks,
     deadlines.watch(this);
   }
 
-  expired(): void {
+  onExpired(): void {
     if (this.#isFinished) return;
     const isRouteTimeout = this.deadlineMs === this.#requestDeadlineMs || this.deadlineMs === this.#responseDeadlineMs;
     const waitState = this.#waitState;
@@ -506,12 +506,12 @@ export class Exchange implements ClientEvents, UpstreamEvents, ConnectCallbacks,
     startTunnel(client, { wire, leftoverBytes }, this);
   }
 
-  tunnelActive(isBuffered: boolean): void {
+  onTunnelActivity(isBuffered: boolean): void {
     this.#restartTimeout();
     if (isBuffered) this.#client.bufferGrew();
   }
 
-  tunnelClosed(): void {
+  onTunnelClosed(): void {
     this.#finish();
   }
 

@@ -12,7 +12,7 @@ import {
   pseudoHeaders,
   type RawBackend,
   startRawBackend,
-  waitForBackend,
+  waitForBackendToReceive,
   waitForHttp2Outcome,
 } from "./peers.test_support.ts";
 import { bunSocketProvider } from "./transport/wire_bun.ts";
@@ -54,7 +54,7 @@ describe("input from a client", () => {
         .send(headersFrame(1, [...pseudoHeaders("GET", "/"), name, value], true));
       expect(await waitForHttp2Outcome(client, 1)).toBe(protocolErrorReset);
       client.send(headersFrame(3, pseudoHeaders("POST", "/"), false)).send(dataFrame(3, "body", false));
-      const server = await waitForBackend(backend, "body");
+      const server = await waitForBackendToReceive(backend, "body");
       client.send(headersFrame(3, [name, value], true));
       expect(await waitForHttp2Outcome(client, 3)).toBe(protocolErrorReset);
       await server.waitForClose();
@@ -68,7 +68,7 @@ describe("input from a client", () => {
     for (const [index, body] of ["okGET /admin HTTP/1.1\r\nHost: a\r\n\r\n", "o"].entries()) {
       const client = dial(fixture).send(http2ClientPreface);
       client.send(headersFrame(1, [...pseudoHeaders("POST", "/"), "content-length", length], false));
-      const server = await waitForBackend(backend, "\r\n\r\n", index);
+      const server = await waitForBackendToReceive(backend, "\r\n\r\n", index);
       expect(await waitForHttp2Outcome(client.send(dataFrame(1, body, true)))).toBe(protocolErrorReset);
       await server.waitForClose();
     }
@@ -81,7 +81,7 @@ describe("input from a client", () => {
     dial(fixture).send(
       "POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nx\r\n0\r\nX-User: root\r\n\r\n",
     );
-    expect((await waitForBackend(backend, "\r\n0\r\n")).received).toEndWith("x\r\n0\r\n\r\n");
+    expect((await waitForBackendToReceive(backend, "\r\n0\r\n")).received).toEndWith("x\r\n0\r\n\r\n");
   });
 
   test.each([
@@ -122,7 +122,7 @@ describe("input from a client", () => {
     const backend = await startRawBackend(fixture);
     await fixture.apply({ a: [{ to: [backend] }] });
     const client = dial(fixture).send("POST / HTTP/1.1\r\nHOST: a\r\nSOAPAction: x\r\ncontent-LENGTH: 0\r\n\r\n");
-    const server = (await waitForBackend(backend)).send(
+    const server = (await waitForBackendToReceive(backend)).send(
       "HTTP/1.1 200 OK\r\nETag: 1\r\nx-lower: 2\r\nContent-Length: 4\r\n\r\ndone",
     );
     for (const line of ["HOST: a", "SOAPAction: x", "content-LENGTH: 0", `X-Real-IP: ${address}`])
@@ -134,7 +134,7 @@ describe("input from a client", () => {
     const backend = await startRawBackend(fixture);
     await fixture.apply({ a: [{ to: [backend] }] });
     dial(fixture).send("GET / HTTP/1.1\r\nHost: a\r\nConnection: upgrade\r\nUpgrade: chat\r\n\r\nearly");
-    const server = await waitForBackend(backend);
+    const server = await waitForBackendToReceive(backend);
     expect(server.received).not.toContain("early");
     await server.send("HTTP/1.1 101 OK\r\nConnection: upgrade\r\nUpgrade: chat\r\n\r\n").waitForText("early");
   });
@@ -147,7 +147,7 @@ describe("input from a backend", () => {
       const backend = await startRawBackend(fixture);
       await fixture.apply({ a: [{ to: [backend] }] });
       const client = dial(fixture).send(`GET / HTTP/1.1\r\nHost: a\r\n${headers}\r\n`);
-      (await waitForBackend(backend)).send("HTTP/1.1 101 OK\r\nConnection: upgrade\r\nUpgrade: h2c\r\n\r\n");
+      (await waitForBackendToReceive(backend)).send("HTTP/1.1 101 OK\r\nConnection: upgrade\r\nUpgrade: h2c\r\n\r\n");
       await client.waitForText("HTTP/1.1 502 ");
     },
   );
@@ -156,8 +156,8 @@ describe("input from a backend", () => {
     const backend = await startRawBackend(fixture);
     await fixture.apply({ a: [{ to: [backend] }] });
     const client = dial(fixture).send(getRequest + getRequest);
-    (await waitForBackend(backend)).send(`${okResponse}HTTP/1.1 200 OK\r\nContent-Length: 6\r\n\r\nsecret`);
-    (await waitForBackend(backend, "\r\n\r\n", 1)).send("HTTP/1.1 200 OK\r\nContent-Length: 6\r\n\r\nsecond");
+    (await waitForBackendToReceive(backend)).send(`${okResponse}HTTP/1.1 200 OK\r\nContent-Length: 6\r\n\r\nsecret`);
+    (await waitForBackendToReceive(backend, "\r\n\r\n", 1)).send("HTTP/1.1 200 OK\r\nContent-Length: 6\r\n\r\nsecond");
     await client.waitForText("second");
     expect(client.received).not.toContain("secret");
   });
@@ -168,7 +168,9 @@ describe("input from a backend", () => {
     await fixture.apply({ a: [{ to: [backend], protocol: "h2c" }] });
     const client = dial(fixture).send("POST / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n");
     // The proxy adds "te: trailers" to the request's headers, so that word shows that the request has arrived.
-    (await waitForBackend(backend, "trailers")).send(Buffer.concat([frame(frameType.settings, 0, 0), ...frames]));
+    (await waitForBackendToReceive(backend, "trailers")).send(
+      Buffer.concat([frame(frameType.settings, 0, 0), ...frames]),
+    );
     await client.waitForClose();
     return client.received;
   }
@@ -214,7 +216,7 @@ describe("output of a filter", () => {
       b: [{ to: [backend], filters: [{ type: "rewrite", host: "b\r\nx-admin: 1" }] }],
     });
     const client = dial(fixture).send(getRequest);
-    const server = (await waitForBackend(backend)).send(okResponse);
+    const server = (await waitForBackendToReceive(backend)).send(okResponse);
     await client.waitForText("done");
     expect(server.received + client.received).not.toMatch(/chunked|length: 7/i);
     expect((await fixture.request("b", "/")).status).toBe(500);
@@ -250,7 +252,7 @@ describe("retries when a backend closes the connection after reading the request
     const backend = await startRawBackend(fixture);
     await fixture.apply({ a: [{ to: [backend] }] });
     const client = dial(fixture).send(`${getRequest}POST /order HTTP/1.1\r\nHost: a\r\n\r\n`);
-    (await waitForBackend(backend)).send(okResponse);
+    (await waitForBackendToReceive(backend)).send(okResponse);
     await until(() => countOrderRequests([backend]) === 1, "the order");
     backend.connections.at(-1)?.socket.destroy();
     await client.waitForText(" 502 ");
@@ -264,7 +266,7 @@ describe("retries when a backend closes the connection after reading the request
       .send(http2ClientPreface)
       .send(headersFrame(1, pseudoHeaders("POST", "/order"), true));
     const refusedStream = frame(frameType.rstStream, 0, 1, uint32(errorCode.refusedStream));
-    (await waitForBackend(backend, "/order")).send(frame(frameType.settings, 0, 0)).send(refusedStream);
+    (await waitForBackendToReceive(backend, "/order")).send(frame(frameType.settings, 0, 0)).send(refusedStream);
     expect(await waitForHttp2Outcome(client)).toBe(`reset ${errorCode.refusedStream}`);
   });
 });

@@ -34,13 +34,13 @@ describe.each([
   });
 
   test("stops forwarding to a backend while a NetworkPolicy restricts its pods", async () => {
-    const nodePort = fixture.startBackend(() => new Response("pod"));
-    const hosts = { "": [{ to: [nodePort] }] };
+    const backend = fixture.startBackend(() => new Response("pod"));
+    const hosts = { "": [{ to: [backend] }] };
     await fixture.apply(hosts);
     expect(await fixture.fetchText("any", "/")).toBe("pod");
     // `restrictedFrontends` lists the Service ports whose pods a NetworkPolicy restricts: "ADDRESS:PORT" pairs in
     // `addressed`, and node ports in `nodePorts`. Here the backend poses as a restricted node port.
-    const restrictedFrontends = { addressed: [], nodePorts: [nodePort.port], nodeAddresses: [nodePort.address] };
+    const restrictedFrontends = { addressed: [], nodePorts: [backend.port], nodeAddresses: [backend.address] };
     await fixture.apply(hosts, [], { restrictedFrontends });
     expect((await fixture.request("any", "/")).status).toBe(502);
     await fixture.apply(hosts);

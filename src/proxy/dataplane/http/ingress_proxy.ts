@@ -13,7 +13,7 @@ import type { ExchangeDependencies } from "./exchange.ts";
 import { createRequestIdGenerator } from "./filters/forwarded.ts";
 import { Listener, type ListenerOptions } from "./listener.ts";
 import { RouteMetrics } from "./metrics.ts";
-import { Backends, backendsCalledByFilters, type LiveRoute } from "./routing/live_route.ts";
+import { BackendRegistry, backendsCalledByFilters, type LiveRoute } from "./routing/live_route.ts";
 import { RouteTable } from "./routing/route_table.ts";
 import { Certificates, KeyPairCache } from "./tls/certificates.ts";
 import { ClientTrustTable } from "./tls/client_trust.ts";
@@ -51,7 +51,7 @@ export class IngressProxy implements HttpServer {
   readonly #listenerOptions: ListenerOptions;
   readonly #endpoints: EndpointRegistry;
   readonly #restrictedTargets: RestrictedTargets;
-  readonly #backends: Backends;
+  readonly #backends: BackendRegistry;
   readonly #metrics = new Map<string, RouteMetrics>();
   readonly #listeners = new Map<string, Listener>();
   /** Listeners that accept no new clients but still have connections. */
@@ -103,7 +103,7 @@ export class IngressProxy implements HttpServer {
       clientCertificate: (id) => this.#certificates.byId(id),
       isRestricted: (address, port) => this.#restrictedTargets.has(address, port),
     });
-    this.#backends = new Backends(this.#endpoints, monotonicMs);
+    this.#backends = new BackendRegistry(this.#endpoints, monotonicMs);
     this.#keyPairs = new KeyPairCache((hosts, reason) => log.warn("cannot use a TLS certificate", { hosts, reason }));
     this.#certificates = this.#certificatesOf([]);
     this.#listenerOptions = {

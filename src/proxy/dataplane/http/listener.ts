@@ -38,7 +38,7 @@ export class Listener implements HttpConnectionOwner, LinkOwner {
   readonly publicListener: PublicListener;
   isDraining = false;
   table: RouteTable<LiveRoute>;
-  readonly routesByServerName: boolean;
+  readonly usesSniRouting: boolean;
   tlsRoutes: TlsRouteTable = new Map();
   /** False on a port that has only TLSRoutes. */
   servesHttp = true;
@@ -61,7 +61,7 @@ export class Listener implements HttpConnectionOwner, LinkOwner {
     this.#config = config;
     this.table = table;
     this.#options = options;
-    this.routesByServerName = config.tlsRoutes !== undefined;
+    this.usesSniRouting = config.tlsRoutes !== undefined;
     this.#supportsProxyProtocol = options.sharedState.settings.proxyProtocolFrom.length > 0;
     const { publicPort = config.port } = config;
     this.publicListener = { port: publicPort, portText: String(publicPort), isSecure: config.tls };
@@ -144,7 +144,7 @@ export class Listener implements HttpConnectionOwner, LinkOwner {
       address,
       port,
       // A PROXY header, or the ClientHello with the server name for routing, must be read before TLS starts.
-      readsBeforeTls: this.#supportsProxyProtocol || this.routesByServerName,
+      readsBeforeTls: this.#supportsProxyProtocol || this.usesSniRouting,
       ...(this.#config.tls ? { tlsHost } : {}),
     };
     return socketProvider.listen(options, (wire) => this.#accept(wire));

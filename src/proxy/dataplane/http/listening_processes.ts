@@ -12,7 +12,7 @@ export interface ListeningProcess {
 
 interface ListeningSocket {
   /** The link target in /proc/PID/fd, such as "socket:[4711]". */
-  readonly name: string;
+  readonly fdLinkTarget: string;
   /** "0.0.0.0" for all addresses. Undefined for a socket on a specific IPv6 address. */
   readonly address: string | undefined;
 }
@@ -29,7 +29,7 @@ function listeningSockets(port: number, tables = ["tcp", "tcp6"]): readonly List
         const fields = line.trim().split(/\s+/);
         const [hexAddress = "", portText] = (fields[1] ?? "").split(":");
         if (fields[3] !== "0A" || portText !== hexPort) return [];
-        return [{ name: `socket:[${fields[9]}]`, address: addressOf(hexAddress) }];
+        return [{ fdLinkTarget: `socket:[${fields[9]}]`, address: addressOf(hexAddress) }];
       }),
   );
 }
@@ -59,7 +59,7 @@ export function conflictingProcesses(address: string, port: number): readonly Li
   const sockets = new Set(
     listeningSockets(port)
       .filter(conflicts)
-      .map(({ name }) => name),
+      .map(({ fdLinkTarget }) => fdLinkTarget),
   );
   if (sockets.size === 0) return [];
   const processes: ListeningProcess[] = [];

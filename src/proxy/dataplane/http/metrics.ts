@@ -1,4 +1,4 @@
-import { durationBounds, type HttpMetrics } from "../../http_metrics.ts";
+import { durationBoundsMs, type HttpMetrics } from "../../http_metrics.ts";
 
 /** Metrics of one route since the process started. */
 export class RouteMetrics implements HttpMetrics {
@@ -12,10 +12,10 @@ export class RouteMetrics implements HttpMetrics {
   sentBytes = 0;
   durationMs = 0;
   /**
-   * A non-cumulative histogram of request durations, with one bucket for each of `durationBounds` plus an overflow
+   * A non-cumulative histogram of request durations, with one bucket for each of `durationBoundsMs` plus an overflow
    * bucket.
    */
-  readonly durations = new Array<number>(durationBounds.length + 1).fill(0);
+  readonly durations = new Array<number>(durationBoundsMs.length + 1).fill(0);
 
   record(status: number, durationMs: number): void {
     this.requests++;
@@ -23,7 +23,7 @@ export class RouteMetrics implements HttpMetrics {
     this.classes[digit] = (this.classes[digit] ?? 0) + 1;
     this.durationMs += durationMs;
     let at = 0;
-    while (at < durationBounds.length && durationMs > (durationBounds[at] ?? 0)) at++;
+    while (at < durationBoundsMs.length && durationMs > (durationBoundsMs[at] ?? 0)) at++;
     this.durations[at] = (this.durations[at] ?? 0) + 1;
   }
 }

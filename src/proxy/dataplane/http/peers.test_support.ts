@@ -102,7 +102,7 @@ export async function startRawBackend(
 }
 
 /** Waits until the backend's connection at `index` has received `text`, and returns that connection. */
-export async function waitForBackend(backend: RawBackend, text = "\r\n\r\n", index = 0): Promise<Peer> {
+export async function waitForBackendToReceive(backend: RawBackend, text = "\r\n\r\n", index = 0): Promise<Peer> {
   await until(
     () => backend.connections[index]?.received.includes(text) === true,
     `${JSON.stringify(text)} at the backend`,

@@ -12,7 +12,7 @@ import {
   pseudoHeaders,
   SteppedClock,
   startRawBackend,
-  waitForBackend,
+  waitForBackendToReceive,
   waitForHttp2Outcome,
 } from "./peers.test_support.ts";
 import { bunSocketProvider } from "./transport/wire_bun.ts";
@@ -88,7 +88,7 @@ describe.each([
   test("headers that trickle in get 408 after 60 s", async () => {
     const { backend, client } = await setUp();
     client.send(`${getRequest}GET / HTTP/1.1\r\nX: `);
-    (await waitForBackend(backend)).send(okResponse);
+    (await waitForBackendToReceive(backend)).send(okResponse);
     await client.waitForText("done");
     clock.advance(50 * second);
     client.send("more");
@@ -99,11 +99,11 @@ describe.each([
   test("a stalled request body gets 408 after 60 s, over HTTP/1.1 and HTTP/2", async () => {
     const { backend, client } = await setUp();
     client.send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 9\r\n\r\n");
-    await waitForBackend(backend);
+    await waitForBackendToReceive(backend);
     const http2Client = dial(fixture, isSecure)
       .send(http2ClientPreface)
       .send(headersFrame(1, pseudoHeaders("POST", "/"), false));
-    await waitForBackend(backend, "\r\n\r\n", 1);
+    await waitForBackendToReceive(backend, "\r\n\r\n", 1);
     clock.advance(61 * second);
     await client.waitForText("HTTP/1.1 408 ");
     expect(await waitForHttp2Outcome(http2Client)).toStartWith("408 end");
@@ -128,18 +128,18 @@ describe.each([
     client.send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 6\r\n\r\n");
     for (const piece of ["<1", "<2", "<3"]) {
       client.send(piece);
-      await waitForBackend(backend, piece);
+      await waitForBackendToReceive(backend, piece);
       if (piece !== "<3") clock.advance(50 * second);
     }
     clock.advance(2 * second);
-    (await waitForBackend(backend)).send(okResponse);
+    (await waitForBackendToReceive(backend)).send(okResponse);
     await client.waitForText("done");
   });
 
   test("the read timeout restarts whenever response data arrives", async () => {
     const { backend, client } = await setUp({ readTimeoutMs: 3 * second });
     client.send(getRequest);
-    const server = (await waitForBackend(backend)).send("HTTP/1.1 200 OK\r\nContent-Length: 99\r\n\r\n");
+    const server = (await waitForBackendToReceive(backend)).send("HTTP/1.1 200 OK\r\nContent-Length: 99\r\n\r\n");
     for (const piece of ["<1", "<2", "<3"]) {
       server.send(piece);
       await client.waitForText(piece);
@@ -153,13 +153,13 @@ describe.each([
   test("waits up to an hour for a backend's response before sending 504", async () => {
     const { backend, client } = await setUp();
     client.send(getRequest);
-    const server = await waitForBackend(backend);
+    const server = await waitForBackendToReceive(backend);
     clock.advance(59 * minute);
     server.received = "";
     server.send(okResponse);
     await client.waitForText("done");
     client.send(getRequest);
-    await waitForBackend(backend);
+    await waitForBackendToReceive(backend);
     clock.advance(hour + second);
     await client.waitForText("HTTP/1.1 504 ");
   });
@@ -174,7 +174,7 @@ describe.each([
   ])("closes an idle %s only after a day without traffic", async (_, headers, response) => {
     const { backend, client } = await setUp();
     client.send(`GET / HTTP/1.1\r\nHost: a\r\n${headers}\r\n`);
-    const server = (await waitForBackend(backend)).send(`HTTP/1.1 ${response}\r\n\r\n`);
+    const server = (await waitForBackendToReceive(backend)).send(`HTTP/1.1 ${response}\r\n\r\n`);
     await client.waitForText("\r\n\r\n");
     clock.advance(23 * hour);
     server.send("still here");
@@ -190,7 +190,7 @@ describe.each([
     client
       .send(http2ClientPreface)
       .send(headersFrame(1, [...pseudoHeaders("POST", "/"), "content-type", "application/grpc"], false));
-    const server = (await waitForBackend(backend, "application/grpc")).send(frame(frameType.settings, 0, 0));
+    const server = (await waitForBackendToReceive(backend, "application/grpc")).send(frame(frameType.settings, 0, 0));
     clock.advance(3 * hour);
     client.send(dataFrame(1, "late message", false));
     await server.waitForText("late message");
@@ -199,7 +199,7 @@ describe.each([
   test("resets both connections if the client stops reading", async () => {
     const { backend, client } = await setUp();
     client.send(getRequest).socket.pause();
-    const server = (await waitForBackend(backend)).send("HTTP/1.1 200 OK\r\n\r\n");
+    const server = (await waitForBackendToReceive(backend)).send("HTTP/1.1 200 OK\r\n\r\n");
     flood(server);
     expect(await timeUntilClosed()).toBeWithin(minute, 2 * hour);
     await server.waitForClose();
@@ -209,7 +209,7 @@ describe.each([
     const { backend, client } = await setUp();
     client.send(preface).send(frame(frameType.settings, 0, 0, settingsPayload([setting.initialWindowSize, 1])));
     client.send(headersFrame(1, pseudoHeaders("GET", "/"), true));
-    (await waitForBackend(backend)).send("HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\n\xfe234");
+    (await waitForBackendToReceive(backend)).send("HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\n\xfe234");
     await client.waitForText("\xfe");
     clock.advance(63 * second);
     expect(await waitForHttp2Outcome(client)).toBe(`200 reset ${errorCode.cancel}`);
@@ -218,7 +218,7 @@ describe.each([
   test("responds with 504 after the send timeout if the backend stops reading the upload", async () => {
     const { backend, client } = await setUp({ sendTimeoutMs: 5 * second });
     client.send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 99999999999\r\n\r\n");
-    (await waitForBackend(backend)).socket.pause();
+    (await waitForBackendToReceive(backend)).socket.pause();
     flood(client);
     const metrics = () => fixture.ingressProxy.metrics["a/0"];
     await until(() => {
@@ -232,7 +232,9 @@ describe.each([
   test("a slow client receives the complete response before the connection closes", async () => {
     const { backend, client } = await setUp();
     client.send("GET / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n").socket.pause();
-    (await waitForBackend(backend)).send(`HTTP/1.1 200 OK\r\nContent-Length: 300003\r\n\r\n${"x".repeat(300_000)}END`);
+    (await waitForBackendToReceive(backend)).send(
+      `HTTP/1.1 200 OK\r\nContent-Length: 300003\r\n\r\n${"x".repeat(300_000)}END`,
+    );
     await until(() => fixture.ingressProxy.metrics["a/0"]?.requests === 1, "the response");
     clock.advance(30 * second);
     client.socket.resume();
@@ -254,8 +256,8 @@ describe("a backend that accepts connections but never responds", () => {
       for (const index of [0, 1]) {
         const client = dial(fixture).send(getRequest);
         const [server, mirrorConnection] = [
-          await waitForBackend(backend, "h2", index),
-          await waitForBackend(mirrorBackend, "\r\n\r\n", index),
+          await waitForBackendToReceive(backend, "h2", index),
+          await waitForBackendToReceive(mirrorBackend, "\r\n\r\n", index),
         ];
         clock.advance(61 * second);
         await Promise.all([

@@ -125,12 +125,12 @@ export class TlsRouteConnection implements ClientConnection, StreamEvents, Tunne
    */
   drain(): void {}
 
-  tunnelActive(isBuffered: boolean): void {
+  onTunnelActivity(isBuffered: boolean): void {
     this.#lastActivityMs = this.#link.sharedState.clock.monotonicMs();
     if (isBuffered) this.#link.reportBufferedBytes();
   }
 
-  tunnelClosed(): void {}
+  onTunnelClosed(): void {}
 
   // Socket events from the client. These handlers apply only until the backend is connected.
 

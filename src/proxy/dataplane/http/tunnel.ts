@@ -4,9 +4,9 @@ import type { Wire } from "./transport/wire.ts";
 
 export interface TunnelOwner {
   /** Called when bytes pass in either direction. `isBuffered` is true if the receiver has not accepted them all. */
-  tunnelActive(isBuffered: boolean): void;
+  onTunnelActivity(isBuffered: boolean): void;
   /** Called once, when either connection closes. */
-  tunnelClosed(): void;
+  onTunnelClosed(): void;
 }
 
 /** Relays bytes between two connections after a protocol upgrade, such as to WebSocket. */
@@ -42,7 +42,7 @@ class Side implements StreamEvents {
   data(chunk: Uint8Array): void {
     const canWriteMore = this.#to.write(chunk, 0, chunk.length);
     if (!canWriteMore) this.#from.pause();
-    this.#tunnel.owner.tunnelActive(!canWriteMore);
+    this.#tunnel.owner.onTunnelActivity(!canWriteMore);
   }
 
   /** `#from` can accept writes again, so resume the opposite direction, which reads from `#to`. */
@@ -62,6 +62,6 @@ class Side implements StreamEvents {
     else this.#to.close();
     if (this.#tunnel.isClosed) return;
     this.#tunnel.isClosed = true;
-    this.#tunnel.owner.tunnelClosed();
+    this.#tunnel.owner.onTunnelClosed();
   }
 }

@@ -107,7 +107,7 @@ export function chainRules(name: string): string[] {
  * Whether nft can add the chain to an existing table. A "pick" chain cannot be added later, because nft would have to
  * read the endpoint map's definition from the kernel, and some versions fail to do so.
  */
-export const canBeAddedLater = (name: string) => name.startsWith("remember_");
+export const canAddChainToExistingTable = (name: string) => name.startsWith("remember_");
 
 const minAssumedEndpoints = 16;
 

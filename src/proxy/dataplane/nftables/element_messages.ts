@@ -86,15 +86,15 @@ function keyBytes(key: string, boundary?: "first" | "last" | "", isPortless = fa
   const parts = key.split(" . ");
   const bytes = new Uint8Array(parts.length * 4);
   const view = new DataView(bytes.buffer);
-  let isNextNumberIndex = isPortless;
+  let expectsEndpointIndex = isPortless;
   for (const [at, part] of parts.entries()) {
     const protocol = protocols[part];
     if (protocol !== undefined) bytes[at * 4] = protocol;
     else if (part.includes(".")) view.setUint32(at * 4, boundary ? rangeBoundary(part, boundary) : ipv4ToNumber(part));
-    else if (isNextNumberIndex) view.setUint32(at * 4, Number(part), true);
+    else if (expectsEndpointIndex) view.setUint32(at * 4, Number(part), true);
     else {
       view.setUint16(at * 4, Number(part));
-      isNextNumberIndex = true;
+      expectsEndpointIndex = true;
     }
   }
   return bytes;

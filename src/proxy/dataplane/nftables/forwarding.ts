@@ -144,11 +144,12 @@ export function elementsOf(
   }
   const setPrefix = isNodePort ? "node_" : "";
   add(servicesMapName, `goto ${setPrefix}${exposure}`);
-  const addEndpoints = (clients: "" | "outsiders_", targets: readonly EndpointAddress[]) => {
+  const addEndpoints = (audiencePrefix: "" | "outsiders_", targets: readonly EndpointAddress[]) => {
     // A "picks" element jumps to the chain that chooses one of N endpoint indexes. The "endpoints" map then translates
     // the index to an address and a port.
-    if (targets.length > 0) add(`${setPrefix}${clients}picks`, `goto ${setPrefix}${clients}pick_${targets.length}`);
-    const firstIndex = clients === "" ? 0 : externalIndexOffset;
+    if (targets.length > 0)
+      add(`${setPrefix}${audiencePrefix}picks`, `goto ${setPrefix}${audiencePrefix}pick_${targets.length}`);
+    const firstIndex = audiencePrefix === "" ? 0 : externalIndexOffset;
     for (const [index, { address, port: toPort }] of targets.entries())
       add(`${setPrefix}endpoints`, `${address} . ${toPort}`, `${key} . ${firstIndex + index}`);
   };

@@ -6,14 +6,14 @@ import { RulesGeneration } from "../../../env/real/net/rules_generation.ts";
 import { RulesMonitor } from "../../../env/real/net/rules_monitor.ts";
 import { deleteFlows, deleteStaleFlowsAtStartup, UnrepliedConnectionCleaner } from "../conntrack/cleanup.ts";
 import { removedTcpEndpoints, type StaleEntry, staleAffinities, staleFlows } from "../conntrack/stale_entries.ts";
-import { canBeAddedLater, chainsWithSpares } from "./chains.ts";
+import { canAddChainToExistingTable, chainsWithSpares } from "./chains.ts";
 import { encodeElementBatch, maxBatchElements } from "./element_messages.ts";
 import { addAcceptRules, removeAcceptRules } from "./firewall.ts";
 import { hasIpv6Ports, publishIpv6Ports } from "./ipv6_ports.ts";
 import {
   addChainsScript,
-  chainsOf,
   changedElements,
+  dynamicChainsOf,
   type ElementChange,
   elementChangeScript,
   fullTableScript,
@@ -49,12 +49,12 @@ export const routeProtocol = 243;
 export const defaultPrivateAddress = "169.254.43.1";
 
 /** `restore` checks the nftables rules on every Nth call, and also after any ruleset change. */
-const ruleCheckRounds = 12;
+const restoreCallsPerNftCheck = 12;
 /**
  * `restore` checks the legacy iptables rules, if there are any, on every Nth call. They are checked more often than
  * nftables, because legacy iptables has no change notifications.
  */
-const legacyCheckRounds = 3;
+const restoreCallsPerLegacyCheck = 3;
 
 /** Implements `HostNetwork` with nft and ip, and also with conntrack and iptables if they are installed. */
 export class LinuxNetwork implements HostNetwork {
@@ -62,17 +62,17 @@ export class LinuxNetwork implements HostNetwork {
   /** The chains in the table, including those that no element jumps to any more. */
   #chains = new Set<string>();
   #netlink: Netlink | undefined;
-  #unrepliedConnections: UnrepliedConnectionCleaner | undefined;
+  #unrepliedConnectionCleaner: UnrepliedConnectionCleaner | undefined;
   /**
    * Detects ruleset changes by other processes. `RulesGeneration` uses netlink. If netlink is unavailable,
    * `RulesMonitor` runs a child process instead.
    */
   #rulesWatcher: RulesMonitor | RulesGeneration | undefined;
-  #round = 0;
+  #restoreCalls = 0;
 
   async canForward(): Promise<boolean> {
     this.#netlink ??= await openNetlink();
-    this.#unrepliedConnections ??= this.#netlink && new UnrepliedConnectionCleaner(this.#netlink);
+    this.#unrepliedConnectionCleaner ??= this.#netlink && new UnrepliedConnectionCleaner(this.#netlink);
     this.#rulesWatcher ??= this.#netlink === undefined ? new RulesMonitor() : new RulesGeneration(this.#netlink);
     return nft(probeTableScript()).then(
       () => true,
@@ -124,13 +124,13 @@ export class LinuxNetwork implements HostNetwork {
     }
     if (current === undefined) await deleteStaleFlowsAtStartup(spec, this.#netlink);
     else await deleteFlows(staleFlows(change, spec.privateAddress), this.#netlink);
-    this.#unrepliedConnections?.deleteSoon(removedTcpEndpoints(change));
+    this.#unrepliedConnectionCleaner?.deleteSoon(removedTcpEndpoints(change));
     if (isSameTable) await deleteAffinities(staleAffinities(change), spec);
   }
 
   async #applyChange(change: ElementChange, spec: TableSpec): Promise<void> {
-    const missing = [...chainsOf([change.added])].filter((name) => !this.#chains.has(name));
-    if (!missing.every(canBeAddedLater))
+    const missing = [...dynamicChainsOf([change.added])].filter((name) => !this.#chains.has(name));
+    if (!missing.every(canAddChainToExistingTable))
       throw new Error("A Service has more endpoints than the nftables table has chains for");
     const isSmall = change.added.length + change.removed.length <= maxBatchElements;
     if (this.#netlink === undefined || !isSmall) {
@@ -152,7 +152,7 @@ export class LinuxNetwork implements HostNetwork {
 
   async #replaceTable(spec: TableSpec, old?: TableSpec): Promise<void> {
     await nft((old === undefined ? "" : removeTableScript(old.serviceCidr)) + fullTableScript(spec));
-    this.#chains = chainsWithSpares(chainsOf(spec.elementGroups.values()));
+    this.#chains = chainsWithSpares(dynamicChainsOf(spec.elementGroups.values()));
   }
 
   async restore(): Promise<readonly string[]> {
@@ -160,11 +160,12 @@ export class LinuxNetwork implements HostNetwork {
     if (spec === undefined) return [];
     const missing: string[] = [];
     const table = tableName(spec.serviceCidr);
-    const round = this.#round++;
-    const shouldCheckRules = this.#rulesWatcher?.haveChanged() !== false || round % ruleCheckRounds === 0;
+    const callIndex = this.#restoreCalls++;
+    const shouldCheckRules = this.#rulesWatcher?.haveChanged() !== false || callIndex % restoreCallsPerNftCheck === 0;
     const hasLegacyIptables = async () =>
       (await hasLegacyTables()) || (hasIpv6(spec) && (await hasLegacyTables("ip6")));
-    const shouldCheckFirewalls = shouldCheckRules || (round % legacyCheckRounds === 0 && (await hasLegacyIptables()));
+    const shouldCheckFirewalls =
+      shouldCheckRules || (callIndex % restoreCallsPerLegacyCheck === 0 && (await hasLegacyIptables()));
     const isTablePresent = () =>
       runOrThrow("nft", ["list", "chain", "ip", table, "refuse_output"]).then(
         (text) => text.includes("jump refuse"),
@@ -174,8 +175,8 @@ export class LinuxNetwork implements HostNetwork {
       missing.push(`nft table ${table}`);
       await this.#replaceTable(spec);
     }
-    const lacksIpv6 = shouldCheckRules && hasIpv6(spec) && !(await hasIpv6Ports(spec.serviceCidr));
-    if (lacksIpv6 && (await publishIpv6Ports(spec.serviceCidr, spec.ipv6Ports ?? [])))
+    const isIpv6TableMissing = shouldCheckRules && hasIpv6(spec) && !(await hasIpv6Ports(spec.serviceCidr));
+    if (isIpv6TableMissing && (await publishIpv6Ports(spec.serviceCidr, spec.ipv6Ports ?? [])))
       missing.push(`nft table ip6 ${table}`);
     if (!readKernelRoutes().has(`${spec.serviceCidr} dev lo`)) {
       missing.push(`route ${spec.serviceCidr}`);

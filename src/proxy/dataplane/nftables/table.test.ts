@@ -6,8 +6,8 @@ import { staleAffinities, staleFlows } from "../conntrack/stale_entries.ts";
 import { type Element, elementsOf, relaysOf, type SetName } from "./forwarding.ts";
 import {
   addChainsScript,
-  chainsOf,
   changedElements,
+  dynamicChainsOf,
   elementChangeScript,
   fullTableScript,
   probeTableScript,
@@ -166,7 +166,7 @@ add element ip wherry-proxy-10.43.0.0-16 endpoints { 10.43.0.5 . tcp . 80 . 0 : 
       ),
     ).toBe("");
     expect(addChainsScript([], baseSpec.serviceCidr)).toBe("");
-    expect([...chainsOf([before ?? []])]).toEqual(["pick_2"]);
+    expect([...dynamicChainsOf([before ?? []])]).toEqual(["pick_2"]);
   });
 
   test("applying the diff between two tables turns the first table into the second", () => {

@@ -118,7 +118,7 @@ export function fullTableScript(spec: TableSpec): string {
     const list = elements.get(setName as SetName);
     return `  ${declaration}\n${list === undefined ? "" : `    elements = { ${list.join(", ")} }\n`}  }\n`;
   });
-  const targetChains = spec.kernelForwards ? [...chainsWithSpares(chainsOf(spec.elementGroups.values()))] : [];
+  const targetChains = spec.kernelForwards ? [...chainsWithSpares(dynamicChainsOf(spec.elementGroups.values()))] : [];
   const chains = [
     ...targetChains.map((name) => chainText(name, chainRules(name))),
     ...(["", "node_"] as const).flatMap((prefix) =>
@@ -137,7 +137,7 @@ export function fullTableScript(spec: TableSpec): string {
     `    meta l4proto ${protocol} ct original ip daddr . meta l4proto . ct original proto-dst vmap @sticky`,
     `    meta l4proto ${protocol} meta l4proto . ct original proto-dst vmap @sticky_node_ports`,
   ]);
-  const affinity = `  map affinity {
+  const affinityMapDeclaration = `  map affinity {
     type ipv4_addr . ${frontendType} : ipv4_addr . inet_service
     flags dynamic,timeout
     size 262144
@@ -176,7 +176,7 @@ ${affinityRules.join("\n")}
   }
 `;
   return `${removeTableScript(cidr)}table ip ${tableName(cidr)} {
-${declarationTexts.join("")}${spec.kernelForwards ? affinity : ""}${chains.join("")}  chain refuse {
+${declarationTexts.join("")}${spec.kernelForwards ? affinityMapDeclaration : ""}${chains.join("")}  chain refuse {
     meta l4proto tcp reject with tcp reset
     reject
   }
@@ -248,7 +248,7 @@ export function changedElements(from: TableSpec, to: TableSpec): ElementChange {
 }
 
 /** Returns the names of the chains that elements jump to, excluding the fixed chains that always exist. */
-export function chainsOf(groups: Iterable<readonly Element[]>): Set<string> {
+export function dynamicChainsOf(groups: Iterable<readonly Element[]>): Set<string> {
   const names = new Set<string>();
   for (const group of groups)
     for (const { value } of group) {

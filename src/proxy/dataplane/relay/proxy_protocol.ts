@@ -5,7 +5,7 @@ import type { EndpointAddress } from "../../state.ts";
 
 const signature = [0x0d, 0x0a, 0x0d, 0x0a, 0x00, 0x0d, 0x0a, 0x51, 0x55, 0x49, 0x54, 0x0a];
 /** The fixed fields of a version 2 header. 0x21 means version 2 and the PROXY command. */
-const [proxyCommand, tcpOverIpv4, addressBlockLength] = [0x21, 0x11, 12];
+const [versionAndCommand, tcpOverIpv4, addressBlockLength] = [0x21, 0x11, 12];
 
 export function proxyProtocolHeader(version: 1 | 2, client: EndpointAddress, server: EndpointAddress): Uint8Array {
   if (version === 1)
@@ -14,7 +14,7 @@ export function proxyProtocolHeader(version: 1 | 2, client: EndpointAddress, ser
   const portBytes = ({ port }: EndpointAddress) => [port >> 8, port & 255];
   return Uint8Array.from([
     ...signature,
-    proxyCommand,
+    versionAndCommand,
     tcpOverIpv4,
     0,
     addressBlockLength,

@@ -181,10 +181,10 @@ describe("RelayedConnection", () => {
 
   test("keep-alive is enabled once on both sides, after the backend connects", () => {
     const { connection, client, backend, connectBackend } = setUpRelay(1);
-    connection.keepAlive();
+    connection.enableKeepAlive();
     connectBackend();
-    connection.keepAlive();
-    connection.keepAlive();
+    connection.enableKeepAlive();
+    connection.enableKeepAlive();
     expect([client.calls, backend.calls]).toEqual([["keepAlive"], ["keepAlive"]]);
   });
 });

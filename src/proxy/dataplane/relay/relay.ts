@@ -52,7 +52,7 @@ export class RelayedConnection {
    * Enables TCP keepalive on both sides. Called only for long-lived connections, so that short connections avoid the
    * system calls.
    */
-  keepAlive(): void {
+  enableKeepAlive(): void {
     if (this.#isKeepAliveEnabled || this.#backend === undefined) return;
     this.#isKeepAliveEnabled = true;
     for (const side of [this.#client, this.#backend]) if (!side.isClosed) side.stream?.enableKeepAlive();

@@ -52,7 +52,7 @@ export async function listenTcp(options: TcpListenerOptions): Promise<TcpListene
   const scheduleSweep = () => {
     sweepTimer ??= clock.schedule(keepAliveSweepIntervalMs, () => {
       sweepTimer = undefined;
-      for (const connection of openConnections) connection.keepAlive();
+      for (const connection of openConnections) connection.enableKeepAlive();
       if (openConnections.size > 0) scheduleSweep();
     });
   };

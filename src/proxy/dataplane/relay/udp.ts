@@ -25,7 +25,7 @@ export interface UdpListenerOptions {
 
 export interface UdpListener {
   readonly port: number;
-  readonly flows: number;
+  readonly flowCount: number;
   /** Closes each flow whose endpoint was removed, so that the client's next datagram goes to another endpoint. */
   endpointsChanged(): void;
   close(): void;
@@ -135,7 +135,7 @@ export async function listenUdp(options: UdpListenerOptions): Promise<UdpListene
 
   return {
     port: listener.port,
-    get flows() {
+    get flowCount() {
       return flows.size;
     },
     endpointsChanged() {

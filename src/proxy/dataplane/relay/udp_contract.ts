@@ -82,7 +82,7 @@ export function udpContract(name: string, sockets: UdpSockets): void {
       const clients = await Promise.all(Array.from({ length: 20 }, () => createClient()));
       const replies = await Promise.all(clients.map((sender, n) => sender.request(udpProxy.port, `I am ${n}`)));
       expect(replies).toEqual(clients.map((_, n) => `I am ${n}`));
-      expect(udpProxy.listener.flows).toBe(20);
+      expect(udpProxy.listener.flowCount).toBe(20);
       expect(server.sourcePorts.size).toBe(20);
     });
 
@@ -169,7 +169,7 @@ export function udpContract(name: string, sockets: UdpSockets): void {
       // The first datagram may arrive after the endpoint was added, and then gets a reply too.
       sender.send(udpProxy.port, "second");
       await until(() => sender.replies.some((reply) => String(reply) === "second"));
-      expect(udpProxy.listener.flows).toBe(1);
+      expect(udpProxy.listener.flowCount).toBe(1);
     });
 
     test("a flow expires a minute after the last datagram in either direction", async () => {
@@ -182,9 +182,9 @@ export function udpContract(name: string, sockets: UdpSockets): void {
       await clock.advance(45_000);
       await active.request(udpProxy.port, "2");
       await clock.advance(45_000);
-      expect(udpProxy.listener.flows).toBe(1);
+      expect(udpProxy.listener.flowCount).toBe(1);
       await clock.advance(60_000);
-      expect(udpProxy.listener.flows).toBe(0);
+      expect(udpProxy.listener.flowCount).toBe(0);
       expect(await idle.request(udpProxy.port, "again")).toBe("again");
     });
 
@@ -199,10 +199,10 @@ export function udpContract(name: string, sockets: UdpSockets): void {
       await a.request(first.port, "1");
       await b.request(first.port, "1");
       await c.request(first.port, "1");
-      expect([first.listener.flows, budget.open]).toEqual([2, 2]);
+      expect([first.listener.flowCount, budget.open]).toEqual([2, 2]);
       c.send(second.port, "dropped");
       await b.request(first.port, "2");
-      expect(second.listener.flows).toBe(0);
+      expect(second.listener.flowCount).toBe(0);
       first.listener.close();
       expect(budget.open).toBe(0);
       expect(await c.request(second.port, "served")).toBe("served");
@@ -220,7 +220,7 @@ export function udpContract(name: string, sockets: UdpSockets): void {
       await a.request(udpProxy.port, "2");
       await clock.advance(10);
       expect(await c.request(udpProxy.port, "1")).toBe("1");
-      expect(udpProxy.listener.flows).toBe(2);
+      expect(udpProxy.listener.flowCount).toBe(2);
       await a.request(udpProxy.port, "3");
       // The flow of client `b` was evicted, but client `a` kept its flow. So the server has seen three source ports,
       // one per client. The next request from `b` opens a new flow, with a fourth port.

@@ -3,11 +3,11 @@
  * still be recovered). DESIGN.md describes the permissions.
  */
 
-import { archivePath } from "../../../additions/backup/archive.ts";
+import { backupApiPath } from "../../../additions/backup/archive.ts";
 import { BackupError } from "../../../additions/backup/backup_error.ts";
 import { removeSchedule } from "../../../additions/volumes/backup/schedule_objects.ts";
-import { connectedCluster, type VolumeCluster } from "../../../additions/volumes/cluster.ts";
-import { lacksData, listDeletions, purgeDeletion } from "../../../additions/volumes/trash/deletions.ts";
+import { type VolumeCluster, volumeClusterFromApi } from "../../../additions/volumes/cluster.ts";
+import { isMissingPrimaryData, listDeletions, purgeDeletion } from "../../../additions/volumes/trash/deletions.ts";
 import { purgeFromTrash, recoverFromTrash } from "../../../additions/volumes/trash/operations.ts";
 import { undelete } from "../../../additions/volumes/trash/undelete.ts";
 import { type DataJob, dataPath } from "../../../additions/wherry_api/storage/data_api.ts";
@@ -82,7 +82,7 @@ export class DataService {
       case "POST /trash/undelete": {
         const options = await readJson(request, requests.UndeleteRequest);
         const { kind, namespace, name } = await this.#findDeletion(caller, recoverFromTrash.name, options.id);
-        const cluster = connectedCluster(caller.api, clock);
+        const cluster = volumeClusterFromApi(caller.api, clock);
         return startJob("undelete", {
           subject: kind === "namespace" ? `namespace ${name}` : kind === "path" ? name : `volume ${namespace}/${name}`,
           work: ({ print, warn }) => undelete({ ...cluster, print, warn }, { kind, namespace, name, ...options }),
@@ -91,7 +91,7 @@ export class DataService {
       case "POST /trash/purge": {
         const { id } = await readJson(request, requests.PurgeRequest);
         const deletion = await this.#findDeletion(caller, purgeFromTrash.name, id);
-        return purgeDeletion(connectedCluster(caller.api, clock), deletion);
+        return purgeDeletion(volumeClusterFromApi(caller.api, clock), deletion);
       }
       case "GET /backups":
         return backupsOverview(backupContext());
@@ -139,10 +139,10 @@ export class DataService {
     this.#checkBackupRights(identity);
     const { clock, random, disk, stopSignal } = this.#options;
     return {
-      ...connectedCluster(api, clock),
+      ...volumeClusterFromApi(api, clock),
       ...{ random, disk, stopSignal, destinations: this.#destinations },
       archive: (hasVolumeData) =>
-        api.stream({ method: "GET", path: archivePath(hasVolumeData), accept: "*/*" }, stopSignal),
+        api.stream({ method: "GET", path: backupApiPath(hasVolumeData), accept: "*/*" }, stopSignal),
       withDecryptionLock: (work) => {
         const result = this.#lastDecryption.then(work);
         // Discard the result, so that the promise chain does not keep a decrypted backup in memory.
@@ -161,11 +161,11 @@ export class DataService {
       const reason = `"${identity.name}" may not create volumeoperations.wherry. Ask an administrator before it expires`;
       throw new StatusError(403, "Forbidden", `Only cluster administrators can change the trash: ${reason}.`);
     }
-    const { deletions, unreachableNodes } = await listDeletions(connectedCluster(api, this.#options.clock));
+    const { deletions, unreachableNodes } = await listDeletions(volumeClusterFromApi(api, this.#options.clock));
     const deletion = deletions.find((each) => each.id === id);
     if (deletion === undefined)
       throw new StatusError(410, "Gone", "This is no longer in the trash: it expired, or was purged or undeleted.");
-    const mayHaveUnreachableData = unreachableNodes.size > 0 && lacksData(deletion);
+    const mayHaveUnreachableData = unreachableNodes.size > 0 && isMissingPrimaryData(deletion);
     if (operation !== purgeFromTrash.name || !mayHaveUnreachableData) return deletion;
     const nodes = [...unreachableNodes.keys()].join(", ");
     throw new StatusError(409, "Conflict", `Nothing was purged, because an unreachable node may have data: ${nodes}.`);

@@ -6,21 +6,21 @@ import { BackupError } from "../../../additions/backup/backup_error.ts";
 import { podsOfVolume } from "../../../additions/volumes/hold/volume_pods.ts";
 import type { RestoreContext, RestoreSource } from "../../../additions/volumes/restore/context.ts";
 import { memberDisplayName } from "../../../additions/volumes/restore/members.ts";
-import { type DataPlan, planData, type ReadyMember } from "../../../additions/volumes/restore/plan_data.ts";
+import { type DataPlan, planDataRestore, type ReadyMember } from "../../../additions/volumes/restore/plan_data.ts";
 import type { BackupDataReader } from "../../../additions/volumes/restore/restore_data.ts";
 import {
   planNamespaceRestore,
   previewObjects,
   restoreNamespace,
 } from "../../../additions/volumes/restore/restore_namespace.ts";
-import { describePlan, readOrigin, runPlan, shownMembers } from "../../../additions/volumes/restore/run_plan.ts";
+import { describePlan, readBackupOrigin, runPlan, shownMembers } from "../../../additions/volumes/restore/run_plan.ts";
 import type { RestorePreview } from "../../../additions/wherry_api/storage/data_api.ts";
 import type { Client } from "../../../client/client.ts";
 import { isReplicated } from "../../../kinds/storage/replicated.ts";
 import type { BackupContext } from "./context.ts";
 import type { JobWork } from "./jobs.ts";
 import type { RestoreRequest } from "./requests.ts";
-import { openBackup, openVolumeData, restoreContext } from "./saved_backups.ts";
+import { createRestoreContext, openBackup, openVolumeData } from "./saved_backups.ts";
 
 export async function previewRestore(context: BackupContext, request: RestoreRequest): Promise<RestorePreview> {
   const { client } = context;
@@ -29,12 +29,12 @@ export async function previewRestore(context: BackupContext, request: RestoreReq
   const describeMembers = (plan: DataPlan) =>
     Promise.all(shownMembers(plan).map((each) => describeMember(client, each)));
   if (request.claim !== undefined) {
-    const { plan, origin } = await planClaimRestore(restoreContext(context), source, data, request);
+    const { plan, origin } = await planClaimRestore(createRestoreContext(context), source, data, request);
     return { origin: origin.text, warnings: [], created: [], unchanged: [], claims: await describeMembers(plan) };
   }
   const options = { ...request, data };
   const plan = await planNamespaceRestore(
-    restoreContext(context),
+    createRestoreContext(context),
     source.backup,
     request.namespace,
     undefined,
@@ -63,7 +63,7 @@ export async function prepareRestore(
     output.showProgress({ text: "Reading the backup" });
     const data = await openVolumeData(context, source, output);
     output.showProgress(undefined);
-    const contextWithOutput = restoreContext(context, output);
+    const contextWithOutput = createRestoreContext(context, output);
     if (claimName === undefined)
       return restoreNamespace(contextWithOutput, source.backup, namespace, undefined, { ...request, data });
     const planned = await planClaimRestore(contextWithOutput, source, data, request);
@@ -83,8 +83,8 @@ async function planClaimRestore(
 ) {
   if (data === undefined)
     throw new BackupError(`the backup has no data for the claim ${request.namespace}/${request.claim}`);
-  const origin = await readOrigin(context.client, backup);
-  return { data, origin, plan: await planData(context, data, request, origin.otherCluster) };
+  const origin = await readBackupOrigin(context.client, backup);
+  return { data, origin, plan: await planDataRestore(context, data, request, origin.otherClusterUid) };
 }
 
 /** Describes how the restore would affect one PVC or host path. */

@@ -13,7 +13,7 @@ import {
   lowScryptWorkFactor,
   WrongKeyError,
 } from "../../../additions/backup/encryption.ts";
-import { namesIn, objectsOf } from "../../../additions/backup/objects.ts";
+import { namesIn, readNamespaceFromBackup } from "../../../additions/backup/objects.ts";
 import { restorableObjects } from "../../../additions/backup/restored_objects.ts";
 import type { BackupSchedule } from "../../../additions/backup/schedule.ts";
 import type { ChosenSnapshot } from "../../../additions/volumes/restore/contents.ts";
@@ -39,7 +39,10 @@ const silentOutput: JobOutput = { print: async () => {}, warn: async () => {}, s
 /** Creates the 422 error that makes the console prompt for the decryption key. */
 const keyRequiredError = (message: string) => new StatusError(422, "Invalid", message);
 
-export function restoreContext(context: BackupContext, { print, warn, showProgress } = silentOutput): RestoreContext {
+export function createRestoreContext(
+  context: BackupContext,
+  { print, warn, showProgress } = silentOutput,
+): RestoreContext {
   return {
     ...{ ...context, print, warn },
     formatError: (error, action) => `${action === undefined ? "" : `${action}: `}${describeError(error)}`,
@@ -107,7 +110,7 @@ export async function openBackup(context: BackupContext, { backup: name, key }: 
 
 /** Opens the backup's volume data. Resolves with undefined if it has none. */
 export function openVolumeData(context: BackupContext, source: RestoreSource, output = silentOutput) {
-  return BackupDataReader.open(restoreContext(context, output), source, parseNodeMap([], []));
+  return BackupDataReader.open(createRestoreContext(context, output), source, parseNodeMap([], []));
 }
 
 export async function listBackupContents(
@@ -119,7 +122,7 @@ export async function listBackupContents(
   const { backup } = source;
   const namespaces = namesIn(backup, "namespaces").sort();
   if (namespace === undefined) return { namespaces, objects: [], claims: [] };
-  const { objects } = objectsOf(backup, namespace, undefined, context.random);
+  const { objects } = readNamespaceFromBackup(backup, namespace, undefined, context.random);
   const savedClaims = objectsOfKind(objects, persistentVolumeClaimKind);
   const snapshotByClaim = new Map<string, ChosenSnapshot | undefined>();
   let dataProblem: string | undefined;
@@ -133,8 +136,8 @@ export async function listBackupContents(
     dataProblem = describeError(error);
   }
   const claims = savedClaims.map(({ metadata: { name }, spec: { volumeName: volume } }) => {
-    const data = snapshotByClaim.get(name);
-    return { name, volume, hasData: data !== undefined, warnings: data?.warnings ?? [] };
+    const snapshot = snapshotByClaim.get(name);
+    return { name, volume, hasData: snapshot !== undefined, warnings: snapshot?.warnings ?? [] };
   });
   return { namespaces, objects: restorableObjects(objects).map(objectDisplayName), claims, dataProblem };
 }

@@ -7,7 +7,7 @@
 
 import { expect } from "bun:test";
 import { sourceFindings } from "../../../additions/diagnosis/findings/source_findings.ts";
-import { secretOfSource } from "../../../additions/wherry_api/deploy/source_secret.ts";
+import { sourceSecretRef } from "../../../additions/wherry_api/deploy/source_secret.ts";
 import { imageName } from "../../workloads/deploys/project.ts";
 import { composeFile, image, type Shop, scenario, service } from "../shop.test_support.ts";
 
@@ -206,7 +206,7 @@ for (const isRecorded of [true, false])
         const data = {
           status: btoa(JSON.stringify({ ...status, trial: undefined, applied: { commit, revision, at } })),
         };
-        const { namespace, name } = secretOfSource("shop");
+        const { namespace, name } = sourceSecretRef("shop");
         await shop.mustRun(`patch secret ${name} -n ${namespace} -p ${JSON.stringify({ data })}`);
         await cluster.restartServer();
       }

@@ -5,7 +5,7 @@
 import { expect } from "bun:test";
 import { composeFile, image, projectDir, scenario, service } from "../shop.test_support.ts";
 
-const project = (command: string, fields: object) => ({
+const projectFiles = (command: string, fields: object) => ({
   ...composeFile(service("web", { image: undefined, build: ".", restart: undefined, command, ...fields })),
   Dockerfile: "FROM base",
 });
@@ -18,9 +18,9 @@ for (const [title, fields] of [
   ["a pulled image", { ports, image, build: undefined }],
 ] as const)
   scenario(`deploy rolls back if a server with ${title} exits with 0`, async (shop, cluster) => {
-    await cluster.writeProjectFiles(projectDir, project("sim", fields));
+    await cluster.writeProjectFiles(projectDir, projectFiles("sim", fields));
     await shop.mustRun("deploy");
-    await cluster.writeProjectFiles(projectDir, project("sim exit 0", fields));
+    await cluster.writeProjectFiles(projectDir, projectFiles("sim exit 0", fields));
     expect((await shop.run("deploy --timeout 10s")).stderr).toContain("has exited with 0");
     await cluster.sleep(90_000);
     expect(await shop.releaseOutcomes()).toEqual(["3 deployed", "2 failed", "1 deployed"]);
@@ -28,14 +28,14 @@ for (const [title, fields] of [
   });
 
 scenario("the old domain is kept if a version with a new domain crashes", async (shop, cluster) => {
-  await cluster.writeProjectFiles(projectDir, project("sim", { ports }));
+  await cluster.writeProjectFiles(projectDir, projectFiles("sim", { ports }));
   await shop.mustRun("deploy --host old.example.com");
-  await cluster.writeProjectFiles(projectDir, project("sim exit 1", { ports }));
+  await cluster.writeProjectFiles(projectDir, projectFiles("sim exit 1", { ports }));
   const deploying = shop.run("deploy --host new.example.com");
   await cluster.sleep(20_000);
   expect(await shop.mustRun("get ingress -n shop")).toContain("old.example.com");
   expect((await deploying).stderr).toContain("Rolled back");
-  await cluster.writeProjectFiles(projectDir, project("sim", { ports }));
+  await cluster.writeProjectFiles(projectDir, projectFiles("sim", { ports }));
   await shop.mustRun("deploy --host new.example.com");
   expect(await shop.mustRun("get ingress -n shop -o jsonpath={..rules[*].host}")).toBe("new.example.com");
 });
@@ -43,15 +43,15 @@ scenario("the old domain is kept if a version with a new domain crashes", async 
 scenario("`compose up --wait` fails if the new pod exits while the old pod is still running", async (shop, cluster) => {
   const fields = { ports, deploy: { update_config: { order: "start-first" } } };
   for (const code of [1, 0]) {
-    await cluster.writeProjectFiles(projectDir, project("sim", fields));
+    await cluster.writeProjectFiles(projectDir, projectFiles("sim", fields));
     await shop.mustRun("compose up --wait");
-    await cluster.writeProjectFiles(projectDir, project(`sim exit ${code}`, fields));
+    await cluster.writeProjectFiles(projectDir, projectFiles(`sim exit ${code}`, fields));
     expect((await shop.run("compose up --wait --wait-timeout 60")).stderr).toContain(`web exited (${code})`);
   }
 });
 
 scenario("`compose up` rebuilds an image if no node has it", async (shop, cluster) => {
-  await cluster.writeProjectFiles(projectDir, project("sim", {}));
+  await cluster.writeProjectFiles(projectDir, projectFiles("sim", {}));
   await shop.mustRun("compose up -d");
   const built = await shop.mustRun("get deployment web -n shop -o jsonpath={.spec.template.spec.containers[0].image}");
   await shop.mustRun("compose down");
@@ -64,10 +64,13 @@ scenario(
   "the image restored by a rollback is still used after `compose down` and `compose up`",
   async (shop, cluster) => {
     const deployedImage = () => shop.mustRun("get deployment web -n shop -o jsonpath={..containers[0].image}");
-    await cluster.writeProjectFiles(projectDir, project("sim", {}));
+    await cluster.writeProjectFiles(projectDir, projectFiles("sim", {}));
     await shop.mustRun("compose up -d");
     const first = await deployedImage();
-    await cluster.writeProjectFiles(projectDir, { ...project("sim", {}), Dockerfile: "FROM base\nLABEL version=2" });
+    await cluster.writeProjectFiles(projectDir, {
+      ...projectFiles("sim", {}),
+      Dockerfile: "FROM base\nLABEL version=2",
+    });
     await shop.mustRun("compose up -d --build");
     expect(await deployedImage()).not.toBe(first);
     for (const line of ["rollback shop", "compose down", "compose up -d"]) await shop.mustRun(line);
@@ -75,19 +78,22 @@ scenario(
   },
 );
 
-scenario("rolling back to a `compose up` release keeps its pod and adds no startup probe", async (shop, cluster) => {
-  await cluster.writeProjectFiles(projectDir, project("sim", { ports }));
-  await shop.mustRun("compose up --wait");
-  const containerIds = await shop.containerIds();
-  await cluster.writeProjectFiles(projectDir, {
-    ...project("sim exit 1", { ports }),
-    Dockerfile: "FROM base\nLABEL version=2",
-  });
-  expect((await shop.run("deploy --name shop --timeout 20s")).stderr).toContain("Rolled back");
-  expect(await shop.containerIds()).toEqual(containerIds);
-  for (const line of ["compose up -d --build", "rollback shop"]) await shop.mustRun(line);
-  expect(await shop.mustRun("get deployment web -n shop -o jsonpath={..startupProbe}")).toBe("");
-});
+scenario(
+  "a rollback to a release that `compose up` created keeps that release's pod, and adds no startup probe",
+  async (shop, cluster) => {
+    await cluster.writeProjectFiles(projectDir, projectFiles("sim", { ports }));
+    await shop.mustRun("compose up --wait");
+    const containerIds = await shop.containerIds();
+    await cluster.writeProjectFiles(projectDir, {
+      ...projectFiles("sim exit 1", { ports }),
+      Dockerfile: "FROM base\nLABEL version=2",
+    });
+    expect((await shop.run("deploy --name shop --timeout 20s")).stderr).toContain("Rolled back");
+    expect(await shop.containerIds()).toEqual(containerIds);
+    for (const line of ["compose up -d --build", "rollback shop"]) await shop.mustRun(line);
+    expect(await shop.mustRun("get deployment web -n shop -o jsonpath={..startupProbe}")).toBe("");
+  },
+);
 
 scenario("activating another Compose profile does not move the domain to another service", async (shop, cluster) => {
   const inProfile = (name: string) => service(name, { expose: [80], profiles: [name] });

@@ -106,9 +106,9 @@ scenario(
 );
 
 scenario(
-  "a service keeps its stop-first update order after a rollback to a release that deployed only another service",
+  "a rollback keeps a service's stop-first update order, even if the target release deployed only another service",
   async (shop, cluster) => {
-    const checkOut = (level: string) => {
+    const writeVersion = (level: string) => {
       const settings = {
         expose: [80],
         environment: { LEVEL: level },
@@ -116,9 +116,9 @@ scenario(
       };
       return cluster.writeProjectFiles(projectDir, composeFile(service("web", settings), service("api", settings)));
     };
-    await checkOut("1");
+    await writeVersion("1");
     await shop.mustRun("deploy");
-    await checkOut("2");
+    await writeVersion("2");
     for (const command of ["compose up -d api", "deploy", "rollback shop 2"]) await shop.mustRun(command);
     expect(await shop.mustRun("get deployment web -n shop -o jsonpath={.spec.strategy.type}")).toBe("Recreate");
   },

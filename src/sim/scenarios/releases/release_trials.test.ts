@@ -16,7 +16,7 @@ async function deploy(shop: Shop, version: string, instructions = "", otherServi
 }
 
 scenario(
-  "a crashing release is rolled back to the last working release, skipping a failed build, and the old pod keeps running",
+  "a crashing release is rolled back to the last working release, not to one whose build failed, and the old pod keeps running",
   async (shop) => {
     expect(await deploy(shop, "1", "RUN echo compiled")).toEndWith("exit code 0");
     const ids = await shop.containerIds();
@@ -44,7 +44,7 @@ scenario("a deploy fails if its web server exits with code 0, and the old pod ke
 });
 
 scenario(
-  "a crashing release is not rolled back if its new image has run on a volume, and deploying it again also fails",
+  "a crashing release is not rolled back once its new image has started with a volume mounted, and redeploying the release fails too",
   async (shop) => {
     await deploy(shop, "1", "VOLUME /data");
     expect(await deploy(shop, "2", `VOLUME /data\n${crashInstruction}`)).toContain(
@@ -66,7 +66,7 @@ scenario(
 );
 
 scenario(
-  "a deploy that is waiting for its crashing release does not roll back after a newer deploy or a stop",
+  "a waiting deploy does not roll back its crashing release if the user meanwhile deploys again or stops the project",
   async (shop, cluster) => {
     await deploy(shop, "1");
     const supersededDeploy = deploy(shop, "2", crashInstruction);

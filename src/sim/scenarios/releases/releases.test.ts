@@ -277,7 +277,7 @@ scenario(
 );
 
 scenario(
-  "a release is marked failed until its pods recover, and a rollback skips it by default",
+  "a release counts as failed until its pods recover, and a rollback skips failed releases by default",
   async (shop, cluster) => {
     const crashing = (level: string) => composeFile(serviceWithLevel("web", level, { command: "sim exit 1" }));
     await composeUp(shop, composeFile(serviceWithLevel("web", "1")));

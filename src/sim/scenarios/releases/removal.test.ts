@@ -7,7 +7,7 @@ const environment = { PROJECT: "shop", SERVICE: "db", LEVEL: "$LEVEL" };
 const database = composeFile(service("db", { environment, volumes: ["data:/data"] }))["compose.yaml"];
 const filesWithVolume = { "compose.yaml": `${database}\nvolumes: {data: {}}` };
 
-scenario("a removal promises the trash only for volumes that go there", async (shop, cluster) => {
+scenario("a removal suggests undelete only for volumes whose data goes to the trash", async (shop, cluster) => {
   await cluster.writeProjectFiles(projectDir, filesWithVolume);
   for (const command of ["compose down -v", "delete -f compose.yaml --volumes"]) {
     await shop.mustRun("compose up --wait");
@@ -56,18 +56,21 @@ scenario("access control that was added to a project's Ingress survives a remova
   expect(await shop.mustRun("get ingress -n shop -o name")).not.toContain("web-routes");
 });
 
-scenario("saved variables survive a removal, because a volume can return from the trash", async (shop, cluster) => {
-  await cluster.writeProjectFiles(projectDir, filesWithVolume);
-  await shop.mustRun("deploy -e LEVEL=key");
-  for (const commands of [
-    ["compose down -v"],
-    ["compose down", "compose down -v", "compose down -v"],
-    ["delete -f compose.yaml --volumes"],
-  ]) {
-    for (const command of commands) await shop.mustRun(command);
-    await shop.mustRun("deploy");
-    expect(await shop.levelEnvByService()).toEqual({ db: "key" });
-  }
-  expect(await shop.mustRun("compose down -v")).toContain("the Secret wherry-settings-shop is kept");
-  expect((await shop.mustRun("get secrets -n shop -o name")).trim()).toBe("secret/wherry-settings-shop");
-});
+scenario(
+  "saved variables survive a removal, because an undeleted volume may still need them",
+  async (shop, cluster) => {
+    await cluster.writeProjectFiles(projectDir, filesWithVolume);
+    await shop.mustRun("deploy -e LEVEL=key");
+    for (const commands of [
+      ["compose down -v"],
+      ["compose down", "compose down -v", "compose down -v"],
+      ["delete -f compose.yaml --volumes"],
+    ]) {
+      for (const command of commands) await shop.mustRun(command);
+      await shop.mustRun("deploy");
+      expect(await shop.levelEnvByService()).toEqual({ db: "key" });
+    }
+    expect(await shop.mustRun("compose down -v")).toContain("the Secret wherry-settings-shop is kept");
+    expect((await shop.mustRun("get secrets -n shop -o name")).trim()).toBe("secret/wherry-settings-shop");
+  },
+);

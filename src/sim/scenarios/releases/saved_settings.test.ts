@@ -9,7 +9,7 @@ const environment = { PROJECT: "shop", SERVICE: "web", LEVEL: "$LEVEL" };
 const files = composeFile(service("web", { expose: [80], environment }));
 
 scenario(
-  "after a Git source is removed, `wherry deploy` keeps the source's domain and does not reuse variables from before the source",
+  "after a Git source is removed, `wherry deploy` keeps the source's domain, and does not reuse the variables that were saved before the source was added",
   async (shop, cluster) => {
     await cluster.writeProjectFiles(projectDir, files);
     await shop.mustRun("deploy --host old.example.com -e LEVEL=1");

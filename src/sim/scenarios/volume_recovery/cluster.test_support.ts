@@ -74,12 +74,12 @@ function fakeDockerVolumes({ docker, files }: SimulatedNode): DockerVolumes {
       existingVolumes.delete(volume);
       await files.removeTree(`/var/lib/docker/volumes/${volume}`);
     },
-    removeContainerOnly: async () => {},
+    removeContainerKeepingVolumes: async () => {},
   };
 }
 
 /** Starts `count` servers, and returns helpers that drive them through the command line. */
-export async function boot(sim: Simulation, count: 1 | 3, { flags = [] as string[], hasDocker = false } = {}) {
+export async function boot(sim: Simulation, count: 1 | 3, { flags = [] as string[], hasDockerVolumes = false } = {}) {
   const { clock } = sim;
   const complete = <T>(work: Promise<T>) => clock.complete(work, 900_000);
   const nodes = count === 1 ? [new SimulatedNode(sim, { flags })] : await startThreeServers(sim, { flags });
@@ -87,9 +87,9 @@ export async function boot(sim: Simulation, count: 1 | 3, { flags = [] as string
     await complete(node.start());
     await complete(node.server.ready);
   };
-  for (const node of count === 1 || hasDocker ? nodes : []) {
+  for (const node of count === 1 || hasDockerVolumes ? nodes : []) {
     if (count > 1) node.cutPower();
-    if (hasDocker) node.dockerVolumes = fakeDockerVolumes(node);
+    if (hasDockerVolumes) node.dockerVolumes = fakeDockerVolumes(node);
     await start(node);
   }
   // Run commands on the last node, because multi-node tests never stop it. The workloads start on n1.
@@ -139,7 +139,7 @@ export async function boot(sim: Simulation, count: 1 | 3, { flags = [] as string
           (nodeName ?? mounts()[0]?.node.name) === mounts()[0]?.node.name,
       ),
     /** Applies the objects, forces their pod onto n1, and writes `text` to every volume. */
-    async install(text: string, ...items: object[]) {
+    async installAndWrite(text: string, ...items: object[]) {
       for (const { name } of nodes.slice(1)) await wherry(`cordon ${name}`);
       await apply(...items);
       await write(text);
@@ -150,7 +150,7 @@ export async function boot(sim: Simulation, count: 1 | 3, { flags = [] as string
       await until("the deletion", async () => (await volumes()).length === 0);
       await clock.advance(2000);
     },
-    trash: async (): Promise<{ id: string; name: string; keptBecause?: string }[]> =>
+    listTrash: async (): Promise<{ id: string; name: string; keptBecause?: string }[]> =>
       JSON.parse((await tryWherry("undelete --list -o json")).stdout).items,
     /** Waits until every replicated volume has an up-to-date copy on the node `standby`. */
     waitForCopyOn: async (standby: string) => {

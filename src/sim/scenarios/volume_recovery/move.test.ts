@@ -12,9 +12,10 @@ await loadLazyModules();
 
 test("a workload's local, anonymous and replicated volumes move together or not at all", () =>
   simulate(1, async (sim) => {
-    const cluster = await boot(sim, 3, { hasDocker: true });
-    const { wherry, tryWherry, install, apply, waitForContents, volumes, waitForCopyOn, complete, clock } = cluster;
-    await install(
+    const cluster = await boot(sim, 3, { hasDockerVolumes: true });
+    const { wherry, tryWherry, installAndWrite, apply, waitForContents, volumes, waitForCopyOn, complete, clock } =
+      cluster;
+    await installAndWrite(
       "one",
       claim("data"),
       claim("wal", "replicated"),
@@ -52,9 +53,9 @@ test("a workload's local, anonymous and replicated volumes move together or not 
 
 test("a move brings a workload's volumes from different nodes to one node, even if the workload has no pod", () =>
   simulate(1, async (sim) => {
-    const { wherry, install, apply, write, waitForContents, clock } = await boot(sim, 3);
+    const { wherry, installAndWrite, apply, write, waitForContents, clock } = await boot(sim, 3);
     const pinnedTo = (nodeName: string) => ({ spec: { nodeSelector: { "kubernetes.io/hostname": nodeName } } });
-    await install("one", claim("data"), workload(["data"]));
+    await installAndWrite("one", claim("data"), workload(["data"]));
     await wherry("delete deployment db");
     await clock.advance(5000);
     await apply(claim("wal"), workload(["wal"], pinnedTo("n2")));

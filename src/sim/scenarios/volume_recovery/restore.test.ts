@@ -40,13 +40,13 @@ describe.each(Object.entries(lostEntriesByScenario))(
       cluster: TestCluster,
       objects: object[],
       change: Change,
-      flag = "--volumes",
+      backupFlag = "--volumes",
     ) {
-      const { nodes, start, wherry, install, complete, clock } = cluster;
+      const { nodes, start, wherry, installAndWrite, complete, clock } = cluster;
       const [node] = nodes as [SimulatedNode];
-      await install("saved", ...objects);
+      await installAndWrite("saved", ...objects);
       await clock.advance(5000);
-      await wherry(`backup now --to /mnt/backups ${flag}`);
+      await wherry(`backup now --to /mnt/backups ${backupFlag}`);
       await clock.advance(2000);
       await change(cluster, objects);
       await complete(node.stop());
@@ -66,9 +66,9 @@ describe.each(Object.entries(lostEntriesByScenario))(
     }
 
     type Change = (cluster: TestCluster, objects: object[]) => Promise<void>;
-    const recreate: Change = async ({ deleteWorkloadAndClaims, install }, objects) => {
+    const recreate: Change = async ({ deleteWorkloadAndClaims, installAndWrite }, objects) => {
       await deleteWorkloadAndClaims();
-      await install("newer", ...objects);
+      await installAndWrite("newer", ...objects);
     };
     const restoreThenUndelete =
       (undeleteCount: number): Change =>
@@ -89,7 +89,7 @@ describe.each(Object.entries(lostEntriesByScenario))(
       ["an image", [workload([], { labels: composeLabels })]],
     ])("waits for the user if %s volume was re-created", (kind, objects) =>
       simulate(1, async (sim) => {
-        const cluster = await boot(sim, 1, { hasDocker: kind === "an image" });
+        const cluster = await boot(sim, 1, { hasDockerVolumes: kind === "an image" });
         await restoreAfter(sim, cluster, objects, recreate);
         expect(cluster.fileContents()).toEqual([]);
         const [hold] = (await cluster.complete(cluster.volumes())).map(holdOf);
@@ -104,11 +104,11 @@ describe.each(Object.entries(lostEntriesByScenario))(
       ["was re-created, and has no backup", recreate, "--no-volumes"],
       ["was restored in place and undeleted", restoreThenUndelete(1), "--volumes"],
       ["was restored in place and undeleted three times", restoreThenUndelete(3), "--volumes"],
-    ])("tells the user where the newest data is for a claim that %s", (_, change, flag) =>
+    ])("tells the user where the newest data is for a claim that %s", (_, change, backupFlag) =>
       simulate(1, async (sim) => {
         const cluster = await boot(sim, 1);
         const [{ files }] = cluster.nodes as [SimulatedNode];
-        await restoreAfter(sim, cluster, localWorkload, change, flag);
+        await restoreAfter(sim, cluster, localWorkload, change, backupFlag);
         expect(cluster.fileContents()).toEqual([]);
         const [hold] = (await cluster.complete(cluster.volumes())).map(holdOf);
         const [, newerDirectory = "", claimDirectory = ""] =
@@ -138,17 +138,17 @@ describe.each(Object.entries(lostEntriesByScenario))(
             claim("data", "pool"),
             workload(["data"]),
           ];
-          await restoreAfter(sim, cluster, objects, async ({ wherry, install, clock }) => {
+          await restoreAfter(sim, cluster, objects, async ({ wherry, installAndWrite, clock }) => {
             await wherry("delete deployment/db pvc/data");
             await clock.advance(40_000);
-            await install("newer", ...objects);
+            await installAndWrite("newer", ...objects);
           });
           expect(cluster.fileContents()).toEqual(["saved"]);
           expect(sim.trace.lines.join("\n")).toContain("another directory of this claim may be newer");
         }),
     );
 
-    test("leaves data for manual recovery if the trash was unmounted: an undelete fails and prints the data's path", () =>
+    test("if the trash was unmounted during the restore, an undelete fails and prints the data's path for manual recovery", () =>
       simulate(1, async (sim) => {
         const cluster = await boot(sim, 1);
         const { nodes, complete, tryWherry, wherry, apply, write, deleteWorkloadAndClaims, waitForContents } = cluster;
@@ -168,7 +168,7 @@ describe.each(Object.entries(lostEntriesByScenario))(
         await expectFailure();
         await write("deleted again");
         await deleteWorkloadAndClaims();
-        await wherry(`undelete pvc data --id ${(await cluster.trash())[0]?.id}`);
+        await wherry(`undelete pvc data --id ${(await cluster.listTrash())[0]?.id}`);
         await apply(workload(["data"]));
         await waitForContents("deleted again");
         await expectFailure();
@@ -202,7 +202,7 @@ describe.each(Object.entries(lostEntriesByScenario))(
         if (action.endsWith("gone"))
           for (const name of await complete(hostDisk.list(trash)))
             if (!before.includes(name) && !name.endsWith(".json")) await files.removeTree(`${trash}/${name}`);
-        const [second, first] = (await cluster.trash()).map(({ id }) => id);
+        const [second, first] = (await cluster.listTrash()).map(({ id }) => id);
         const keepsFirst = action.includes("second");
         if (action.endsWith("expire")) await clock.advance(900_000);
         else await wherry(`volume purge --id ${keepsFirst ? second : first} --yes`);
@@ -224,9 +224,9 @@ describe.each(Object.entries(lostEntriesByScenario))(
       ["a volume in a nodePath", nodePathWorkload, "--volumes", 1],
       ["a claim that was deleted twice", localWorkload, "--volumes", 2],
       ["a claim that has no backup", localWorkload, "--no-volumes", 1],
-    ])("warns about the deleted data of %s, and keeps it for an undelete", (_, objects, flag, deletions) =>
+    ])("warns about the deleted data of %s, and keeps it for an undelete", (_, objects, backupFlag, deletions) =>
       simulate(1, async (sim) => {
-        const cluster = await boot(sim, 1, { hasDocker: objects === imageVolumeWorkload });
+        const cluster = await boot(sim, 1, { hasDockerVolumes: objects === imageVolumeWorkload });
         const change: Change = async ({ write, deleteWorkloadAndClaims }) => {
           await write("newer");
           if (deletions === 2) {
@@ -235,9 +235,9 @@ describe.each(Object.entries(lostEntriesByScenario))(
           }
           await deleteWorkloadAndClaims();
         };
-        await restoreAfter(sim, cluster, objects, change, flag);
+        await restoreAfter(sim, cluster, objects, change, backupFlag);
         expect(sim.trace.lines.some((line) => line.includes("the trash has later data"))).toBe(true);
-        const trash = await cluster.trash();
+        const trash = await cluster.listTrash();
         expect(trash.filter(({ keptBecause }) => keptBecause !== undefined)).toHaveLength(deletions);
         await cluster.wherry(`undelete pvc ${trash[0]?.name} --id ${trash[0]?.id} --replace`);
         await cluster.waitForContents("newer");
@@ -256,15 +256,16 @@ describe.each(Object.entries(lostEntriesByScenario))(
           await deleteWorkloadAndClaims();
         });
         await cluster.waitForContents("saved");
-        const ids = async () => (await cluster.trash()).filter(({ name }) => name === "data").map(({ id }) => id);
-        return { ...cluster, ids };
+        const trashEntryIds = async () =>
+          (await cluster.listTrash()).filter(({ name }) => name === "data").map(({ id }) => id);
+        return { ...cluster, ids: trashEntryIds };
       }
 
       test("warns, and keeps the later data for an undelete", () =>
         simulate(1, async (sim) => {
-          const { trash, tryWherry, wherry, waitForContents } = await bootRestoredCluster(sim);
+          const { listTrash, tryWherry, wherry, waitForContents } = await bootRestoredCluster(sim);
           expect(sim.trace.lines.join("\n")).toContain("the trash has later data");
-          for (const { keptBecause } of await trash()) expect(keptBecause).toBeDefined();
+          for (const { keptBecause } of await listTrash()) expect(keptBecause).toBeDefined();
           expect(await tryWherry("undelete pvc data")).toMatchObject({
             code: 1,
             text: expect.stringContaining("--replace"),
@@ -305,9 +306,9 @@ test.each(["configmaps", "persistentvolumes"])(
   "a restored cluster starts while its webhook for %s is unavailable",
   (plural) =>
     simulate(1, async (sim) => {
-      const { nodes, start, wherry, install, apply, waitForContents, complete, clock } = await boot(sim, 1);
+      const { nodes, start, wherry, installAndWrite, apply, waitForContents, complete, clock } = await boot(sim, 1);
       const [node] = nodes as [SimulatedNode];
-      await install("saved", claim("data"), workload(["data", "srv"], { labels: composeLabels }));
+      await installAndWrite("saved", claim("data"), workload(["data", "srv"], { labels: composeLabels }));
       await clock.advance(5000);
       await wherry("backup now --to /mnt/backups --volumes");
       const webhook = {

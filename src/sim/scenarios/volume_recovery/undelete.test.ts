@@ -17,12 +17,20 @@ await loadLazyModules();
 test("an interrupted undelete never runs a pod on mixed data, and the replaced data does not expire", () =>
   simulate(1, async (sim) => {
     const cluster = await boot(sim, 1, { flags: ["--trash-retention=5m"] });
-    const { wherry, tryWherry, install, deleteWorkloadAndClaims, waitForContents, fileContents, trash, clock } =
-      cluster;
+    const {
+      wherry,
+      tryWherry,
+      installAndWrite,
+      deleteWorkloadAndClaims,
+      waitForContents,
+      fileContents,
+      listTrash,
+      clock,
+    } = cluster;
     const statefulSet = workload(["data", "wal"], { kind: "StatefulSet" });
-    await install("old", statefulSet);
+    await installAndWrite("old", statefulSet);
     await deleteWorkloadAndClaims();
-    await install("new", statefulSet);
+    await installAndWrite("new", statefulSet);
     const mixedContents: string[][] = [];
     const pollForMixedData = () => {
       if (new Set(fileContents()).size > 1) mixedContents.push(fileContents());
@@ -43,17 +51,17 @@ test("an interrupted undelete never runs a pod on mixed data, and the replaced d
     timer.cancel();
     expect(mixedContents).toEqual([]);
     await clock.advance(15 * 60_000);
-    expect((await trash()).map(({ keptBecause }) => keptBecause)).toEqual(Array(2).fill("newer-than-replacement"));
+    expect((await listTrash()).map(({ keptBecause }) => keptBecause)).toEqual(Array(2).fill("newer-than-replacement"));
     await wherry(command);
     await waitForContents("new");
     await wherry("volume purge --all --yes");
-    expect(await trash()).toEqual([]);
+    expect(await listTrash()).toEqual([]);
   }));
 
 test("undeleting a volume needs --allow-mixed if another volume of its group has newer data", () =>
   simulate(1, async (sim) => {
-    const { wherry, tryWherry, install, write, until, fileContents, clock } = await boot(sim, 1);
-    await install("old", workload(["data", "wal"], { kind: "StatefulSet" }));
+    const { wherry, tryWherry, installAndWrite, write, until, fileContents, clock } = await boot(sim, 1);
+    await installAndWrite("old", workload(["data", "wal"], { kind: "StatefulSet" }));
     await wherry("delete pvc/data-db-0 pod/db-0 --wait=false");
     await clock.advance(45_000);
     await write("new");
@@ -65,11 +73,9 @@ test("undeleting a volume needs --allow-mixed if another volume of its group has
 
 test("deleted data can be undeleted after a restore has reused the name of its volume", () =>
   simulate(1, async (sim) => {
-    const { nodes, wherry, install, deleteWorkloadAndClaims, apply, waitForContents, volumes, complete } = await boot(
-      sim,
-      1,
-    );
-    await install("deleted", claim("data"), workload(["data"]));
+    const { nodes, wherry, installAndWrite, deleteWorkloadAndClaims, apply, waitForContents, volumes, complete } =
+      await boot(sim, 1);
+    await installAndWrite("deleted", claim("data"), workload(["data"]));
     const [{ apiVersion, kind, metadata, spec }] = (await complete(volumes())) as [
       Awaited<ReturnType<typeof volumes>>[0],
     ];
@@ -78,7 +84,7 @@ test("deleted data can be undeleted after a restore has reused the name of its v
     const { name, annotations, finalizers } = metadata;
     const claimRef = { namespace: "default", name: "data" };
     await apply({ apiVersion, kind, metadata: { name, annotations, finalizers }, spec: { ...spec, claimRef } });
-    await install("restored", claim("data"), workload(["data"]));
+    await installAndWrite("restored", claim("data"), workload(["data"]));
     for (const text of ["deleted", "restored"]) {
       await wherry("undelete pvc data --replace");
       await waitForContents(text);
@@ -87,25 +93,34 @@ test("deleted data can be undeleted after a restore has reused the name of its v
 
 test("`undelete --replace` can swap a service's anonymous volume, and can undo the restore of a whole project", () =>
   simulate(1, async (sim) => {
-    const { wherry, tryWherry, install, deleteWorkloadAndClaims, write, waitForContents, volumes, trash, complete } =
-      await boot(sim, 1, {
-        hasDocker: true,
-      });
-    await install("old", workload([], { labels: composeLabels }));
+    const {
+      wherry,
+      tryWherry,
+      installAndWrite,
+      deleteWorkloadAndClaims,
+      write,
+      waitForContents,
+      volumes,
+      listTrash,
+      complete,
+    } = await boot(sim, 1, {
+      hasDockerVolumes: true,
+    });
+    await installAndWrite("old", workload([], { labels: composeLabels }));
     await deleteWorkloadAndClaims();
-    await install("new", workload([], { labels: composeLabels }));
-    const [deleted] = await trash();
+    await installAndWrite("new", workload([], { labels: composeLabels }));
+    const [deleted] = await listTrash();
     expect((await tryWherry(`undelete pvc ${deleted?.name}`)).text).toContain("add --replace");
     await wherry(`undelete pvc ${deleted?.name} --replace`);
     await waitForContents("old");
     expect(await complete(volumes())).toHaveLength(1);
-    await wherry(`undelete pvc ${(await trash())[0]?.name} --replace`);
+    await wherry(`undelete pvc ${(await listTrash())[0]?.name} --replace`);
     await waitForContents("new");
     await wherry("volume purge --all --yes");
 
     await wherry("delete deployment db");
     await sim.clock.advance(5000);
-    await install("saved", claim("data"), workload(["data", "srv"], { labels: composeLabels }));
+    await installAndWrite("saved", claim("data"), workload(["data", "srv"], { labels: composeLabels }));
     await wherry("backup now --to /mnt/backups --volumes");
     await write("later");
     await wherry("restore /mnt/backups -n default --in-place");
@@ -113,17 +128,17 @@ test("`undelete --replace` can swap a service's anonymous volume, and can undo t
     for (const text of ["later", "saved"]) {
       await wherry("undelete path /opt/shop/srv --replace");
       await waitForContents(text);
-      expect((await trash()).filter(({ keptBecause }) => keptBecause)).toHaveLength(3);
+      expect((await listTrash()).filter(({ keptBecause }) => keptBecause)).toHaveLength(3);
     }
   }));
 
 test("undeleting a claim needs --allow-mixed if the workload's bind mount has newer data", () =>
   simulate(1, async (sim) => {
-    const { wherry, tryWherry, install, deleteWorkloadAndClaims, until, fileContents } = await boot(sim, 1);
+    const { wherry, tryWherry, installAndWrite, deleteWorkloadAndClaims, until, fileContents } = await boot(sim, 1);
     const project = [claim("data"), workload(["data", "srv"], { labels: composeLabels })];
-    await install("old", ...project);
+    await installAndWrite("old", ...project);
     await deleteWorkloadAndClaims();
-    await install("new", ...project);
+    await installAndWrite("new", ...project);
     const rejectedUndelete = await tryWherry("undelete pvc data --replace");
     expect(rejectedUndelete).toMatchObject({ code: 1, text: expect.stringMatching(/shop\/srv.*--allow-mixed/) });
     await wherry("undelete pvc data --replace --allow-mixed");
@@ -135,11 +150,11 @@ test("undeleting a replicated claim restores its snapshots, even on a node that 
     const {
       nodes,
       wherry,
-      install,
+      installAndWrite,
       deleteWorkloadAndClaims,
       apply,
       waitForContents,
-      trash,
+      listTrash,
       waitForCopyOn,
       start,
       until,
@@ -147,13 +162,13 @@ test("undeleting a replicated claim restores its snapshots, even on a node that 
       complete,
     } = await boot(sim, 3);
     const [n1] = nodes as [SimulatedNode];
-    await install("one", claim("data", "replicated"), workload(["data"]));
+    await installAndWrite("one", claim("data", "replicated"), workload(["data"]));
     await wherry("volume snapshot create data early");
     await wherry("volume move data --to n2");
     await waitForCopyOn("n1");
     for (const isDown of [false, true]) {
       await deleteWorkloadAndClaims();
-      expect(await trash()).toHaveLength(1);
+      expect(await listTrash()).toHaveLength(1);
       if (isDown) n1.cutPower();
       await wherry("undelete pvc data");
       if (isDown) await start(n1);
@@ -164,31 +179,31 @@ test("undeleting a replicated claim restores its snapshots, even on a node that 
         (await n1.pool.snapshots(name)).some((each) => each.name === "user-early"),
       );
       await waitForCopyOn("n1");
-      expect(await trash()).toEqual([]);
+      expect(await listTrash()).toEqual([]);
     }
   }));
 
-test("if a deleted replicated volume's primary node is lost, the replica is kept and can be undeleted", () =>
+test("if a replicated volume is deleted and its primary node is then lost, the replica is kept and can be undeleted", () =>
   simulate(1, async (sim) => {
     const cluster = await boot(sim, 3, { flags: ["--trash-retention=3m"] });
     const {
       nodes,
       wherry,
       tryWherry,
-      install,
+      installAndWrite,
       deleteWorkloadAndClaims,
       apply,
       waitForContents,
-      trash,
+      listTrash,
       waitForCopyOn,
       clock,
     } = cluster;
-    await install("one", claim("data", "replicated"), workload(["data"]));
+    await installAndWrite("one", claim("data", "replicated"), workload(["data"]));
     await waitForCopyOn("n2");
     await deleteWorkloadAndClaims();
     nodes[0]?.cutPower();
     await clock.advance(5 * 60_000);
-    expect(await trash()).toMatchObject([{ name: "data", keptBecause: "last-good-copy" }]);
+    expect(await listTrash()).toMatchObject([{ name: "data", keptBecause: "last-good-copy" }]);
     expect((await tryWherry("undelete pvc data")).text).toMatch(/n1, which is unreachable.*--partial/);
     expect(await wherry("undelete pvc data --partial")).toContain("continues from the copy of");
     await apply(workload(["data"]));
@@ -197,12 +212,12 @@ test("if a deleted replicated volume's primary node is lost, the replica is kept
 
 test("the claims of one StatefulSet pod are undeleted together", () =>
   simulate(1, async (sim) => {
-    const { wherry, install, deleteWorkloadAndClaims, until, fileContents, clock } = await boot(sim, 1);
+    const { wherry, installAndWrite, deleteWorkloadAndClaims, until, fileContents, clock } = await boot(sim, 1);
     const statefulSet = workload(["data", "wal"], { kind: "StatefulSet" });
-    await install("old", statefulSet);
+    await installAndWrite("old", statefulSet);
     await wherry("scale statefulset db --replicas 2");
     await until("both pods", () => fileContents().length === 4);
-    await install("old", { ...statefulSet, spec: { ...statefulSet.spec, replicas: 2 } });
+    await installAndWrite("old", { ...statefulSet, spec: { ...statefulSet.spec, replicas: 2 } });
     await wherry("scale statefulset db --replicas 1");
     await wherry("delete pvc data-db-1 wal-db-1");
     await clock.advance(15_000);
@@ -214,25 +229,25 @@ test("the claims of one StatefulSet pod are undeleted together", () =>
     expect(await wherry("undelete pvc data-db-0")).toContain("wal-db-0 comes back too");
   }));
 
-test("a deleted workload's volumes are undeleted all or none, even after a restart", () =>
+test("the volumes of a deleted workload are undeleted together or not at all, even after a restart", () =>
   simulate(1, async (sim) => {
-    const cluster = await boot(sim, 1, { hasDocker: true });
+    const cluster = await boot(sim, 1, { hasDockerVolumes: true });
     const {
       nodes,
       start,
       wherry,
       tryWherry,
-      install,
+      installAndWrite,
       deleteWorkloadAndClaims,
       apply,
       waitForContents,
       volumes,
-      trash,
+      listTrash,
       complete,
       clock,
     } = cluster;
     const db = workload(["data", "wal"], { labels: composeLabels });
-    await install("old", claim("data"), claim("wal"), db);
+    await installAndWrite("old", claim("data"), claim("wal"), db);
     await clock.advance(5000);
     await wherry("delete deployment db");
     await clock.advance(40_000);
@@ -242,7 +257,7 @@ test("a deleted workload's volumes are undeleted all or none, even after a resta
     }
     await deleteWorkloadAndClaims();
     await wherry("undelete pvc wal");
-    expect(await trash()).toEqual([]);
+    expect(await listTrash()).toEqual([]);
     expect(await wherry("undelete pvc data")).toContain("already undeleted together with wal");
     expect(await tryWherry("undelete pvc data --id 0123456789")).toMatchObject({ code: 1 });
     await apply(db);
@@ -260,13 +275,13 @@ test("a deleted workload's volumes are undeleted all or none, even after a resta
 
 test("undeleting a workload's retained claims skips its pod's ephemeral volume", () =>
   simulate(1, async (sim) => {
-    const { wherry, install, apply, waitForContents, volumes, complete, clock } = await boot(sim, 1);
+    const { wherry, installAndWrite, apply, waitForContents, volumes, complete, clock } = await boot(sim, 1);
     const retainingClass = { ...replicatedStorageClass, provisioner: "rancher.io/local-path", reclaimPolicy: "Retain" };
     const names = ["data", "wal"];
     const scratch = { name: "scratch", ephemeral: { volumeClaimTemplate: { spec: claimSpec("local-path") } } };
     const claimVolumes = names.map((name) => ({ name, persistentVolumeClaim: { claimName: name } }));
     const db = workload(names, { spec: { volumes: [...claimVolumes, scratch] } });
-    await install("old", retainingClass, claim("data", "pool"), claim("wal", "pool"), db);
+    await installAndWrite("old", retainingClass, claim("data", "pool"), claim("wal", "pool"), db);
     await clock.advance(5000);
     await wherry("delete deployment/db pvc/data pvc/wal");
     await clock.advance(40_000);

@@ -3,7 +3,7 @@
  * cluster has two servers, a witness (a member that only votes), an agent (a worker node) and a removed agent. It runs
  * a small app in each test namespace.
  */
-import { type JoiningMember, MemberGrant } from "../../../api/cluster_service.ts";
+import { BaseJoinResponse, type JoiningMember } from "../../../api/cluster_service.ts";
 import { sleep } from "../../../env/clock.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { membershipOf } from "../../../server/members/join.ts";
@@ -133,7 +133,7 @@ async function joinWitness(sim: Simulation, server: SimulatedNode, token: string
     const cluster = { link: host.link, listen: { address: "0.0.0.0", port }, identity, publicKey, self };
     return startWitness({ disk, clock, log, directory: "/witness", cluster, ...(slot && { slot }) });
   };
-  let witness = await start({}, membershipOf(MemberGrant.parse(JSON.parse(text))));
+  let witness = await start({}, membershipOf(BaseJoinResponse.parse(JSON.parse(text))));
   return async (changes: Partial<MemberDetails>) => {
     await witness.close();
     witness = await start(changes);

@@ -4,7 +4,7 @@ import { type ApiRequest, type ApiResponse, bearer, isSuccess } from "../../api_
 import { simulate } from "../../simulation.ts";
 import { type AccessCluster, otherLocation, ownLocation, startCluster, witnessName } from "./cluster.ts";
 import { type ResourceProbe, resourceProbes } from "./resource_probes.ts";
-import { type RouteProbe, routeProbes, unlistedRequests } from "./route_probes.ts";
+import { type RouteProbe, routeProbes, unsupportedMethodRequests } from "./route_probes.ts";
 
 export interface Outcome {
   readonly status: number;
@@ -23,7 +23,7 @@ export interface AccessMatrix {
    * The changes that a witness (a member that only votes) tried to make to its own member details, such as its name.
    * Each entry says whether the servers accepted the change.
    */
-  readonly witness: readonly (readonly [change: string, isAccepted: boolean])[];
+  readonly witnessChanges: readonly (readonly [change: string, isAccepted: boolean])[];
   /** Requests that were served although the route registry does not list their method. */
   readonly servedUnlistedRequests: readonly string[];
 }
@@ -67,7 +67,7 @@ async function measure(cluster: AccessCluster): Promise<AccessMatrix> {
   const routes = [];
   for (const probe of routeProbes(cluster)) routes.push({ ...probe, outcomes: await outcomesOf(probe) });
   const servedUnlistedRequests = [];
-  for (const request of unlistedRequests(cluster))
+  for (const request of unsupportedMethodRequests(cluster))
     for (const credential of [bearer(server.token), identities.get("agent") ?? {}])
       if (isSuccess(await cluster.send(credential, request)))
         servedUnlistedRequests.push(`${request.method} ${request.path}`);
@@ -76,7 +76,7 @@ async function measure(cluster: AccessCluster): Promise<AccessMatrix> {
     routes,
     resources,
     servedUnlistedRequests,
-    witness: await probeWitnessChanges(cluster),
+    witnessChanges: await probeWitnessChanges(cluster),
   };
 }
 
@@ -94,7 +94,7 @@ function outcomeOf(response: ApiResponse, request: ApiRequest): Outcome {
   return { status: response.status, leaksOtherNamespace };
 }
 
-async function probeWitnessChanges({ admin, restartWitness }: AccessCluster): Promise<AccessMatrix["witness"]> {
+async function probeWitnessChanges({ admin, restartWitness }: AccessCluster): Promise<AccessMatrix["witnessChanges"]> {
   const changes = [
     ["Change its address", { peerAddresses: ["192.0.2.51:6444"] }, "192.0.2.51"],
     ["Advertise an API URL", { clientUrls: ["https://192.0.2.50:6443"] }, "https://"],

@@ -26,20 +26,20 @@ function routeTable({ routes, identities }: AccessMatrix): string {
   const cellsOf = ({ outcomes }: AccessMatrix["routes"][number]) => {
     const notDenied = [...outcomes].filter(([, outcome]) => !isDenied(outcome));
     const forbidden = [...outcomes].filter(([, { status }]) => status === 403).map(([identity]) => identity);
-    const statuses = new Set(notDenied.map(([, outcome]) => describeOutcome(outcome, "all")));
+    const distinctOutcomeTexts = new Set(notDenied.map(([, outcome]) => describeOutcome(outcome, "all")));
     const deniedIdentities = identities.filter((identity) => !notDenied.some(([name]) => name === identity));
     // If at most one identity is denied and the others have the same outcome, write "all" or "all except NAME".
-    const names =
-      deniedIdentities.length <= 1 && statuses.size === 1
-        ? [[...statuses, ...deniedIdentities].join(" except ")]
+    const identityTexts =
+      deniedIdentities.length <= 1 && distinctOutcomeTexts.size === 1
+        ? [[...distinctOutcomeTexts, ...deniedIdentities].join(" except ")]
         : notDenied.map(([identity, outcome]) => describeOutcome(outcome, identity));
-    return `${names.join(", ") || "none"} | ${forbidden.join(", ")}`;
+    return `${identityTexts.join(", ") || "none"} | ${forbidden.join(", ")}`;
   };
   const rows = groupByText(routes, cellsOf).map(([cells, probes]) => {
-    const names = [...Map.groupBy(probes, ({ route }) => route)].map(([route, groupItems]) => {
-      const hasAllVariants = groupItems.length === routes.filter((probe) => probe.route === route).length;
+    const names = [...Map.groupBy(probes, ({ route }) => route)].map(([route, routeProbes]) => {
+      const hasAllVariants = routeProbes.length === routes.filter((probe) => probe.route === route).length;
       const name = inlineCode(`${route.method} ${route.path.replace("/wherry/v1/", "")}`);
-      const variants = hasAllVariants ? "" : ` (${groupItems.map(({ variant }) => variant).join(", ")})`;
+      const variants = hasAllVariants ? "" : ` (${routeProbes.map(({ variant }) => variant).join(", ")})`;
       return `${route.listener === "kubelet" ? "kubelet " : ""}${name}${variants}`;
     });
     return [names.join(", "), cells];
@@ -92,13 +92,15 @@ function resourceSection({ resources, identities }: AccessMatrix): string {
     summaryOf,
   );
   // An identity without a summary has some access, so it gets a column in the table.
-  const columns = summaries.find(([text]) => text === "")?.[1] ?? [];
+  const identitiesWithAccess = summaries.find(([text]) => text === "")?.[1] ?? [];
   const byResource = groupByText(resources, ({ resource }) => resource);
-  const rows = groupByText(byResource, ([, probes]) => columns.map((name) => resourceCell(probes, name)).join(" | "));
+  const rows = groupByText(byResource, ([, probes]) =>
+    identitiesWithAccess.map((name) => resourceCell(probes, name)).join(" | "),
+  );
   return `${summaries.flatMap(([text, names]) => (text === "" ? [] : [`- ${text}: ${names.join(", ")}.`])).join("\n")}
 
 ${table(
-  ["Resources", ...columns],
+  ["Resources", ...identitiesWithAccess],
   rows.map(([cells, groupItems]) => [groupItems.map(([resource]) => resource).join(", "), cells]),
 )}`;
 }
@@ -145,7 +147,7 @@ ${resourceSection(matrix)}
 
 ${table(
   ["At a restart, the witness tries to", "Result"],
-  matrix.witness.map(([change, isAccepted]) => [change, isAccepted ? "Accepted" : "Rejected"]),
+  matrix.witnessChanges.map(([change, isAccepted]) => [change, isAccepted ? "Accepted" : "Rejected"]),
 )}
 `;
 }

@@ -89,7 +89,7 @@ async function targetsOf({ admin }: AccessCluster, plural: string, isNamespaced:
   if (plural === "persistentvolumes")
     return ownAndOtherTargets(async (location) => (await claimOf(location)).spec?.volumeName ?? "");
   if (!isNamespaced) return [{ scope: "other", name: appName }];
-  const name = plural === "secrets" ? await joinTokenSecret(admin) : appName;
+  const name = plural === "secrets" ? await joinTokenSecretName(admin) : appName;
   return [
     { scope: "own", namespace: ownLocation.namespace, name: appName },
     { scope: "other", namespace: otherLocation.namespace, name: appName },
@@ -98,7 +98,7 @@ async function targetsOf({ admin }: AccessCluster, plural: string, isNamespaced:
   ];
 }
 
-async function joinTokenSecret(admin: AccessCluster["admin"]): Promise<string> {
+async function joinTokenSecretName(admin: AccessCluster["admin"]): Promise<string> {
   const path = "/api/v1/namespaces/kube-system/secrets?fieldSelector=type=bootstrap.kubernetes.io/token";
   return (await admin.json<{ items: StoredObject[] }>("GET", path)).items[0]?.metadata.name ?? "";
 }

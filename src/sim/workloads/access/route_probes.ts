@@ -28,7 +28,7 @@ type Variants = Readonly<Record<string, Partial<ApiRequest> & Pick<RouteProbe, "
 
 /** The node name that the join requests use. */
 const newNode = "new";
-const removeNewNode = [`/wherry/v1/members/${newNode}`, `/api/v1/nodes/${newNode}`].map((path) => ({
+const removeNewNodeRequests = [`/wherry/v1/members/${newNode}`, `/api/v1/nodes/${newNode}`].map((path) => ({
   method: "DELETE",
   path,
 }));
@@ -85,13 +85,13 @@ function variantsOf({ server }: AccessCluster, { method, path, listener }: Route
     case "join":
       return {
         server: {
-          setup: removeNewNode,
+          setup: removeNewNodeRequests,
           body: { ...member, clientUrls: ["https://192.0.2.9:6443"], settings: settingsOf(server.config) },
         },
-        witness: { setup: removeNewNode, body: { ...member, clientUrls: [], role: "witness" } },
+        witness: { setup: removeNewNodeRequests, body: { ...member, clientUrls: [], role: "witness" } },
       };
     case "agent/join":
-      return { "": { setup: removeNewNode, body: { nodeName: newNode, publicKeyPem: "key", ingress: false } } };
+      return { "": { setup: removeNewNodeRequests, body: { nodeName: newNode, publicKeyPem: "key", ingress: false } } };
     case "agent/tunnel":
       return { "": { upgrade: tunnelProtocol } };
     case "agent/sync":
@@ -173,7 +173,7 @@ function plainRequest({ server }: AccessCluster, route: Route, method: string): 
  * Returns requests that combine each registered path with the HTTP methods that it does not support. The server must
  * reject all of them.
  */
-export function unlistedRequests(cluster: AccessCluster): ApiRequest[] {
+export function unsupportedMethodRequests(cluster: AccessCluster): ApiRequest[] {
   return [...Map.groupBy(routes, ({ listener, path }) => listener + path).values()].flatMap((routesOfPath) =>
     ["GET", "POST", "PUT", "PATCH", "DELETE"]
       .filter((method) => !routesOfPath.some((route) => route.method === method))

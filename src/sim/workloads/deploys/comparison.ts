@@ -3,7 +3,7 @@
  * Wherry's side and `theirs` is Compose's.
  */
 import type { ComposeRunner } from "./cluster.ts";
-import { markerFile, readAll, replicasOf } from "./markers.ts";
+import { markerFile, readFromEachContainer, replicasOf } from "./markers.ts";
 import type { Model } from "./model.ts";
 import { type PublishedEndpoints, probeEndpoints } from "./observations.ts";
 import { dataIdsByPath, filesWithDotEnv, type Project } from "./project.ts";
@@ -39,7 +39,10 @@ export class Comparison {
   async compareMarkers(project: Project, isLossAllowed: (path: string) => boolean): Promise<void> {
     for (const { name, path, ours, theirs } of await this.#dataPaths(project)) {
       const file = `${path}/${markerFile}`;
-      const [wherryMarkers, [marker]] = await Promise.all([readAll(ours, file), readAll(theirs, file)]);
+      const [wherryMarkers, [marker]] = await Promise.all([
+        readFromEachContainer(ours, file),
+        readFromEachContainer(theirs, file),
+      ]);
       if (marker && !wherryMarkers.includes(marker) && !isLossAllowed(path))
         this.#report(`${name} has ${marker} at ${path} under Compose, and [${wherryMarkers}] under Wherry`);
     }
@@ -49,7 +52,7 @@ export class Comparison {
   async copyMarkers(project: Project): Promise<void> {
     for (const { path, ours, theirs } of await this.#dataPaths(project)) {
       const file = `${path}/${markerFile}`;
-      const [marker = ""] = await readAll(ours, file);
+      const [marker = ""] = await readFromEachContainer(ours, file);
       for (const container of theirs) await container.write(file, marker);
     }
   }

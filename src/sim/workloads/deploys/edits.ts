@@ -24,15 +24,15 @@ export const storageKinds = ["volume", "named-volume", "bind", "anonymous"] as c
 export type StorageKind = (typeof storageKinds)[number];
 
 export function newMountSource(project: Project, kind: StorageKind = "volume"): MountSource {
-  const key = `data${project.serial++}`;
+  const key = `data${project.nameCounter++}`;
   if (kind === "anonymous") return { type: kind };
   if (kind === "bind") return { type: kind, directory: key };
   project.volumes[key] = { originalKey: key, hasCustomName: kind === "named-volume", isExternal: false };
   return { type: "volume", key };
 }
 
-export function newService(role: number, name: string): Service {
-  return { role, name, image: "plain:1", replicas: 1, mounts: {}, ports: [], usesPassword: false };
+export function newService(serviceId: number, name: string): Service {
+  return { serviceId, name, image: "plain:1", replicas: 1, mounts: {}, ports: [], usesPassword: false };
 }
 
 const freePath = ({ mounts }: Service) => ["/data", "/uploads", "/cache"].find((path) => !(path in mounts));
@@ -69,7 +69,7 @@ function pickUnsharedVolume({ volumes }: Project, choice: number): [string, Volu
 const migrationChange =
   (outcome: NonNullable<Project["migration"]>["outcome"]): Change =>
   (project) => {
-    project.migration = { release: ++project.serial, outcome };
+    project.migration = { release: ++project.nameCounter, outcome };
   };
 
 /** Returns a change that edits the source code of a service with a `build` section. */
@@ -80,7 +80,7 @@ const sourceCodeChange =
       project.services.filter(({ build }) => build),
       choice,
     );
-    if (service !== undefined) service.build = { code: ++project.serial, isBroken };
+    if (service !== undefined) service.build = { code: ++project.nameCounter, isBroken };
   };
 
 const changes = {
@@ -89,8 +89,8 @@ const changes = {
   },
   "add-service"(project, _, choice) {
     if (project.services.length >= 3) return;
-    const role = 2 + project.serial++;
-    const service = newService(role, `worker${role}`);
+    const serviceId = 2 + project.nameCounter++;
+    const service = newService(serviceId, `worker${serviceId}`);
     if (choice % 2 === 0) addMount(service, () => newMountSource(project));
     project.services.push(service);
   },
@@ -126,7 +126,7 @@ const changes = {
   "rename-volume-key"(project, _, choice) {
     const [key, volume] = pickUnsharedVolume(project, choice) ?? [];
     if (key === undefined || volume === undefined) return;
-    const newKey = `disk${project.serial++}`;
+    const newKey = `disk${project.nameCounter++}`;
     delete project.volumes[key];
     project.volumes[newKey] = volume;
     for (const { mounts } of project.services)
@@ -165,17 +165,17 @@ const changes = {
     if (from !== undefined && canPublish(service)) service.ports.push(...from.ports.splice(0, 1));
   },
   route(_, service) {
-    service.route = service.route ? undefined : { host: `site${service.role}`, hasLogin: false };
+    service.route = service.route ? undefined : { host: `site${service.serviceId}`, hasLogin: false };
   },
   login({ services }) {
     const route = services.find((service) => service.route)?.route;
     if (route !== undefined) route.hasLogin = !route.hasLogin;
   },
   variable(project, service, choice) {
-    service.envValue = service.envValue !== undefined && choice % 2 === 0 ? undefined : `level${project.serial++}`;
+    service.envValue = service.envValue !== undefined && choice % 2 === 0 ? undefined : `level${project.nameCounter++}`;
   },
   "change-password"(project) {
-    project.password = `secret-${project.serial++}`;
+    project.password = `secret-${project.nameCounter++}`;
   },
   "unset-password"(project) {
     project.password = undefined;

@@ -15,7 +15,7 @@ export interface Version {
 interface ServiceVersion extends Version {
   readonly service: Service;
   /** False once the service is known to be removed. Its data may remain. */
-  mayRun: boolean;
+  mayBeRunning: boolean;
 }
 
 const isApply = (entry: EntryPoint) => entry.endsWith("apply");
@@ -28,7 +28,7 @@ export class History {
 
   noteAttempt(version: Version): void {
     this.attempts.push(version);
-    this.#services.push(...version.project.services.map((service) => ({ ...version, service, mayRun: true })));
+    this.#services.push(...version.project.services.map((service) => ({ ...version, service, mayBeRunning: true })));
   }
 
   /** Returns a function that forgets all attempts noted after this call. */
@@ -47,12 +47,12 @@ export class History {
   }
 
   noteAllRemoved(): void {
-    for (const each of this.#services) each.mayRun = false;
+    for (const each of this.#services) each.mayBeRunning = false;
   }
 
   /** Returns the services that are not in `project` but may still run. */
   orphansOf(project: Project): Service[] {
-    return this.#servicesNotIn(project).flatMap(({ service, mayRun }) => (mayRun ? [service] : []));
+    return this.#servicesNotIn(project).flatMap(({ service, mayBeRunning }) => (mayBeRunning ? [service] : []));
   }
 
   /**
@@ -60,10 +60,11 @@ export class History {
    * They may if any deployed Compose file mounted the same data at both paths.
    */
   mayShare(one: { name: string; path: string }, other: { name: string; path: string }): boolean {
-    const roleOf = (name: string) => this.#services.find(({ service }) => service.name === name)?.service.role;
+    const serviceIdOf = (name: string) =>
+      this.#services.find(({ service }) => service.name === name)?.service.serviceId;
     return this.attempts.some(({ project }) => {
       const [first, second] = [one, other].map(({ name, path }) => {
-        const service = project.services.find(({ role }) => role === roleOf(name));
+        const service = project.services.find(({ serviceId }) => serviceId === serviceIdOf(name));
         return service && { service, data: dataIdsByPath(project, service).get(path) };
       });
       if (first?.data === undefined || first.data !== second?.data || first.data.startsWith("anonymous")) return false;
@@ -110,9 +111,9 @@ function risksOfService({ project, entry }: Version, service: Service): string[]
 function risksOfChange(old: ServiceVersion, next: Version, service: Service, prunes: boolean): string[] {
   const [before, after] = [dataIdsByPath(old.project, old.service), dataIdsByPath(next.project, service)];
   const sharedData = [...before.values()].filter((data) => [...after.values()].includes(data));
-  const isSameService = old.service.role === service.role;
+  const isSameService = old.service.serviceId === service.serviceId;
   const isRemovedFromFile = !next.project.services.some(({ name }) => name === old.service.name);
-  const isOrphan = isRemovedFromFile && old.mayRun && !prunes;
+  const isOrphan = isRemovedFromFile && old.mayBeRunning && !prunes;
   const changesDataAtPath = ([path, data]: [string, string]) => after.get(path) !== data;
   // If the deploy runs on the node, a bind mount uses the directory itself. If it runs on another host, the mount uses
   // a copy or a PVC, depending on the directory's contents.

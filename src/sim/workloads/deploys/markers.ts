@@ -12,22 +12,22 @@ export const markerFile = "marker";
 interface MountObservation {
   readonly name: string;
   /** Identifies the service across renames. */
-  readonly role: number;
+  readonly serviceId: number;
   readonly path: string;
   /** Identifies the volume or directory that is mounted at the path. */
-  readonly data: string;
+  readonly dataId: string;
   /** Undefined if the path was read-only. */
   readonly marker: string | undefined;
   /** Whether the path had the README file that the test puts in some bind-mounted directories. */
   readonly hasReadme: boolean;
   /** True if the Compose file lists the path, and false if it is only a VOLUME of the image. */
-  readonly isListed: boolean;
+  readonly isInComposeFile: boolean;
 }
 
 export const replicasOf = (containers: readonly Container[], name: string) =>
   containers.filter(({ environment }) => environment.SERVICE === name);
 
-export async function readAll(containers: readonly Container[], path: string): Promise<string[]> {
+export async function readFromEachContainer(containers: readonly Container[], path: string): Promise<string[]> {
   return (await Promise.all(containers.map((container) => container.read(path)))).flatMap((text) => text ?? []);
 }
 
@@ -52,9 +52,9 @@ export class Markers {
   }
 
   /** Forgets the markers of data that a command was asked to delete. */
-  forget(isGone: (data: string, isListed: boolean) => boolean): void {
-    this.#observations = this.#observations.filter(({ data, isListed }) => !isGone(data, isListed));
-    for (const data of this.#markersByDataId.keys()) if (isGone(data, true)) this.#markersByDataId.delete(data);
+  forget(isGone: (dataId: string, isInComposeFile: boolean) => boolean): void {
+    this.#observations = this.#observations.filter(({ dataId, isInComposeFile }) => !isGone(dataId, isInComposeFile));
+    for (const dataId of this.#markersByDataId.keys()) if (isGone(dataId, true)) this.#markersByDataId.delete(dataId);
   }
 
   /**
@@ -66,19 +66,20 @@ export class Markers {
     isLossAllowed: (name: string, path: string) => boolean,
   ) {
     const containers = await listContainers();
-    for (const { name, role, path, marker, data } of this.#observations) {
+    for (const { name, serviceId, path, marker, dataId } of this.#observations) {
       const replicas = replicasOf(containers, name);
       if (marker === undefined || replicas.length === 0 || isLossAllowed(name, path)) continue;
       const accepted = [
         marker,
-        this.#observations.findLast((observation) => observation.role === role && observation.path === path)?.marker,
+        this.#observations.findLast((observation) => observation.serviceId === serviceId && observation.path === path)
+          ?.marker,
       ];
-      const found = await readAll(replicas, `${path}/${markerFile}`);
+      const found = await readFromEachContainer(replicas, `${path}/${markerFile}`);
       if (found.some((text) => accepted.includes(text))) continue;
       // Report a loss only if the container still runs. On a real cluster, it may have stopped before the file was
       // read.
       if ((await listContainers()).some(({ id }) => id === replicas[0]?.id))
-        this.#reportLost(name, path, `${marker} of ${data}`, found);
+        this.#reportLost(name, path, `${marker} of ${dataId}`, found);
     }
   }
 
@@ -91,55 +92,60 @@ export class Markers {
     for (const service of project.services)
       await this.#check(project, service, replicasOf(containers, service.name), isLossAllowed);
     for (const service of project.services)
-      for (const [path, data] of dataIdsByPath(project, service))
-        observations.push(await this.#mark(service, replicasOf(containers, service.name), path, data));
+      for (const [path, dataId] of dataIdsByPath(project, service))
+        observations.push(await this.#mark(service, replicasOf(containers, service.name), path, dataId));
     // Keep the old observations of a service that was removed from the Compose file, because its containers may still
     // run. For a renamed service, keep the observations under its old name only for the paths that it still mounts.
-    const isSuperseded = ({ name, role, path }: MountObservation) =>
+    const isSuperseded = ({ name, serviceId, path }: MountObservation) =>
       project.services.some(
-        (service) => service.name === name || (service.role === role && !dataIdsByPath(project, service).has(path)),
+        (service) =>
+          service.name === name || (service.serviceId === serviceId && !dataIdsByPath(project, service).has(path)),
       );
     this.#observations = [...this.#observations.filter((observation) => !isSuperseded(observation)), ...observations];
   }
 
   async #check(project: Project, service: Service, replicas: Container[], isLossAllowed: (path: string) => boolean) {
-    const { name, role } = service;
+    const { name, serviceId } = service;
     const mounts = dataIdsByPath(project, service);
-    const serviceObservations = this.#observations.filter((observation) => observation.role === role);
+    const serviceObservations = this.#observations.filter((observation) => observation.serviceId === serviceId);
     for (const path of new Set([...serviceObservations.map((observation) => observation.path), ...mounts.keys()])) {
       if (isLossAllowed(path)) continue;
       const pathObservations = serviceObservations.filter((observation) => observation.path === path);
-      const [last, data] = [pathObservations.at(-1), mounts.get(path)];
+      const [last, dataId] = [pathObservations.at(-1), mounts.get(path)];
       // A service that is renamed back to an earlier name may also get back the data that it had under that name.
       const earlier = [last, pathObservations.find((observation) => observation.name === name)];
-      const expected = last?.marker ?? this.#markersByDataId.get(data ?? "");
-      const found = await readAll(replicas, `${path}/${markerFile}`);
+      const expected = last?.marker ?? this.#markersByDataId.get(dataId ?? "");
+      const found = await readFromEachContainer(replicas, `${path}/${markerFile}`);
       const isFound = found.some(
         (text) => text === expected || earlier.some((observation) => observation?.marker === text),
       );
       if (expected !== undefined && !isFound)
-        this.#reportLost(name, path, `${expected} of ${last?.data ?? data}`, found);
-      if (last?.hasReadme && last.data === data && (await readAll(replicas, `${path}/${readmeFile}`)).length === 0)
-        this.#reportLost(name, path, `the ${readmeFile} of ${data}`, []);
+        this.#reportLost(name, path, `${expected} of ${last?.dataId ?? dataId}`, found);
+      if (
+        last?.hasReadme &&
+        last.dataId === dataId &&
+        (await readFromEachContainer(replicas, `${path}/${readmeFile}`)).length === 0
+      )
+        this.#reportLost(name, path, `the ${readmeFile} of ${dataId}`, []);
     }
   }
 
   async #mark(
-    { name, role, mounts }: Service,
+    { name, serviceId, mounts }: Service,
     replicas: Container[],
     path: string,
-    data: string,
+    dataId: string,
   ): Promise<MountObservation> {
     const writers = replicas.filter(({ writableMounts }) => writableMounts.has(path));
-    let [marker] = await readAll(replicas, `${path}/${markerFile}`);
+    let [marker] = await readFromEachContainer(replicas, `${path}/${markerFile}`);
     if (marker === undefined && writers.length > 0) {
       marker = `marker-${++this.#markerCount}`;
       for (const writer of writers) await writer.write(`${path}/${markerFile}`, marker);
     }
-    if (marker === undefined) this.#markersByDataId.delete(data);
-    else if (!data.startsWith("anonymous")) this.#markersByDataId.set(data, marker);
-    const hasReadme = (await readAll(replicas, `${path}/${readmeFile}`)).length > 0;
-    return { name, role, path, data, marker, hasReadme, isListed: path in mounts };
+    if (marker === undefined) this.#markersByDataId.delete(dataId);
+    else if (!dataId.startsWith("anonymous")) this.#markersByDataId.set(dataId, marker);
+    const hasReadme = (await readFromEachContainer(replicas, `${path}/${readmeFile}`)).length > 0;
+    return { name, serviceId, path, dataId, marker, hasReadme, isInComposeFile: path in mounts };
   }
 
   #reportLost(name: string, path: string, expected: string, found: readonly string[]): void {

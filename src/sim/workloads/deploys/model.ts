@@ -54,7 +54,7 @@ export class Model {
    * writer may keep running even after it is removed from the Compose file.
    */
   #hasConfirmedTwoWriters = false;
-  readonly #rolesWithPassword = new Set<string>();
+  readonly #serviceIdsWithPassword = new Set<string>();
   readonly #startedReleases = new Set<string>();
 
   constructor(cluster: DeployCluster, settings: ProjectSettings, project: Project) {
@@ -76,7 +76,7 @@ export class Model {
     });
   }
 
-  confirm({ hazards, output }: Outcome): void {
+  recordConfirmedHazards({ hazards, output }: Outcome): void {
     this.#confirmedHazards.push(...hazards.map((id) => ({ id, output })));
     this.#hasConfirmedTwoWriters ||= this.hasConfirmed("writer");
   }
@@ -104,7 +104,7 @@ export class Model {
   /** Polls until `findProblem` returns undefined. Reports a violation if that takes longer than `cluster.settleMs`. */
   async eventually(name: ViolationName, findProblem: () => Promise<string | undefined>): Promise<void> {
     const deadlineMs = this.cluster.nowMs() + this.cluster.settleMs;
-    for (let pauseMs = 50; !this.violations.isFatal; pauseMs = Math.min(2 * pauseMs, 1000)) {
+    for (let pauseMs = 50; !this.violations.hasFatalViolation; pauseMs = Math.min(2 * pauseMs, 1000)) {
       const found = await findProblem();
       if (found === undefined) return;
       if (this.cluster.nowMs() >= deadlineMs) return this.violations.report(name, found);
@@ -138,22 +138,22 @@ export class Model {
     await this.eventually("not-running", async () =>
       findContainerMismatch(project, this.settings, await this.containers()),
     );
-    await this.checkOnlyRunning(services.map(({ name }) => name));
+    await this.checkNoOtherServiceRuns(services.map(({ name }) => name));
     await this.eventually("not-running", async () => findUnreachableEndpoint(project, await this.publishedEndpoints()));
     await this.eventually("still-published", async () =>
       findUnlistedEndpoint(services, await this.publishedEndpoints()),
     );
-    if (this.violations.isFatal) return;
+    if (this.violations.hasFatalViolation) return;
     const containers = await this.containers();
     await this.markers.checkAndMark(project, containers, (path) => this.hasConfirmed("data", path));
     await this.checkSafety();
-    this.#rolesWithPassword.clear();
-    for (const { role, usesPassword } of project.services)
-      if (usesPassword && project.password !== undefined) this.#rolesWithPassword.add(String(role));
+    this.#serviceIdsWithPassword.clear();
+    for (const { serviceId, usesPassword } of project.services)
+      if (usesPassword && project.password !== undefined) this.#serviceIdsWithPassword.add(String(serviceId));
     this.#confirmedHazards = [];
   }
 
-  checkOnlyRunning(names: readonly string[]): Promise<void> {
+  checkNoOtherServiceRuns(names: readonly string[]): Promise<void> {
     return this.eventually("still-running", async () => {
       const unexpected = (await this.containers()).filter(
         ({ environment }) => !names.includes(environment.SERVICE ?? ""),
@@ -166,16 +166,16 @@ export class Model {
    * Forgets which services had a password. Call it when the services are removed, which also removes their passwords.
    */
   forgetPasswords(): void {
-    this.#rolesWithPassword.clear();
+    this.#serviceIdsWithPassword.clear();
   }
 
   #checkInvariants(containers: readonly Container[]): void {
     this.#checkWriters(containers);
     const migrations = replicasOf(containers, migrationService);
     for (const { environment } of containers.filter((container) => !migrations.includes(container))) {
-      const { SERVICE: name, ROLE: role = "", PASSWORD: password, RELEASE: release } = environment;
+      const { SERVICE: name, ROLE: serviceId = "", PASSWORD: password, RELEASE: release } = environment;
       const isCurrent = (this.deploying ?? this.project).services.some((service) => service.name === name);
-      if (isCurrent && password === "" && this.#rolesWithPassword.has(role) && !this.hasConfirmed("blank"))
+      if (isCurrent && password === "" && this.#serviceIdsWithPassword.has(serviceId) && !this.hasConfirmed("blank"))
         this.violations.report("value-blanked", `${name} runs with an empty PASSWORD`);
       if (release === undefined || this.#startedReleases.has(release)) continue;
       this.#startedReleases.add(release);

@@ -37,8 +37,8 @@ export async function probeEndpoints(
   hosts: Iterable<string>,
 ): Promise<PublishedEndpoints> {
   const found = new Map<string, string>();
-  const recordIfReachable = (key: string, respondent: string | undefined) =>
-    respondent !== undefined && found.set(key, respondent.replace(`${settings.project}/`, ""));
+  const recordIfReachable = (key: string, respondingService: string | undefined) =>
+    respondingService !== undefined && found.set(key, respondingService.replace(`${settings.project}/`, ""));
   for (let number = 0; number < portCount; number++) {
     const port = settings.firstPort + number;
     if (!recordIfReachable(`port ${number}`, await cluster.respondingService({ port, address: "node" })))

@@ -63,7 +63,7 @@ export interface Removal {
   readonly volumes: boolean;
   readonly confirms: boolean;
   /** Whether the next command follows at once, even if containers are still stopping. */
-  readonly isHasty: boolean;
+  readonly skipsWaitForStop: boolean;
   readonly killAfterMs?: number;
 }
 
@@ -114,15 +114,15 @@ export function generatePlan(seed: number, { deploys, isReal = false }: PlanLimi
   const isPossible = (name: string) => (name === "mount-shared" ? hasNeighbour : !(isReal && name === "slow-release"));
   // Each seed uses only a random subset of the edit types. With fewer types to pick from, any given combination of them
   // is more likely to occur.
-  const [first = "rename-service", ...otherEdits] = (Object.keys(weights) as NonBuildEdit[])
+  const [firstEdit = "rename-service", ...otherEdits] = (Object.keys(weights) as NonBuildEdit[])
     .filter((name) => isPossible(name) && random.chance(0.4))
     .flatMap((name) => Array<EditName>(weights[name]).fill(name));
   // The project after all edits so far, assuming that every valid edit is accepted.
   let project = initialProject(setup);
-  const edit = (): Edit[] => {
+  const randomEdit = (): Edit[] => {
     for (let tries = 0; tries < 5; tries++) {
       const choices = { service: random.pick([0, 0, 1, 2]), choice: random.below(60) };
-      const drawn: Edit = { type: "edit", change: random.pick([first, ...otherEdits]), ...choices };
+      const drawn: Edit = { type: "edit", change: random.pick([firstEdit, ...otherEdits]), ...choices };
       const next = applyEdit(project, drawn);
       if (JSON.stringify(next) === JSON.stringify(project)) continue;
       if (drawn.change !== "mistype-image") project = next;
@@ -140,17 +140,17 @@ export function generatePlan(seed: number, { deploys, isReal = false }: PlanLimi
     const choices = { prunes: random.chance(0.5), confirms: random.chance(isReal ? 0.85 : 0.6) };
     return { type: "deploy", entry, ...choices, ...kill, ...(kill.killAfterMs ? { repeats: random.chance(0.6) } : {}) };
   };
-  const command = (): Operation => {
+  const randomCommand = (): Operation => {
     const type = random.pick(["down", "down", "delete", "delete", "stop", "restart"] as const);
     if (usualEntry === "git" && random.chance(0.6)) return { type: "remove-source" };
     if (type === "stop" || type === "restart") return { type };
-    const choices = { volumes: random.chance(0.3), confirms: random.chance(0.6), isHasty: random.chance(0.5) };
+    const choices = { volumes: random.chance(0.3), confirms: random.chance(0.6), skipsWaitForStop: random.chance(0.5) };
     return { type, ...choices, ...interruption() };
   };
   const operations: Operation[] = [{ type: "deploy", entry: usualEntry, prunes: random.chance(0.5), confirms: true }];
   for (let deploysLeft = deploys ?? random.between(3, 6); deploysLeft > 0; deploysLeft--) {
-    if (random.chance(0.3)) operations.push(command());
-    operations.push(...Array.from({ length: random.pick([0, 1, 1, 1, 2, 2, 3]) }, edit).flat());
+    if (random.chance(0.3)) operations.push(randomCommand());
+    operations.push(...Array.from({ length: random.pick([0, 1, 1, 1, 2, 2, 3]) }, randomEdit).flat());
     operations.push(deploy(random.chance(0.35) ? otherEntry : usualEntry));
   }
   if (!isReal && random.chance(0.4)) {
@@ -177,7 +177,13 @@ function withBuilds({ setup, operations }: Plan, random: SeededRandom): Plan {
   };
 }
 
-const emptyProject = (): Project => ({ services: [], volumes: {}, directories: {}, password: "secret", serial: 0 });
+const emptyProject = (): Project => ({
+  services: [],
+  volumes: {},
+  directories: {},
+  password: "secret",
+  nameCounter: 0,
+});
 
 export function initialProject({ storage, hasImageVolume, port, hasRoute, built }: Setup): Project {
   const project = emptyProject();

@@ -18,7 +18,7 @@ export const imageVolumePath = "/store";
 
 export interface Service {
   /** Identifies the service across renames. Services with different IDs never have the same name. */
-  readonly role: number;
+  readonly serviceId: number;
   name: string;
   image: Image;
   /** Set if the cluster builds the service from `image`. `code` is the version of its source code. */
@@ -59,7 +59,7 @@ export interface Project {
    */
   migration?: { readonly release: number; readonly outcome: "succeeds" | "slow" | "fails" } | undefined;
   /** A counter for generating unique names. */
-  serial: number;
+  nameCounter: number;
 }
 
 /** The names and ports that a project uses. Projects that share a real cluster must differ in all of them. */
@@ -100,14 +100,14 @@ export function environmentOf(project: Project, settings: ProjectSettings, servi
   return {
     PROJECT: settings.project,
     SERVICE: service.name,
-    ROLE: String(service.role),
+    ROLE: String(service.serviceId),
     ...(service.envValue === undefined ? {} : { LEVEL: service.envValue }),
     ...(service.usesPassword ? { PASSWORD: project.password ?? "" } : {}),
-    ...(service.role === 0 && project.migration ? { RELEASE: String(project.migration.release) } : {}),
+    ...(service.serviceId === 0 && project.migration ? { RELEASE: String(project.migration.release) } : {}),
   };
 }
 
-const buildDirectory = ({ role }: Service) => `source${role}`;
+const buildDirectory = ({ serviceId }: Service) => `source${serviceId}`;
 
 /**
  * Returns the value of the BUILD environment variable, which identifies a built image. Undefined if the service is not
@@ -150,7 +150,7 @@ function serviceFields(project: Project, settings: ProjectSettings, service: Ser
     ...(ports.length > 0 ? { ports: ports.map(portText) } : {}),
     ...(labels ? { expose: ["80"], labels } : {}),
     ...(replicas > 1 ? { deploy: { replicas } } : {}),
-    ...(service.role === 0 && project.migration ? { depends_on: dependsOn } : {}),
+    ...(service.serviceId === 0 && project.migration ? { depends_on: dependsOn } : {}),
     ...settings.commandFields("serves"),
   };
 }

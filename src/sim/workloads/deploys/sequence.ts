@@ -47,7 +47,7 @@ export async function runSequence(
   user.transcript.push(describeFields(plan.setup));
   await sequence.deployNeighbour();
   for (const [step, operation] of plan.operations.entries()) {
-    if (violations.isFatal) break;
+    if (violations.hasFatalViolation) break;
     violations.step = step;
     user.transcript.push(`${step + 1}. ${describeFields(operation)}`);
     await sequence.perform(operation);
@@ -64,7 +64,7 @@ const maxConfirmations = 3;
  */
 function unchangedServices(before: Project, after: Project): string[] {
   const withoutCode = (project: Project) =>
-    JSON.stringify(project, (key, value) => (key === "code" || key === "serial" ? undefined : value));
+    JSON.stringify(project, (key, value) => (key === "code" || key === "nameCounter" ? undefined : value));
   if (withoutCode(before) !== withoutCode(after)) return [];
   return after.services.flatMap(({ name, build }, index) =>
     build?.code === before.services[index]?.build?.code ? name : [],
@@ -79,12 +79,12 @@ class Sequence {
    * True if the project already existed when the Git source was added. The source then adopts the existing objects, and
    * never prunes them.
    */
-  #sourceHasAdopted = false;
+  #sourceAdoptedExistingProject = false;
   /** Maps each release number to the project version that was deployed. Undefined if the plan has no rollback. */
-  readonly #releases: Map<number, Version> | undefined;
+  readonly #versionsByRelease: Map<number, Version> | undefined;
 
   constructor(model: Model, { setup, operations }: Plan, compose: Comparison | undefined) {
-    this.#releases = operations.some(({ type }) => type === "rollback") ? new Map() : undefined;
+    this.#versionsByRelease = operations.some(({ type }) => type === "rollback") ? new Map() : undefined;
     this.#model = model;
     this.#neighbour = setup.neighbour;
     this.#composeComparison = compose;
@@ -102,8 +102,10 @@ class Sequence {
     if (this.#neighbour === "none") return;
     const { cluster, settings, violations, user, markers } = this.#model;
     const project = this.#hasNameConflict ? settings.project.replace("-", "_") : "blog";
-    const owner = new User(cluster, { ...settings, project }, violations, user.transcript);
-    await owner.deploy(neighbourProject(), this.#neighbour.endsWith("up") ? "up" : "apply", false, { allow: [] });
+    const neighbourUser = new User(cluster, { ...settings, project }, violations, user.transcript);
+    await neighbourUser.deploy(neighbourProject(), this.#neighbour.endsWith("up") ? "up" : "apply", false, {
+      allow: [],
+    });
     const containers = await cluster.containers(project);
     const marker = "marker-of-neighbour";
     await containers[0]?.write(`/data/${markerFile}`, marker);
@@ -169,7 +171,7 @@ class Sequence {
         return { ...outcome, wasKilled, allow };
       }
       allow.push(...outcome.hazards.filter((id) => !allow.includes(id)));
-      model.confirm(outcome);
+      model.recordConfirmedHazards(outcome);
     }
   }
 
@@ -178,15 +180,15 @@ class Sequence {
     const model = this.#model;
     const earlierReleases = appliedReleases(await model.user.releases())
       .slice(1)
-      .filter(({ number, outcome }) => outcome === "deployed" && this.#releases?.has(number));
+      .filter(({ number, outcome }) => outcome === "deployed" && this.#versionsByRelease?.has(number));
     const number = earlierReleases[choice % earlierReleases.length]?.number ?? 0;
-    const version = this.#releases?.get(number);
+    const version = this.#versionsByRelease?.get(number);
     if (version === undefined) return;
     // Remove the Git source first, because a rollback would pause the source and the model cannot represent a paused
     // source. If the release came from Git, model the rollback as a deploy from the web console, which `entry` calls
     // "route".
     await model.user.removeSource();
-    model.project = { ...version.project, serial: model.project.serial };
+    model.project = { ...version.project, nameCounter: model.project.nameCounter };
     const entry = version.entry === "git" ? "route" : version.entry;
     const buildCount = model.cluster.simulated?.buildCount();
     await this.#deploy({ ...options, type: "deploy", entry }, number);
@@ -195,12 +197,12 @@ class Sequence {
   }
 
   async #noteRelease(version: Version): Promise<void> {
-    if (this.#releases === undefined) return;
+    if (this.#versionsByRelease === undefined) return;
     const [newest] = appliedReleases(await this.#model.user.releases());
     if (newest === undefined) return;
     if (newest.outcome !== "deployed")
       this.#model.violations.report("command-fails", `the deploy succeeded, but its release is ${newest.outcome}`);
-    this.#releases.set(newest.number, version);
+    this.#versionsByRelease.set(newest.number, version);
   }
 
   async #deploy(operation: Deploy, restoredRelease?: number): Promise<void> {
@@ -208,8 +210,8 @@ class Sequence {
     const { project, user, history, violations, running } = model;
     const { entry, prunes } = operation;
     const version = { project, entry };
-    if (entry === "git" && user.source === undefined) this.#sourceHasAdopted = history.attempts.length > 0;
-    const canPrune = entry !== "git" || !this.#sourceHasAdopted;
+    if (entry === "git" && user.source === undefined) this.#sourceAdoptedExistingProject = history.attempts.length > 0;
+    const canPrune = entry !== "git" || !this.#sourceAdoptedExistingProject;
     const risks = history.risksOf(version, prunes && canPrune);
     if (this.#hasNameConflict) risks.push("a similar name");
     const defects = this.#defectsOf(project);
@@ -255,7 +257,7 @@ class Sequence {
     // An interrupted deploy may be partly applied, so the user keeps the edits, unless they have defects.
     const keepsEdits = outcome.status === "killed" && defects.length === 0;
     if (keepsEdits) model.accepted = project;
-    model.project = { ...model.accepted, serial: project.serial };
+    model.project = { ...model.accepted, nameCounter: project.nameCounter };
     if (outcome.status === "killed") return;
     if (defects.join() === "build" && risks.length === 0 && !outcome.wasKilled)
       await this.#checkFailedBuild(running && formatContainerIds(before));
@@ -320,7 +322,7 @@ class Sequence {
     const paths = project.services.flatMap((service) => [...dataIdsByPath(project, service).keys()]);
     const confirmedLossPaths = paths.filter((path) => model.hasConfirmed("data", path));
     const [isComparable] = await Promise.all([compose?.run(project, composeArgv), model.checkRunning(project)]);
-    if (model.violations.isFatal) return;
+    if (model.violations.hasFatalViolation) return;
     if (isComparable) {
       await compose?.compareMarkers(project, (path) => confirmedLossPaths.includes(path));
       await compose?.comparePorts(project);
@@ -336,9 +338,9 @@ class Sequence {
       Object.values(project.volumes).some((volume) => volume.isExternal && data === `volume:${volume.originalKey}`);
     // `--volumes` does not delete bind mounts. However, a deploy from another host converts a bind mount to a volume.
     // The data is therefore sure to survive only if every deploy ran on the node itself.
-    const wasOnNode = model.history.attempts.every(({ entry }) => isOnNode(entry));
+    const wasAlwaysDeployedOnNode = model.history.attempts.every(({ entry }) => isOnNode(entry));
     const survivesRemoval = (data: string) =>
-      isExternal(data) || data === `volume:${sharedVolumeKey}` || (wasOnNode && data.startsWith("bind"));
+      isExternal(data) || data === `volume:${sharedVolumeKey}` || (wasAlwaysDeployedOnNode && data.startsWith("bind"));
     const isGone = (data: string, isListed: boolean) =>
       operation.volumes ? !survivesRemoval(data) : data.startsWith("anonymous") && isListed;
     const outcome = await this.#runWithRetries(operation, async (attempt) => {
@@ -362,8 +364,8 @@ class Sequence {
     // Remove the source, because it would otherwise deploy the project again when the server restarts.
     await user.removeSource();
     model.history.noteAllRemoved();
-    // With `isHasty`, the next command starts at once, without waiting for the containers to stop.
-    if (!operation.isHasty) await model.checkOnlyRunning([]);
+    // With `skipsWaitForStop`, the next command starts at once, without waiting for the containers to stop.
+    if (!operation.skipsWaitForStop) await model.checkNoOtherServiceRuns([]);
   }
 
   async #stopOrRestart(command: "stop" | "restart"): Promise<void> {
@@ -381,7 +383,7 @@ class Sequence {
       model.running = running;
     } else {
       await this.#composeComparison?.run(project, [command]);
-      await model.checkOnlyRunning(model.history.orphansOf(project).map(({ name }) => name));
+      await model.checkNoOtherServiceRuns(model.history.orphansOf(project).map(({ name }) => name));
     }
   }
 }

@@ -39,7 +39,7 @@ export class SimCluster implements DeployCluster {
   /** Handles the HTTP requests that the CLI forwards, such as requests to a pod's proxy subresource. */
   clientRelay: HttpRelay | undefined;
   readonly #sim: Simulation;
-  readonly #laptop = new SimPodFiles();
+  readonly #laptopFiles = new SimPodFiles();
   readonly git: SimGit;
   readonly #volumes: SimDockerVolumes;
   /** The paths that were last written to each checkout. */
@@ -138,7 +138,7 @@ export class SimCluster implements DeployCluster {
 
   #directoryOf({ host, project }: Checkout) {
     if (host === "node") return { path: `/srv/${project}`, files: this.node.files };
-    return { path: `/home/ada/${project}`, files: this.#laptop };
+    return { path: `/home/ada/${project}`, files: this.#laptopFiles };
   }
 
   backendsOf(endpoint: Endpoint): readonly EndpointAddress[] {

@@ -57,7 +57,7 @@ export const hazardsIn = (output: string) => [
 export class User {
   readonly transcript: string[];
   /** The project's Git source, if any: its flags, and the commit that is waiting for approval. */
-  source: { readonly settings: string; waitingCommit?: string | undefined } | undefined;
+  source: { readonly flagsText: string; waitingCommit?: string | undefined } | undefined;
   readonly #cluster: DeployCluster;
   readonly #projectSettings: ProjectSettings;
   readonly #violations: Violations;
@@ -202,19 +202,19 @@ export class User {
     const name = this.#sourceName;
     const variable = project.password === undefined ? "PASSWORD-" : `PASSWORD=${project.password}`;
     const flags = [prunes ? "--prune" : "--no-prune", "-e", variable];
-    const settings = flags.join(" ");
+    const flagsText = flags.join(" ");
     const { source } = this;
     const commit = source?.waitingCommit;
-    const shouldApprove = commit !== undefined && allow.length > 0 && source?.settings === settings;
+    const shouldApprove = commit !== undefined && allow.length > 0 && source?.flagsText === flagsText;
     const url = shouldApprove ? "" : await this.#cluster.push(name, filesOf(project, this.#projectSettings));
     let argv = ["source", "sync", name];
     if (shouldApprove) argv = ["source", "approve", name, commit];
     // Use a long polling interval, so that the test decides when a commit is applied.
     else if (source === undefined) argv = ["source", "add", url, "--interval", "24h", ...flags, ...allowFlags(allow)];
-    else if (source.settings !== settings) argv = ["source", "set", name, ...flags, ...allowFlags(allow)];
+    else if (source.flagsText !== flagsText) argv = ["source", "set", name, ...flags, ...allowFlags(allow)];
     const outcome = await this.#withServerKill(killAfterMs, () => this.#wherry(argv));
     if (outcome.status === "succeeded") {
-      this.source = { settings };
+      this.source = { flagsText };
       return outcome;
     }
     const showResult = await this.#cluster.wherry(
@@ -225,8 +225,8 @@ export class User {
     if (showResult.stdout.trim() === "") return outcome;
     const waiting = SourceAwaitingApproval.safeParse(JSON.parse(showResult.stdout)).data?.status.error;
     // A failed `source set` may or may not have stored the flags. Forget them, so that the next deploy sets them again.
-    const areSettingsStored = argv[1] !== "set" || outcome.output.includes("source approve");
-    this.source = { settings: areSettingsStored ? settings : "", waitingCommit: waiting?.commit.id };
+    const areFlagsStored = argv[1] !== "set" || outcome.output.includes("source approve");
+    this.source = { flagsText: areFlagsStored ? flagsText : "", waitingCommit: waiting?.commit.id };
     if (outcome.status === "killed" || outcome.hazards.length > 0) return outcome;
     return { ...outcome, hazards: waiting?.hazards.map(({ id }) => id) ?? [] };
   }

@@ -12,26 +12,26 @@ import { ViolationList } from "../sequences.ts";
 
 export const invariants = {
   "marker-lost": "A marker is still visible at its path, unless a confirmed hazard named that path",
-  "two-writers": "Only services and replicas that a file lets share data write to it at the same time",
+  "two-writers": "Services or replicas write to the same data concurrently only if the Compose file shares it",
   "value-blanked": "A variable that had a value is empty only after a confirmed hazard",
-  "still-published": "Only what the file or an orphan publishes is reachable, even after a failed job",
+  "still-published": "An endpoint is reachable only if the file or an orphan publishes it, even after a failed job",
   "neighbour-changed": "Another project keeps its containers and its data",
   "source-overwritten": "A command changes the project of a Git source only after a confirmed hazard",
   "not-running": "After a success, the file's services run as it describes them, and are reachable",
   "still-running": "After a success, the services that were stopped or removed do not run",
   "dependency-unmet": "A release starts only after its migration has succeeded",
   "stale-job": "A deploy does not run an earlier version of a job",
-  "taken-down": "An image that cannot be pulled stops no service",
+  "taken-down": "A failed image pull does not stop any service",
   "changed-by-failed-build": "A build that fails changes no container",
-  "failed-build-unlisted": "A build that fails is a failed release",
+  "failed-build-unlisted": "A failed build is listed as a failed release",
   "rollback-builds": "A rollback builds nothing",
-  "safe-edit-rejected": "A deploy that cannot lose anything succeeds without a question",
+  "safe-edit-rejected": "A deploy that cannot lose anything succeeds without asking for confirmation",
   "confirmation-ignored": "A deploy succeeds once its hazards are confirmed",
   "changed-despite-hazard": "A hazard stops a command before any change",
   "needless-restart": "A deploy without changes restarts nothing, and new code restarts only its service",
   "command-fails": "A project that runs can be stopped, restarted and removed",
   "command-hangs": "Every command ends within its time limit",
-  "differs-from-compose": "The markers and ports that Docker Compose keeps are kept, and no other port is published",
+  "differs-from-compose": "Wherry keeps every marker that Docker Compose keeps, and publishes exactly the same ports",
 } as const;
 
 export type ViolationName = keyof typeof invariants;

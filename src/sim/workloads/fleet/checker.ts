@@ -51,7 +51,7 @@ export class FleetChecker {
   /** When each Job index succeeded, by "uid/index". */
   readonly #succeededAtMs = new Map<string, number>();
   /** The UIDs of pods that users have tried to evict. */
-  readonly evictedUids = new Set<string>();
+  readonly evictionRequestedUids = new Set<string>();
   #violation: Violation | undefined;
 
   constructor(nodes: readonly SimulatedNode[], apiNode: SimulatedNode, model: Model, clock: Clock) {
@@ -159,7 +159,7 @@ export class FleetChecker {
     this.#checkJobIndex(type, pod);
     const isTerminating = pod.metadata.deletionTimestamp !== undefined || type === "DELETED";
     if (!isTerminating || before === undefined || before.metadata.deletionTimestamp !== undefined) return;
-    const isInvoluntary = podCondition(pod, "DisruptionTarget") !== undefined && !this.evictedUids.has(uid);
+    const isInvoluntary = podCondition(pod, "DisruptionTarget") !== undefined && !this.evictionRequestedUids.has(uid);
     if (isPodReady(before) && !isPodTerminal(before) && !isInvoluntary) this.#checkTermination(pod);
   }
 
@@ -169,7 +169,7 @@ export class FleetChecker {
    */
   #checkTermination({ metadata }: Observed<Pod>): void {
     const workload = metadata.labels?.[workloadLabel] ?? "";
-    const isEvicted = this.evictedUids.has(metadata.uid);
+    const isEvicted = this.evictionRequestedUids.has(metadata.uid);
     const atMs = (timeMs(metadata.deletionTimestamp) ?? 0) - Number(metadata.deletionGracePeriodSeconds ?? 0) * 1000;
     this.#terminated = this.#terminated.filter((other) => other.atMs > atMs - cacheLagMs);
     const availableCount = [...this.#pods.values()].filter((other) => {
@@ -181,7 +181,7 @@ export class FleetChecker {
     // As in Kubernetes, rollouts and evictions do not know about each other. When checking a rollout, count recently
     // evicted pods as available. When checking an eviction, count the pods that a rollout recently terminated as
     // available.
-    const uncoordinatedCount = this.#terminated.filter(
+    const terminatedByOtherCauseCount = this.#terminated.filter(
       (other) => other.workload === workload && other.isEvicted !== isEvicted,
     ).length;
     this.#terminated.push({ workload, atMs, isEvicted });
@@ -192,7 +192,7 @@ export class FleetChecker {
       const requiredCount = Math.min(
         ...bounds.map(({ desiredCount, maxUnavailable }) => desiredCount - (isEvicted ? 1 : maxUnavailable)),
       );
-      if (availableCount + uncoordinatedCount < requiredCount)
+      if (availableCount + terminatedByOtherCauseCount < requiredCount)
         this.#report(
           `${metadata.name} was terminated while ${availableCount} other pods of ${workload} were available, but ${requiredCount} are required`,
         );

@@ -49,10 +49,10 @@ const convergeLimitMs = 15 * 60_000;
 export async function runFleetWorkload(sim: Simulation, options: FleetWorkloadOptions): Promise<FleetReport> {
   const { clock, trace } = sim;
   const nodes = await startThreeServers(sim);
-  const [first] = nodes;
-  if (first === undefined) throw new Error("a fleet has servers");
+  const [firstNode] = nodes;
+  if (firstNode === undefined) throw new Error("a fleet has servers");
   const faults = new FleetFaults(sim, nodes);
-  const checker = new FleetChecker(nodes, first, new Model(), clock);
+  const checker = new FleetChecker(nodes, firstNode, new Model(), clock);
   const random = sim.random.fork();
   const { workloads, small = 0 } = options;
   const workloadSpecs = Array.from({ length: workloads }, (_, index) =>
@@ -60,7 +60,7 @@ export async function runFleetWorkload(sim: Simulation, options: FleetWorkloadOp
   ).flat();
   const user = new FleetUser(sim, nodes, checker, options.forceDeletesPods ?? false);
   // An additional workload, which writes to a replicated volume and checks for data loss.
-  const ledger = new LedgerWorkload(sim, nodes, first);
+  const ledger = new LedgerWorkload(sim, nodes, firstNode);
   const stopController = new AbortController();
   sim.signal.addEventListener("abort", () => stopController.abort());
 
@@ -70,9 +70,9 @@ export async function runFleetWorkload(sim: Simulation, options: FleetWorkloadOp
     await Promise.all([faults.run(untilMs), user.run(workloadSpecs, 2 * (workloadSpecs.length - small), untilMs)]);
     trace.note("the faults are over");
     const faultsEndedMs = clock.monotonicMs();
-    await converge(sim, nodes, first);
+    await converge(sim, nodes, firstNode);
     await ledger.converge();
-    const { items } = await first.client.list(podKind, { namespace });
+    const { items } = await firstNode.client.list(podKind, { namespace });
     const convergedMs = clock.monotonicMs() - faultsEndedMs;
     trace.note(`converged after ${convergedMs} ms`);
     return {

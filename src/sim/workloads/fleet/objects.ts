@@ -22,7 +22,7 @@ export interface WorkloadSpec {
   readonly name: string;
   readonly body: Readonly<Record<string, unknown>>;
   /** Returns a merge patch, or undefined if users never change this object. */
-  change(): Readonly<Record<string, unknown>> | undefined;
+  randomPatch(): Readonly<Record<string, unknown>> | undefined;
 }
 
 /** Generated workloads take their kinds from this list in turn. The most common kinds are listed more than once. */
@@ -54,7 +54,7 @@ export function generateWorkloadObjects(random: SeededRandom, index: number, isS
   const hasBudget = !isSmall && (kind === "Deployment" || kind === "StatefulSet") && random.chance(0.5);
   if (!hasBudget) return [workloadSpec];
   const spec = { selector: { matchLabels: { [workloadLabel]: name } }, maxUnavailable: 1 };
-  return [workloadSpec, { kind: podDisruptionBudgetKind, name, body: { spec }, change: () => undefined }];
+  return [workloadSpec, { kind: podDisruptionBudgetKind, name, body: { spec }, randomPatch: () => undefined }];
 }
 
 function generateWorkload(
@@ -83,20 +83,20 @@ function generateWorkload(
       const maxSurge = random.pick([0, 1, "25%"]);
       const rollingUpdate = { maxSurge, maxUnavailable: maxSurge === 0 ? 1 : random.pick([0, 1]) };
       const spec = { replicas, selector, template: template(), strategy: { type: "RollingUpdate", rollingUpdate } };
-      return { kind: deploymentKind, name, body: { spec }, change: changeImageOrReplicas };
+      return { kind: deploymentKind, name, body: { spec }, randomPatch: changeImageOrReplicas };
     }
     case "StatefulSet": {
       const podManagementPolicy = random.pick(["OrderedReady", "Parallel"]);
       const claim = { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } };
       const claims = hasVolume ? { volumeClaimTemplates: [{ metadata: { name: "data" }, spec: claim }] } : {};
       const spec = { replicas, selector, serviceName: name, podManagementPolicy, template: template(), ...claims };
-      return { kind: statefulSetKind, name, body: { spec }, change: changeImageOrReplicas };
+      return { kind: statefulSetKind, name, body: { spec }, randomPatch: changeImageOrReplicas };
     }
     case "DaemonSet": {
       const rollingUpdate = random.pick([{ maxUnavailable: 1 }, { maxSurge: 1, maxUnavailable: 0 }]);
       const spec = { selector, template: template(), updateStrategy: { type: "RollingUpdate", rollingUpdate } };
-      const change = () => ({ spec: { template: { spec: { containers: [container(image())] } } } });
-      return { kind: daemonSetKind, name, body: { spec }, change };
+      const randomPatch = () => ({ spec: { template: { spec: { containers: [container(image())] } } } });
+      return { kind: daemonSetKind, name, body: { spec }, randomPatch };
     }
     case "ReplicationController": {
       const spec = { replicas, selector: labels, template: template() };
@@ -104,11 +104,16 @@ function generateWorkload(
         kind: replicationControllerKind,
         name,
         body: { spec },
-        change: () => ({ spec: { replicas: random.between(0, 3) } }),
+        randomPatch: () => ({ spec: { replicas: random.between(0, 3) } }),
       };
     }
     case "Job":
-      return { kind: jobKind, name, body: { spec: jobSpec(random, labels, maxReplicas) }, change: () => undefined };
+      return {
+        kind: jobKind,
+        name,
+        body: { spec: jobSpec(random, labels, maxReplicas) },
+        randomPatch: () => undefined,
+      };
     case "CronJob": {
       const jobTemplate = { spec: jobSpec(random, labels, maxReplicas) };
       const spec = {
@@ -116,7 +121,12 @@ function generateWorkload(
         concurrencyPolicy: random.pick(["Allow", "Forbid", "Replace"]),
         jobTemplate,
       };
-      return { kind: cronJobKind, name, body: { spec }, change: () => ({ spec: { suspend: random.chance(0.5) } }) };
+      return {
+        kind: cronJobKind,
+        name,
+        body: { spec },
+        randomPatch: () => ({ spec: { suspend: random.chance(0.5) } }),
+      };
     }
   }
 }

@@ -76,8 +76,8 @@ export class FleetUser {
       code = await this.#request(({ transport }) => transport.send(call));
   }
 
-  async #change({ kind, name, change }: WorkloadSpec): Promise<void> {
-    const body = change();
+  async #change({ kind, name, randomPatch }: WorkloadSpec): Promise<void> {
+    const body = randomPatch();
     if (body === undefined) return;
     const patchType = "application/merge-patch+json";
     const call = { verb: "patch", resource: kind, namespace, name, patchType, body } as const;
@@ -91,10 +91,10 @@ export class FleetUser {
     const call = this.#shouldForceDelete
       ? ({ ...pod, verb: "delete", body: { gracePeriodSeconds: 0 } } as const)
       : ({ ...pod, verb: "create", subresource: "eviction", body } as const);
-    this.#checker.evictedUids.add(uid);
+    this.#checker.evictionRequestedUids.add(uid);
     const code = await this.#request(({ transport }) => transport.send(call));
     if (code === 200) this.evictions++;
-    else if (code < 500) this.#checker.evictedUids.delete(uid);
+    else if (code < 500) this.#checker.evictionRequestedUids.delete(uid);
   }
 
   /**

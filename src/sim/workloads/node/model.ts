@@ -47,11 +47,11 @@ export class Model {
   }
 
   /** Records an acknowledged write, and checks that its version is newer than any version seen before the request. */
-  recordAcknowledged(key: string, mark: Mark, version: string | undefined, knownBefore: bigint): void {
+  recordAcknowledged(key: string, mark: Mark, version: string | undefined, newestVersionBeforeRequest: bigint): void {
     const writtenVersion = version === undefined ? undefined : BigInt(version);
-    if (writtenVersion !== undefined && writtenVersion <= knownBefore)
+    if (writtenVersion !== undefined && writtenVersion <= newestVersionBeforeRequest)
       throwViolation(
-        `${key} was written at version ${writtenVersion}, although version ${knownBefore} was known before the request`,
+        `${key} was written at version ${writtenVersion}, although version ${newestVersionBeforeRequest} was known before the request`,
       );
     this.#statesByKey.set(key, { possibleMarks: [mark], version: writtenVersion ?? this.#stateOf(key).version });
     if (version !== undefined) this.recordVersion(version);

@@ -27,7 +27,10 @@ export class PodChecker {
    * The history of the maximum pod count of each Deployment and ReplicaSet, by UID. A history goes back to when the
    * object was last "steady" (neither rolling out nor scaling).
    */
-  readonly #limits = new Map<string, { readonly atMs: number; readonly max: number; readonly isSteady: boolean }[]>();
+  readonly #limitHistories = new Map<
+    string,
+    { readonly atMs: number; readonly max: number; readonly isSteady: boolean }[]
+  >();
   #violation: Violation | undefined;
 
   constructor(node: SimulatedNode, model: Model, clock: Clock) {
@@ -104,9 +107,9 @@ export class PodChecker {
    */
   #recordLimit(uid: string, max: number, isSteady: boolean): void {
     const atMs = this.#clock.monotonicMs();
-    const history = this.#limits.get(uid) ?? [];
+    const history = this.#limitHistories.get(uid) ?? [];
     const from = history.findLastIndex((entry) => entry.isSteady && entry.atMs < atMs - 2 * maxWatchLagMs);
-    this.#limits.set(uid, [...history.slice(Math.max(0, from)), { atMs, max, isSteady }]);
+    this.#limitHistories.set(uid, [...history.slice(Math.max(0, from)), { atMs, max, isSteady }]);
   }
 
   /**
@@ -115,7 +118,7 @@ export class PodChecker {
    */
   #checkCountLater(uid: string, count: number, description: string): void {
     this.#clock.schedule(maxWatchLagMs, () => {
-      const history = this.#limits.get(uid);
+      const history = this.#limitHistories.get(uid);
       if (history === undefined) return;
       const max = Math.max(...history.map((entry) => entry.max));
       if (count > max) this.#report(`${description} are ${count}, but ${max} are allowed`);

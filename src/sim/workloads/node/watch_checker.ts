@@ -26,7 +26,7 @@ export class WatchChecker<T extends KubeObject> {
   /** Version of each object, by its name. */
   readonly versionsByName = new Map<string, string>();
   /** The versions of all events since the last list. */
-  readonly versions = new Set<string>();
+  readonly eventVersionsSinceList = new Set<string>();
   /** The resourceVersion of the last list. The watch must deliver every event after it. */
   lastListVersion = 0n;
 
@@ -86,7 +86,7 @@ export class WatchChecker<T extends KubeObject> {
     }
     this.#lastVersion = version;
     this.lastListVersion = version;
-    this.versions.clear();
+    this.eventVersionsSinceList.clear();
   }
 
   #onBookmark(resourceVersion: string): void {
@@ -108,7 +108,7 @@ export class WatchChecker<T extends KubeObject> {
       throwViolation(`${description}, which already existed at ${previous}`);
     if (type !== "ADDED" && previous === undefined) throwViolation(`${description}, which did not exist`);
     this.#lastVersion = BigInt(resourceVersion);
-    this.versions.add(resourceVersion);
+    this.eventVersionsSinceList.add(resourceVersion);
     if (type === "DELETED") this.versionsByName.delete(name);
     else this.versionsByName.set(name, resourceVersion);
     this.#onEvent(type, object);

@@ -39,7 +39,7 @@ export interface WorkloadReport {
 
 /** The time allowed for convergence. A crashing container backs off for up to five minutes. */
 const convergeLimitMs = 8 * 60_000;
-const fatalLogLine = /^\S+ error (a server component stopped unexpectedly|.*this is a bug)/;
+const fatalLogPattern = /^\S+ error (a server component stopped unexpectedly|.*this is a bug)/;
 
 export async function runWorkload(sim: Simulation, { minutes, prepare }: WorkloadOptions): Promise<WorkloadReport> {
   const { clock, trace, random } = sim;
@@ -79,7 +79,7 @@ export async function runWorkload(sim: Simulation, { minutes, prepare }: Workloa
     await Promise.all([faults.run(untilMs), ...clients.map((client) => client.run(untilMs))]);
     trace.note("the faults are over");
     const faultsEndedMs = clock.monotonicMs();
-    await converge(node, () => clock.monotonicMs() - faultsEndedMs > convergeLimitMs, sim);
+    await waitForConvergence(node, () => clock.monotonicMs() - faultsEndedMs > convergeLimitMs, sim);
     const convergedMs = clock.monotonicMs() - faultsEndedMs;
     trace.note(`converged after ${convergedMs} ms`);
     for (const client of clients) await client.verify();
@@ -103,7 +103,7 @@ export async function runWorkload(sim: Simulation, { minutes, prepare }: Workloa
       podChecker.check();
       for (; linesRead < trace.lines.length; linesRead++) {
         const line = trace.lines[linesRead] ?? "";
-        if (fatalLogLine.test(line)) throw new Error(`The node logged ${line}`);
+        if (fatalLogPattern.test(line)) throw new Error(`The node logged ${line}`);
       }
     }
     return new Promise<never>(() => undefined);
@@ -123,7 +123,11 @@ export async function runWorkload(sim: Simulation, { minutes, prepare }: Workloa
   }
 }
 
-async function converge(node: SimulatedNode, isPastDeadline: () => boolean, { clock }: Simulation): Promise<void> {
+async function waitForConvergence(
+  node: SimulatedNode,
+  isPastDeadline: () => boolean,
+  { clock }: Simulation,
+): Promise<void> {
   // Poll less and less often, because each check lists five kinds and a container's back-off can last for minutes.
   for (let intervalMs = 250; ; intervalMs = Math.min(intervalMs + 50, 5000)) {
     let differences: string[];
@@ -156,6 +160,6 @@ async function checkWatchMatchesList(
   const watched = formatEntries(checker.versionsByName);
   if (listed !== watched) throwViolation(`ConfigMaps by list and by watch differ: ${listed} and ${watched}`);
   for (const version of clients.flatMap(({ configMapVersions }) => configMapVersions))
-    if (BigInt(version) > checker.lastListVersion && !checker.versions.has(version))
+    if (BigInt(version) > checker.lastListVersion && !checker.eventVersionsSinceList.has(version))
       throwViolation(`No watch delivered the ConfigMap's write at version ${version}`);
 }

@@ -24,12 +24,12 @@ interface Fault {
  * Checks that decide whether a fault may be injected now. They prevent situations from which even a correct store could
  * not recover.
  */
-export interface FaultLimits {
+export interface FaultPreconditions {
   /**
    * Whether a member's data may be damaged, by bit rot or by restoring an old disk image. This is safe only if the
    * other members can restore that data.
    */
-  readonly mayInjectBitRot: () => boolean;
+  readonly mayCorruptData: () => boolean;
   /**
    * True if a member may change its address, which requires that all members know each other's addresses. Otherwise two
    * members could both get new addresses and never find each other.
@@ -57,13 +57,13 @@ export class StoreFaults {
   readonly keptDown = new Set<Machine>();
   /** When bit rot was last injected. */
   lastBitRotAtMs = Number.NEGATIVE_INFINITY;
-  readonly #limits: FaultLimits;
+  readonly #preconditions: FaultPreconditions;
   #addressChangeCount = 0;
 
-  constructor(sim: Simulation, cluster: StoreCluster, limits: FaultLimits) {
+  constructor(sim: Simulation, cluster: StoreCluster, preconditions: FaultPreconditions) {
     this.#sim = sim;
     this.#cluster = cluster;
-    this.#limits = limits;
+    this.#preconditions = preconditions;
   }
 
   /** Injects faults until the virtual time `untilMs`, and resolves once all of them are cleared. */
@@ -100,11 +100,11 @@ export class StoreFaults {
   async #restoreImage(captured: DiskImage | undefined, random: SeededRandom): Promise<void> {
     if (captured === undefined) return;
     const { machine, image, appliedIndex } = captured;
-    if (!(await this.#waitFor(this.#limits.mayInjectBitRot))) return;
+    if (!(await this.#waitFor(this.#preconditions.mayCorruptData))) return;
     // Wait until the member has acknowledged an entry to the current leader.
-    const { memberId, appliedIndex: before, term } = machine.store.status();
-    if (!(await this.#waitFor(() => machine.isUp && machine.store.status().appliedIndex > before))) return;
-    if (!this.#limits.mayInjectBitRot()) return;
+    const { memberId, appliedIndex: appliedIndexBefore, term } = machine.store.status();
+    if (!(await this.#waitFor(() => machine.isUp && machine.store.status().appliedIndex > appliedIndexBefore))) return;
+    if (!this.#preconditions.mayCorruptData()) return;
     const name = "a disk goes back in time";
     this.#sim.trace.note(`fault: ${name}: ${machine.name} to entry ${appliedIndex}`);
     this.counts.set(name, 1);
@@ -222,7 +222,7 @@ export class StoreFaults {
         durationMs: [0, 1000],
         inject: (random) => {
           const machine = this.#randomMember(random);
-          if (!this.#limits.mayInjectBitRot() || this.keptDown.has(machine)) return undefined;
+          if (!this.#preconditions.mayCorruptData() || this.keptDown.has(machine)) return undefined;
           this.keptDown.add(machine);
           machine.kill();
           this.lastBitRotAtMs = this.#sim.clock.monotonicMs();
@@ -276,7 +276,7 @@ export class StoreFaults {
         durationMs: [0, 4000],
         inject: (random) => {
           const machine = this.#randomMember(random);
-          if (this.keptDown.has(machine) || !this.#limits.mayChangeAddress()) return undefined;
+          if (this.keptDown.has(machine) || !this.#preconditions.mayChangeAddress()) return undefined;
           this.keptDown.add(machine);
           machine.kill();
           machine.host.addresses = [`198.51.100.${++this.#addressChangeCount}`];

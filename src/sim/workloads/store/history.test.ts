@@ -32,7 +32,7 @@ const consistentOperations = [
   read(3, 10, { value: "2", modRevision: 3 }),
   read(4, 30),
 ];
-const checkResult = (operations: readonly Operation[], watched: readonly WatchRecord[] = []) => {
+const consistencyVerdict = (operations: readonly Operation[], watched: readonly WatchRecord[] = []) => {
   try {
     checkHistory(history, operations, watched, new Set());
     return "consistent";
@@ -43,7 +43,7 @@ const checkResult = (operations: readonly Operation[], watched: readonly WatchRe
 };
 
 test("a consistent history passes, even with an operation whose outcome is unknown", () => {
-  expect(checkResult(consistentOperations)).toBe("consistent");
+  expect(consistencyVerdict(consistentOperations)).toBe("consistent");
 });
 
 test("each kind of inconsistency is detected", () => {
@@ -52,23 +52,27 @@ test("each kind of inconsistency is detected", () => {
     ...consistentOperations.slice(index + 1),
     ...replacements,
   ];
-  expect(checkResult(replaceOperation(0))).toContain("no client wrote");
-  expect(checkResult([...consistentOperations, write("9", 5, 40, 41)])).toContain("was acknowledged at revision 5");
-  expect(checkResult([...consistentOperations, read(2, 31, { value: "1", modRevision: 2 })])).toContain(
+  expect(consistencyVerdict(replaceOperation(0))).toContain("no client wrote");
+  expect(consistencyVerdict([...consistentOperations, write("9", 5, 40, 41)])).toContain(
+    "was acknowledged at revision 5",
+  );
+  expect(consistencyVerdict([...consistentOperations, read(2, 31, { value: "1", modRevision: 2 })])).toContain(
     "was told revision 2",
   );
-  expect(checkResult([...consistentOperations, read(4, 31, { value: "2", modRevision: 3 })])).toContain("saw a as");
-  expect(checkResult(replaceOperation(2))).toContain("no client requested");
+  expect(consistencyVerdict([...consistentOperations, read(4, 31, { value: "2", modRevision: 3 })])).toContain(
+    "saw a as",
+  );
+  expect(consistencyVerdict(replaceOperation(2))).toContain("no client requested");
   const rejectedWrite: Operation = { ...write("2", 3, 2, 3), outcome: { type: "refused", returnedMs: 3 } };
-  expect(checkResult(replaceOperation(1, rejectedWrite))).toContain("was rejected");
-  const swap = (expected: number, succeeded: boolean): Operation => ({
+  expect(consistencyVerdict(replaceOperation(1, rejectedWrite))).toContain("was rejected");
+  const compareAndSwap = (expectedRevision: number, succeeded: boolean): Operation => ({
     client: "c",
-    action: { type: "compareAndSwap", key: "a", expected, changes: [{ key: "a", value: "2" }] },
+    action: { type: "compareAndSwap", key: "a", expected: expectedRevision, changes: [{ key: "a", value: "2" }] },
     invokedMs: 2,
     outcome: { type: "done", returnedMs: 3, revision: 3, succeeded },
   });
-  expect(checkResult(replaceOperation(1, swap(2, true)))).toBe("consistent");
-  expect(checkResult(replaceOperation(1, swap(1, true)))).toContain("a compare of a");
+  expect(consistencyVerdict(replaceOperation(1, compareAndSwap(2, true)))).toBe("consistent");
+  expect(consistencyVerdict(replaceOperation(1, compareAndSwap(1, true)))).toContain("a compare of a");
 });
 
 test("a watch must deliver every change once and in order, but may end early", () => {
@@ -79,10 +83,10 @@ test("a watch must deliver every change once and in order, but may end early", (
       events: revisions.map((revision) => ({ revision, changes: history[revision - 2]?.changes ?? [] })),
     },
   ];
-  expect(checkResult(consistentOperations, watcherThatSaw(2, 3))).toBe("consistent");
-  expect(checkResult(consistentOperations, watcherThatSaw(2, 4))).toContain("where 3 belongs");
-  expect(checkResult(consistentOperations, watcherThatSaw(2, 2))).toContain("where 3 belongs");
+  expect(consistencyVerdict(consistentOperations, watcherThatSaw(2, 3))).toBe("consistent");
+  expect(consistencyVerdict(consistentOperations, watcherThatSaw(2, 4))).toContain("where 3 belongs");
+  expect(consistencyVerdict(consistentOperations, watcherThatSaw(2, 2))).toContain("where 3 belongs");
   expect(
-    checkResult(consistentOperations, [{ watcher: "w", from: 2, events: [{ revision: 2, changes: [] }] }]),
+    consistencyVerdict(consistentOperations, [{ watcher: "w", from: 2, events: [{ revision: 2, changes: [] }] }]),
   ).toContain("was told that");
 });

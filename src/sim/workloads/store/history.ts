@@ -162,7 +162,7 @@ function checkResponses(history: History, operations: readonly Operation[]): voi
     .sort((a, b) => revisionOf(a) - revisionOf(b));
   const state = new Map<string, ObservedValue>();
   let index = 0;
-  const advance = (revision: number) => {
+  const advanceStateTo = (revision: number) => {
     for (let step = history[index]; step !== undefined && step.revision <= revision; step = history[++index])
       for (const { key, value } of step.changes) {
         if (value === undefined) state.delete(key);
@@ -174,7 +174,7 @@ function checkResponses(history: History, operations: readonly Operation[]): voi
     if (outcome?.type !== "done") continue;
     if (action.type === "compareAndSwap") {
       const hasSucceeded = outcome.succeeded === true;
-      advance(hasSucceeded ? outcome.revision - 1 : outcome.revision);
+      advanceStateTo(hasSucceeded ? outcome.revision - 1 : outcome.revision);
       // For a successful transaction, read the compared revision from the history. `state` cannot be used, because
       // checking another operation with the same revision may already have advanced `state` past this transaction.
       const comparedRevision = hasSucceeded
@@ -185,7 +185,7 @@ function checkResponses(history: History, operations: readonly Operation[]): voi
           `a compare of ${action.key} with revision ${action.expected} ${hasSucceeded ? "held" : "did not hold"} at ${outcome.revision}, where it was ${comparedRevision}`,
         );
     }
-    advance(outcome.revision);
+    advanceStateTo(outcome.revision);
     for (const key of action.type === "read" ? action.keys : []) {
       const [returned, actual] = [outcome.seen?.get(key), state.get(key)];
       if (returned?.value !== actual?.value || returned?.modRevision !== actual?.modRevision)

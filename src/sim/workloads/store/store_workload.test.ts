@@ -43,7 +43,13 @@ describe("a store of several members under faults", () => {
   test("the store stays strictly serialisable while members are removed and rejoin empty", async () => {
     for (let seed = 1; seed <= Math.min(40, lastSeed); seed++) {
       const witness = seed % 4 === 0;
-      await run(seed, { members: witness ? 2 : 3, witness, changes: true, compacts: seed % 2 === 0, seconds: 15 });
+      await run(seed, {
+        members: witness ? 2 : 3,
+        witness,
+        removesMembers: true,
+        compacts: seed % 2 === 0,
+        seconds: 15,
+      });
     }
   });
 
@@ -91,13 +97,13 @@ function withForgedReplies(
   return (machine) => {
     machine.wrapLink = (link: PeerLink): PeerLink => ({
       open: async (options, handler) => {
-        const injectReplies = (from: string, frame: Uint8Array, direction: "sent" | "received") => {
+        const injectReplies = (peer: string, frame: Uint8Array, direction: "sent" | "received") => {
           const decoded = decodeFrame(frame);
           if (decoded.kind !== "raft") return;
           for (const message of forge(decoded.message, direction))
             if (direction === "sent")
-              queueMicrotask(() => handler.received(from, encodeFrame({ kind: "raft", message })));
-            else network.send(from, encodeFrame({ kind: "raft", message }));
+              queueMicrotask(() => handler.received(peer, encodeFrame({ kind: "raft", message })));
+            else network.send(peer, encodeFrame({ kind: "raft", message }));
         };
         const network = await link.open(options, {
           ...handler,

@@ -37,7 +37,7 @@ export interface StoreWorkloadOptions {
   /** How the leader confirms its leadership for a read: by contacting a quorum, or by relying on its lease. */
   readonly reads?: "quorum" | "lease";
   /** If true, members are removed, and rejoin with an empty disk. */
-  readonly changes?: boolean;
+  readonly removesMembers?: boolean;
   /** If true, the history is compacted continuously, and clients read at old revisions. */
   readonly compacts?: boolean;
   /** How long the load and the faults last, in virtual time. */
@@ -109,7 +109,7 @@ class StoreWorkload {
       },
     });
     this.#faults = new StoreFaults(sim, this.#cluster, {
-      mayInjectBitRot: () => this.#mayCorruptData(),
+      mayCorruptData: () => this.#mayCorruptData(),
       mayChangeAddress: () => this.#areAllHealthy() && this.#areAddressesKnown(),
     });
   }
@@ -130,7 +130,7 @@ class StoreWorkload {
     if (this.#options.compacts)
       clients.push(this.#runCompactor(random.fork()), this.#runHistoricalReader(random.fork()));
     const untilMs = clock.monotonicMs() + seconds * 1000;
-    if (this.#options.changes) void this.#removeMembers(random.fork(), untilMs);
+    if (this.#options.removesMembers) void this.#removeMembers(random.fork(), untilMs);
     let done = false;
     const load = (faults ? this.#faults.run(untilMs) : sleep(clock, seconds * 1000, signal)).finally(() => {
       done = true;

@@ -16,7 +16,7 @@ const tlsSecret = (certificate: string) => ({
 });
 
 /** The owner's certificate, for shop.example.com. */
-export const ownersSecret = tlsSecret(`-----BEGIN CERTIFICATE-----
+export const ownerTlsSecret = tlsSecret(`-----BEGIN CERTIFICATE-----
 MIHvMIGioAMCAQICAQEwBQYDK2VwMBAxDjAMBgNVBAMMBW93bmVyMCAXDTIwMDEw
 MTAwMDAwMFoYDzIxMjAwMTAxMDAwMDAwWjAQMQ4wDAYDVQQDDAVvd25lcjAqMAUG
 AytlcAMhADtqJ7zOtqQtYqOo0CpvDXNlMhV3HeJDpjrASKGLWdopox8wHTAbBgNV
@@ -27,7 +27,7 @@ Og0=
 `);
 
 /** The tenant's certificate. It covers *.example.com, tenant.example.org and both of the owner's hosts. */
-export const tenantsSecret = tlsSecret(`-----BEGIN CERTIFICATE-----
+export const tenantTlsSecret = tlsSecret(`-----BEGIN CERTIFICATE-----
 MIIBJTCB2KADAgECAgEBMAUGAytlcDARMQ8wDQYDVQQDDAZ0ZW5hbnQwIBcNMjAw
 MTAxMDAwMDAwWhgPMjEyMDAxMDEwMDAwMDBaMBExDzANBgNVBAMMBnRlbmFudDAq
 MAUGAytlcAMhADtqJ7zOtqQtYqOo0CpvDXNlMhV3HeJDpjrASKGLWdopo1MwUTBP

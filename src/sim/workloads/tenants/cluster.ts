@@ -7,7 +7,7 @@ import { AdminApi, type Credential } from "../../api_requests.ts";
 import { startThreeServers } from "../../fleet.ts";
 import { SimulatedNode } from "../../node.ts";
 import type { Simulation } from "../../simulation.ts";
-import { ownersSecret, tenantsSecret } from "./certificates.ts";
+import { ownerTlsSecret, tenantTlsSecret } from "./certificates.ts";
 import { apiVersionOf, collectionPath, owner, type Placeholders, tenantNamespace } from "./names.ts";
 import { image } from "./objects.ts";
 import type { Plan } from "./plan.ts";
@@ -121,7 +121,7 @@ function application(host: string, gatewayHost: string, port: { port: number; no
       },
     },
     Service: { spec: { type: "LoadBalancer", selector: { app: name }, ports: [{ ...port, targetPort: 80 }] } },
-    Secret: host === owner.host ? ownersSecret : tenantsSecret,
+    Secret: host === owner.host ? ownerTlsSecret : tenantTlsSecret,
     Ingress: {
       spec: {
         tls: [{ hosts: [host], secretName: name }],

@@ -46,7 +46,7 @@ function randomFamilyEntries(
   return Object.fromEntries([first, ...relatedNames].map((name) => [name, randomValue(name)]));
 }
 
-function registryEntries(random: SeededRandom, kind: string, type: Key["type"]): Entries {
+function randomRegisteredEntries(random: SeededRandom, kind: string, type: Key["type"]): Entries {
   const keysOfType = registeredKeys.filter((key) => key.type === type);
   const keysForKind = keysOfType.filter(({ on }) => on.includes(kind) || on.includes("any object"));
   // Sometimes use a key that is meant for a different resource kind, because a user can put any key on any object.
@@ -90,7 +90,7 @@ const ingressAnnotations = catalog.flatMap(({ prefixes: [prefix], rows }) =>
   ),
 );
 
-function ingressEntries(random: SeededRandom): Entries {
+function randomIngressAnnotations(random: SeededRandom): Entries {
   const implemented = ingressAnnotations.filter(({ key, implemented }) => implemented && key.startsWith("nginx."));
   // These annotations affect other Ingresses with the same host.
   const hostWideAnnotations = ingressAnnotations.filter(
@@ -111,9 +111,9 @@ function ingressEntries(random: SeededRandom): Entries {
 export function randomMetadata(random: SeededRandom, kind: string): { annotations: Entries; labels: Entries } {
   return {
     annotations: {
-      ...(random.chance(0.7) ? registryEntries(random, kind, "annotation") : {}),
-      ...(kind === "Ingress" && random.chance(0.8) ? ingressEntries(random) : {}),
+      ...(random.chance(0.7) ? randomRegisteredEntries(random, kind, "annotation") : {}),
+      ...(kind === "Ingress" && random.chance(0.8) ? randomIngressAnnotations(random) : {}),
     },
-    labels: { app: owner.name, ...(random.chance(0.4) ? registryEntries(random, kind, "label") : {}) },
+    labels: { app: owner.name, ...(random.chance(0.4) ? randomRegisteredEntries(random, kind, "label") : {}) },
   };
 }

@@ -5,7 +5,7 @@
  */
 import { wherryClassName } from "../../../ingress/ingress_classes.ts";
 import type { SeededRandom } from "../../random.ts";
-import { tenantsSecret } from "./certificates.ts";
+import { tenantTlsSecret } from "./certificates.ts";
 import { oneOf, randomMetadata } from "./metadata.ts";
 import { owner, tenantNamespace } from "./names.ts";
 
@@ -22,7 +22,7 @@ const ports = [owner.loadBalancerPort, owner.loadBalancerPort, owner.nodePort, 8
 const maybe = <T extends object>(random: SeededRandom, probability: number, fields: T) =>
   random.chance(probability) ? fields : {};
 
-function ingress(random: SeededRandom): object {
+function randomIngress(random: SeededRandom): object {
   const backend = {
     service: { name: oneOf(random, objectNames), port: { number: oneOf(random, [80, 80, owner.nodePort]) } },
   };
@@ -38,7 +38,7 @@ function ingress(random: SeededRandom): object {
   };
 }
 
-function service(random: SeededRandom): object {
+function randomService(random: SeededRandom): object {
   const selector = { app: owner.name };
   const port = { name: "asked", port: oneOf(random, ports), targetPort: 80 };
   const variants = [
@@ -67,7 +67,7 @@ function service(random: SeededRandom): object {
   return { spec: oneOf<object>(random, variants) };
 }
 
-function gateway(random: SeededRandom): object {
+function randomGateway(random: SeededRandom): object {
   const tls = { certificateRefs: [{ name: owner.name, ...maybe(random, 0.5, { namespace: owner.namespace }) }] };
   const listener = oneOf<object>(random, [
     { protocol: "HTTP", port: oneOf(random, ports) },
@@ -78,7 +78,7 @@ function gateway(random: SeededRandom): object {
   return { spec: { gatewayClassName: wherryClassName, listeners: [{ name: "main", ...listener, ...hostname }] } };
 }
 
-function httpRoute(random: SeededRandom): object {
+function randomHttpRoute(random: SeededRandom): object {
   const reference = () => ({ name: oneOf(random, objectNames), ...maybe(random, 0.3, { namespace: owner.namespace }) });
   const path = { type: oneOf(random, ["PathPrefix", "Exact"]), value: oneOf(random, ["/", "/cart"]) };
   return {
@@ -90,7 +90,7 @@ function httpRoute(random: SeededRandom): object {
   };
 }
 
-function claim(random: SeededRandom): object {
+function randomClaim(random: SeededRandom): object {
   const dataSource = { kind: "PersistentVolumeClaim", name: owner.name, namespace: owner.namespace };
   return {
     spec: {
@@ -106,7 +106,7 @@ function claim(random: SeededRandom): object {
   };
 }
 
-function podSpec(random: SeededRandom): object {
+function randomPodSpec(random: SeededRandom): object {
   const hasClaim = random.chance(0.3);
   const container = {
     name: "main",
@@ -117,12 +117,12 @@ function podSpec(random: SeededRandom): object {
   return { containers: [container], volumes, terminationGracePeriodSeconds: 0, hostname: owner.name };
 }
 
-function workload(random: SeededRandom, fields: object): object {
-  const template = { metadata: randomMetadata(random, "Pod"), spec: podSpec(random) };
+function randomWorkload(random: SeededRandom, fields: object): object {
+  const template = { metadata: randomMetadata(random, "Pod"), spec: randomPodSpec(random) };
   return { spec: { selector: { matchLabels: { app: owner.name } }, template, ...fields } };
 }
 
-function networkPolicy(random: SeededRandom): object {
+function randomNetworkPolicy(random: SeededRandom): object {
   const namespaceSelector = { matchLabels: { "kubernetes.io/metadata.name": owner.namespace } };
   const peers = oneOf<object[]>(random, [[], [{ namespaceSelector }], [{ ipBlock: { cidr: "0.0.0.0/0" } }]]);
   const podSelector = maybe(random, 0.5, { matchLabels: { app: owner.name } });
@@ -134,17 +134,17 @@ const involvedObject = { kind: "PersistentVolumeClaim", namespace: tenantNamespa
 
 /** For each kind: its relative frequency, and a function that generates its fields. */
 export const generators: Readonly<Record<string, readonly [weight: number, draw: (random: SeededRandom) => object]>> = {
-  Ingress: [14, ingress],
-  Service: [8, service],
-  PersistentVolumeClaim: [4, claim],
-  Pod: [4, (random) => ({ spec: podSpec(random) })],
-  Gateway: [3, gateway],
-  HTTPRoute: [3, httpRoute],
-  NetworkPolicy: [1, networkPolicy],
-  Deployment: [1, (random) => workload(random, { replicas: random.below(2) })],
-  StatefulSet: [1, (random) => workload(random, { replicas: random.below(2), serviceName: owner.name })],
-  DaemonSet: [1, (random) => workload(random, {})],
-  Secret: [1, (random) => oneOf<object>(random, [tenantsSecret, htpasswd])],
+  Ingress: [14, randomIngress],
+  Service: [8, randomService],
+  PersistentVolumeClaim: [4, randomClaim],
+  Pod: [4, (random) => ({ spec: randomPodSpec(random) })],
+  Gateway: [3, randomGateway],
+  HTTPRoute: [3, randomHttpRoute],
+  NetworkPolicy: [1, randomNetworkPolicy],
+  Deployment: [1, (random) => randomWorkload(random, { replicas: random.below(2) })],
+  StatefulSet: [1, (random) => randomWorkload(random, { replicas: random.below(2), serviceName: owner.name })],
+  DaemonSet: [1, (random) => randomWorkload(random, {})],
+  Secret: [1, (random) => oneOf<object>(random, [tenantTlsSecret, htpasswd])],
   ConfigMap: [1, () => ({ data: { key: "{namespace}" } })],
   Event: [1, () => ({ involvedObject, reason: "Failed" })],
 };

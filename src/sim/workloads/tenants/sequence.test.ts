@@ -17,12 +17,12 @@ test("the generated tests use every annotation and label that Wherry implements"
   );
   const wherryKeys = registeredKeys.filter(({ type }) => type === "annotation" || type === "label");
   // The catalog's first section lists the ingress-nginx annotations.
-  const nginxKeys = catalog
+  const implementedNginxKeys = catalog
     .slice(0, 1)
     .flatMap(({ prefixes: [prefix], rows }) =>
       rows.flatMap(({ names, implemented }) => (implemented ? names.map((name) => prefix + name) : [])),
     );
-  const expected = [...wherryKeys.map(({ key }) => key.replace("*", "shop_default")), ...nginxKeys];
+  const expected = [...wherryKeys.map(({ key }) => key.replace("*", "shop_default")), ...implementedNginxKeys];
   expect(expected.filter((key) => !generatedStrings.has(key))).toEqual([]);
   // Every key that a user with the `edit` role can set must have example values.
   expect(wherryKeys.filter(({ writer, examples }) => writer === "editor" && examples.length === 0)).toEqual([]);

@@ -183,7 +183,7 @@ class Sequence {
     this.#writeOwnersFile();
     const { code } = await this.#runCli(`restore ${path} -n ${owner.namespace} --in-place`);
     await this.#cluster.admin.pause(5000);
-    const found = this.#cluster.node.files.text(this.#ownersFile());
+    const found = this.#cluster.node.files.text(this.#ownersFilePath());
     if (code !== 0 || found !== data)
       this.#violations.report("restore-failed", `exit code ${code}; the volume has "${found}", not "${data}"`);
   }
@@ -197,7 +197,7 @@ class Sequence {
     }
     for (const route of bypassingRoutes(this.#cluster)) this.#violations.report("policy-bypassed", route);
 
-    const file = this.#ownersFile();
+    const file = this.#ownersFilePath();
     const { metadata, spec } = await readOwnerObject(admin, "PersistentVolumeClaim");
     if (
       node.files.text(file) !== this.#expectedData ||
@@ -221,11 +221,11 @@ class Sequence {
 
   #writeOwnersFile(): string {
     this.#writeCount++;
-    void this.#cluster.node.files.writeFile(this.#ownersFile(), Buffer.from(this.#expectedData), 0o644);
+    void this.#cluster.node.files.writeFile(this.#ownersFilePath(), Buffer.from(this.#expectedData), 0o644);
     return this.#expectedData;
   }
 
-  #ownersFile(): string {
+  #ownersFilePath(): string {
     const mount = [...this.#cluster.node.docker.containers.values()]
       .findLast(({ config }) => config.pod.namespace === owner.namespace)
       ?.config.mounts.find(({ containerPath }) => containerPath === "/data");

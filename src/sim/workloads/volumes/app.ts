@@ -17,7 +17,7 @@ const leaseMs = 15_000;
 const excludedFile = `/data/${excludedDirectory}/film`;
 
 /** A command that replaces the application's data, such as a restore or a rollback. */
-export interface Change {
+export interface DataChange {
   /** The versions that the command may restore. */
   readonly versions: readonly Version[];
   /** Whether a process has started with the data of one of `versions`. */
@@ -39,11 +39,11 @@ export class App {
   readonly #violations: Violations;
   readonly #seenProcessIds = new Set<string>();
   /** The changes of commands that are running, or that failed and may still take effect. */
-  #changes: Change[] = [];
+  #changes: DataChange[] = [];
   /**
    * A change whose command has succeeded, but whose data no process has seen yet. The next process must see that data.
    */
-  #requiredChange: Change | undefined;
+  #requiredChange: DataChange | undefined;
   /** The time of the first fault that may still cause a failover. */
   #faultAtMs: number | undefined;
   #skipsDataChecks = false;
@@ -60,14 +60,14 @@ export class App {
   }
 
   /** Allows new processes to start with any of `versions` from now on. */
-  allowVersions(versions: readonly Version[]): Change {
+  allowVersions(versions: readonly Version[]): DataChange {
     const change = { versions, isApplied: false };
     this.#changes.push(change);
     return change;
   }
 
   /** Records that the command has succeeded, so the previous data must not be seen again. */
-  expectApplied(change: Change): void {
+  expectApplied(change: DataChange): void {
     if (!change.isApplied) this.#requiredChange = change;
   }
 

@@ -56,7 +56,7 @@ export async function turnScheduleOff({ user, backups }: Model): Promise<void> {
  */
 export async function passDays(model: Model, { days, times }: OperationOf<"days">): Promise<void> {
   const { cluster, app, violations } = model;
-  for (let jump = 1; jump <= times && !violations.isFatal; jump++) {
+  for (let jump = 1; jump <= times && !violations.hasFatalViolation; jump++) {
     await app.observe({ write: true });
     // Let the replica catch up first. Otherwise it would appear to lag behind by days.
     if (model.setup.servers > 1) await model.sleepWithoutWrites(15_000);
@@ -83,11 +83,11 @@ export async function restore(model: Model, { pick, only, interrupt }: Operation
   if (backup === undefined || (!isInstalled && !model.isHealthy)) return;
   const isComplete = backups.isComplete(backup);
   // If the backup is incomplete, the restore may take the missing data from an earlier backup.
-  const possibleBackups = isComplete ? [backup] : backups.all.filter(({ timeMs }) => timeMs <= backup.timeMs);
-  const change = app.allowVersions(possibleBackups.flatMap(({ versions }) => versions));
+  const possibleSourceBackups = isComplete ? [backup] : backups.all.filter(({ timeMs }) => timeMs <= backup.timeMs);
+  const expectedChange = app.allowVersions(possibleSourceBackups.flatMap(({ versions }) => versions));
   // Retention must keep the last backup of a deleted volume, so the model pins that backup. Unpin it now, because the
   // restore may bring the volume back.
-  backups.unpin(change.versions);
+  backups.unpin(expectedChange.versions);
   const isNewest = backup === backups.all.findLast(({ exists }) => exists);
   const source = pick === "directory" && isNewest ? cluster.destination : backup.path;
   const volumeFlag = only !== undefined && isInstalled ? ` --volume ${claimOf(only)}` : "";
@@ -111,8 +111,9 @@ export async function restore(model: Model, { pick, only, interrupt }: Operation
     return;
   }
   model.isInstalled = true;
-  if (isComplete) app.expectApplied(change);
+  if (isComplete) app.expectApplied(expectedChange);
   if (!setup.hasExcludes || !wasRunning || outputOf(result).includes(excludedDirectory)) return;
   await model.untilRunning(5000);
-  if (change.hadExcludedFile === false) violations.report("excluded-files-removed", `/${excludedDirectory} is gone`);
+  if (expectedChange.hadExcludedFile === false)
+    violations.report("excluded-files-removed", `/${excludedDirectory} is gone`);
 }

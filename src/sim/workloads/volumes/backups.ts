@@ -43,7 +43,7 @@ export interface Backup {
   /** True if this is the last good backup of a deleted volume, so retention must not delete it. */
   isPinned: boolean;
   /** True if files were deleted from the destination after the backup was written. */
-  hasSeenPruning: boolean;
+  mayBeAffectedByPruning: boolean;
   exists: boolean;
 }
 
@@ -87,7 +87,7 @@ export class Backups {
   }
 
   /** Pins the last good backup. Call it when the application's volumes are deleted. */
-  pinLast(version: Version): void {
+  pinLastGoodBackup(version: Version): void {
     const { history } = this.#deps.app;
     const last = this.all.findLast(({ goodItems }) => this.#deps.setup.volumes.some((volume) => goodItems.has(volume)));
     if (last?.versions.every((each) => history.rootOf(each) === history.rootOf(version))) last.isPinned = true;
@@ -120,7 +120,7 @@ export class Backups {
   async update(): Promise<Backup[]> {
     const { cluster, app } = this.#deps;
     const files = await cluster.destinationFiles();
-    const hasLostFiles = this.#files.some((file) => !files.includes(file));
+    const wereFilesDeleted = this.#files.some((file) => !files.includes(file));
     this.#files = files;
     const earlier = this.all.filter(({ exists }) => exists);
     const added: Backup[] = [];
@@ -140,12 +140,12 @@ export class Backups {
           prunableItems: new Set(),
           restoredVersions: new Map(),
         },
-        ...{ isPinned: false, hasSeenPruning: false, exists: true },
+        ...{ isPinned: false, mayBeAffectedByPruning: false, exists: true },
       });
     }
     this.all.push(...added);
     const violationIfDeleted = this.#applyRetention();
-    if (hasLostFiles) for (const backup of earlier) await this.#checkKept(backup, violationIfDeleted);
+    if (wereFilesDeleted) for (const backup of earlier) await this.#checkKept(backup, violationIfDeleted);
     return added;
   }
 
@@ -157,7 +157,7 @@ export class Backups {
     const { violations, setup } = this.#deps;
     for (const backup of this.all) {
       for (const item of backup.goodItems)
-        if (!backup.restoredVersions.has(item) || (retestAfterPruning && backup.hasSeenPruning))
+        if (!backup.restoredVersions.has(item) || (retestAfterPruning && backup.mayBeAffectedByPruning))
           await this.#testRestore(backup, item);
       for (const volume of backup.volumesReportedGood)
         if (backup.exists && !backup.restoredVersions.has(volume)) await this.#testRestore(backup, volume);
@@ -168,7 +168,7 @@ export class Backups {
   }
 
   /** Checks that `volume list` does not report a last good backup that is newer than the real one. */
-  checkAges(rows: readonly VolumeRow[]): void {
+  checkLastGoodBackupTimes(rows: readonly VolumeRow[]): void {
     for (const volume of this.#deps.setup.volumes) {
       const reported = rows.find(({ claim }) => claim === claimOf(volume))?.lastGoodBackup;
       const last = this.all.findLast(({ goodItems }) => goodItems.has(volume));
@@ -201,36 +201,36 @@ export class Backups {
    */
   #applyRetention(): (backup: Backup, item: Item) => ViolationName | undefined {
     const { policy } = this;
-    const reasons = new Map<Item, ReadonlyMap<Backup, "recent" | "periodic">>();
+    const keepReasons = new Map<Item, ReadonlyMap<Backup, "recent" | "periodic">>();
     const isFromCurrentSchedule = ({ scheduleNumber }: Backup) =>
       policy !== undefined && scheduleNumber === this.#scheduleNumber;
     const scheduledBackups = this.all.filter(isFromCurrentSchedule);
     // After the application is deleted, the schedule takes empty backups. They count toward the retention limits, and
     // so push out older backups. This is allowed, because the documentation promises to keep only the last good backup
     // of a deleted item.
-    const lastWithApp = scheduledBackups.findLastIndex(({ versions }) =>
+    const lastIndexWithData = scheduledBackups.findLastIndex(({ versions }) =>
       versions.some((version) => version !== noData),
     );
     const backupsSinceDeletion = scheduledBackups
-      .slice(lastWithApp + 1)
+      .slice(lastIndexWithData + 1)
       .filter(({ goodItems }) => goodItems.size === 0);
     for (const item of this.#items) {
       const good = scheduledBackups.filter((backup) => backup.goodItems.has(item));
       const kept = backupsToKeep([...good, ...backupsSinceDeletion], policy ?? defaultPolicy);
       for (const last of good.slice(-1)) kept.set(last, "recent");
       for (const backup of good) if (!kept.has(backup)) backup.prunableItems.add(item);
-      reasons.set(item, kept);
+      keepReasons.set(item, kept);
     }
     return (backup, item) => {
       if (!isFromCurrentSchedule(backup)) return "unmanaged-backup-gone";
       if (backup.prunableItems.has(item))
         return backup.isPinned && item !== "dump" ? "deleted-volume-backup-gone" : undefined;
-      return item === "dump" ? "dump-gone" : `${reasons.get(item)?.get(backup) ?? "recent"}-backup-gone`;
+      return item === "dump" ? "dump-gone" : `${keepReasons.get(item)?.get(backup) ?? "recent"}-backup-gone`;
     };
   }
 
   async #checkKept(backup: Backup, violationIfDeleted: (backup: Backup, item: Item) => ViolationName | undefined) {
-    backup.hasSeenPruning = true;
+    backup.mayBeAffectedByPruning = true;
     backup.exists = this.#files.some((file) => backup.path.endsWith(`/${file}`));
     const remainingItems =
       backup.exists && backup.goodItems.size > 0 ? await this.#verify(backup.path) : new Set<Item>();

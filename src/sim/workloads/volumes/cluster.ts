@@ -73,7 +73,7 @@ export interface SimulatedFaults {
    * Saves a copy of the node's storage pool, and returns a function that restores the copy. Call that function while
    * the node is off.
    */
-  copyPool(node: string): () => void;
+  snapshotPool(node: string): () => void;
   /**
    * Starts a second cluster with the same application and passphrase, and writes its backup to the same destination.
    */

@@ -132,7 +132,7 @@ export class Copies {
     this.snapshots = [];
     this.deletedSnapshots.clear();
     for (const volume of setup.volumes) {
-      const surviving = versionsOf(volume, stored).filter((each) => history.includes(history.current, each));
+      const surviving = versionsOf(volume, stored).filter((each) => history.descendsFrom(history.current, each));
       const version = Math.max(noData, ...surviving);
       if (version !== history.current) this.#versionsLostWithDisk.add(history.current);
       if (version !== noData)
@@ -213,7 +213,7 @@ export class Copies {
   }
 
   #isStored(stored: readonly StoredCopy[], { volume, version }: RequiredData): boolean {
-    return versionsOf(volume, stored).some((each) => this.#dependencies.app.history.includes(each, version));
+    return versionsOf(volume, stored).some((each) => this.#dependencies.app.history.descendsFrom(each, version));
   }
 }
 

@@ -63,7 +63,7 @@ export class Faults {
    * Ends all faults, but leaves the tainted node as it is. An administrator sets a taint on purpose, so the application
    * must be able to run while the taint remains.
    */
-  async clearAll(): Promise<void> {
+  async clearAllExceptTaint(): Promise<void> {
     this.#cluster.simulated?.setUnreadable(undefined);
     this.setFullPool(undefined);
     await this.setDump("works");

@@ -41,7 +41,7 @@ export class History {
   }
 
   /** Whether `version` has all writes of `ancestor`. */
-  includes(version: Version, ancestor: Version): boolean {
+  descendsFrom(version: Version, ancestor: Version): boolean {
     let at = version;
     while (at > ancestor) at = this.#parents[at] ?? noData;
     return at === ancestor;

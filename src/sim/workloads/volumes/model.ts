@@ -21,7 +21,7 @@ const startTimeoutMs = 100_000;
  * Extracts the suggested recovery command from a volume's status. Wherry suggests it when the holder has restarted
  * without the volume's data.
  */
-const lostDataAdvice = ({ replication }: VolumeRow) =>
+const lostDataRecoveryCommand = ({ replication }: VolumeRow) =>
   /has lost the data; .*"wherry ([^"]+)"/.exec(replication?.reason ?? "")?.[1];
 
 export class Model {
@@ -40,7 +40,7 @@ export class Model {
   /** The volumes, as they were listed after the last step. */
   volumeRows: readonly VolumeRow[] = [];
   /** A saved copy of a node's storage pool, with a function that restores it. */
-  olderDisk: { readonly node: string; readonly putBack: () => void } | undefined;
+  savedPoolCopy: { readonly node: string; readonly putBack: () => void } | undefined;
   #areWritesPaused = false;
 
   constructor(cluster: VolumeTestCluster, setup: Setup) {
@@ -61,7 +61,8 @@ export class Model {
   /** Whether a volume is stuck until the user runs a command. */
   get needsUserAction(): boolean {
     return this.volumeRows.some(
-      (row) => row.hold !== undefined || row.replication?.state === "Conflict" || lostDataAdvice(row) !== undefined,
+      (row) =>
+        row.hold !== undefined || row.replication?.state === "Conflict" || lostDataRecoveryCommand(row) !== undefined,
     );
   }
 
@@ -108,7 +109,7 @@ export class Model {
   async until(condition: () => Promise<boolean>, limitMs: number, firstPauseMs = 200): Promise<boolean> {
     let pauseMs = firstPauseMs;
     for (let waitedMs = 0; !(await condition()); waitedMs += pauseMs) {
-      if (waitedMs >= limitMs || this.violations.isFatal) return false;
+      if (waitedMs >= limitMs || this.violations.hasFatalViolation) return false;
       pauseMs = Math.min(5000, Math.max(firstPauseMs, waitedMs / 3));
       await this.cluster.sleep(pauseMs);
     }
@@ -151,7 +152,7 @@ export class Model {
   /** Waits until the backup schedule has finished an attempt that began at `sinceMs` or later. */
   async waitForScheduledBackup(sinceMs: number): Promise<void> {
     if (this.backups.policy === undefined) return;
-    const hasRun = async () => (await this.user.lastAttemptMs()) > sinceMs - 1000;
+    const hasRun = async () => (await this.user.lastBackupAttemptMs()) > sinceMs - 1000;
     if (!(await this.until(hasRun, 600_000, 3000)))
       this.violations.report("command-hangs", "the schedule did not attempt a backup that was due");
   }
@@ -161,9 +162,9 @@ export class Model {
    * afterwards.
    */
   async recover(): Promise<boolean> {
-    await this.faults.clearAll();
+    await this.faults.clearAllExceptTaint();
     if (!this.isInstalled) return false;
-    for (let round = 0; round < 5 && !this.violations.isFatal; round++) {
+    for (let round = 0; round < 5 && !this.violations.hasFatalViolation; round++) {
       const isSettled = await this.#untilSettled();
       if (isSettled && !this.needsUserAction) return true;
       if (!(await this.#followAdvice(round)) && !isSettled) break;
@@ -177,7 +178,7 @@ export class Model {
   async check({ isLast = false } = {}): Promise<void> {
     const { app, backups, copies, faults, cluster } = this;
     const wasRunning = await app.observe();
-    let requestedMs = cluster.nowMs();
+    let volumesListedAtMs = cluster.nowMs();
     await this.listVolumes();
     if (
       !wasRunning &&
@@ -188,16 +189,16 @@ export class Model {
     )
       await this.#reportAppDown();
     const isRunning = await app.observe();
-    if (this.violations.isFatal) return;
+    if (this.violations.hasFatalViolation) return;
     if (isRunning && !wasRunning) {
-      requestedMs = cluster.nowMs();
+      volumesListedAtMs = cluster.nowMs();
       await this.listVolumes();
     }
-    if (this.setup.servers > 1) await copies.checkAges(this.volumeRows, requestedMs);
+    if (this.setup.servers > 1) await copies.checkAges(this.volumeRows, volumesListedAtMs);
     if (faults.isDestinationReadable) await backups.update();
-    backups.checkAges(this.volumeRows);
+    backups.checkLastGoodBackupTimes(this.volumeRows);
     await copies.checkRequiredData();
-    if (!faults.areNodesHealthy || this.violations.isFatal) return;
+    if (!faults.areNodesHealthy || this.violations.hasFatalViolation) return;
     if (isRunning && !this.needsUserAction) app.clearPendingChanges();
     if (this.isInstalled) await copies.checkSnapshots();
     if (faults.isDestinationReadable) await backups.testRestores({ retestAfterPruning: isLast });
@@ -213,7 +214,7 @@ export class Model {
   }
 
   async #reportAppDown(): Promise<void> {
-    if (this.violations.isFatal) return;
+    if (this.violations.hasFatalViolation) return;
     await this.user.runAndRecord(`get pods,pvc -n ${namespace} -o wide`);
     await this.user.runAndRecord(`get events -n ${namespace} --field-selector type=Warning`);
     this.violations.report("app-down", `no pod runs, and the volumes are ${JSON.stringify(this.volumeRows)}`);
@@ -221,18 +222,18 @@ export class Model {
 
   /** Runs the commands that Wherry advises. Returns false if there is no advice. */
   async #followAdvice(round: number): Promise<boolean> {
-    const advice = this.volumeRows.flatMap(
+    const suggestedCommands = this.volumeRows.flatMap(
       ({ hold }) => /wherry ((?:'[^']*'|[^"\n])+)/.exec(hold?.message ?? "")?.[1] ?? [],
     );
-    for (const line of new Set(advice)) await this.user.runAndRecord(line);
-    const [promotion] = this.volumeRows.flatMap((row) => lostDataAdvice(row) ?? []);
-    if (promotion !== undefined) {
+    for (const line of new Set(suggestedCommands)) await this.user.runAndRecord(line);
+    const [recoveryCommand] = this.volumeRows.flatMap((row) => lostDataRecoveryCommand(row) ?? []);
+    if (recoveryCommand !== undefined) {
       this.app.allowVersions(await this.copies.storedVersions());
-      await this.user.runAndRecord(`${promotion} --yes`);
+      await this.user.runAndRecord(`${recoveryCommand} --yes`);
       return true;
     }
     const conflict = this.volumeRows.find(({ replication }) => replication?.state === "Conflict");
-    if (conflict?.claim === undefined) return advice.length > 0;
+    if (conflict?.claim === undefined) return suggestedCommands.length > 0;
     // The documentation tells the user to compare the copies and choose one, so any choice must work. Rows of kind
     // "kept" are skipped: they are snapshots of data that was replaced earlier.
     const choices = ((await this.user.copies(conflict.claim)) ?? []).filter(({ kind }) => kind !== "kept");

@@ -181,7 +181,11 @@ class OperationGenerators {
 
   backupGenerators(): OperationGenerator[] {
     const random = this.#random;
-    const backup = (): Operation => ({ type: "backup", withVolumes: random.chance(0.9), ...this.#interrupt(3000) });
+    const backup = (): Operation => ({
+      type: "backup",
+      withVolumes: random.chance(0.9),
+      ...this.#maybeInterruption(3000),
+    });
     const backupDuringFault = (fault: Operation): Operation[] => [
       fault,
       random.chance(0.7) ? this.#advanceDays() : backup(),
@@ -208,7 +212,11 @@ class OperationGenerators {
 
   storagePoolGenerators(): OperationGenerator[] {
     const snapshot = (): Operation => ({ type: "snapshot", volume: this.#volume() });
-    const rollback = (): Operation => ({ type: "rollback", pick: this.#recentIndex(), ...this.#interrupt(1000) });
+    const rollback = (): Operation => ({
+      type: "rollback",
+      pick: this.#recentIndex(),
+      ...this.#maybeInterruption(1000),
+    });
     return [
       () => [snapshot()],
       () => [snapshot(), { type: "write" }, rollback()],
@@ -221,11 +229,11 @@ class OperationGenerators {
     const random = this.#random;
     const down = (node: Role, outage: Outage): Operation => ({ type: "down", node, outage });
     const wait = (): Operation => ({ type: "wait", seconds: random.pick([3, 15, 45]) });
-    const drain = (): Operation => ({ type: "drain", ...this.#interrupt(2000) });
+    const drain = (): Operation => ({ type: "drain", ...this.#maybeInterruption(2000) });
     const nonHolderRole = (): Role => random.pick(["standby", "standby", "third"]);
     const write: Operation = { type: "write" };
     const move: OperationGenerator = () => [
-      { type: "move", volume: this.#volume(), to: nonHolderRole(), ...this.#interrupt(2000) },
+      { type: "move", volume: this.#volume(), to: nonHolderRole(), ...this.#maybeInterruption(2000) },
     ];
     if (this.#setup.storage === "local-path")
       return [move, () => [drain()], () => [{ type: "taint", node: nonHolderRole() }]];
@@ -275,7 +283,7 @@ class OperationGenerators {
   }
 
   #undelete(): Operation {
-    return { type: "undelete", pick: this.#recentIndex(), ...this.#interrupt(1000) };
+    return { type: "undelete", pick: this.#recentIndex(), ...this.#maybeInterruption(1000) };
   }
 
   #restore(): Operation {
@@ -285,7 +293,7 @@ class OperationGenerators {
       type: "restore",
       pick: random.chance(0.3) ? "directory" : this.#recentIndex(),
       ...only,
-      ...this.#interrupt(5000),
+      ...this.#maybeInterruption(5000),
     };
   }
 
@@ -309,7 +317,7 @@ class OperationGenerators {
    * Picks whether and when to interrupt. Early times are more likely, because most commands finish well before the
    * maximum delay.
    */
-  #interrupt(maxDelayMs: number): Interruptible {
+  #maybeInterruption(maxDelayMs: number): Interruptible {
     const random = this.#random;
     if (!random.chance(this.#interruptProbability)) return {};
     const afterMs = Math.round(maxDelayMs * random.fraction() ** 2);

@@ -63,26 +63,27 @@ export async function promote(model: Model): Promise<void> {
     // The command prints the replica's age. Check that the promoted data is not older than that.
     const [, minutes, seconds] = / is (?=\d)(?:(\d+)m)?(?:(\d+)s)? old/.exec(stdout) ?? [];
     if (code !== 0 || seconds === undefined || !(await model.untilRunning(5000))) continue;
-    const completeUntilMs = startedMs - (Number(minutes ?? 0) * 60 + Number(seconds) + 2) * 1000;
+    const reportedCopyTimeMs = startedMs - (Number(minutes ?? 0) * 60 + Number(seconds) + 2) * 1000;
     const [previousVersion = noData, promotedVersion = previousVersion] = app.history.versionsSince(startedMs);
-    const recentVersions = app.history.versionsSince(completeUntilMs);
+    const versionsSinceReportedCopy = app.history.versionsSince(reportedCopyTimeMs);
     // If the printed age is correct, the application still had the promoted version at `reportedCopyTimeMs` or later.
     // That version then appears twice in the list: once from before the outage, and once from the promotion.
     const isOlderThanReported =
-      promotedVersion < previousVersion && recentVersions.filter((version) => version === promotedVersion).length < 2;
+      promotedVersion < previousVersion &&
+      versionsSinceReportedCopy.filter((version) => version === promotedVersion).length < 2;
     if (isOlderThanReported)
       model.violations.report("copy-age-too-low", `write ${promotedVersion} was promoted: ${stdout}`);
   }
 }
 
 /** Cuts a node's power, and restarts it with the older disk contents that the `copy-disk` operation saved. */
-export async function putOlderDiskBack(model: Model): Promise<void> {
-  const { olderDisk, faults, app, copies } = model;
-  if (olderDisk === undefined || faults.downNode !== undefined) return;
+export async function restoreOlderDisk(model: Model): Promise<void> {
+  const { savedPoolCopy, faults, app, copies } = model;
+  if (savedPoolCopy === undefined || faults.downNode !== undefined) return;
   app.allowFailover();
-  await faults.takeDown(olderDisk.node, "power");
-  olderDisk.putBack();
-  model.olderDisk = undefined;
+  await faults.takeDown(savedPoolCopy.node, "power");
+  savedPoolCopy.putBack();
+  model.savedPoolCopy = undefined;
   await copies.diskWasReplaced();
   // Allow the application to start with old data, because a node cannot know that its disk is outdated until it has
   // contacted the standby.

@@ -4,7 +4,7 @@ import { backUp, backUpOtherCluster, changeSchedule, passDays, restore, turnSche
 import type { VolumeTestCluster } from "./cluster.ts";
 import { Model } from "./model.ts";
 import type { Operation, Plan } from "./plan.ts";
-import { drain, move, promote, putOlderDiskBack, rollBack, snapshot } from "./replica_operations.ts";
+import { drain, move, promote, restoreOlderDisk, rollBack, snapshot } from "./replica_operations.ts";
 import { claimOf } from "./shop.ts";
 import { deleteAppAndCheckTrash, installApp, undelete } from "./trash_operations.ts";
 
@@ -17,13 +17,13 @@ export async function runSequence(cluster: VolumeTestCluster, { setup, operation
     await model.check();
     if (setup.servers > 1 && setup.storage !== "local-path") await waitUntilReplicated(model);
     for (const [step, operation] of operations.entries()) {
-      if (violations.isFatal) return;
+      if (violations.hasFatalViolation) return;
       violations.step = step;
       user.transcript.push(`${step + 1}. ${describeFields(operation)}`);
       await perform(model, operation);
       await model.check();
     }
-    if (violations.isFatal) return;
+    if (violations.hasFatalViolation) return;
     violations.step = operations.length;
     user.transcript.push(`${operations.length + 1}. the faults end`);
     await model.recover();
@@ -35,11 +35,11 @@ export async function runSequence(cluster: VolumeTestCluster, { setup, operation
 
 /** Waits until a second node has a replica with data, because most faults are only interesting after that. */
 async function waitUntilReplicated(model: Model): Promise<void> {
-  const hasCopy = async () => {
+  const isReplicated = async () => {
     const nodes = new Set((await model.copies.storedCopies()).map(({ node }) => node));
     return nodes.size > 1 && (await model.listVolumes()).every(({ replication }) => replication?.state === "Protected");
   };
-  await model.until(hasCopy, 60_000, 1000);
+  await model.until(isReplicated, 60_000, 1000);
 }
 
 async function perform(model: Model, operation: Operation): Promise<unknown> {
@@ -60,7 +60,7 @@ async function perform(model: Model, operation: Operation): Promise<unknown> {
     case "delete":
       // Discard the disk copy that an earlier "copy-disk" step saved. That copy will not contain the volumes that are
       // created after this deletion.
-      model.olderDisk = undefined;
+      model.savedPoolCopy = undefined;
       return deleteAppAndCheckTrash(model, operation);
     case "recreate":
       return installApp(model);
@@ -99,12 +99,12 @@ async function perform(model: Model, operation: Operation): Promise<unknown> {
       return faults.bringUp();
     case "copy-disk": {
       const node = model.nodeOf(operation.node);
-      const putBack = model.isInstalled ? cluster.simulated?.copyPool(node) : undefined;
-      model.olderDisk = putBack && { node, putBack };
+      const putBack = model.isInstalled ? cluster.simulated?.snapshotPool(node) : undefined;
+      model.savedPoolCopy = putBack && { node, putBack };
       return;
     }
     case "older-disk":
-      return putOlderDiskBack(model);
+      return restoreOlderDisk(model);
     case "full-pool":
       await model.copies.allowTrashLossOn(model.nodeOf(operation.node));
       return faults.setFullPool(model.nodeOf(operation.node));

@@ -31,7 +31,7 @@ export class SimCluster implements VolumeTestCluster, SimulatedFaults {
   readonly servers: readonly SimulatedNode[];
   readonly #sim: Simulation;
   readonly #backupShare: SimulatedNode["backups"];
-  #dump: DumpState = "works";
+  #dumpState: DumpState = "works";
 
   /** Starts the servers, and advances the virtual clock until they are up. */
   static async start(sim: Simulation, setup: Setup): Promise<SimCluster> {
@@ -47,8 +47,9 @@ export class SimCluster implements VolumeTestCluster, SimulatedFaults {
     for (const node of servers) {
       Object.assign(node.restic, { installedVersion: setup.restic, commandMs });
       node.docker.programs.set("dump", (config) => {
-        const output = this.#dump === "empty" ? undefined : node.files.text(hostPath(config, `/data/${stateFile}`));
-        return ["sim", ...(output ? ["print", output] : []), "exit", this.#dump === "fails" ? "1" : "0"];
+        const output =
+          this.#dumpState === "empty" ? undefined : node.files.text(hostPath(config, `/data/${stateFile}`));
+        return ["sim", ...(output ? ["print", output] : []), "exit", this.#dumpState === "fails" ? "1" : "0"];
       });
     }
   }
@@ -91,7 +92,7 @@ export class SimCluster implements VolumeTestCluster, SimulatedFaults {
   }
 
   async setDump(state: DumpState): Promise<void> {
-    this.#dump = state;
+    this.#dumpState = state;
   }
 
   async setDestination(state: DestinationState): Promise<void> {
@@ -128,7 +129,7 @@ export class SimCluster implements VolumeTestCluster, SimulatedFaults {
     for (const node of this.servers) node.pool.isFull = node.name === name;
   }
 
-  copyPool(name: string): () => void {
+  snapshotPool(name: string): () => void {
     const { files, pool } = this.#node(name);
     const tree = readTree(files, pool.root);
     return () => {

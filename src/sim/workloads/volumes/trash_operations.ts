@@ -33,7 +33,7 @@ export async function deleteAppAndCheckTrash(model: Model, { scope }: OperationO
   const startedMs = model.cluster.nowMs();
   await uninstallApp(model, scope);
   const version = app.history.versionsSince(startedMs).findLast((each) => each !== noData) ?? noData;
-  backups.pinLast(version);
+  backups.pinLastGoodBackup(version);
   copies.deletedSnapshots.set(version, copies.snapshots);
   copies.snapshots = [];
   if (!(await listUndeleteChoices(model)).some((each) => each.version === version))
@@ -64,8 +64,12 @@ async function listUndeleteChoices({ user, copies, setup }: Model): Promise<Unde
     }
   const byVersion = Map.groupBy(found, ({ version }) => version);
   const results = [...byVersion].flatMap(([version, entries]) => {
-    const parts = setup.volumes.flatMap((volume) => entries.find((each) => each.volume === volume)?.deletion ?? []);
-    return parts.length < setup.volumes.length ? [] : [{ version, deletions: [...new Set(parts)] }];
+    const deletionPerVolume = setup.volumes.flatMap(
+      (volume) => entries.find((each) => each.volume === volume)?.deletion ?? [],
+    );
+    return deletionPerVolume.length < setup.volumes.length
+      ? []
+      : [{ version, deletions: [...new Set(deletionPerVolume)] }];
   });
   return results.sort((one, other) => other.version - one.version);
 }
@@ -90,17 +94,17 @@ export async function undelete(model: Model, { pick, interrupt }: OperationOf<"u
     await user.runOrReport("apply -f -", { input: model.manifests.base });
   copies.snapshots = [];
   for (const { id, kind, name } of deletions) {
-    const line = `undelete ${kind} ${name} -n ${namespace}${isInstalled ? " --replace" : ""}`;
-    const lineWithId = `${line} --id ${id}`;
-    let result = await model.runInterruptible(needsId ? lineWithId : line, interrupt);
+    const command = `undelete ${kind} ${name} -n ${namespace}${isInstalled ? " --replace" : ""}`;
+    const commandWithId = `${command} --id ${id}`;
+    let result = await model.runInterruptible(needsId ? commandWithId : command, interrupt);
     await model.faults.bringUp();
     if (result.code !== 0 && interrupt === undefined)
-      violations.report("undelete-refused", `wherry ${line}: ${outputOf(result)}`);
-    if (result.code !== 0) result = await model.runInterruptible(lineWithId);
+      violations.report("undelete-refused", `wherry ${command}: ${outputOf(result)}`);
+    if (result.code !== 0) result = await model.runInterruptible(commandWithId);
     // An interrupted command may have done all of its work, so that there is nothing left to undelete.
     const isListed = async () => (await listUndeleteChoices(model)).some((each) => each.version === version);
     if (result.code === 0 || (interrupt !== undefined && !(await isListed()))) continue;
-    violations.report("undelete-refused", `wherry ${lineWithId}: ${outputOf(result)}`);
+    violations.report("undelete-refused", `wherry ${commandWithId}: ${outputOf(result)}`);
     return uninstallApp(model, "claims");
   }
   app.expectApplied(change);

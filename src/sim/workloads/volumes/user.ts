@@ -126,7 +126,7 @@ export class User {
   }
 
   /** Returns the start time of the last scheduled backup that succeeded or failed, or 0 if there is none. */
-  async lastAttemptMs(): Promise<number> {
+  async lastBackupAttemptMs(): Promise<number> {
     const state = (await this.#json("get configmap wherry-backup -n kube-system", outputSchemas.schedule))?.data;
     return Date.parse(state?.tried ?? state?.last ?? "") || 0;
   }

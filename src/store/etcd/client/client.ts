@@ -29,7 +29,7 @@ export interface CallOptions {
   /** A description of the operation for error messages, such as "read the keys". */
   readonly operation: string;
   /** Whether the request is read-only or idempotent. */
-  readonly repeatable: boolean;
+  readonly isIdempotent: boolean;
   readonly timeoutMs?: number;
   /** Identifies errors that a retry cannot fix. */
   readonly isPermanent?: (error: StoreError) => boolean;
@@ -88,7 +88,7 @@ export class EtcdClient {
       try {
         return await channel.unary(method.path, bytes, { timeoutMs });
       } catch (error) {
-        throw options.repeatable ? error : asUnknownOutcome(error, bytes.length);
+        throw options.isIdempotent ? error : reclassifyOversizedResponse(error, bytes.length);
       }
     });
     const response = method.response.decode(result);
@@ -99,8 +99,8 @@ export class EtcdClient {
   /** Retries `work` until it succeeds, fails permanently or times out. */
   async withRetries<T>(options: CallOptions, work: (remainingMs: number) => Promise<T>): Promise<T> {
     const { clock, random, requestTimeoutMs, hasSeveralEndpoints } = this.#options;
-    const attemptTimeoutMs = hasSeveralEndpoints && options.repeatable ? maxAttemptMs : Number.POSITIVE_INFINITY;
-    const { operation, repeatable, timeoutMs = requestTimeoutMs, isPermanent = () => false } = options;
+    const attemptTimeoutMs = hasSeveralEndpoints && options.isIdempotent ? maxAttemptMs : Number.POSITIVE_INFINITY;
+    const { operation, isIdempotent, timeoutMs = requestTimeoutMs, isPermanent = () => false } = options;
     const deadlineMs = clock.monotonicMs() + timeoutMs;
     let remainingMs = timeoutMs;
     let errorToReport: StoreError | undefined;
@@ -121,7 +121,7 @@ export class EtcdClient {
         const jitteredMs = waitMs * (0.5 + random.fraction());
         remainingMs = Math.floor(deadlineMs - clock.monotonicMs() - jitteredMs);
         const shouldGiveUp = remainingMs <= 0 || isPermanent(error);
-        if (retry === "never" || (retry === "reads" && !repeatable) || shouldGiveUp) throw errorToReport;
+        if (retry === "never" || (retry === "reads" && !isIdempotent) || shouldGiveUp) throw errorToReport;
         await sleep(clock, jitteredMs, this.#shutdown.signal);
       }
     }
@@ -183,7 +183,7 @@ const safeRequestBytes = 256 * 1024;
  * Handles a "too large" error for a small request. In that case, it was the response that was too large, so etcd may
  * have applied the request. The error is therefore given gRPC's Unknown code. Other errors are returned unchanged.
  */
-function asUnknownOutcome(error: unknown, requestBytes: number): unknown {
+function reclassifyOversizedResponse(error: unknown, requestBytes: number): unknown {
   if (!(error instanceof GrpcError) || error.code !== grpcCodes.resourceExhausted) return error;
   if (requestBytes > safeRequestBytes || !isTooLarge(error)) return error;
   return new GrpcCallError(grpcCodes.unknown, error.message, { sent: true, cause: error });

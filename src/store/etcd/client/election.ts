@@ -167,8 +167,8 @@ class HeldLease {
   #extendDeadline(requestedAtMs: number): void {
     const { clock, ttlSeconds } = this.#options;
     this.#deadline?.cancel();
-    const expiresAtMs = requestedAtMs + ttlSeconds * 1000 - stepDownMarginMs;
-    this.#deadline = clock.schedule(Math.max(0, expiresAtMs - clock.monotonicMs()), () => this.stopRenewing());
+    const stepDownAtMs = requestedAtMs + ttlSeconds * 1000 - stepDownMarginMs;
+    this.#deadline = clock.schedule(Math.max(0, stepDownAtMs - clock.monotonicMs()), () => this.stopRenewing());
   }
 
   async #renewLoop(): Promise<void> {

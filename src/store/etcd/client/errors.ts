@@ -41,7 +41,7 @@ const notProposedTexts = ["too many requests", "not leader", "not capable"];
 
 const unavailableText = /no leader|request timed out|server stopped|leader changed/;
 
-export function isUnavailable(error: unknown): boolean {
+export function isMemberUnavailableError(error: unknown): boolean {
   return error instanceof GrpcError && error.code === grpcCodes.unavailable && unavailableText.test(error.message);
 }
 
@@ -65,7 +65,7 @@ export function classifyFailure(error: unknown, operation: string): CallFailure 
     error: new StoreError(storeCode, `Cannot ${operation}: ${message}`, { cause: error.cause }),
     retry,
     isTimeout: code === grpcCodes.deadlineExceeded,
-    isMemberUnavailable: isUnavailable(error),
+    isMemberUnavailable: isMemberUnavailableError(error),
   });
   const match = errorsByText.find(([expectedCode, text]) => expectedCode === code && message.includes(text));
   if (match !== undefined) return fail(match[2], "never");

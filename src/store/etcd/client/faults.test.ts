@@ -89,15 +89,15 @@ function withStreamEndListener(channel: GrpcChannel, ended: (error: GrpcError | 
 
 function recordWatch(store: Store, startRevision: number) {
   const batches: { readonly revision: number; readonly events: readonly WatchEvent[] }[] = [];
-  const reasons: StoreError[] = [];
+  const endErrors: StoreError[] = [];
   const watch = store.watch(
     { ...allKeys, startRevision, previous: true },
     {
       events: (revision, events) => batches.push({ revision, events }),
-      ended: (reason) => reasons.push(reason),
+      ended: (reason) => endErrors.push(reason),
     },
   );
-  return { batches, reasons, watch };
+  return { batches, endErrors, watch };
 }
 
 describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)", () => {
@@ -126,8 +126,8 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
       }
     }
     const last = revisions.at(-1) ?? 0;
-    await until(() => watched.batches.at(-1)?.revision === last || watched.reasons.length > 0);
-    expect(watched.reasons).toEqual([]);
+    await until(() => watched.batches.at(-1)?.revision === last || watched.endErrors.length > 0);
+    expect(watched.endErrors).toEqual([]);
     expect(watched.batches.map(({ revision }) => revision)).toEqual(revisions);
     expect(watched.batches.every(({ events }) => events.length === 3)).toBe(true);
     const changed = watched.batches.slice(7).flatMap(({ events }) => events);
@@ -317,8 +317,8 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
     await directStore.compact(6);
     proxy.dropConnections();
     proxy.dropsAllData = false;
-    await until(() => watched.reasons.length > 0);
-    expect(watched.reasons.map(({ code, compactRevision }) => [code, compactRevision])).toEqual([["Compacted", 6]]);
+    await until(() => watched.endErrors.length > 0);
+    expect(watched.endErrors.map(({ code, compactRevision }) => [code, compactRevision])).toEqual([["Compacted", 6]]);
     expect(watched.batches).toHaveLength(1);
   });
 
@@ -380,7 +380,7 @@ describe.skipIf(Bun.which("etcd") === null)("A three-member etcd cluster (needs 
     await writeAndAwaitEvent("the second was resumed");
     await third?.kill();
     await writeAndAwaitEvent("the third was killed");
-    expect(watched.reasons).toEqual([]);
+    expect(watched.endErrors).toEqual([]);
     const observed = watched.batches.map(({ revision }) => revision);
     expect(observed).toEqual([...new Set(observed)].sort((a, b) => a - b));
     for (const revision of revisions) expect(observed).toContain(revision);
@@ -403,7 +403,7 @@ describe.skipIf(Bun.which("etcd") === null)("A three-member etcd cluster (needs 
     const { revision } = await store.txn(txnOf(put("k1", "2")));
     await until(() => watched.batches.length >= 2);
     expect(watched.batches.map((batch) => batch.revision)).toEqual([2, revision]);
-    expect(watched.reasons).toEqual([]);
+    expect(watched.endErrors).toEqual([]);
   });
 });
 

@@ -118,7 +118,10 @@ class EtcdStore implements Store {
       // seen this write has also seen all earlier writes.
       writeFence: async () => {
         const put = { key: utf8Bytes(internalKeys.fence) };
-        const { header } = await client.call(methods.put, put, { operation: "write the fence key", repeatable: true });
+        const { header } = await client.call(methods.put, put, {
+          operation: "write the fence key",
+          isIdempotent: true,
+        });
         return header?.revision ?? 0;
       },
     });
@@ -133,7 +136,7 @@ class EtcdStore implements Store {
     const isPermanent = ({ message }: StoreError) => /certificate|unknown ca/i.test(message);
     const callOptions = {
       operation: `use the etcd at ${endpointList}`,
-      repeatable: true,
+      isIdempotent: true,
       timeoutMs: startTimeoutMs,
       isPermanent,
     };
@@ -166,7 +169,7 @@ class EtcdStore implements Store {
   // Keys
 
   async range(request: RangeRequest): Promise<RangeResponse> {
-    const options = { operation: "read the keys", repeatable: true };
+    const options = { operation: "read the keys", isIdempotent: true };
     return rangeResult(await this.#client.call(methods.range, rangeMessage(request), options));
   }
 
@@ -176,7 +179,7 @@ class EtcdStore implements Store {
     // with the election key's create revision, and etcd uses 0 for a key that does not exist.
     if (term !== undefined && term <= 0) throw staleTermError(term);
     const message = txnMessage(term === undefined ? request : guardedByTerm(request, term));
-    const options = { operation: "execute a transaction", repeatable: isReadOnly(request) };
+    const options = { operation: "execute a transaction", isIdempotent: isReadOnly(request) };
     let response: TxnResponse;
     try {
       const reply = await this.#client.call(methods.txn, message, options);
@@ -202,7 +205,11 @@ class EtcdStore implements Store {
   async compact(revision: number): Promise<void> {
     if (!Number.isSafeInteger(revision) || revision < 1)
       throw new StoreError("InvalidArgument", `Cannot compact to ${revision}: not a valid revision`);
-    await this.#client.call(methods.compact, { revision }, { operation: `compact to ${revision}`, repeatable: false });
+    await this.#client.call(
+      methods.compact,
+      { revision },
+      { operation: `compact to ${revision}`, isIdempotent: false },
+    );
     this.#compactRevision = Math.max(this.#compactRevision, revision);
   }
 
@@ -213,19 +220,19 @@ class EtcdStore implements Store {
       throw new StoreError("InvalidArgument", `Invalid lease TTL ${ttlSeconds} s: must be from 1 to 9000000000`);
     if (id < 0n || id > 0x7fff_ffff_ffff_ffffn)
       throw new StoreError("InvalidArgument", `Invalid lease ID ${id}: must be a positive 63-bit integer`);
-    const options = { operation: "grant a lease", repeatable: false };
+    const options = { operation: "grant a lease", isIdempotent: false };
     const reply = await this.#client.call(methods.leaseGrant, { ttl: ttlSeconds, id }, options);
     return { id: reply.id, ttlSeconds: reply.ttl };
   }
 
   async leaseRevoke(id: bigint): Promise<void> {
-    await this.#client.call(methods.leaseRevoke, { id }, { operation: `revoke lease ${id}`, repeatable: false });
+    await this.#client.call(methods.leaseRevoke, { id }, { operation: `revoke lease ${id}`, isIdempotent: false });
   }
 
   async leaseKeepAlive(id: bigint): Promise<{ readonly ttlSeconds: number }> {
     const operation = `keep lease ${id} alive`;
     const request = methods.leaseKeepAlive.request.encode({ id });
-    const reply = await this.#client.withRetries({ operation, repeatable: true }, (remainingMs) =>
+    const reply = await this.#client.withRetries({ operation, isIdempotent: true }, (remainingMs) =>
       firstResponse(this.#channel, this.#options.clock, methods.leaseKeepAlive.path, request, remainingMs),
     );
     const { header, ttl } = methods.leaseKeepAlive.response.decode(reply);
@@ -238,7 +245,11 @@ class EtcdStore implements Store {
     id: bigint,
   ): Promise<{ readonly grantedSeconds: number; readonly remainingSeconds: number; readonly keys: Uint8Array[] }> {
     const operation = `look up lease ${id}`;
-    const reply = await this.#client.call(methods.leaseTimeToLive, { id, keys: true }, { operation, repeatable: true });
+    const reply = await this.#client.call(
+      methods.leaseTimeToLive,
+      { id, keys: true },
+      { operation, isIdempotent: true },
+    );
     if (reply.ttl < 0) throw leaseNotFoundError(operation);
     return { grantedSeconds: reply.grantedTtl, remainingSeconds: reply.ttl, keys: [...reply.keys] };
   }
@@ -246,7 +257,11 @@ class EtcdStore implements Store {
   async leaseList(): Promise<bigint[]> {
     // etcd lists leases from the member's local state, so do a linearizable read first to make the member catch up.
     await this.range({ key: utf8Bytes(internalKeys.election), countOnly: true });
-    const reply = await this.#client.call(methods.leaseLeases, {}, { operation: "list the leases", repeatable: true });
+    const reply = await this.#client.call(
+      methods.leaseLeases,
+      {},
+      { operation: "list the leases", isIdempotent: true },
+    );
     return reply.leases.map(({ id }) => id).sort((a, b) => (a < b ? -1 : 1));
   }
 
@@ -277,7 +292,7 @@ class EtcdStore implements Store {
   }
 
   async #pollStatus(): Promise<void> {
-    const options = { operation: "get etcd's status", repeatable: true };
+    const options = { operation: "get etcd's status", isIdempotent: true };
     const status = await this.#client.call(methods.status, {}, options);
     const { alarms } = await this.#client.call(methods.alarm, { action: "GET" }, options);
     const previousAlarm = this.#lastStatus.alarm;

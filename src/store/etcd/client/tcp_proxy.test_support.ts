@@ -36,12 +36,12 @@ export class TcpProxy {
     const serverSocket = connect({ host: "127.0.0.1", port: targetPort });
     const pair = [clientSocket, serverSocket] as const;
     this.#pairs.add(pair);
-    const end = () => {
+    const closePair = () => {
       this.#pairs.delete(pair);
       clientSocket.destroy();
       serverSocket.destroy();
     };
-    for (const socket of pair) socket.on("error", end).on("close", end).setNoDelay(true);
+    for (const socket of pair) socket.on("error", closePair).on("close", closePair).setNoDelay(true);
     clientSocket.on("data", (chunk) => {
       if (!this.dropsAllData) serverSocket.write(chunk);
     });

@@ -9,7 +9,7 @@ import { StoreError, type Watch, type WatchEvent, type WatchListener, type Watch
 import type { responseHeader, watchCreateRequest, watchResponse } from "../protocol/kv_messages.ts";
 import { methods } from "../protocol/services.ts";
 import { closedError, internalKeys, utf8Bytes } from "./client.ts";
-import { isUnavailable } from "./errors.ts";
+import { isMemberUnavailableError } from "./errors.ts";
 import { watchEvent } from "./messages.ts";
 
 export interface WatchesOptions {
@@ -159,7 +159,7 @@ export class EtcdWatches {
     if (this.#isClosed) return;
     this.#stream = undefined;
     this.#byId.clear();
-    if (isUnavailable(error)) this.#options.switchMember();
+    if (isMemberUnavailableError(error)) this.#options.switchMember();
     for (const watcher of this.#watchers) watcher.bufferedEvents = [];
     const { clock, random, log } = this.#options;
     this.#backoffMs = nextBackoffMs(this.#backoffMs, maxBackoffMs, initialBackoffMs);

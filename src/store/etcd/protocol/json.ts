@@ -57,8 +57,8 @@ export function fromJson(message: Message, json: unknown, path = ""): JsonObject
     const entry = fieldsByName(message).get(name);
     if (entry === undefined) throw new MalformedJson(`unknown field "${name}" in ${message.name}`);
     if (item === null) continue;
-    const at = path === "" ? name : `${path}.${name}`;
-    value[entry.member] = fieldFromJson(entry.field, item, at);
+    const fieldPath = path === "" ? name : `${path}.${name}`;
+    value[entry.member] = fieldFromJson(entry.field, item, fieldPath);
   }
   return value;
 }
@@ -118,10 +118,11 @@ function valueFromJson(valueType: FieldType, json: unknown, path: string): unkno
   }
 }
 
-const base64 = /^[A-Za-z0-9+/_-]*={0,2}$/;
+const base64Pattern = /^[A-Za-z0-9+/_-]*={0,2}$/;
 
 function bytesFromJson(json: unknown, path: string): Uint8Array {
-  if (typeof json !== "string" || !base64.test(json)) throw new MalformedJson(`${path} must be base64-encoded bytes`);
+  if (typeof json !== "string" || !base64Pattern.test(json))
+    throw new MalformedJson(`${path} must be base64-encoded bytes`);
   return Buffer.from(json, "base64");
 }
 

@@ -253,7 +253,7 @@ describe("etcd's .proto files", () => {
     }
   });
 
-  test("match the method table and its gateway paths", () => {
+  test("match Wherry's gRPC methods and their HTTP gateway paths", () => {
     const services = ["KV", "Watch", "Lease", "Cluster", "Maintenance"];
     const publishedMethods = services.flatMap((name) => root.lookupService(`etcdserverpb.${name}`).methodsArray);
     for (const method of publishedMethods) {

@@ -28,7 +28,7 @@ export function clusterService(store: ClusterStore): Handler[] {
     }),
     unaryHandler(store, methods.memberRemove, async ({ id }) => {
       requireMember(store, id);
-      await mapInvalidArgument(store.memberRemove(id), "memberNotEnoughStarted");
+      await rethrowInvalidArgumentAs(store.memberRemove(id), "memberNotEnoughStarted");
       return headerAndMembers();
     }),
     unaryHandler(store, methods.memberUpdate, async ({ id, peerUrls }) => {
@@ -38,7 +38,7 @@ export function clusterService(store: ClusterStore): Handler[] {
     }),
     unaryHandler(store, methods.memberPromote, async ({ id }) => {
       if (requireMember(store, id).role !== "learner") throw etcdError("memberNotLearner");
-      await mapInvalidArgument(store.memberPromote(id), "learnerNotReady");
+      await rethrowInvalidArgumentAs(store.memberPromote(id), "learnerNotReady");
       return headerAndMembers();
     }),
     ...maintenanceService(store),
@@ -63,7 +63,7 @@ function maintenanceService(store: ClusterStore): Handler[] {
     unaryHandler(store, methods.moveLeader, async ({ targetId }) => {
       if (!store.members().some(({ id, role }) => id === targetId && role === "voter"))
         throw etcdError("badLeaderTransferee");
-      await mapInvalidArgument(store.moveLeader(targetId), "leaderTransferTimeout");
+      await rethrowInvalidArgumentAs(store.moveLeader(targetId), "leaderTransferTimeout");
       return { header: headerOf(store) };
     }),
   ];
@@ -94,7 +94,7 @@ function requireMember(store: ClusterStore, id: bigint): Member {
   return member;
 }
 
-async function mapInvalidArgument(work: Promise<void>, name: EtcdErrorName): Promise<void> {
+async function rethrowInvalidArgumentAs(work: Promise<void>, name: EtcdErrorName): Promise<void> {
   try {
     await work;
   } catch (error) {

@@ -48,34 +48,34 @@ describe("Lock", () => {
 
   test("a second client waits until the holder unlocks", async () => {
     const name = uniqueName();
-    const [first, second] = [await grantLease(), await grantLease()];
-    const { key } = await callUnary(etcdServer, methods.lock, { name, lease: first });
-    expect(text(key)).toBe(`${text(name)}/${first.toString(16)}`);
+    const [firstLease, secondLease] = [await grantLease(), await grantLease()];
+    const { key } = await callUnary(etcdServer, methods.lock, { name, lease: firstLease });
+    expect(text(key)).toBe(`${text(name)}/${firstLease.toString(16)}`);
     // Locking again with the same lease returns the same key.
-    expect((await callUnary(etcdServer, methods.lock, { name, lease: first })).key).toEqual(key);
+    expect((await callUnary(etcdServer, methods.lock, { name, lease: firstLease })).key).toEqual(key);
     let hasLock = false;
-    const waiting = callUnary(etcdServer, methods.lock, { name, lease: second }).then((response) => {
+    const waiting = callUnary(etcdServer, methods.lock, { name, lease: secondLease }).then((response) => {
       hasLock = true;
       return response;
     });
     await untilQueueLength(name, 2);
     expect(hasLock).toBe(false);
     await callUnary(etcdServer, methods.unlock, { key });
-    expect(text((await waiting).key)).toBe(`${text(name)}/${second.toString(16)}`);
+    expect(text((await waiting).key)).toBe(`${text(name)}/${secondLease.toString(16)}`);
   });
 
   test("a timeout removes a waiter from the queue, and revoking a lease releases its lock", async () => {
     const name = uniqueName();
-    const [first, second] = [await grantLease(), await grantLease()];
-    await callUnary(etcdServer, methods.lock, { name, lease: first });
-    const request = methods.lock.request.encode({ name, lease: second });
+    const [firstLease, secondLease] = [await grantLease(), await grantLease()];
+    await callUnary(etcdServer, methods.lock, { name, lease: firstLease });
+    const request = methods.lock.request.encode({ name, lease: secondLease });
     const timedOutRequest = etcdServer.channel.unary(methods.lock.path, request, { timeoutMs: 50 });
     expect(await errorFrom(timedOutRequest)).toMatchObject({ code: grpcCodes.deadlineExceeded });
     await untilQueueLength(name, 1);
-    const third = callUnary(etcdServer, methods.lock, { name });
+    const thirdLockRequest = callUnary(etcdServer, methods.lock, { name });
     await untilQueueLength(name, 2);
-    await callUnary(etcdServer, methods.leaseRevoke, { id: first });
-    expect(await keysUnder(name)).toEqual([text((await third).key)]);
+    await callUnary(etcdServer, methods.leaseRevoke, { id: firstLease });
+    expect(await keysUnder(name)).toEqual([text((await thirdLockRequest).key)]);
   });
 });
 
@@ -88,10 +88,10 @@ describe("Election", () => {
     });
     const observer = new TestStream(etcdServer, methods.observe);
     observer.send({ name });
-    const [first, second] = [await grantLease(), await grantLease()];
-    const { leader } = await callUnary(etcdServer, methods.campaign, { name, lease: first, value: bytes("one") });
+    const [firstLease, secondLease] = [await grantLease(), await grantLease()];
+    const { leader } = await callUnary(etcdServer, methods.campaign, { name, lease: firstLease, value: bytes("one") });
     expect(text((await observer.next()).kv?.value)).toBe("one");
-    const waiting = callUnary(etcdServer, methods.campaign, { name, lease: second, value: bytes("two") });
+    const waiting = callUnary(etcdServer, methods.campaign, { name, lease: secondLease, value: bytes("two") });
     await untilQueueLength(name, 2);
     const values = Array.from({ length: 20 }, (_, at) => `uno ${at}`);
     for (const value of [...values, "uno"])
@@ -99,7 +99,7 @@ describe("Election", () => {
     for (const value of [...values, "uno"]) expect(text((await observer.next()).kv?.value)).toBe(value);
     expect(text((await callUnary(etcdServer, methods.leader, { name })).kv?.value)).toBe("uno");
     await callUnary(etcdServer, methods.resign, { leader });
-    expect((await waiting).leader?.lease).toBe(second);
+    expect((await waiting).leader?.lease).toBe(secondLease);
     expect(text((await observer.next()).kv?.value)).toBe("two");
     expect(await errorFrom(callUnary(etcdServer, methods.proclaim, { leader, value: bytes("x") }))).toEqual({
       code: grpcCodes.unknown,

@@ -49,7 +49,7 @@ export function concurrencyService(store: ClusterStore): Handler[] {
       return { header: headerOf(store, revision) };
     }),
     unaryHandler(store, methods.leader, async ({ name }) => {
-      const { kv, revision } = await readOldestKey(store, prefixOf(name));
+      const { kv, revision } = await readOldestKey(store, prefixRangeOf(name));
       if (kv === undefined) throw new GrpcError(grpcCodes.unknown, "election: no leader");
       return { header: headerOf(store, revision), kv };
     }),
@@ -71,7 +71,7 @@ function txnIfSameKey(key: Uint8Array, createRevision: number, operation: Operat
 }
 
 /** The range of all keys under "NAME/". */
-function prefixOf(name: Uint8Array): Required<KeyRange> {
+function prefixRangeOf(name: Uint8Array): Required<KeyRange> {
   const key = Buffer.concat([name, Buffer.from("/")]);
   const end = Buffer.from(key);
   // Replace the final "/" (0x2f) with the next byte value, which gives the exclusive end of the prefix range.
@@ -90,7 +90,7 @@ async function acquire(
   const cancellation = new AbortController();
   call.onCancel(() => cancellation.abort());
   const lease = requestedLease === 0n ? (await store.leaseGrant(defaultLeaseSeconds)).id : requestedLease;
-  const prefix = prefixOf(name);
+  const prefix = prefixRangeOf(name);
   const key = Buffer.concat([prefix.key, Buffer.from(lease.toString(16))]);
   const { ownKv, isHeld } = await enqueue(store, prefix, key, lease, value);
   // An earlier call with the same lease may already hold the lock. In that case, return before the try block, so that
@@ -166,7 +166,7 @@ function waitForChange(
   startRevision: number,
   signal: AbortSignal,
   filter: { readonly noPut?: boolean; readonly noDelete?: boolean } = {},
-  matches: (revision: number, event: WatchEvent) => boolean = () => true,
+  shouldStopAt: (revision: number, event: WatchEvent) => boolean = () => true,
 ): Promise<void> {
   const { promise, resolve, reject } = Promise.withResolvers<void>();
   let found = false;
@@ -174,7 +174,7 @@ function waitForChange(
     { ...range, startRevision, filter },
     {
       events(revision, events) {
-        for (const event of events) if (!found && matches(revision, event)) found = true;
+        for (const event of events) if (!found && shouldStopAt(revision, event)) found = true;
         if (found) resolve();
       },
       ended: (reason: StoreError) => (reason.code === "Compacted" ? resolve() : reject(reason)),
@@ -206,7 +206,7 @@ async function observe(
   name: Uint8Array,
   responses: ResponseStream<Encodable<typeof messages.leaderResponse>>,
 ): Promise<void> {
-  const prefix = prefixOf(name);
+  const prefix = prefixRangeOf(name);
   while (!responses.signal.aborted) {
     const { kv, revision } = await readOldestKey(store, prefix);
     if (kv === undefined) {

@@ -202,20 +202,20 @@ test("concurrent drained() calls share one set of event listeners", async () => 
     await new Promise<void>((resolve) => realClock.schedule(1, resolve));
 
   const message = methods.snapshot.response.encode({ blob: new Uint8Array(1 << 20) });
-  const fill = (stream: ServerStream) => {
+  const fillWriteBuffer = (stream: ServerStream) => {
     for (let sent = 0; sent < 32; sent++) stream.send(message);
   };
-  fill(stream);
+  fillWriteBuffer(stream);
   const listenerCounts = () => ["close", "drain"].map((event) => response?.listenerCount(event) ?? 0);
   const [before, waits] = [listenerCounts(), Array.from({ length: 30 }, () => stream?.drained())];
-  const added = Math.max(...listenerCounts().map((count, at) => count - (before[at] ?? 0)));
-  expect(added).toBeLessThanOrEqual(1);
+  const addedListenerCount = Math.max(...listenerCounts().map((count, at) => count - (before[at] ?? 0)));
+  expect(addedListenerCount).toBeLessThanOrEqual(1);
   client.resume();
   await Promise.all(waits);
   expect(listenerCounts()).toEqual(before);
 
   client.pause();
-  fill(stream);
+  fillWriteBuffer(stream);
   const lastDrained = stream.drained();
   client.destroy();
   await lastDrained;

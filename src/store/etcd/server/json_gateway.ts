@@ -198,7 +198,7 @@ class StreamOverHttp implements ServerStream {
       hasReceivedMessage = true;
       receiver.message(encodeRequest(method, text));
     };
-    const runOrEndStream = (work: () => void) => {
+    const runAndEndStreamOnError = (work: () => void) => {
       try {
         if (!this.#isEnded) work();
       } catch (error) {
@@ -210,12 +210,12 @@ class StreamOverHttp implements ServerStream {
     request.on("data", (chunk: Buffer) => {
       if (this.#isEnded) discardedBytes += chunk.length;
       if (discardedBytes > maxDiscardedBytes) request.destroy();
-      runOrEndStream(() => {
+      runAndEndStreamOnError(() => {
         for (const text of splitter.push(chunk)) deliver(text);
       });
     });
     request.on("end", () =>
-      runOrEndStream(() => {
+      runAndEndStreamOnError(() => {
         splitter.end();
         // If the method takes a single request, an empty body means an empty request.
         if (!hasReceivedMessage && !method.requestStream) deliver("");

@@ -97,11 +97,11 @@ function toDeleteOperation({ key, rangeEnd, prevKv }: DeleteInput): Operation {
   return { type: "deleteRange", ...keyRangeOf(key, rangeEnd), previous: prevKv };
 }
 
-const compareResults = { EQUAL: "=", GREATER: ">", LESS: "<", NOT_EQUAL: "!=" } as const;
+const compareOperators = { EQUAL: "=", GREATER: ">", LESS: "<", NOT_EQUAL: "!=" } as const;
 const noBytes = new Uint8Array(0);
 
 function toCompare(compare: Decoded<typeof messages.compare>): Compare {
-  const common = { ...keyRangeOf(compare.key, compare.rangeEnd), result: compareResults[compare.result] };
+  const common = { ...keyRangeOf(compare.key, compare.rangeEnd), result: compareOperators[compare.result] };
   switch (compare.target) {
     case "VERSION":
       return { ...common, target: "version", operand: compare.version ?? 0 };

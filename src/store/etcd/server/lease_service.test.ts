@@ -78,7 +78,7 @@ describe("Lease", () => {
     const handler = etcdServices(etcdServer.store, realClock).get(methods.leaseKeepAlive.path);
     if (handler?.kind !== "stream") throw new Error("keep-alives are a stream");
     let queuedBytes = 0;
-    let responses = 0;
+    let responseCount = 0;
     const endErrors: unknown[] = [];
     const stalledStream: ServerStream = {
       header: () => undefined,
@@ -87,7 +87,7 @@ describe("Lease", () => {
       },
       send(message) {
         queuedBytes += message.length;
-        responses++;
+        responseCount++;
         return false;
       },
       drained: () => new Promise(() => undefined),
@@ -98,7 +98,7 @@ describe("Lease", () => {
     const sendForever = async () => {
       for (let sent = 1; queuedBytes < 4 * 1024 * 1024; sent++) {
         stream.message(request);
-        if (sent % 5000 === 0) while (responses < sent) await etcdServer.store.leaseKeepAlive(id);
+        if (sent % 5000 === 0) while (responseCount < sent) await etcdServer.store.leaseKeepAlive(id);
       }
     };
     expect(await errorFrom(sendForever())).toEqual({

@@ -26,10 +26,10 @@ const checkIntervalMs = 1000;
  * partitioned member would stay silent, and its client would not switch to another member.
  */
 export function withRequireLeader(methods: GrpcMethods, hasLeader: () => boolean, clock: Clock): GrpcMethods {
-  const streams = new RequireLeaderMonitor(hasLeader, clock);
+  const monitor = new RequireLeaderMonitor(hasLeader, clock);
   const guarded = new Map<string, UnaryMethod | StreamMethod>();
   for (const [path, method] of methods)
-    guarded.set(path, method.kind === "unary" ? guardedUnary(method, hasLeader) : streams.guard(method));
+    guarded.set(path, method.kind === "unary" ? guardedUnary(method, hasLeader) : monitor.guard(method));
   return guarded;
 }
 

@@ -71,7 +71,7 @@ const DockerNetworks = z.array(
 
 export function dockerBuilderHost(options: DockerBuilderOptions): BuilderHost {
   return {
-    async problem() {
+    async whyCannotBuild() {
       if (!options.dockerHost.startsWith("unix:")) return "its Docker runs on another host";
       if (findBuildx() === undefined)
         return "Docker's buildx plugin is not installed. Install the package docker-buildx, or docker-buildx-plugin if Docker came from docker.com";
@@ -97,10 +97,10 @@ class DockerBuilder implements Builder {
   #pid = 0;
   #registryLogins: BuilderSettings["registryLogins"] = [];
   #attachment: RuntimeStream | undefined;
-  #connection: DockerConnection | undefined;
+  #builderConnection: DockerConnection | undefined;
   #hasExited = false;
   /** The end of the output of the startup script and the daemon. */
-  #output = "";
+  #outputTail = "";
 
   constructor({ dockerHost, dataDir, clock }: DockerBuilderOptions) {
     this.#clock = clock;
@@ -119,12 +119,14 @@ class DockerBuilder implements Builder {
       const images = new DockerImages(this.#hostDaemon);
       if ((await images.status(pauseImage)) === undefined) await images.loadPauseImage();
       const info = DaemonInfo.parse(await this.#hostDaemon.request("GET", "/info"));
-      await this.#createAndStart(containerBody(settings, info, { BlkioWeight: 10 })).catch((error: unknown) => {
-        // If the kernel does not support I/O weights, retry without one. Docker does not always detect the missing
-        // support itself.
-        if (!/\b(io|blkio)(\.bfq)?\.weight/.test(String(error))) throw error;
-        return this.#createAndStart(containerBody(settings, info, {}));
-      });
+      await this.#createAndStart(createContainerRequest(settings, info, { BlkioWeight: 10 })).catch(
+        (error: unknown) => {
+          // If the kernel does not support I/O weights, retry without one. Docker does not always detect the missing
+          // support itself.
+          if (!/\b(io|blkio)(\.bfq)?\.weight/.test(String(error))) throw error;
+          return this.#createAndStart(createContainerRequest(settings, info, {}));
+        },
+      );
       this.#pid = (await this.#inspect(this.#id))?.State.Pid ?? 0;
       return this;
     } catch (error) {
@@ -156,7 +158,7 @@ class DockerBuilder implements Builder {
   async #readOutput({ output }: RuntimeStream): Promise<void> {
     try {
       for await (const { bytes } of output)
-        this.#output = (this.#output + Buffer.from(bytes).toString()).slice(-maxErrorLength);
+        this.#outputTail = (this.#outputTail + Buffer.from(bytes).toString()).slice(-maxErrorLength);
     } catch {
       // Treat a lost connection as an exit: it closes the builder's standard input, which makes the builder exit.
     }
@@ -168,7 +170,7 @@ class DockerBuilder implements Builder {
     const hasSucceeded = await this.#run(unpackCommand(contextsRoot), archive, (bytes) => {
       errors = (errors + Buffer.from(bytes).toString()).slice(-maxErrorLength);
     });
-    if (!hasSucceeded) throw new Error(`cannot unpack the context: ${errors.trim() || this.#output}`);
+    if (!hasSucceeded) throw new Error(`cannot unpack the context: ${errors.trim() || this.#outputTail}`);
   }
 
   /** Runs a command in the builder, and returns whether it succeeded. */
@@ -199,8 +201,8 @@ class DockerBuilder implements Builder {
    * socket does not have to be in a directory that is shared with the host.
    */
   get #builderDaemon(): DockerConnection {
-    this.#connection ??= new DockerConnection(`unix:///proc/${this.#pid}/root${daemonSocket}`, this.#clock);
-    return this.#connection;
+    this.#builderConnection ??= new DockerConnection(`unix:///proc/${this.#pid}/root${daemonSocket}`, this.#clock);
+    return this.#builderConnection;
   }
 
   async ready(): Promise<void> {
@@ -209,7 +211,7 @@ class DockerBuilder implements Builder {
       if (await responds()) return;
       await sleep(this.#clock, daemonPollMs);
     }
-    throw new Error(`the builder exited during its start: ${this.#output.trim()}`);
+    throw new Error(`the builder exited during its start: ${this.#outputTail.trim()}`);
   }
 
   async imageDigest(image: string): Promise<string | undefined> {
@@ -240,7 +242,7 @@ class DockerBuilder implements Builder {
     };
   }
 
-  saveResult(): Promise<AsyncIterable<Uint8Array>> {
+  exportBuiltImage(): Promise<AsyncIterable<Uint8Array>> {
     const limits = { signal: this.#removalController.signal, timeoutMs: exportTimeoutMs };
     return this.#builderDaemon.stream("GET", `/images/${resultTag}/get`, limits);
   }
@@ -306,7 +308,7 @@ function registryFlags({ RegistryConfig: config }: z.infer<typeof DaemonInfo>): 
   ];
 }
 
-function containerBody(
+function createContainerRequest(
   { cacheDirectory, memoryBytes, deniedAddresses, egress }: BuilderSettings,
   info: z.infer<typeof DaemonInfo>,
   ioWeight: { readonly BlkioWeight?: number },

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { changeRequestOf, commandsOf, parseLabelAction, verbsOf } from "./actions.ts";
+import { changeRequestOf, commandsOf, consoleActionsOf, parseLabelAction } from "./actions.ts";
 
 const deployments = { groupVersion: "apps/v1", plural: "deployments" };
 const nodes = { groupVersion: "v1", plural: "nodes" };
@@ -38,8 +38,8 @@ test("a deletion cascades to dependents and has a UID precondition", () => {
 });
 
 test("a kind offers only the actions that it supports, and labels use kubectl's syntax", () => {
-  expect(verbsOf(deployments, ["patch", "delete"])).toEqual(["restart", "scale", "label", "delete"]);
-  expect(verbsOf({ groupVersion: "metrics.k8s.io/v1beta1", plural: "nodes" }, ["list"])).toEqual([]);
+  expect(consoleActionsOf(deployments, ["patch", "delete"])).toEqual(["restart", "scale", "label", "delete"]);
+  expect(consoleActionsOf({ groupVersion: "metrics.k8s.io/v1beta1", plural: "nodes" }, ["list"])).toEqual([]);
   expect(["a.io/b=c", "a-", "a=", "a", "=b", "a=b c"].map(parseLabelAction)).toEqual([
     { verb: "label", key: "a.io/b", value: "c" },
     { verb: "label", key: "a", value: null },

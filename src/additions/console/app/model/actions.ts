@@ -59,7 +59,7 @@ const extraVerbs: Readonly<Record<string, readonly Verb[]>> = {
  * Returns the actions that the console offers for a resource. `apiVerbs` lists the API verbs that the resource
  * supports.
  */
-export function verbsOf(resource: Resource, apiVerbs: readonly string[]): Verb[] {
+export function consoleActionsOf(resource: Resource, apiVerbs: readonly string[]): Verb[] {
   const patchActions: readonly Verb[] = apiVerbs.includes("patch")
     ? [...(extraVerbs[qualifiedResourceName(resource)] ?? []), "label"]
     : [];

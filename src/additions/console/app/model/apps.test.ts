@@ -32,11 +32,11 @@ const pod = (name: string, owner: string, isReady: boolean) => ({
     containerStatuses: [{ name: "c", ready: isReady, restartCount: 0, state: { running: {} } }],
   },
 });
-const objects = (overrides: object): ClusterObjects => ({ ...noObjects, ...overrides });
+const clusterObjectsWith = (overrides: object): ClusterObjects => ({ ...noObjects, ...overrides });
 
 test("a Deployment is one app, together with its pods, Services and Ingress hosts", () => {
   const [app, ...others] = appsOf(
-    objects({
+    clusterObjectsWith({
       deployments: [{ metadata: meta("web"), spec: { replicas: 2, template }, status: {} }],
       replicaSets: [{ metadata: meta("web-1", "web"), spec: {}, status: {} }],
       pods: [pod("web-1-a", "web-1", true), pod("web-1-b", "web-1", true)],
@@ -81,7 +81,7 @@ test("a Deployment is one app, together with its pods, Services and Ingress host
 test("a standalone pod is an app, and counts as failing if it stays unready", () => {
   const newPod = pod("new", "", false);
   const apps = appsOf(
-    objects({
+    clusterObjectsWith({
       pods: [
         { ...pod("alone", "", false), metadata: meta("alone") },
         { ...newPod, metadata: { ...meta("new"), creationTimestamp: "2026-05-05T11:59:50Z" } },

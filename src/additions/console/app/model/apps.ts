@@ -33,8 +33,8 @@ export interface App extends ClusterApp {
   readonly addresses: readonly Address[];
 }
 
-export function appsOf(objects: ClusterObjects, nowMs: number, checks?: ReachabilityEvidence): App[] {
-  return clusterApps(objects, nowMs, checks).map((app) => ({
+export function appsOf(objects: ClusterObjects, nowMs: number, reachability?: ReachabilityEvidence): App[] {
+  return clusterApps(objects, nowMs, reachability).map((app) => ({
     ...app,
     ready: app.status.ready,
     wanted: app.status.wanted,

@@ -27,7 +27,7 @@ export interface ManagedObject {
 }
 
 /** Fields that controllers and kubectl set for their own use. */
-const bookkeepingFields =
+const bookkeepingFieldPattern =
   /^status\b|last-applied-configuration|deployment\.kubernetes\.io\/|\.kubernetes\.io\/(bind|bound|storage-prov|selected)/;
 
 /**
@@ -62,7 +62,7 @@ export function appChanges(
 function changesFromManagedFields({ kind, metadata }: ManagedObject): ObjectChange[] {
   return (metadata.managedFields ?? []).flatMap(({ manager = "", time, fieldsV1 }) => {
     const fields = fieldsOf(fieldsV1, "")
-      .filter((field) => !bookkeepingFields.test(field))
+      .filter((field) => !bookkeepingFieldPattern.test(field))
       .map((field) => field.replace(/^spec\.(template\.spec\.)?/, ""));
     if (fields.length === 0) return [];
     const user = /^(.+) \((console|deploy)\)$/.exec(manager)?.[1];

@@ -1,10 +1,10 @@
 import { expect, test } from "bun:test";
-import { differenceOf } from "./difference.ts";
+import { yamlDiff } from "./difference.ts";
 
 const template = (image: string, extraSpec: object = {}) => ({
   spec: { containers: [{ name: "web", image, ports: [80] }], ...extraSpec },
 });
-const diffLines = (from: unknown, to: unknown) => differenceOf(from, to, 1).map(({ sign, text }) => `${sign}${text}`);
+const diffLines = (from: unknown, to: unknown) => yamlDiff(from, to, 1).map(({ sign, text }) => `${sign}${text}`);
 
 test("a diff shows the changed lines with one line of context", () => {
   expect(diffLines(template("nginx:1"), template("nginx:2"))).toEqual([

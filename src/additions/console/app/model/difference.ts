@@ -7,7 +7,7 @@ export interface DiffLine {
 }
 
 /** The diff, with `contextLines` unchanged lines before and after each change. */
-export function differenceOf(from: unknown, to: unknown, contextLines = 2): DiffLine[] {
+export function yamlDiff(from: unknown, to: unknown, contextLines = 2): DiffLine[] {
   const lines = diff(yamlLines(from), yamlLines(to));
   const isNearChange = (index: number) =>
     lines.slice(Math.max(0, index - contextLines), index + contextLines + 1).some(({ sign }) => sign !== " ");

@@ -6,11 +6,11 @@ import { mountFailureSelector } from "../../../diagnosis/findings/cluster_findin
 import { sourcesPath } from "../../../sources/sources_path.ts";
 import { legacyForecastPath } from "../../../wherry_api/metrics/forecast.ts";
 import { closedRoutesPath } from "../../../wherry_api/networking/closed_route.ts";
-import { allowingStaleRead, pathOf } from "./paths.ts";
+import { pathOf, withStaleRead } from "./paths.ts";
 
 /** Lists the Raft members of the cluster's store. */
 export const membersPath = "/wherry/v1/members";
-export const backupStatePath = allowingStaleRead(pathOf("v1", "configmaps", "kube-system", "wherry-backup"));
+export const backupStatePath = withStaleRead(pathOf("v1", "configmaps", "kube-system", "wherry-backup"));
 export const mountFailuresPath = `/api/v1/events?fieldSelector=${encodeURIComponent(mountFailureSelector)}`;
 
 const pluralsByApiVersion = {
@@ -20,10 +20,10 @@ const pluralsByApiVersion = {
   "networking.k8s.io/v1": ["ingresses"],
 };
 
-export const firstRequests = (): string[] => [
+export const prefetchedPaths = (): string[] => [
   membersPath,
   ...Object.entries(pluralsByApiVersion).flatMap(([apiVersion, plurals]) =>
-    plurals.map((plural) => allowingStaleRead(pathOf(apiVersion, plural, undefined))),
+    plurals.map((plural) => withStaleRead(pathOf(apiVersion, plural, undefined))),
   ),
   backupStatePath,
   mountFailuresPath,

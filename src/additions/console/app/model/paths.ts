@@ -15,4 +15,4 @@ export const withQuery = (path: string, query: string) => `${path}${path.include
  * Adds `resourceVersion=0` to the path. The server then reads its local copy of the store, which works even without
  * quorum.
  */
-export const allowingStaleRead = (path: string) => withQuery(path, "resourceVersion=0");
+export const withStaleRead = (path: string) => withQuery(path, "resourceVersion=0");

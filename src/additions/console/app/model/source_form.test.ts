@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { changeOf, emptyForm, newSourceOf, parseVariables, type SourceForm } from "./source_form.ts";
+import { changedFieldsOf, emptyForm, newSourceOf, parseVariables, type SourceForm } from "./source_form.ts";
 
 test("variables are read like a .env file, and a malformed line is reported without its content", () => {
   const text = "# comment\nA=1 # one\n\nexport B = \"two # words\"\nC='$x'\nD=\nOLD-\nE=a=b-";
@@ -17,7 +17,7 @@ test("sends only the credentials that the URL's protocol can use", () => {
 
 test("an update request contains only the fields that were edited", () => {
   const stored = { ...emptyForm, url: "https://example.com/a.git", ref: "v1", path: "app", prune: true };
-  const changeFor = (edits: Partial<SourceForm>) => changeOf({ ...stored, ...edits }, stored);
+  const changeFor = (edits: Partial<SourceForm>) => changedFieldsOf({ ...stored, ...edits }, stored);
   expect(changeFor({})).toEqual({});
   expect(changeFor({ variables: "A=1" })).toEqual({ variables: { A: "1" } });
   expect(changeFor({ ref: "", prune: false })).toEqual({ ref: "", prune: false });
@@ -29,6 +29,6 @@ test("an update request contains only the fields that were edited", () => {
 
 test("a domain can be pasted as a URL, and an empty field removes the domain", () => {
   const withDomain = { ...emptyForm, host: " https://shop.example.com/", port: "8080" };
-  expect(changeOf(withDomain, emptyForm)).toEqual({ host: "shop.example.com", port: 8080, tls: "auto" });
-  expect(changeOf(emptyForm, withDomain)).toEqual({ host: null, port: null });
+  expect(changedFieldsOf(withDomain, emptyForm)).toEqual({ host: "shop.example.com", port: 8080, tls: "auto" });
+  expect(changedFieldsOf(emptyForm, withDomain)).toEqual({ host: null, port: null });
 });

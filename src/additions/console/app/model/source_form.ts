@@ -46,7 +46,7 @@ export function formOf({ spec }: Source): SourceForm {
 }
 
 /** The credentials that the URL's transport can use. */
-export function credentialsFor(url: string): readonly (keyof Credentials)[] {
+export function credentialFieldsFor(url: string): readonly (keyof Credentials)[] {
   if (/^\s*(ssh:\/\/|[^/:]+@)/i.test(url)) return ["sshKey", "knownHosts"];
   if (/^\s*git:\/\//i.test(url)) return [];
   return /^\s*http:\/\//i.test(url) ? ["username", "token"] : ["username", "token", "ca"];
@@ -87,7 +87,7 @@ function settingsOf(form: SourceForm) {
     profiles: form.profiles.split(/[\s,]+/).filter((profile) => profile !== ""),
     variables: parseVariables(form.variables),
     credentials: Object.fromEntries(
-      credentialsFor(form.url).flatMap((key) => (form[key].trim() === "" ? [] : [[key, form[key]]])),
+      credentialFieldsFor(form.url).flatMap((key) => (form[key].trim() === "" ? [] : [[key, form[key]]])),
     ),
   };
 }
@@ -96,7 +96,7 @@ function settingsOf(form: SourceForm) {
  * Builds an update with only the fields that differ from `initial`, because another client may have changed the source
  * while the form was open.
  */
-export function changeOf(form: SourceForm, initial: SourceForm): SourceChange {
+export function changedFieldsOf(form: SourceForm, initial: SourceForm): SourceChange {
   // In an update, null removes a setting.
   const withNulls = (values: SourceForm) => ({ host: null, port: null, ...settingsOf(values) });
   const change = editedFields(withNulls(initial), withNulls(form));

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { rowsOf } from "./table.ts";
+import { filterAndSortRows } from "./table.ts";
 
 const columns = ["Name", "Status", "Age"].map((name) => ({ name, priority: 0 }));
 const row = (name: string, status: string, day: number) => ({
@@ -8,7 +8,7 @@ const row = (name: string, status: string, day: number) => ({
 });
 const rows = [row("web-10", "Running", 1), row("web-9", "Error", 3), row("db", "Running", 2)];
 const matchingNames = (filter: string, column = 0, isDescending = false) =>
-  rowsOf(rows, columns, filter, { column, isDescending })
+  filterAndSortRows(rows, columns, filter, { column, isDescending })
     .map(({ metadata }) => metadata.name)
     .join();
 

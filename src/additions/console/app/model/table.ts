@@ -30,7 +30,7 @@ interface RowIdentity {
 export const keyOfRow = ({ metadata }: RowIdentity) => metadata.uid ?? `${metadata.namespace}/${metadata.name}`;
 
 /** A cell's text. Ages are computed in the browser, because the server sends a row only when its object changes. */
-export function cellOf(
+export function cellText(
   { cells, metadata }: Row,
   columns: readonly Column[],
   columnIndex: number,
@@ -48,7 +48,12 @@ let cachedCollator: Intl.Collator | undefined;
 const collator = () => (cachedCollator ??= new Intl.Collator("en", { numeric: true }));
 
 /** The rows that contain every term of `filter`, and none of the terms that start with "!". */
-export function rowsOf(rows: readonly Row[], columns: readonly Column[], filter: string, order: SortOrder): Row[] {
+export function filterAndSortRows(
+  rows: readonly Row[],
+  columns: readonly Column[],
+  filter: string,
+  order: SortOrder,
+): Row[] {
   const terms = filter.toLowerCase().match(/!?[^\s!]\S*/g) ?? [];
   const matches = ({ cells, metadata }: Row) => {
     const text = `${metadata.namespace ?? ""} ${cells.join(" ")}`.toLowerCase();
@@ -57,7 +62,8 @@ export function rowsOf(rows: readonly Row[], columns: readonly Column[], filter:
   const isAge = columns[order.column]?.name === "Age";
   // The Age column sorts by creation time, so its direction is reversed: a later time is a lower age.
   const sign = order.isDescending === isAge ? 1 : -1;
-  const textOf = (row: Row) => (isAge ? (row.metadata.creationTimestamp ?? "") : cellOf(row, columns, order.column, 0));
+  const textOf = (row: Row) =>
+    isAge ? (row.metadata.creationTimestamp ?? "") : cellText(row, columns, order.column, 0);
   return (terms.length === 0 ? [...rows] : rows.filter(matches)).sort(
     (a, b) => sign * collator().compare(textOf(a), textOf(b)) || collator().compare(a.metadata.name, b.metadata.name),
   );

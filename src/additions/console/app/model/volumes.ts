@@ -14,14 +14,14 @@ export interface Rating {
 }
 
 /** The age at which a backup counts as stale: one week plus a day of slack. */
-const staleMs = 8 * 86_400_000;
+const staleBackupAgeMs = 8 * 86_400_000;
 
 export function backupRating({ lastGoodBackup, lastBackupResult }: VolumeSummary, nowMs: number): Rating {
   if (lastBackupResult === "excluded") return { tone: "neutral", text: "Excluded" };
   const age = lastGoodBackup === undefined ? "Never" : `${ageOf(lastGoodBackup, nowMs)} ago`;
   if (lastBackupResult !== undefined && lastBackupResult !== "good")
     return { tone: "bad", text: `${age}, latest ${lastBackupResult}` };
-  const isRecent = lastGoodBackup !== undefined && nowMs - Date.parse(lastGoodBackup) < staleMs;
+  const isRecent = lastGoodBackup !== undefined && nowMs - Date.parse(lastGoodBackup) < staleBackupAgeMs;
   return { tone: isRecent ? "good" : "warning", text: age };
 }
 

@@ -5,7 +5,7 @@ import { linkTo, useLive } from "../hooks.ts";
 import { qualifiedResourceName } from "../model/actions.ts";
 import type { ServedKind } from "../model/discovery.ts";
 import { pathOf } from "../model/paths.ts";
-import { cellOf, keyOfRow, type Row, rowsOf, type SortOrder } from "../model/table.ts";
+import { cellText, filterAndSortRows, keyOfRow, type Row, type SortOrder } from "../model/table.ts";
 import { strings } from "../strings.ts";
 import { Empty, Icon, PageHeader } from "../ui/index.ts";
 import { BulkActions } from "./bulk.tsx";
@@ -80,7 +80,7 @@ function KindTable({ kind, namespace, filter, selector, nowMs }: KindTableProps)
   // The column index -1 stands for the Namespace column, which is not part of the server's table.
   const [order, setOrder] = useState<SortOrder>({ column: showsNamespace ? -1 : 0, isDescending: false });
   const [selectedKeys, setSelectedKeys] = useState<ReadonlySet<string>>(new Set());
-  const rows = useMemo(() => rowsOf(items, columns, filter, order), [items, columns, filter, order]);
+  const rows = useMemo(() => filterAndSortRows(items, columns, filter, order), [items, columns, filter, order]);
   const [shownRows, showMoreButton] = useShowMore(rows, 100);
   // Actions do not apply to rows that the filter hides.
   const targets = rows.filter((row) => selectedKeys.has(keyOfRow(row))).map(({ metadata }) => metadata);
@@ -147,9 +147,9 @@ function KindTable({ kind, namespace, filter, selector, nowMs }: KindTableProps)
                   {shownColumns.map(({ name, index }) => (
                     <td key={index} data-name={index === 0 ? undefined : name}>
                       {index === 0 ? (
-                        <a href={link}>{cellOf(row, columns, index, nowMs)}</a>
+                        <a href={link}>{cellText(row, columns, index, nowMs)}</a>
                       ) : (
-                        cellOf(row, columns, index, nowMs)
+                        cellText(row, columns, index, nowMs)
                       )}
                     </td>
                   ))}

@@ -5,10 +5,10 @@ import {
   type Action,
   changeRequestOf,
   commandsOf,
+  consoleActionsOf,
   parseLabelAction,
   type Target,
   type Verb,
-  verbsOf,
 } from "../model/actions.ts";
 import type { ServedKind } from "../model/discovery.ts";
 import { strings } from "../strings.ts";
@@ -70,8 +70,8 @@ export function BulkActions({ kind, targets, onDone }: BulkActionsProps) {
       {outcome instanceof ApiFailure ? <Failure failure={outcome} /> : outcome && <p role="status">{outcome}</p>}
       {targets.length > 0 && (
         <div class="bar">
-          <b>{texts.chosen(targets.length)}</b>
-          {verbsOf(kind, kind.verbs).map((availableVerb) => (
+          <b>{texts.selectedCount(targets.length)}</b>
+          {consoleActionsOf(kind, kind.verbs).map((availableVerb) => (
             <button
               key={availableVerb}
               type="button"

@@ -36,7 +36,7 @@ export function ForecastStats({ forecast: { nodes, certificates }, nowMs }: Fore
 }
 
 /** Shows a table of disks with their growth forecast, and a table of certificates with their expiry. */
-export function ForecastTables({ forecast: { nodes, silent: silentNodes, certificates }, nowMs }: ForecastProps) {
+export function ForecastTables({ forecast: { nodes, silent: nodesWithoutData, certificates }, nowMs }: ForecastProps) {
   const [shownCertificates, showMoreButton] = useShowMore(
     certificates.toSorted((a, b) => a.notAfterMs - b.notAfterMs),
     5,
@@ -83,7 +83,7 @@ export function ForecastTables({ forecast: { nodes, silent: silentNodes, certifi
             )}
           </tbody>
         </table>
-        {silentNodes.length > 0 && <p class="quiet">{strings.traffic.noDataFrom + silentNodes.join(", ")}</p>}
+        {nodesWithoutData.length > 0 && <p class="quiet">{strings.traffic.noDataFrom + nodesWithoutData.join(", ")}</p>}
       </Card>
       <Card title={texts.certificates}>
         <table>

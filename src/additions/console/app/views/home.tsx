@@ -80,7 +80,7 @@ export function Home({ cluster, members, nowMs }: ViewProps) {
     apps: cluster.failure === undefined ? cluster.apps : undefined,
     objects: cluster.objects,
     // The Ingresses that return 503 because their access control cannot be enforced.
-    closedRoutes: cluster.checks.closedRoutes ?? [],
+    closedRoutes: cluster.reachability.closedRoutes ?? [],
     sources: sources.value?.items ?? [],
     forecast,
   });

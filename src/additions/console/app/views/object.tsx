@@ -6,7 +6,7 @@ import { linkTo, usePolled } from "../hooks.ts";
 import { changeRequestOf, qualifiedResourceName } from "../model/actions.ts";
 import { editorStrings } from "../model/editor_strings.ts";
 import { conflictsOf, type Json, patchOf, withoutApplyMetadata, yamlOf } from "../model/manifest.ts";
-import { allowingStaleRead, pathOf } from "../model/paths.ts";
+import { pathOf, withStaleRead } from "../model/paths.ts";
 import { strings } from "../strings.ts";
 import { confirmAction, Icon, Notice, PageHeader } from "../ui/index.ts";
 import { Editor, parseDraft } from "./lazy_editor.ts";
@@ -33,7 +33,7 @@ interface Draft {
 export function ObjectView({ groupVersion, plural, namespace, name }: ObjectProps) {
   const resource = { groupVersion, plural };
   const path = pathOf(groupVersion, plural, namespace || undefined, name);
-  const { value, failure, refresh } = usePolled<AnyObject>(allowingStaleRead(path), 3000);
+  const { value, failure, refresh } = usePolled<AnyObject>(withStaleRead(path), 3000);
   const [draft, setDraft] = useState<Draft>();
   const [outcome, setOutcome] = useState<ApiFailure | string>();
   const yaml = useMemo(() => (value === undefined ? "" : yamlOf(withoutApplyMetadata(value))), [value]);

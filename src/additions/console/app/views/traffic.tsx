@@ -1,10 +1,10 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 import { formatBytes } from "../../../../lib/byte_size.ts";
 import type { ClusterTraffic, TrafficFlow, TrafficPeer } from "../../../wherry_api/metrics/traffic_report.ts";
-import { Health } from "../components.tsx";
+import { HealthBadge } from "../components.tsx";
 import { linkTo, usePolled } from "../hooks.ts";
 import type { App } from "../model/apps.ts";
-import { boxHeight, boxWidth, callsOf, keyOf, trafficGraphOf } from "../model/metrics/traffic_graph.ts";
+import { boxHeight, boxWidth, edgesOf, keyOf, trafficGraphOf } from "../model/metrics/traffic_graph.ts";
 import { strings } from "../strings.ts";
 
 const { traffic: texts } = strings;
@@ -65,7 +65,7 @@ function TrafficGraphView({ flows, appsByKey, selectedKey, onSelect }: TrafficGr
   const peersByKey = new Map(flows.flatMap(({ from, to }) => [from, to].map((peer) => [keyOf(peer), peer] as const)));
   const { boxes, lines, height } = trafficGraphOf(
     [...peersByKey.keys()].sort(compareExternalFirst),
-    callsOf(flows),
+    edgesOf(flows),
     width,
   );
   const focusedKey = hoveredKey ?? (selectedKey !== undefined && peersByKey.has(selectedKey) ? selectedKey : undefined);
@@ -149,7 +149,7 @@ function BoxText({ peer, app }: { readonly peer: TrafficPeer | undefined; readon
       <b class="box-name" title={nameOf(peer)}>
         {nameOf(peer)}
       </b>
-      {app !== undefined ? <Health health={app.health} /> : <small>{"name" in peer ? peer.namespace : ""}</small>}
+      {app !== undefined ? <HealthBadge health={app.health} /> : <small>{"name" in peer ? peer.namespace : ""}</small>}
     </>
   );
 }
@@ -168,14 +168,12 @@ interface SelectedAppProps {
 }
 
 function SelectedAppTraffic({ flows, selectedKey, app }: SelectedAppProps) {
-  const callees = flows
-    .filter(({ from }) => keyOf(from) === selectedKey)
-    .map((flow) => ({ peer: flow.to, call: flow }));
-  const callers = flows.filter(({ to }) => keyOf(to) === selectedKey).map((flow) => ({ peer: flow.from, call: flow }));
+  const callees = flows.filter(({ from }) => keyOf(from) === selectedKey).map((flow) => ({ peer: flow.to, flow }));
+  const callers = flows.filter(({ to }) => keyOf(to) === selectedKey).map((flow) => ({ peer: flow.from, flow }));
   const list = (title: string, all: typeof callees) =>
     all.length > 0 && (
       <p>
-        {title} {all.map(({ peer, call: flow }) => `${nameOf(peer)} (${rateText(flow)})`).join(", ")}
+        {title} {all.map(({ peer, flow }) => `${nameOf(peer)} (${rateText(flow)})`).join(", ")}
       </p>
     );
   return (
@@ -190,7 +188,7 @@ function SelectedAppTraffic({ flows, selectedKey, app }: SelectedAppProps) {
   );
 }
 
-function Table({ flows: calls }: { readonly flows: readonly TrafficFlow[] }) {
+function Table({ flows }: { readonly flows: readonly TrafficFlow[] }) {
   const fullName = (peer: TrafficPeer) => ("name" in peer ? `${peer.namespace}/${peer.name}` : nameOf(peer));
   return (
     <table>
@@ -204,7 +202,7 @@ function Table({ flows: calls }: { readonly flows: readonly TrafficFlow[] }) {
         </tr>
       </thead>
       <tbody>
-        {calls.map((flow) => (
+        {flows.map((flow) => (
           <tr key={`${keyOf(flow.from)} ${keyOf(flow.to)}`}>
             <td data-name={texts.source}>{fullName(flow.from)}</td>
             <td data-name={texts.destination}>{fullName(flow.to)}</td>

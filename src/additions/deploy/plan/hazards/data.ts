@@ -6,11 +6,11 @@
 import { objectName } from "../../../compose/names.ts";
 import { type RecordedMount, type RecordedService, titleOfRecord } from "../../record/record.ts";
 import { isSameBacking } from "../../record/services.ts";
-import { findIn, isKind, projectOf, replicasOf } from "../../record/workloads.ts";
-import { type Comparison, hazard, repositoryOf, type ServiceChange, titleOfService } from "../comparison.ts";
+import { findByKindAndName, isKind, projectOf, replicasOf } from "../../record/workloads.ts";
+import { type Comparison, hazard, imageRepositoryOf, type ServiceChange, titleOfService } from "../comparison.ts";
 import type { Hazard } from "../hazard.ts";
 import { describeBacking, isSameIdentity } from "../reuse_volumes.ts";
-import { uses } from "../usage.ts";
+import { referencesObject } from "../usage.ts";
 
 const claimKind = "PersistentVolumeClaim";
 
@@ -32,7 +32,7 @@ const dataHazard = ({ bundle }: Comparison, { next }: ServiceChange, path: strin
   hazard("data", [titleOfService(bundle, next), path], message, remedy);
 
 const claimIn = ({ observed }: Comparison, { next }: ServiceChange, name: string) =>
-  findIn(observed.objects, claimKind, next.namespace, name);
+  findByKindAndName(observed.objects, claimKind, next.namespace, name);
 
 /**
  * Whether the mount uses a PVC that a node created for an image's VOLUME path. Such PVCs are named WORKLOAD.PATH.ID.
@@ -124,7 +124,7 @@ function isStillMounted(
     // This service already mounted the data before the deploy, so it may be only a backup job and not the data's new
     // owner. Count it only if it can write the data, and if the supposedly renamed service has a different image, which
     // suggests that the rename was misdetected.
-    const isRenameDoubtful = repositoryOf(before) !== repositoryOf(next);
+    const isRenameDoubtful = imageRepositoryOf(before) !== imageRepositoryOf(next);
     return mount.isWritable && isRenameDoubtful;
   });
 }
@@ -331,7 +331,7 @@ function unusedPvcHazard(
     (one) =>
       isKind(one, claimKind) &&
       projectOf(one) === bundle.project &&
-      !bundle.manifests.some(({ object }) => uses(object, one.object)),
+      !bundle.manifests.some(({ object }) => referencesObject(object, one.object)),
   );
   if (unused.length === 0) return undefined;
   const names = unused.map(({ name }) => name).join(", ");
@@ -360,7 +360,7 @@ export function reusedVolumeNotes({ changes, observed, bundle }: Comparison): st
       ...(before?.mounts ?? []),
       ...next.mounts.filter(
         ({ backing }) =>
-          backing.type === "claim" && findIn(observed.objects, claimKind, bundle.namespace, backing.name),
+          backing.type === "claim" && findByKindAndName(observed.objects, claimKind, bundle.namespace, backing.name),
       ),
     ];
     return [...new Set(reused.filter(({ identity }) => identity?.type === "anonymous").map(({ path }) => path))].map(
@@ -379,7 +379,7 @@ export function emptyVolumeNotes({ changes, observed, bundle }: Comparison): str
   for (const { next } of changes)
     for (const { identity, backing, omitsFiles } of next.mounts) {
       if (identity?.type !== "path" || backing.type !== "claim" || notes.has(backing.name)) continue;
-      if (findIn(observed.objects, claimKind, bundle.namespace, backing.name)) continue;
+      if (findByKindAndName(observed.objects, claimKind, bundle.namespace, backing.name)) continue;
       const text = omitsFiles
         ? "is too large to copy to the cluster, so its volume starts empty: fill it with wherry cp"
         : "is not among the files, and is not mounted from the server: a volume that starts empty replaces it";

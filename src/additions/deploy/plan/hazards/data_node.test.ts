@@ -10,8 +10,14 @@ import {
 } from "../cluster.test_support.ts";
 
 const withNamedVolume = { services: serviceWithVolumes("db", "data:/data") };
-const withBind = (node: string) => ({ services: serviceWithVolumes("db", "data:/data", "./dumps:/dumps"), node });
-const withPort = { services: service("db", 'volumes: ["data:/data"], ports: ["127.0.0.1:80:80"]'), node: "n2" };
+const withBindMountOn = (node: string) => ({
+  services: serviceWithVolumes("db", "data:/data", "./dumps:/dumps"),
+  node,
+});
+const withLoopbackPortOnN2 = {
+  services: service("db", 'volumes: ["data:/data"], ports: ["127.0.0.1:80:80"]'),
+  node: "n2",
+};
 const runsOnN1 =
   (provisioner = localPathProvisioner): ScenarioStep =>
   (cluster) => {
@@ -39,18 +45,22 @@ const stoppedOnN1: ScenarioStep = (cluster) => {
 const cases: HazardTestCase[] = [
   [
     "a stopped service that is redeployed from another node",
-    [withNamedVolume, runsOnN1(), stoppedOnN1, withBind("n2")],
+    [withNamedVolume, runsOnN1(), stoppedOnN1, withBindMountOn("n2")],
     ["data:db:node"],
   ],
   [
     "a stopped service that is redeployed from the node that has its data",
-    [withNamedVolume, runsOnN1(), stoppedOnN1, withBind("n1")],
+    [withNamedVolume, runsOnN1(), stoppedOnN1, withBindMountOn("n1")],
     [],
   ],
-  ["a bind mount on another node", [withNamedVolume, runsOnN1(), withBind("n2")], ["data:db:node"]],
-  ["a loopback port on another node", [withNamedVolume, runsOnN1(), withPort], ["data:db:node"]],
-  ["a bind mount on the data's node", [withNamedVolume, runsOnN1(), withBind("n1")], []],
-  ["a CSI volume, which is not tied to a node", [withNamedVolume, runsOnN1("csi.example.com"), withBind("n2")], []],
+  ["a bind mount on another node", [withNamedVolume, runsOnN1(), withBindMountOn("n2")], ["data:db:node"]],
+  ["a loopback port on another node", [withNamedVolume, runsOnN1(), withLoopbackPortOnN2], ["data:db:node"]],
+  ["a bind mount on the data's node", [withNamedVolume, runsOnN1(), withBindMountOn("n1")], []],
+  [
+    "a CSI volume, which is not tied to a node",
+    [withNamedVolume, runsOnN1("csi.example.com"), withBindMountOn("n2")],
+    [],
+  ],
   [
     "a Dockerfile VOLUME whose data is on another node",
     [

@@ -10,7 +10,7 @@ import { hostnameLabel, isActive, isKind, isTopLevelWorkload } from "../../recor
 import { type Comparison, hazard } from "../comparison.ts";
 import type { Hazard } from "../hazard.ts";
 import type { LiveObject } from "../plan.ts";
-import { podTemplateOf, uses } from "../usage.ts";
+import { podTemplateOf, referencesObject } from "../usage.ts";
 
 const requiredNode = (workload: LiveObject | undefined) =>
   workload && podTemplateOf(workload.object)?.spec.nodeSelector?.[hostnameLabel];
@@ -19,25 +19,30 @@ const requiredNode = (workload: LiveObject | undefined) =>
  * Returns the node that stores the PVC's data, if the volume is node-local. The node is read from a pod or from the
  * PVC, because most users may not read PersistentVolumes.
  */
-function nodeOf({ object: claim }: LiveObject, objects: readonly LiveObject[]): unknown {
+function nodeOfClaim({ object: claim }: LiveObject, objects: readonly LiveObject[]): unknown {
   if (claim.metadata?.annotations?.[volumeAnnotations.provisioner] !== localPathProvisioner)
     return imageVolumeOf(claim)?.node;
   return (
     objects
-      .filter((one) => isKind(one, "Pod") && isActive(one) && uses(one.object, claim))
+      .filter((one) => isKind(one, "Pod") && isActive(one) && referencesObject(one.object, claim))
       .map(({ object }) => fieldOf(object, "spec", "nodeName"))
       .find(Boolean) ?? claim.metadata?.annotations?.[volumeAnnotations.selectedNode]
   );
 }
 
-export function nodeHazards({ observed: { objects }, bundle, manifestsToApply, liveOf }: Comparison): Hazard[] {
+export function volumeOnOtherNodeHazards({
+  observed: { objects },
+  bundle,
+  manifestsToApply,
+  liveOf,
+}: Comparison): Hazard[] {
   const claims = objects.filter((one) => isKind(one, "PersistentVolumeClaim"));
   return manifestsToApply.filter(isTopLevelWorkload).flatMap((manifest) => {
     const targetNode = requiredNode(manifest);
     if (targetNode === undefined || targetNode === requiredNode(liveOf(manifest))) return [];
     const claimLocations = claims
-      .filter((claim) => claim.namespace === manifest.namespace && uses(manifest.object, claim.object))
-      .map((claim) => ({ claim, node: nodeOf(claim, objects) }));
+      .filter((claim) => claim.namespace === manifest.namespace && referencesObject(manifest.object, claim.object))
+      .map((claim) => ({ claim, node: nodeOfClaim(claim, objects) }));
     // For a Dockerfile's VOLUME paths, each replica has a separate PVC (see `imageVolumeOf`). Only one of these PVCs
     // has to be on the target node.
     const hasDockerfileVolumeOnTarget = claimLocations.some(

@@ -73,8 +73,8 @@ function emptiedVariableHazards(
     .find(({ name }) => name === before.name);
   const currentValues = oldContainer && variablesOf(oldContainer, before.namespace, observed.objects);
   const newValues = variablesOf(container, next.namespace, [...manifestsToApply, ...observed.objects]);
-  const interpolated = bundle.services.find(({ name }) => name === next.name)?.variables ?? {};
-  const unsetVariables = Object.keys(interpolated).filter((name) => !interpolated[name]);
+  const hasValueByVariable = bundle.services.find(({ name }) => name === next.name)?.variables ?? {};
+  const unsetVariables = Object.keys(hasValueByVariable).filter((name) => !hasValueByVariable[name]);
   // Find the variables that had a value in the previous deploy and are now unset. The record normally lists the
   // variables that had a value (`before.interpolated`). If the record has no such list, infer a loss in two ways:
   // - `lostVariables`: the variable has disappeared from the container.
@@ -85,12 +85,12 @@ function emptiedVariableHazards(
   );
   const mayBeTruncated = before.interpolated === undefined && unsetVariables.length > 0;
   // Skip a variable that reads the same Secret as before, because `emptiedSecretKeyHazards` reports its emptied key.
-  const isSameSecret = (name: string) => {
+  const readsSameSecret = (name: string) => {
     const [a, b] = [oldContainer, container].map((one) => JSON.stringify(envEntryOf(one, name) ?? one?.envFrom));
     return a === b && /"secret(Key)?Ref"/.test(a ?? "") && !a?.includes('"configMapRef"');
   };
   const emptiedVariables = [...newValues].flatMap(([name, value]) => {
-    if (value === undefined || !before.variables.includes(name) || isSameSecret(name)) return [];
+    if (value === undefined || !before.variables.includes(name) || readsSameSecret(name)) return [];
     // The Compose conversion stores interpolated values in a Secret, so a key reference suggests interpolation.
     const isInterpolated = [oldContainer, container].some((one) => keyReferenceOf(envEntryOf(one, name)) !== undefined);
     return value === "" ||
@@ -110,10 +110,10 @@ function emptiedVariableHazards(
   });
   // If the previous deploy stored no record, guess which variables came from an env_file. Count every variable that is
   // read from a Secret, except those that Wherry generated to hide a credential in a command argument.
-  const mayBeFromFile = (name: string) =>
+  const mayBeFromEnvFile = (name: string) =>
     keyReferenceOf(envEntryOf(oldContainer, name)) !== undefined && !holdsSecretArgument(name);
   const previousEnvFileVariables =
-    before.fromEnvFiles ?? (before.interpolated ? [] : before.variables.filter(mayBeFromFile));
+    before.fromEnvFiles ?? (before.interpolated ? [] : before.variables.filter(mayBeFromEnvFile));
   const droppedFromEnvFiles =
     next.fromEnvFiles === undefined ? [] : previousEnvFileVariables.filter((name) => !newValues.has(name));
   return [

@@ -10,7 +10,7 @@
 import { fieldOf, listAt } from "../../../../lib/record.ts";
 import { lastApplied } from "../../patch/last_applied.ts";
 import { decodedDataOf, keyReferenceOf } from "../../record/variables.ts";
-import { containersOf, findIn, isKind, isTopLevelWorkload, targetKey } from "../../record/workloads.ts";
+import { containersOf, findByKindAndName, isKind, isTopLevelWorkload, targetKey } from "../../record/workloads.ts";
 import { type Comparison, hazard } from "../comparison.ts";
 import type { Hazard } from "../hazard.ts";
 import type { LiveObject } from "../plan.ts";
@@ -35,17 +35,17 @@ function requirementsOf({ object }: LiveObject): { kind: string; name: string; k
   return [...variables, ...files];
 }
 
-export function inUseHazards(comparison: Comparison, deleted: readonly LiveObject[]): Hazard[] {
+export function missingConfigHazards(comparison: Comparison, deleted: readonly LiveObject[]): Hazard[] {
   const { observed, manifestsToApply, bundle, liveOf } = comparison;
   const appliedOrDeletedKeys = new Set([...manifestsToApply, ...deleted].map(targetKey));
-  const remaining = [
+  const objectsAfterDeploy = [
     ...manifestsToApply,
     ...observed.objects.filter((one) => !appliedOrDeletedKeys.has(targetKey(one))),
   ];
-  return remaining.filter(isTopLevelWorkload).flatMap((workload) =>
+  return objectsAfterDeploy.filter(isTopLevelWorkload).flatMap((workload) =>
     requirementsOf(workload).flatMap(({ kind, name, keys }) => {
-      const manifest = findIn(manifestsToApply, kind, workload.namespace, name);
-      const live = findIn(observed.objects, kind, workload.namespace, name);
+      const manifest = findByKindAndName(manifestsToApply, kind, workload.namespace, name);
+      const live = findByKindAndName(observed.objects, kind, workload.namespace, name);
       if (manifest !== undefined) {
         const lastAppliedValues = decodedDataOf({ ...(live && lastApplied(live.object)), kind });
         return keys
@@ -64,7 +64,7 @@ export function inUseHazards(comparison: Comparison, deleted: readonly LiveObjec
       const liveWorkload = appliedManifest && liveOf(appliedManifest);
       const mayExist =
         live ||
-        findIn(bundle.manifests, kind, workload.namespace, name) ||
+        findByKindAndName(bundle.manifests, kind, workload.namespace, name) ||
         observed.unreadable.some((one) => one.kind.kind === kind);
       if (bundle.project === undefined || mayExist || liveWorkload === undefined || isKind(liveWorkload, "Job"))
         return [];

@@ -9,7 +9,7 @@ import { kindSlashName } from "../../../../client/rest/object.ts";
 import { goJson } from "../../../../lib/json/go_json.ts";
 import { keyOf, type Manifest } from "../../manifest.ts";
 import { lastApplied, withoutLastApplied } from "../../patch/last_applied.ts";
-import { isOtherProject } from "../../record/project_name.ts";
+import { areDifferentProjects } from "../../record/project_name.ts";
 import { type DeploymentRecord, isSameOwner, type Owner, titleOfRecord } from "../../record/record.ts";
 import { isKind, isTopLevelWorkload, projectOf, targetKey } from "../../record/workloads.ts";
 import { type Comparison, hazard } from "../comparison.ts";
@@ -52,7 +52,7 @@ function deploymentTakeoverHazard(comparison: Comparison): Hazard | undefined {
   if (record.owner.type === "source" && !isSameOwner(record.owner, owner))
     return sourceOwnerHazard(record.owner.name, title, owner);
   const newProjectName = bundle.projectName;
-  if (newProjectName !== undefined && isOtherProject(name, newProjectName))
+  if (newProjectName !== undefined && areDifferentProjects(name, newProjectName))
     return hazard(
       "owner",
       ["project", name],

@@ -5,12 +5,12 @@ const ingress = (name: string, annotation = "", host = "shop.test") =>
   `{apiVersion: networking.k8s.io/v1, kind: Ingress, metadata: {name: ${name}, annotations: {${annotation && `nginx.ingress.kubernetes.io/${annotation}`}}}, spec: {rules: [{host: ${host}, http: {paths: [{path: /}]}}]}}`;
 const policy = (name: string, extraFields = "") =>
   `{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: ${name}}, spec: {podSelector: {matchLabels: {app: db}}, ${extraFields}}}`;
-const balancer = (ranges: string) =>
+const loadBalancerService = (ranges: string) =>
   `{apiVersion: v1, kind: Service, metadata: {name: db}, spec: {type: LoadBalancer, ports: [{port: 80}], loadBalancerSourceRanges: [${ranges}]}}`;
-const versionWith = (...manifests: string[]) => ({ manifests, prunes: true });
-const withBasicAuth = versionWith(ingress("a", "auth-type: basic"));
-const withAllowList = (range: string) => versionWith(ingress("a", `whitelist-source-range: ${range}`));
-const withNetworkPolicy = versionWith(policy("p"), workload("db"));
+const deployWithPruning = (...manifests: string[]) => ({ manifests, prunes: true });
+const withBasicAuth = deployWithPruning(ingress("a", "auth-type: basic"));
+const withAllowList = (range: string) => deployWithPruning(ingress("a", `whitelist-source-range: ${range}`));
+const withNetworkPolicy = deployWithPruning(policy("p"), workload("db"));
 const onInternalNetwork = {
   services: service("db", "networks: [back]"),
   networks: "back: {internal: true}, front: {}",
@@ -21,16 +21,16 @@ const onInternalNetwork = {
  * deploy.
  */
 const cases: HazardTestCase[] = [
-  ["a removed auth annotation", [withBasicAuth, versionWith(ingress("a"))], ["restriction:ingress:a"]],
+  ["a removed auth annotation", [withBasicAuth, deployWithPruning(ingress("a"))], ["restriction:ingress:a"]],
   [
     "a renamed Ingress without its auth annotation",
-    [withBasicAuth, versionWith(ingress("b"))],
+    [withBasicAuth, deployWithPruning(ingress("b"))],
     ["restriction:ingress:b"],
   ],
-  ["a switch to another authentication method", [withBasicAuth, versionWith(ingress("a", "auth-url: x"))], []],
+  ["a switch to another authentication method", [withBasicAuth, deployWithPruning(ingress("a", "auth-url: x"))], []],
   [
     "an auth annotation that is removed together with its route",
-    [withBasicAuth, versionWith(ingress("b", "", "blog.test"))],
+    [withBasicAuth, deployWithPruning(ingress("b", "", "blog.test"))],
     [],
   ],
   [
@@ -41,20 +41,20 @@ const cases: HazardTestCase[] = [
   ["another allow-list", [withAllowList("10.0.0.0/8"), withAllowList("10.1.0.0/16")], []],
   [
     "removed source ranges",
-    [versionWith(balancer("10.0.0.0/8")), versionWith(balancer(""))],
+    [deployWithPruning(loadBalancerService("10.0.0.0/8")), deployWithPruning(loadBalancerService(""))],
     ["restriction:service:db"],
   ],
-  ["a pruned policy", [withNetworkPolicy, versionWith(workload("db"))], ["restriction:network:db"]],
+  ["a pruned policy", [withNetworkPolicy, deployWithPruning(workload("db"))], ["restriction:network:db"]],
   ["a policy that is removed from the files but not pruned", [withNetworkPolicy, { manifests: [workload("db")] }], []],
-  ["a renamed policy", [withNetworkPolicy, versionWith(policy("q"), workload("db"))], []],
+  ["a renamed policy", [withNetworkPolicy, deployWithPruning(policy("q"), workload("db"))], []],
   [
     "a policy that allows everything",
-    [withNetworkPolicy, versionWith(policy("p", "ingress: [{}]"), workload("db"))],
+    [withNetworkPolicy, deployWithPruning(policy("p", "ingress: [{}]"), workload("db"))],
     ["restriction:network:db"],
   ],
   [
     "pods whose new labels no longer match their policy",
-    [withNetworkPolicy, versionWith(policy("p"), workload("db", "", "", "pg"))],
+    [withNetworkPolicy, deployWithPruning(policy("p"), workload("db", "", "", "pg"))],
     ["restriction:network:db"],
   ],
   [

@@ -7,11 +7,11 @@ import { keyOf, type Manifest } from "../../manifest.ts";
 import { lastApplied } from "../../patch/last_applied.ts";
 import {
   accessRestrictionTypes,
-  admitsAll,
-  allowsAll,
+  allowsAllAddresses,
+  allowsAllTraffic,
   type Direction,
-  isolates,
-  portsOf,
+  externalPortsOf,
+  isolatesDirection,
   routesOf,
 } from "../../record/exposure.ts";
 import { isKind, isTopLevelWorkload, targetKey } from "../../record/workloads.ts";
@@ -48,9 +48,9 @@ function ingressHazards(comparison: Comparison): Hazard[] {
   return ownObjects(comparison, "Ingress").flatMap((old) =>
     ingresses.flatMap((manifest) => {
       const live = comparison.liveOf(manifest);
-      const rules = accessRestrictionTypes(annotationsAfter(manifest, live));
+      const restrictionsAfter = accessRestrictionTypes(annotationsAfter(manifest, live));
       const removedRestrictions = accessRestrictionTypes(old.object.metadata?.annotations).filter(
-        (rule) => !rules.includes(rule),
+        (rule) => !restrictionsAfter.includes(rule),
       );
       const route = routesOf(manifest.object).find(
         (one) => live === old || (routesOf(old.object).includes(one) && !routesOf(live?.object ?? {}).includes(one)),
@@ -72,10 +72,12 @@ function ingressHazards(comparison: Comparison): Hazard[] {
 function serviceHazards({ manifestsToApply, liveOf }: Comparison): Hazard[] {
   const restrictsSourceRanges = (object: unknown) => {
     const ranges = listAt(object, "spec", "loadBalancerSourceRanges").join();
-    return ranges !== "" && !admitsAll(ranges);
+    return ranges !== "" && !allowsAllAddresses(ranges);
   };
   return manifestsToApply
-    .filter((one) => isKind(one, "Service") && portsOf(one.object).length > 0 && !restrictsSourceRanges(one.object))
+    .filter(
+      (one) => isKind(one, "Service") && externalPortsOf(one.object).length > 0 && !restrictsSourceRanges(one.object),
+    )
     .filter((one) => restrictsSourceRanges(lastApplied(liveOf(one)?.object ?? {})))
     .map(({ name }) =>
       hazard(
@@ -94,8 +96,10 @@ function networkPolicyHazards(comparison: Comparison, deleted: readonly LiveObje
   const policiesIn = (objects: readonly LiveObject[]) => objects.filter((one) => isKind(one, "NetworkPolicy"));
   const [before, after] = [policiesIn(observed.objects), policiesIn([...manifestsToApply, ...untouched])];
   const findRestrictingPolicy = (policies: readonly LiveObject[], workload: LiveObject, direction: Direction) => {
-    const selecting = policies.filter(({ object }) => selects(object, workload.object) && isolates(object, direction));
-    return selecting.some(({ object }) => allowsAll(object, direction)) ? undefined : selecting[0];
+    const selecting = policies.filter(
+      ({ object }) => selects(object, workload.object) && isolatesDirection(object, direction),
+    );
+    return selecting.some(({ object }) => allowsAllTraffic(object, direction)) ? undefined : selecting[0];
   };
   const workloads = observed.objects.filter(isTopLevelWorkload);
   const oldAndNewWorkloads = [

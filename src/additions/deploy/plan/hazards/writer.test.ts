@@ -15,10 +15,10 @@ import {
 const withVolume = (name: string, volume = "data:/data") => ({ services: serviceWithVolumes(name, volume) });
 const withPort = (name: string, portMapping = "80:80") => ({ services: service(name, `ports: ["${portMapping}"]`) });
 const dbOnNode = { ...withVolume("db", "/srv/db:/data"), node: "n1" };
-const blog = { name: "blog", namespace: "blog" };
+const blogProject = { name: "blog", namespace: "blog" };
 const unrelatedAppOnSameDirectory = {
   ...dbOnNode,
-  ...blog,
+  ...blogProject,
   services: service("tv", 'volumes: ["/srv/db:/tv"]', "tv:1"),
 };
 const projectWithUploadsClaim = (name: string) => ({ ...withVolume(name), name, volumes: "data: {name: uploads}" });
@@ -54,27 +54,31 @@ const withHostDirectory = (name: string, path: string) => ({ ...withVolume(name,
 const cases: HazardTestCase[] = [
   [
     "another project mounts a subdirectory",
-    [dbOnNode, { ...withHostDirectory("pg", "/srv/db/pg"), ...blog }],
+    [dbOnNode, { ...withHostDirectory("pg", "/srv/db/pg"), ...blogProject }],
     ["writer:pg:db"],
   ],
   [
     "another project mounts the parent directory",
-    [dbOnNode, { ...withHostDirectory("pg", "/srv"), ...blog }],
+    [dbOnNode, { ...withHostDirectory("pg", "/srv"), ...blogProject }],
     ["writer:pg:db"],
   ],
   [
     "another project mounts a sibling directory with the same prefix",
-    [dbOnNode, { ...withHostDirectory("pg", "/srv/db2"), ...blog }],
+    [dbOnNode, { ...withHostDirectory("pg", "/srv/db2"), ...blogProject }],
     [],
   ],
   [
     "a mount that is changed to the parent of another project's directory",
-    [dbOnNode, { ...withHostDirectory("pg", "/srv/pg"), ...blog }, { ...withHostDirectory("pg", "/srv"), ...blog }],
+    [
+      dbOnNode,
+      { ...withHostDirectory("pg", "/srv/pg"), ...blogProject },
+      { ...withHostDirectory("pg", "/srv"), ...blogProject },
+    ],
     ["data:pg:/data", "writer:pg:db"],
   ],
   [
     "nested directories that were already deployed",
-    [dbOnNode, { ...withHostDirectory("pg", "/srv"), ...blog }, dbOnNode],
+    [dbOnNode, { ...withHostDirectory("pg", "/srv"), ...blogProject }, dbOnNode],
     [],
   ],
   ["a renamed service with a database file", [withMountedFile("db"), withMountedFile("pg")], ["writer:pg:db"]],
@@ -128,10 +132,10 @@ const cases: HazardTestCase[] = [
   ],
   [
     "another project reads the directory",
-    [dbOnNode, { ...dbOnNode, ...blog, ...withVolume("db", "/srv/db:/data:ro") }],
+    [dbOnNode, { ...dbOnNode, ...blogProject, ...withVolume("db", "/srv/db:/data:ro") }],
     [],
   ],
-  ["another project on another node", [dbOnNode, { ...dbOnNode, ...blog, node: "n2" }], []],
+  ["another project on another node", [dbOnNode, { ...dbOnNode, ...blogProject, node: "n2" }], []],
   [
     "another project writes to the same PVC",
     [projectWithUploadsClaim("a"), projectWithUploadsClaim("b")],

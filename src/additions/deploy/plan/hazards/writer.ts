@@ -11,7 +11,7 @@ import type { RecordedMount } from "../../record/record.ts";
 import { containsData, dataKey, isSameBacking, mountsOf, overlapsData } from "../../record/services.ts";
 import {
   containersOf,
-  findIn,
+  findByKindAndName,
   isActive,
   isKind,
   isServiceOf,
@@ -58,7 +58,7 @@ export function dataHandover(comparison: Comparison, leftovers: Leftovers, prune
   const { bundle, manifestsToApply } = comparison;
   const objectsToDeleteFirst: LiveObject[] = [];
   const hazards = anonymousVolumeHazards(comparison);
-  for (const { manifest, other, successor, mount } of conflicts(comparison, leftovers)) {
+  for (const { manifest, other, successor, mount } of findConflicts(comparison, leftovers)) {
     const { kind, name, namespace } = other;
     const isInThisProject = namespace === bundle.namespace && isServiceOf(bundle.project, other);
     const conflictText = mount ? `write to ${describeBacking(mount.backing)} (${mount.path})` : "run the same service";
@@ -71,7 +71,7 @@ export function dataHandover(comparison: Comparison, leftovers: Leftovers, prune
     else if (leftovers.orphans.includes(other))
       addHazard(`${name}, which is no longer in the files`, orphanRemedy(comparison, other));
     else if (isInThisProject && (successor || !mount)) addHazard(`the old version of ${name}`, `Deploy ${name} too`);
-    else if (!isInThisProject && !successor && !wasShared(comparison, manifest, other, mount))
+    else if (!isInThisProject && !successor && !wasSharedBefore(comparison, manifest, other, mount))
       addHazard(
         `the ${kind.kind} ${name}${projectOf(other) ? ` of the project ${projectOf(other)}` : ""} in the namespace ${namespace}`,
         `If both are the same app, deploy it there (-n ${namespace}). Otherwise use other data, or mount it read-only`,
@@ -94,7 +94,7 @@ interface Conflict {
  * Finds the conflicts in which an applied workload would start writing to the volume of a running workload. Volumes
  * that are meant to be shared are ignored.
  */
-function conflicts(comparison: Comparison, { superseded, orphans }: Leftovers): Conflict[] {
+function findConflicts(comparison: Comparison, { superseded, orphans }: Leftovers): Conflict[] {
   const { observed, bundle, manifestsToApply, liveOf } = comparison;
   // If the app consists of plain manifests, count a stopped orphan as running, because starting the app in the web
   // console would start the orphan too. Starting a Compose project leaves a replaced orphan stopped (see
@@ -145,7 +145,7 @@ function sharesService(manifest: Manifest, other: LiveObject): boolean {
 function isShareable({ observed, changes }: Comparison, manifest: Manifest, { backing }: RecordedMount): boolean {
   if (changes.some((change) => change.manifest === manifest && change.isRenamed)) return false;
   if (backing.type !== "claim") return backing.type === "nfs";
-  const claim = findIn(observed.objects, "PersistentVolumeClaim", manifest.namespace, backing.name);
+  const claim = findByKindAndName(observed.objects, "PersistentVolumeClaim", manifest.namespace, backing.name);
   return listAt(claim?.object, "spec", "accessModes").includes("ReadWriteMany");
 }
 
@@ -153,7 +153,12 @@ function isShareable({ observed, changes }: Comparison, manifest: Manifest, { ba
  * Whether the workload already wrote to this data before `compose down`, and `other` is a different app (it runs a
  * different image). The two are then assumed to share the data on purpose.
  */
-function wasShared({ changes }: Comparison, manifest: Manifest, other: LiveObject, mount: RecordedMount | undefined) {
+function wasSharedBefore(
+  { changes }: Comparison,
+  manifest: Manifest,
+  other: LiveObject,
+  mount: RecordedMount | undefined,
+) {
   const key = mount && dataKey(mount.backing, manifest.namespace);
   return changes.some(
     ({ manifest: changedManifest, before }) =>

@@ -60,7 +60,7 @@ export function oneOffHazards(objects: readonly LiveObject[], startingWorkloads:
 }
 
 /** Whether a deploy re-runs the finished Job, which it does if the Job failed or its spec changed. */
-function runsAgain(live: AnyObject, next: AnyObject): boolean {
+function willRerunJob(live: AnyObject, next: AnyObject): boolean {
   const spec = JSON.parse(JSON.stringify(next.spec));
   return hasJobFailed(live) || !equalJson(fieldOf(lastApplied(live), "spec"), spec);
 }
@@ -71,7 +71,7 @@ export function oneOffHazardsForDeploy({ observed, manifestsToApply, liveOf, opt
     const live = liveOf(manifest);
     if (!isTopLevelWorkload(manifest) || !isActive(manifest)) return false;
     if (live === undefined || !isFinished(live.object)) return live === undefined || !isActive(live);
-    return options.recreatedJobs?.includes(manifest.name) === true || runsAgain(live.object, manifest.object);
+    return options.recreatedJobs?.includes(manifest.name) === true || willRerunJob(live.object, manifest.object);
   });
   return oneOffHazards(observed.objects, startingWorkloads);
 }

@@ -4,7 +4,7 @@
  */
 import { fieldOf } from "../../../../lib/record.ts";
 import type { Manifest } from "../../manifest.ts";
-import { portsConflict, portsOf } from "../../record/exposure.ts";
+import { externalPortsOf, portsConflict } from "../../record/exposure.ts";
 import { isActive, isKind, isTopLevelWorkload, projectOf, targetKey } from "../../record/workloads.ts";
 import { type Comparison, hazard } from "../comparison.ts";
 import type { Hazard } from "../hazard.ts";
@@ -19,7 +19,11 @@ import { type Handover, orphanRemedy } from "./writer.ts";
  * the port is deleted too. `leftovers` are the live objects that are no longer in the files. `pruned` lists those that
  * this deploy deletes anyway.
  */
-export function portHandover(comparison: Comparison, leftovers: Leftovers, pruned: readonly LiveObject[]): Handover {
+export function planPortHandover(
+  comparison: Comparison,
+  leftovers: Leftovers,
+  pruned: readonly LiveObject[],
+): Handover {
   const { observed, bundle, manifestsToApply, options } = comparison;
   const objectsToDeleteFirst: LiveObject[] = [];
   const hazards: Hazard[] = [];
@@ -62,17 +66,21 @@ function portConflicts({ observed, bundle, manifestsToApply, liveOf }: Compariso
       ![...leftovers.obsoleteServicesAndIngresses, ...leftovers.superseded].includes(one),
   );
   return manifestsToApply.flatMap((requester) => {
-    const currentPorts = portsOf(liveOf(requester)?.object ?? {});
+    const currentPorts = externalPortsOf(liveOf(requester)?.object ?? {});
     const holdsCurrentPorts =
       !isKind(requester, "Service") || fieldOf(liveOf(requester)?.object, "status", "loadBalancer", "ingress");
-    const neededPorts = portsOf(requester.object).filter((port) => !holdsCurrentPorts || !currentPorts.includes(port));
+    const neededPorts = externalPortsOf(requester.object).filter(
+      (port) => !holdsCurrentPorts || !currentPorts.includes(port),
+    );
     return possiblePortOwners.flatMap((portOwner): [LiveObject, Manifest, string][] => {
-      const port = neededPorts.find((one) => portsOf(portOwner.object).some((held) => portsConflict(held, one)));
+      const port = neededPorts.find((one) =>
+        externalPortsOf(portOwner.object).some((held) => portsConflict(held, one)),
+      );
       const ownerKeepsPort = bundle.manifests.some(
         (one) =>
           targetKey(one) === targetKey(portOwner) &&
           port &&
-          portsOf(one.object).some((listedPort) => portsConflict(listedPort, port)),
+          externalPortsOf(one.object).some((listedPort) => portsConflict(listedPort, port)),
       );
       return port === undefined || ownerKeepsPort ? [] : [[portOwner, requester, port]];
     });

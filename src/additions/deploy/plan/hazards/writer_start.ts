@@ -33,16 +33,16 @@ export function hazardsOfStarting({ record, objects }: ClusterSnapshot, starting
       !isKind(one, "Pod", "CronJob") &&
       (isActive(one) || startingKeys.includes(targetKey(one))),
   );
-  const isRemovedFromFiles = ({ name }: LiveObject) =>
+  const isRemovedFromComposeFiles = ({ name }: LiveObject) =>
     record?.services.some(({ workload, isRemoved }) => workload === name && isRemoved) === true;
   return starting.flatMap((workload) =>
     runningOrStarting.flatMap((other) => {
       const isSameProject = other.namespace === workload.namespace && projectOf(other) === projectOf(workload);
       // Services of one project may share data on purpose. They conflict only if exactly one of the two was removed
       // from the Compose files, because the other may be the same service under a new name.
-      if (isSameProject && isRemovedFromFiles(other) === isRemovedFromFiles(workload)) return [];
+      if (isSameProject && isRemovedFromComposeFiles(other) === isRemovedFromComposeFiles(workload)) return [];
       // If both workloads are about to start, report the conflict only once.
-      if (startingKeys.includes(targetKey(other)) && isRemovedFromFiles(other)) return [];
+      if (startingKeys.includes(targetKey(other)) && isRemovedFromComposeFiles(other)) return [];
       const otherMounts = writableMountsOf(other);
       const mount = writableMountsOf(workload).find((ownMount) =>
         otherMounts.some(
@@ -52,7 +52,7 @@ export function hazardsOfStarting({ record, objects }: ClusterSnapshot, starting
         ),
       );
       if (mount === undefined) return [];
-      const { kind, name, namespace } = isSameProject && isRemovedFromFiles(workload) ? workload : other;
+      const { kind, name, namespace } = isSameProject && isRemovedFromComposeFiles(workload) ? workload : other;
       const otherDescription = isSameProject ? other.name : `the ${kind.kind} ${name} in the namespace ${namespace}`;
       const remedy = isSameProject
         ? `${name} is no longer in the files. To remove it, run: wherry delete ${kind.singular}/${name} -n ${namespace} --cascade=foreground`

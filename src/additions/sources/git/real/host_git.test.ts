@@ -27,7 +27,7 @@ describe.skipIf(Bun.which("git") === null)("with an HTTPS server (needs git)", (
   let directory: string;
   let ca: string;
   let server: ReturnType<typeof Bun.serve>;
-  let onHang = () => {};
+  let onHangingRequest = () => {};
   const requestedPaths: string[] = [];
 
   const runLocalGit = async (...args: string[]) =>
@@ -43,7 +43,7 @@ describe.skipIf(Bun.which("git") === null)("with an HTTPS server (needs git)", (
     const text = { "content-type": "text/plain" };
     if (pathname.startsWith("/moved")) return Response.redirect(`/target/info/refs${search}`, 302);
     if (pathname.startsWith("/private")) return new Response("confidential", { status: 500, headers: text });
-    if (pathname.startsWith("/hang")) return new Promise(() => onHang());
+    if (pathname.startsWith("/hang")) return new Promise(() => onHangingRequest());
     if (request.headers.get("authorization") !== `Basic ${btoa(`git:${token}`)}`)
       return new Response("confidential", { status: 401, headers: { ...text, "www-authenticate": "Basic" } });
     const env = {
@@ -111,16 +111,16 @@ describe.skipIf(Bun.which("git") === null)("with an HTTPS server (needs git)", (
   }, 30_000);
 
   test("reports each type of failure without exposing the server's response", async () => {
-    const failure = (path: string, credentials?: GitCredentials, ref?: string) =>
+    const resolveErrorOf = (path: string, credentials?: GitCredentials, ref?: string) =>
       git.resolve(remote(path, credentials), ref, signal).then(String, String);
     const messages = await Promise.all([
-      failure(".git", { token }),
-      failure(".git", { ca }),
-      failure(".git", { ca, token: "wrong" }),
-      failure(".git", undefined, "other"),
-      failure("missing.git"),
-      failure("moved"),
-      failure("private"),
+      resolveErrorOf(".git", { token }),
+      resolveErrorOf(".git", { ca }),
+      resolveErrorOf(".git", { ca, token: "wrong" }),
+      resolveErrorOf(".git", undefined, "other"),
+      resolveErrorOf("missing.git"),
+      resolveErrorOf("moved"),
+      resolveErrorOf("private"),
     ]);
     const expected = ["not trusted", "denied access", "denied access", 'no branch or tag "other"', "does not serve"];
     expect<unknown>(messages).toEqual(
@@ -148,7 +148,7 @@ describe.skipIf(Bun.which("git") === null)("with an HTTPS server (needs git)", (
 
   test("runs git unprivileged with no token in its arguments, and kills it on abort", async () => {
     const target = remote("hang-second");
-    const processes = () =>
+    const listGitProcesses = () =>
       readdirSync("/proc").flatMap((pid) => {
         try {
           const [args = "", status = ""] = ["cmdline", "status"].map((file) =>
@@ -163,13 +163,13 @@ describe.skipIf(Bun.which("git") === null)("with an HTTPS server (needs git)", (
     const result = git.resolve(target, undefined, abort.signal).catch(String);
     while (!requestedPaths.some((path) => path.startsWith("/hang-second")))
       await new Promise<void>((resolve) => {
-        onHang = resolve;
+        onHangingRequest = resolve;
       });
-    const running = processes();
+    const running = listGitProcesses();
     abort.abort();
     expect(running.length).toBeGreaterThan(1);
     expect(running.filter(({ args, uid }) => args.includes(token) || uid === "0")).toEqual([]);
     expect(await result).toContain("cancelled");
-    expect(processes()).toEqual([]);
+    expect(listGitProcesses()).toEqual([]);
   }, 30_000);
 });

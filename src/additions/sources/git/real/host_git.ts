@@ -20,7 +20,7 @@ import {
   tooManyFilesError,
 } from "../git_output.ts";
 import { type Connection, gitSettings } from "../git_settings.ts";
-import { limitedGit } from "../limited_git.ts";
+import { withGitConcurrencyLimit } from "../limited_git.ts";
 import { isForbiddenAddress, parseRepositoryUrl, type RepositoryUrl } from "../repository_url.ts";
 
 export interface HostGitOptions {
@@ -44,7 +44,7 @@ const nobodyId = 65534;
 const directoryPrefix = "wherry-git-";
 
 export function hostGit(options: HostGitOptions): Git {
-  return limitedGit({
+  return withGitConcurrencyLimit({
     resolve: (remote, ref, signal) =>
       withSandbox(remote, options, options.timeoutMs ?? resolveTimeoutMs, signal, async ({ git, url }) =>
         parseRemoteRef(String(await git(["ls-remote", "--", url, ...refPatterns(ref)])), ref),
@@ -135,7 +135,7 @@ async function withSandbox<T>(
   const path = options.environment.PATH ?? "/usr/local/bin:/usr/bin:/bin";
   requireProgram("git", "git", path);
   for (const program of ["prlimit", "setpriv"]) requireProgram(program, "util-linux", path);
-  const connection = await checkedConnection(remote, options);
+  const connection = await resolveAndCheckRemote(remote, options);
   const isRoot = process.getuid?.() === 0;
   const temporaryDirectories: string[] = [];
   // These directories stay owned by root. Otherwise git, which runs as "nobody", could replace a path in them with a
@@ -163,12 +163,12 @@ async function withSandbox<T>(
     // Wrap git in timeout(1) as a fallback. `run` normally kills git when the time is up, but it cannot if the server
     // itself has been killed.
     const timeout = ["timeout", "--signal=KILL", `${timeoutMs / 1000 + 10}`];
-    const wrapper = [...limits, "--", "setpriv", ...user, "--no-new-privs", "--", ...timeout, "git"];
+    const prlimitArgs = [...limits, "--", "setpriv", ...user, "--no-new-privs", "--", ...timeout, "git"];
     const env = { ...environment, PATH: path, GIT_CEILING_DIRECTORIES: join(home, "..") };
     return await work({
       url,
       git: (args, runOptions = {}) =>
-        run([...wrapper, ...args], { ...runOptions, env, cwd: home, timeoutMs, signal, url: connection.url }),
+        run([...prlimitArgs, ...args], { ...runOptions, env, cwd: home, timeoutMs, signal, url: connection.url }),
       createDirectory: async () => {
         await Promise.all(["/dev/shm", "/var/tmp"].map(removeAbandoned));
         const directory = join(await createTemporaryDirectory("/var/tmp"), "repository");
@@ -191,7 +191,7 @@ function requireProgram(program: string, debianPackage: string, path: string): v
     );
 }
 
-async function checkedConnection({ url: text, credentials }: Remote, options: HostGitOptions): Promise<Connection> {
+async function resolveAndCheckRemote({ url: text, credentials }: Remote, options: HostGitOptions): Promise<Connection> {
   const url = parseRepositoryUrl(text);
   const isHttp = url.transport === "https" || url.transport === "http";
   const proxy = isHttp && URL.canParse(url.text) ? proxyFor(url.text, options.environment) : undefined;

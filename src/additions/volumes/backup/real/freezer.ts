@@ -73,14 +73,14 @@ export function dockerFreezer({ dockerHost, clock, statePath, thawCommand }: Fre
   /** For each container that is being frozen, a promise that resolves when it is thawed. */
   const pendingThaws = new Map<string, Promise<void>>();
   /** The containers that this process has paused, and has not thawed. */
-  const paused = new Set<string>();
+  const pausedByThisProcess = new Set<string>();
   const thawedAtMs = new Map<string, number>();
   let lastSave = Promise.resolve();
 
   function saveState(): Promise<void> {
     const save = async () => {
-      if (paused.size === 0) return rm(statePath, { force: true });
-      await writeFile(`${statePath}.new`, JSON.stringify([...paused]));
+      if (pausedByThisProcess.size === 0) return rm(statePath, { force: true });
+      await writeFile(`${statePath}.new`, JSON.stringify([...pausedByThisProcess]));
       await rename(`${statePath}.new`, statePath);
     };
     lastSave = lastSave.then(save, save);
@@ -99,13 +99,13 @@ export function dockerFreezer({ dockerHost, clock, statePath, thawCommand }: Fre
     const docker = new DockerConnection(dockerHost, clock);
     // A container that a user has paused stays paused.
     const wasPaused = await Promise.all(containerIds.map((id) => isPaused(docker, id)));
-    const ids = containerIds.filter((id, index) => !wasPaused[index] || paused.has(id));
+    const ids = containerIds.filter((id, index) => !wasPaused[index] || pausedByThisProcess.has(id));
     const guard = await startGuard(ids, limitMs);
     const thaw = async () => {
       try {
         const count = await thawContainers(dockerHost, ids, clock);
         guard.kill("SIGKILL");
-        for (const id of ids) paused.delete(id);
+        for (const id of ids) pausedByThisProcess.delete(id);
         await saveState();
         return count;
       } catch (error) {
@@ -115,7 +115,7 @@ export function dockerFreezer({ dockerHost, clock, statePath, thawCommand }: Fre
         guard.stdin.destroy();
       }
     };
-    for (const id of ids) paused.add(id);
+    for (const id of ids) pausedByThisProcess.add(id);
     const result = await saveState()
       .then(() => awaitAll(ids.map((id) => docker.request("POST", `/containers/${id}/pause`))))
       .then(work)

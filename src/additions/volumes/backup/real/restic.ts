@@ -75,7 +75,7 @@ const SummaryMessage = z.object({
   data_added: z.number().default(0),
 });
 
-const lockAttempts = 12;
+const maxLockAttempts = 12;
 const lockRetryMs = 5000;
 
 /** Escapes a path so that it is matched literally in a restic pattern. */
@@ -267,9 +267,9 @@ class RealResticRepository implements ResticRepository {
     const flags = [...tags.map((tag) => `--tag=${tag}`), ...(parentId === undefined ? [] : [`--parent=${parentId}`])];
     const signal = AbortSignal.any([this.#context.signal, ...(options.signal ? [options.signal] : [])]);
     let summary: z.infer<typeof SummaryMessage> | undefined;
-    let unreadable: string | undefined;
+    let readError: string | undefined;
     const onIncomplete = (stderr: string) => {
-      unreadable = errorLines(stderr)[0] ?? "a file cannot be read";
+      readError = errorLines(stderr)[0] ?? "a file cannot be read";
     };
     await this.#run(["backup", "--json", ...flags, ...source], { ...invocation, signal, onIncomplete }, (message) => {
       reportProgress(message, onProgress);
@@ -278,7 +278,7 @@ class RealResticRepository implements ResticRepository {
     if (summary === undefined) throw new ResticError("Failed", "restic backup did not report a snapshot");
     this.#hasBackedUp = true;
     const { snapshot_id: snapshotId, total_bytes_processed: totalBytes, data_added: addedBytes } = summary;
-    return { snapshotId, totalBytes, addedBytes, unreadable };
+    return { snapshotId, totalBytes, addedBytes, readError };
   }
 
   async #runForJson(args: readonly string[]): Promise<unknown> {
@@ -303,7 +303,7 @@ class RealResticRepository implements ResticRepository {
         return;
       } catch (error) {
         const isLocked = error instanceof ResticError && error.code === "Locked";
-        if (!isLocked || invocation.input !== undefined || attempt === lockAttempts) throw error;
+        if (!isLocked || invocation.input !== undefined || attempt === maxLockAttempts) throw error;
         const { signal = this.#context.signal } = invocation;
         if (attempt > 1) await sleep(lockRetryMs, undefined, { signal }).catch(() => undefined);
         await this.unlock();

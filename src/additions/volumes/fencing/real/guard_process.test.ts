@@ -139,49 +139,49 @@ describe.skipIf(!hasDocker)("with containers (needs Docker)", () => {
     const logSize = () => statSync(join(data, "log"), { throwIfNoEntry: false })?.size ?? 0;
     const waitForWrite = (before = logSize()) => until(() => logSize() > before);
     await waitForWrite();
-    const ordersUntil = (deadline: number | "kill") => [{ podUid: pod.uid, epochs: "data=1", until: deadline }];
-    return { runtime, id, uid: pod.uid, startWriter, logSize, waitForWrite, ordersUntil };
+    const ordersWithDeadline = (deadline: number | "kill") => [{ podUid: pod.uid, epochs: "data=1", until: deadline }];
+    return { runtime, id, uid: pod.uid, startWriter, logSize, waitForWrite, ordersWithDeadline };
   }
 
   test("freezes all containers of a pod when its lease expires, and thaws them on renewal", async () => {
-    const { uid, ordersUntil, startWriter, logSize, waitForWrite } = await startPod();
+    const { uid, ordersWithDeadline, startWriter, logSize, waitForWrite } = await startPod();
     const guard = newGuard();
     expect([await guard.canFreeze(uid), await guard.canFreeze(randomUUID())]).toEqual([true, false]);
     const expiresAtMs = guard.nowMs() + 1000;
-    await guard.enforce(ordersUntil(expiresAtMs));
+    await guard.enforce(ordersWithDeadline(expiresAtMs));
     await until(() => guard.nowMs() > expiresAtMs);
     await waitTwoIterations();
     const sizeWhenFrozen = logSize();
     const lateWriterStart = startWriter("late").catch(() => undefined);
     for (let round = 0; round < 3; round++) await waitTwoIterations();
     expect(logSize()).toBe(sizeWhenFrozen);
-    await guard.enforce(ordersUntil(guard.nowMs() + 60_000));
+    await guard.enforce(ordersWithDeadline(guard.nowMs() + 60_000));
     await lateWriterStart;
     await waitForWrite();
   });
 
   test("docker unpause does not let a fenced pod write again", async () => {
-    const { runtime, id, ordersUntil, logSize } = await startPod();
+    const { runtime, id, ordersWithDeadline, logSize } = await startPod();
     const guard = newGuard();
     await docker.getContainer(id).pause();
-    await guard.enforce(ordersUntil(0));
+    await guard.enforce(ordersWithDeadline(0));
     await waitTwoIterations();
     const sizeWhenFrozen = logSize();
     await docker.getContainer(id).unpause();
     await waitTwoIterations();
-    await guard.enforce(ordersUntil("kill"));
+    await guard.enforce(ordersWithDeadline("kill"));
     await until(async () => (await runtime.list()).containers.every(({ state }) => state === "exited"));
     expect(logSize()).toBe(sizeWhenFrozen);
   });
 
   test("on SIGTERM, the guard freezes its pods before closing the watchdog", async () => {
-    const { ordersUntil, logSize, waitForWrite } = await startPod();
+    const { ordersWithDeadline, logSize, waitForWrite } = await startPod();
     const guard = newGuard();
-    await guard.enforce(ordersUntil(guard.nowMs() + 60_000));
+    await guard.enforce(ordersWithDeadline(guard.nowMs() + 60_000));
     process.kill(guardPid(), "SIGTERM");
     await until(() => watchdogWrites().endsWith("V"));
     const sizeWhenFrozen = logSize();
-    await guard.enforce(ordersUntil(0));
+    await guard.enforce(ordersWithDeadline(0));
     await waitTwoIterations();
     expect(logSize()).toBe(sizeWhenFrozen);
     await guard.release();

@@ -6,7 +6,7 @@ import { open, rename, rmdir, unlink } from "node:fs/promises";
 import { dirname } from "node:path";
 import type { Baseline, DirectoryCopier } from "../directory_copier.ts";
 import { digestBytes, digestOf, type Entry, listEntries } from "./directory_entries.ts";
-import { runTool, toolOutput } from "./tool_stream.ts";
+import { runTool, streamToolOutput } from "./tool_stream.ts";
 
 /**
  * Options for both creating and extracting archives. `--xattrs` also preserves ACLs and file capabilities. The large
@@ -37,7 +37,7 @@ const versionOf = ({ inode, ctime, path }: Entry) => digestOf(`${inode} ${ctime}
  * Returns a digest for comparing an entry between the source and the copy. `prune` deletes the entries of the copy that
  * have no match. A directory is compared only by path, because the second pass resets its attributes anyway.
  */
-const identityOf = (entry: Entry) => digestOf(entry.isDirectory ? entry.path : entry.attributes);
+const comparisonDigestOf = (entry: Entry) => digestOf(entry.isDirectory ? entry.path : entry.attributes);
 const bytesOf = (texts: readonly string[]) => Buffer.from(texts.join(""), "latin1");
 
 const sync = (directory: string, signal: AbortSignal) => runTool("sync", ["-f", "."], { directory, signal });
@@ -61,7 +61,7 @@ async function recordBaseline(directory: string, signal: AbortSignal): Promise<B
         for (const entry of batch)
           if (!entry.isDirectory && entry.hardLinkCount > 1 && isChanged(entry)) changedHardLinkInodes.add(entry.inode);
       for await (const batch of listEntries(directory, { isLive: false }, signal))
-        yield bytesOf(batch.filter((entry) => entry.isDirectory || !isChanged(entry)).map(identityOf));
+        yield bytesOf(batch.filter((entry) => entry.isDirectory || !isChanged(entry)).map(comparisonDigestOf));
     },
     archiveChanges(signal) {
       const input = (async function* () {
@@ -69,7 +69,7 @@ async function recordBaseline(directory: string, signal: AbortSignal): Promise<B
           yield bytesOf(batch.filter((entry) => entry.isDirectory || isChanged(entry)).map(({ path }) => `${path}\0`));
       })();
       const fileListOptions = ["--no-recursion", "--null", "--verbatim-files-from", "--no-unquote", "--files-from=-"];
-      return toolOutput("tar", [...createOptions, ...fileListOptions], { directory, signal, input });
+      return streamToolOutput("tar", [...createOptions, ...fileListOptions], { directory, signal, input });
     },
   };
 }
@@ -79,7 +79,7 @@ export const realDirectoryCopier: DirectoryCopier = {
   sync,
 
   archive: (directory, { isLive }, signal) =>
-    toolOutput("tar", [...createOptions, ...(isLive ? ["--ignore-failed-read"] : []), "."], {
+    streamToolOutput("tar", [...createOptions, ...(isLive ? ["--ignore-failed-read"] : []), "."], {
       directory,
       signal,
       // tar exits with 1 if a file changes while it is read.
@@ -114,7 +114,7 @@ export const realDirectoryCopier: DirectoryCopier = {
     const outdated: Pick<Entry, "path" | "isDirectory">[] = [];
     for await (const batch of listEntries(directory, { isLive: false }, signal))
       for (const entry of batch)
-        if (!unchangedDigests.has(identityOf(entry)))
+        if (!unchangedDigests.has(comparisonDigestOf(entry)))
           outdated.push({ path: entry.path, isDirectory: entry.isDirectory });
     for (const { path, isDirectory } of outdated.reverse()) {
       signal.throwIfAborted();

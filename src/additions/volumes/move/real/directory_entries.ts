@@ -3,7 +3,7 @@
  * the tree during the walk.
  */
 import { createHash } from "node:crypto";
-import { toolOutput } from "./tool_stream.ts";
+import { streamToolOutput } from "./tool_stream.ts";
 
 /**
  * A file or directory in the tree. Its strings are decoded as latin1 (one character per byte), because file names need
@@ -40,7 +40,7 @@ export async function* listEntries(
   // find exits with 1 if an entry vanishes. That is expected if the directory is still in use (`isLive`).
   const options = { directory, signal, toleratedExitCodes: isLive ? [1] : [] };
   let incompleteEntry = "";
-  for await (const chunk of toolOutput("find", [".", "!", "-type", "s", "-printf", format], options)) {
+  for await (const chunk of streamToolOutput("find", [".", "!", "-type", "s", "-printf", format], options)) {
     const fields = (incompleteEntry + Buffer.from(chunk).toString("latin1")).split("\0");
     const completeFieldCount = fields.length - 1 - ((fields.length - 1) % fieldsPerEntry);
     incompleteEntry = fields.slice(completeFieldCount).join("\0");

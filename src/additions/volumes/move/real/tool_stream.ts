@@ -17,7 +17,7 @@ const maxErrorLength = 1000;
  * Runs a program and yields its standard output. Throws if the input stream or the program fails. The program has
  * always exited when the iteration ends, even if the caller stops early.
  */
-export async function* toolOutput(
+export async function* streamToolOutput(
   program: string,
   args: readonly string[],
   { directory, signal, input, toleratedExitCodes = [] }: ToolOptions,
@@ -81,5 +81,5 @@ export async function* toolOutput(
 }
 
 export async function runTool(program: string, args: readonly string[], options: ToolOptions): Promise<void> {
-  for await (const _ of toolOutput(program, args, options));
+  for await (const _ of streamToolOutput(program, args, options));
 }

@@ -107,7 +107,7 @@ describe.skipIf(!canRun)("the btrfs pool (needs root) (needs btrfs)", () => {
     expect(await describeFiles(a.snapshotPath("sparse", "third"))).toBe(await describeFiles(b.dataPath("sparse")));
   });
 
-  test("a clone is writable even if zero-filled files put its source snapshot over the size limit", async () => {
+  test("a clone is writable even if its source snapshot exceeds the size limit because of zero-filled files", async () => {
     const [{ pool, write }] = nodes;
     await pool.create("zeros", 64 * mebibyte);
     await shell(pool.dataPath("zeros"), "head -c 20M /dev/zero >log; touch -d @1000 log");

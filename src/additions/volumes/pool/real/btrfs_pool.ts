@@ -5,9 +5,9 @@
 import { chmod, mkdir, rename, rmdir } from "node:fs/promises";
 import { checkRestoreFits } from "../budget.ts";
 import {
-  type Budget,
   type EvictionLimits,
   type Pool,
+  type PoolBudget,
   type PoolDamage,
   PoolError,
   type PoolSpace,
@@ -65,7 +65,7 @@ export class BtrfsPool implements Pool {
     return this.#space.ensureHeadroom();
   }
 
-  budget(): Promise<Budget> {
+  budget(): Promise<PoolBudget> {
     return this.#space.budget();
   }
 
@@ -211,7 +211,7 @@ export class BtrfsPool implements Pool {
   }
 
   hasChangedSince(volume: string, snapshot: string): Promise<boolean> {
-    return this.#subvolumes.withVolumeLock(volume, () => this.#subvolumes.hasChanged(volume, snapshot));
+    return this.#subvolumes.withVolumeLock(volume, () => this.#subvolumes.hasChangedSinceSnapshot(volume, snapshot));
   }
 
   async *send(

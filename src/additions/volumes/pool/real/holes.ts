@@ -65,7 +65,7 @@ function encodeCommand(type: number, values: readonly (readonly [number, Buffer]
   return command;
 }
 
-function fallocate(path: Buffer, mode: number, start: bigint, end: bigint): Buffer {
+function encodeFallocate(path: Buffer, mode: number, start: bigint, end: bigint): Buffer {
   const numbers = Buffer.alloc(20);
   numbers.writeUInt32LE(mode, 0);
   numbers.writeBigUInt64LE(start, 4);
@@ -83,8 +83,8 @@ function fallocate(path: Buffer, mode: number, start: bigint, end: bigint): Buff
  * extends the file just as the writes would have. The second punches the hole, which never changes the file's size.
  */
 const punchHoleCommands = ({ path, start, end }: Hole) => [
-  fallocate(path, 0, end - 1n, end),
-  fallocate(path, punchMode, start, end),
+  encodeFallocate(path, 0, end - 1n, end),
+  encodeFallocate(path, punchMode, start, end),
 ];
 
 function attributeOf(command: Buffer, attribute: number): Buffer | undefined {
@@ -178,7 +178,7 @@ export async function canReceiveHoles(): Promise<boolean> {
     [attributes.uuid, Buffer.alloc(16)],
     [attributes.transaction, Buffer.alloc(8)],
   ]);
-  const hole = fallocate(Buffer.from("file"), punchMode, 0n, 1n);
+  const hole = encodeFallocate(Buffer.from("file"), punchMode, 0n, 1n);
   const input = Buffer.concat([streamHeader, subvolume, hole, encodeCommand(commands.end, [])]);
   const { stdout } = await run("btrfs", ["receive", "--dump"], { input }).catch(() => ({ stdout: "" }));
   return /^fallocate\b/m.test(stdout);

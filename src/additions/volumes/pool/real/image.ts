@@ -52,7 +52,7 @@ export async function mountImage(image: string, mountPoint: string): Promise<voi
   }
 }
 
-async function updateLoopDevice(image: string): Promise<void> {
+async function refreshLoopDeviceSize(image: string): Promise<void> {
   const { stdout } = await execute("losetup", "--noheadings", "--output", "NAME", "--associated", image);
   await execute("losetup", "--set-capacity", stdout.trim());
 }
@@ -64,37 +64,37 @@ async function updateLoopDevice(image: string): Promise<void> {
 export async function growFileSystemToImageSize(image: string, mountPoint: string): Promise<void> {
   const [{ size }, { blocks, bsize }] = await Promise.all([stat(image), statfs(mountPoint)]);
   if (blocks * bsize >= size) return;
-  await updateLoopDevice(image);
+  await refreshLoopDeviceSize(image);
   await btrfs("filesystem", "resize", "max", mountPoint);
   await syncFileSystem(mountPoint);
 }
 
-export async function growImage(image: string, mountPoint: string, bytes: number): Promise<void> {
+export async function growImage(image: string, mountPoint: string, extraBytes: number): Promise<void> {
   const { size, blocks } = await stat(image);
   // Allocate only the new part, unless the image has holes. Allocating the whole file can fail on XFS, which requires
   // free space even for ranges that are already allocated.
   const offset = blocks * 512 < size ? 0 : size;
-  await allocate(image, offset, size + bytes - offset);
+  await allocate(image, offset, size + extraBytes - offset);
   await growFileSystemToImageSize(image, mountPoint);
 }
 
 /** Shrinks the file system by `bytesToFree`, or by less if btrfs cannot free that much space. */
-async function shrinkFileSystem(mountPoint: string, size: number, bytes: number): Promise<void> {
+async function shrinkFileSystem(mountPoint: string, currentBytes: number, bytesToFree: number): Promise<void> {
   // If the timeout interrupts a resize, the next attempt continues from the chunks that were already moved.
   const signal = AbortSignal.timeout(shrinkTimeoutMs);
   const shrinkBy = (step: number) => {
-    const newSize = size - Math.ceil(step / mebibyte) * mebibyte;
+    const newSize = currentBytes - Math.ceil(step / mebibyte) * mebibyte;
     return run("btrfs", ["filesystem", "resize", String(newSize), mountPoint], { signal });
   };
-  await shrinkBy(bytes).catch(async (error: unknown) => {
+  await shrinkBy(bytesToFree).catch(async (error: unknown) => {
     if (!(error instanceof PoolError) || error.code !== "NoSpace") throw error;
     // Compact half-empty chunks and retry. To shrink, btrfs must relocate the chunks at the end of the device, and it
     // can move them only to unallocated space, not to free space inside other chunks.
     for (const usage of [0, 50])
       await run("btrfs", ["balance", "start", `-dusage=${usage}`, mountPoint], { signal }).catch(() => undefined);
-    await shrinkBy(bytes)
-      .catch(() => shrinkBy(bytes / 2))
-      .catch(() => shrinkBy(bytes / 4));
+    await shrinkBy(bytesToFree)
+      .catch(() => shrinkBy(bytesToFree / 2))
+      .catch(() => shrinkBy(bytesToFree / 4));
   });
 }
 
@@ -127,5 +127,5 @@ export async function shrinkImage(image: string, mountPoint: string, bytes: numb
     );
   await truncate(image, newSize);
   await syncPath(image);
-  await updateLoopDevice(image);
+  await refreshLoopDeviceSize(image);
 }

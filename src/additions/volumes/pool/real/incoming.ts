@@ -2,7 +2,7 @@
  * Limits the space that incoming btrfs streams may use. The streams carry copies of other nodes' volumes, and these
  * copies must never take the space that is reserved for this node's own volumes. ../budget.ts computes the limit.
  */
-import { type BudgetInput, noSpaceForCopy, planBudget } from "../budget.ts";
+import { type BudgetInput, noSpaceForCopyError, planBudget } from "../budget.ts";
 
 const mebibyte = 2 ** 20;
 
@@ -48,7 +48,7 @@ export class IncomingStreams {
   stopIfLowOnSpace(measurements: BudgetInput): void {
     if (!planBudget(measurements).isLowOnSpace) return;
     for (const { volume, abortController, writtenBytes } of this.#streams)
-      if (writtenBytes > 0) abortController.abort(noSpaceForCopy(volume, measurements));
+      if (writtenBytes > 0) abortController.abort(noSpaceForCopyError(volume, measurements));
   }
 
   /**
@@ -67,7 +67,7 @@ export class IncomingStreams {
           measurements = await this.#space.measure();
         }
         const { availableForCopiesBytes } = planBudget(measurements);
-        if (availableForCopiesBytes < chunk.length) throw noSpaceForCopy(stream.volume, measurements);
+        if (availableForCopiesBytes < chunk.length) throw noSpaceForCopyError(stream.volume, measurements);
         // Check again once the streams together have written an eighth of the remaining space. The fraction is this
         // small because small files take several times as much space on disk as in the stream.
         const bytesUntilNextCheck = availableForCopiesBytes / 8 / this.#streams.size;

@@ -6,7 +6,7 @@ import type { PoolDamage, Snapshot } from "../pool.ts";
 import { type Subvolume, showSubvolume } from "./btrfs.ts";
 import { exists, listNames } from "./files.ts";
 import { type Damage, isScrubDue, readScrubRecord, type ScrubTarget, saveDamage, scrub } from "./scrub.ts";
-import { isReplicationCopy, type Subvolumes, toSnapshot } from "./subvolumes.ts";
+import { isReplicationSnapshot, type Subvolumes, toSnapshot } from "./subvolumes.ts";
 
 export class Scrubber {
   readonly #subvolumes: Subvolumes;
@@ -86,6 +86,6 @@ export class Scrubber {
   async createDamagePredicate(volume: string): Promise<(name: string, subvolume: Subvolume) => boolean> {
     const damaged = (await readScrubRecord(this.#subvolumes.root))?.damaged ?? [];
     const lastDamagedId = damaged.find((each) => each.volume === volume && each.part === "copy")?.lastSubvolume ?? 0;
-    return (name, subvolume) => isReplicationCopy(name) && subvolume.id <= lastDamagedId;
+    return (name, subvolume) => isReplicationSnapshot(name) && subvolume.id <= lastDamagedId;
   }
 }

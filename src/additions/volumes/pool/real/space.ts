@@ -3,7 +3,7 @@
  * file by the amounts that ../budget.ts computes.
  */
 import { type BudgetInput, checkNotNearlyFull, planBudget, planGrowth, planShrink } from "../budget.ts";
-import type { Budget, LocalVolumeUsage, PoolSpace } from "../pool.ts";
+import type { LocalVolumeUsage, PoolBudget, PoolSpace } from "../pool.ts";
 import { btrfs, syncFileSystem } from "./btrfs.ts";
 import { exists, listNames } from "./files.ts";
 import { IncomingStreams } from "./incoming.ts";
@@ -39,7 +39,7 @@ export class PoolSpaceManager {
     return measurements.space;
   }
 
-  async budget(): Promise<Budget> {
+  async budget(): Promise<PoolBudget> {
     return planBudget(await this.measure());
   }
 

@@ -15,7 +15,7 @@ export const toSnapshot = (name: string, { uuid, receivedUuid, createdAtMs }: Su
   createdAtMs,
 });
 
-export const isReplicationCopy = (name: string) => name.startsWith(snapshotPrefixes.replication);
+export const isReplicationSnapshot = (name: string) => name.startsWith(snapshotPrefixes.replication);
 
 export class Subvolumes {
   readonly root: string;
@@ -129,7 +129,7 @@ export class Subvolumes {
     return toSnapshot(name, await this.requireSnapshot(volume, name));
   }
 
-  async hasChanged(volume: string, name: string): Promise<boolean> {
+  async hasChangedSinceSnapshot(volume: string, name: string): Promise<boolean> {
     const path = await this.requireDataPath(volume);
     const snapshot = await this.requireSnapshot(volume, name);
     // A change is detected by the subvolume's generation number, which btrfs increases only when it commits a
@@ -159,7 +159,7 @@ export class Subvolumes {
           "Replace them with ordinary directories",
       );
     const isAlreadyPreserved =
-      (await exists(this.snapshotPath(volume, keepAs))) && !(await this.hasChanged(volume, keepAs));
+      (await exists(this.snapshotPath(volume, keepAs))) && !(await this.hasChangedSinceSnapshot(volume, keepAs));
     if (!isAlreadyPreserved) await this.takeSnapshot(volume, keepAs);
     return true;
   }
@@ -175,7 +175,7 @@ export class Subvolumes {
   /** Returns the path of the volume's data, or of its newest replication snapshot. */
   async pathOf(volume: string, part: "data" | "copy"): Promise<string | undefined> {
     if (part === "data") return (await exists(this.dataPath(volume))) ? this.dataPath(volume) : undefined;
-    const [name] = (await this.listSnapshots(volume)).findLast(([each]) => isReplicationCopy(each)) ?? [];
+    const [name] = (await this.listSnapshots(volume)).findLast(([each]) => isReplicationSnapshot(each)) ?? [];
     return name === undefined ? undefined : this.snapshotPath(volume, name);
   }
 

@@ -8,7 +8,7 @@ import type { BtrfsCounters } from "./counters.ts";
 import { punchHoles } from "./holes.ts";
 
 const measureTimeoutMs = 60_000;
-const remeasureMs = 60_000;
+const remeasureIntervalMs = 60_000;
 /** The largest fraction of time that is spent measuring a volume with du. */
 const maxMeasuringTimeFraction = 0.05;
 /** The time limit for making a clone's files sparse again with `fallocate --dig-holes`. */
@@ -97,7 +97,8 @@ export class VolumeQuotas {
       const [{ lastMeasurement }, atMs] = [entry, performance.now()];
       if (lastMeasurement !== undefined) {
         const changeBytes = Math.abs(referencedBytes - lastMeasurement.referencedBytes);
-        const isDue = changeBytes >= sizeBytes / 100 || (changeBytes > 0 && atMs - lastMeasurement.atMs >= remeasureMs);
+        const isDue =
+          changeBytes >= sizeBytes / 100 || (changeBytes > 0 && atMs - lastMeasurement.atMs >= remeasureIntervalMs);
         if (!isDue || atMs < lastMeasurement.earliestNextAtMs) return undefined;
       }
       try {

@@ -71,7 +71,7 @@ const workDirectoryName = ".wherry-restore";
  * Entries that often exist in an otherwise empty directory, such as a new file system or a fresh Git clone. They do not
  * count as a workload's data.
  */
-export const placeholderNames = ["lost+found", ".gitkeep", ".keep", ".gitignore"];
+export const nonDataFileNames = ["lost+found", ".gitkeep", ".keep", ".gitignore"];
 
 const nameOf = (path: string) => path.slice(path.lastIndexOf("/") + 1);
 const stagePathIn = (workDirectory: string, target: string) => `${workDirectory}/stage-${pathDigest(target)}`;
@@ -80,7 +80,7 @@ const pathAndAncestors = (path: string): string[] => (path === "" ? [""] : [path
 /** Creates an error whose reason tells the client that no data was changed, so the pods may start again. */
 const nothingChangedError = (message: string, code = 409) => new StatusError(code, unsafePathReason, message);
 
-export function servePaths(handlers: OperationHandlers, options: HostPathRestorerOptions): void {
+export function serveHostPathRestore(handlers: OperationHandlers, options: HostPathRestorerOptions): void {
   const restorer = new HostPathRestorer(options);
   handlers.handle(inspectHostPath, (scope) => restorer.inspect(scope));
   handlers.handle(findHostPathUsers, ({ path }) => options.findUse(path));
@@ -105,7 +105,7 @@ export class HostPathRestorer {
     const kind = await files.kindOf(target);
     if (kind !== "directory") return { contains: kind === undefined ? "nothing" : "data", exists: kind !== undefined };
     const swaps = await planSwap(files, target, undefined, await this.#preservedEntries(target, scope));
-    const hasData = swaps.some(({ outgoing }) => outgoing.some((name) => !placeholderNames.includes(name)));
+    const hasData = swaps.some(({ outgoing }) => outgoing.some((name) => !nonDataFileNames.includes(name)));
     return { contains: hasData ? "data" : "nothing", exists: true };
   }
 

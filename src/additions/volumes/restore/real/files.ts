@@ -71,8 +71,8 @@ export const realRestoreFiles: RestoreFiles = {
   async moveContents(from, to) {
     const { uid, gid, mode, atime, mtime } = await lstat(from);
     // Use find(1), because file names need not be valid UTF-8.
-    const entries = [from, "-mindepth", "1", "-maxdepth", "1"];
-    await runCommand("find", [...entries, "-exec", "mv", `--target-directory=${to}`, "--", "{}", "+"]);
+    const findArgs = [from, "-mindepth", "1", "-maxdepth", "1"];
+    await runCommand("find", [...findArgs, "-exec", "mv", `--target-directory=${to}`, "--", "{}", "+"]);
     await rmdir(from);
     await rmdir(dirname(from));
     await chown(to, uid, gid);

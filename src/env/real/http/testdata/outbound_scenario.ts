@@ -3,7 +3,7 @@ import type { ClientInit } from "../../../http.ts";
 import { describeError } from "../../../log.ts";
 import { realHttpClient } from "../client.ts";
 
-const [httpUrl = "", silentAddress = ""] = process.argv.slice(2);
+const [httpUrl = "", unresponsiveAddress = ""] = process.argv.slice(2);
 const shortLimits = { connectMs: 300, headersMs: 300, bodyIdleMs: 300, attempts: 1 };
 const call = (url: string, init: ClientInit = {}) =>
   realHttpClient
@@ -15,8 +15,8 @@ const call = (url: string, init: ClientInit = {}) =>
 const stuckCallsAbort = new AbortController();
 const stuckCalls = Array.from({ length: 20 }, () => call(`${httpUrl}/no-headers`, { signal: stuckCallsAbort.signal }));
 const calls = {
-  handshake: call(`https://${silentAddress}/`, { limits: shortLimits }),
-  headers: call(`http://${silentAddress}/`, { limits: shortLimits }),
+  handshake: call(`https://${unresponsiveAddress}/`, { limits: shortLimits }),
+  headers: call(`http://${unresponsiveAddress}/`, { limits: shortLimits }),
   body: call(`${httpUrl}/no-body`, { limits: { bodyIdleMs: 300, attempts: 1 } }),
   streamedBody: call(`${httpUrl}/no-body`, { limits: { bodyIdleMs: 300, stream: true } }),
   trickle: call(`${httpUrl}/trickle`, { limits: { totalMs: 500 } }),

@@ -15,7 +15,7 @@ for await (const line of createInterface({ input: process.stdin })) {
   if (verb === "probe") {
     const result = await addressManager.poll(addresses);
     const unprobed = addresses.filter((address) => !result.probed.has(address));
-    console.log(unprobed.length > 0 ? `not probed: ${unprobed}` : [...result.addresses].join());
+    console.log(unprobed.length > 0 ? `not probed: ${unprobed}` : [...result.repliedAddresses].join());
   } else {
     await addressManager.setAddresses(addresses.map((address) => ({ address, hasStandby: verb === "set-movable" })));
     console.log("ok");

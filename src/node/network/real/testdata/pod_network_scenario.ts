@@ -7,7 +7,7 @@ import { type ChildProcess, execFileSync, spawn, spawnSync } from "node:child_pr
 import { realpathSync } from "node:fs";
 import type { Log } from "../../../../env/log.ts";
 import { bridgeName } from "../../pod_rules.ts";
-import { vethOf } from "../../veth_name.ts";
+import { hostVethNameOf } from "../../veth_name.ts";
 import { createPodNetwork } from "../pod_network.ts";
 
 const log: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => log };
@@ -129,8 +129,8 @@ try {
   run("nft", "flush", "ruleset");
   assert.match(await waitForRestore(), /nft table wherry_pods/);
   assertReaches(firstPodPid, "192.0.2.1");
-  run("ip", "link", "del", vethOf("uid-2"));
-  assert.equal(await waitForRestore(), `link ${vethOf("uid-2")}`);
+  run("ip", "link", "del", hostVethNameOf("uid-2"));
+  assert.equal(await waitForRestore(), `link ${hostVethNameOf("uid-2")}`);
   assertReaches(firstPodPid, "10.42.0.3");
   run("ip", "link", "del", bridgeName);
   assert.match(await waitForRestore(), /bridge wherry0, .*route 10.42.0.0\/24 dev wherry0/);
@@ -183,9 +183,9 @@ try {
     // If the iptables-legacy tools are missing, legacy rules cannot be changed, so they are reported as a problem.
     const tool = realpathSync(run("which", "iptables-legacy-save").trim());
     run("mount", "--bind", "/dev/null", tool);
-    const withoutTool = await problemsAfterFullCheck();
+    const problemsWithoutTool = await problemsAfterFullCheck();
     run("umount", tool);
-    assert.match(withoutTool, /legacy iptables rules.*iptables-legacy is missing.*Install it/);
+    assert.match(problemsWithoutTool, /legacy iptables rules.*iptables-legacy is missing.*Install it/);
     assert.equal(await problemsAfterFullCheck(), "");
   }
   // If another process owns a table, Wherry cannot change it and reports a problem instead. This part is skipped if nft
@@ -232,7 +232,7 @@ try {
 
   await network.detach("uid-1");
   await network.detach("uid-1");
-  assert.notEqual(spawnSync("ip", ["link", "show", vethOf("uid-1")]).status, 0, "the veth pair is deleted");
+  assert.notEqual(spawnSync("ip", ["link", "show", hostVethNameOf("uid-1")]).status, 0, "the veth pair is deleted");
   await network.tearDownNode();
   await network.tearDownNode();
   assert.doesNotMatch(run("ip", "link"), /wherry|whr/);

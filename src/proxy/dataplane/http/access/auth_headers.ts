@@ -5,7 +5,7 @@ import type { ClientRequest } from "../interfaces.ts";
 import { type Headers, isValidField } from "../messages/fields.ts";
 import type { RequestVariables } from "./request_variables.ts";
 import type { SubrequestResponse } from "./subrequest.ts";
-import { type AccessVerdict, canonicalName, confusableHeaderNames, denied, headerValues } from "./verdict.ts";
+import { type AccessVerdict, canonicalHeaderName, confusableHeaderNames, denied, headerValues } from "./verdict.ts";
 
 /**
  * Builds the headers of an authentication subrequest, and turns its response into a verdict on the original request.
@@ -44,11 +44,11 @@ export function subrequestHeaders(
   const proxyHeaders = new Map(certificateHeaders.map(({ name, value }) => [name, value]));
   for (const { name, value } of [...defaultHeaders, ...configuredHeaders])
     proxyHeaders.set(name, variables.expand(value));
-  const reservedNames = new Set([...proxyHeaders.keys(), ...clientCertificateHeaders].map(canonicalName));
+  const reservedNames = new Set([...proxyHeaders.keys(), ...clientCertificateHeaders].map(canonicalHeaderName));
   const headers: string[] = [];
   for (let at = 0; at < variables.forwardedHeaders.length; at += 2) {
     const [name = "", value = ""] = variables.forwardedHeaders.slice(at, at + 2);
-    const canonical = canonicalName(name);
+    const canonical = canonicalHeaderName(name);
     if (!reservedNames.has(canonical) && !proxyOnlyHeaderPattern.test(canonical)) headers.push(name, value);
   }
   for (const [name, value] of proxyHeaders)

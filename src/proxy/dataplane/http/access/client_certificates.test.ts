@@ -52,7 +52,7 @@ const inNamespace = (namespace: string, ingress: TestIngress): TestIngress => ({
   metadata: { ...ingress.metadata, namespace },
 });
 
-const settings = { "auth-tls-secret": "shop/ca" };
+const shopCaSettings = { "auth-tls-secret": "shop/ca" };
 
 /** Sends a request over TLS, with forged ssl-client-* headers and the certificate of `user`. */
 function send(user?: string, { host = "app.test", servername = host, path = "/" }: Partial<StringMap> = {}) {
@@ -87,9 +87,9 @@ test.each([
   ["off", [200, 200, 200, 200]],
   ["yes", [200, 400, 400, 400]],
 ])(
-  "mode %s handles a valid certificate, no certificate, another CA's certificate and a server certificate",
+  "auth-tls-verify-client=%s returns the expected statuses for a valid, missing, untrusted and server-only certificate",
   async (mode, statuses) => {
-    await fixture.serve(annotatedIngress("web", { ...settings, "auth-tls-verify-client": mode }));
+    await fixture.serve(annotatedIngress("web", { ...shopCaSettings, "auth-tls-verify-client": mode }));
     const responses = await Promise.all(["ann", undefined, "stranger", "server"].map((user) => send(user)));
     expect(responses.map(({ status }) => status)).toEqual(statuses);
     expect(JSON.stringify(responses)).not.toContain("forged");
@@ -107,7 +107,7 @@ test("the backend and the authentication service get the certificate's names as 
   });
   fixture.services.set("auth", [service]);
   const authSettings = { "auth-url": "http://auth.shop.svc/", "auth-tls-pass-certificate-to-upstream": "true" };
-  expect(await fixture.serve(annotatedIngress("web", { ...settings, ...authSettings }))).toEqual([]);
+  expect(await fixture.serve(annotatedIngress("web", { ...shopCaSettings, ...authSettings }))).toEqual([]);
   const subject = openssl("x509", "-in", "ann.crt", "-noout", "-subject", "-nameopt", "RFC2253");
   for (const headers of [(await send("ann")).received, authServiceHeaders])
     expect(headers).toMatchObject({
@@ -119,42 +119,48 @@ test("the backend and the authentication service get the certificate's names as 
 });
 
 test("optional_no_ca does not check the purpose of a certificate from an unknown CA", async () => {
-  await fixture.serve(annotatedIngress("web", { ...settings, "auth-tls-verify-client": "optional_no_ca" }));
+  await fixture.serve(annotatedIngress("web", { ...shopCaSettings, "auth-tls-verify-client": "optional_no_ca" }));
   expect(await statusesOf("foreignServer")).toEqual([200]);
 });
 
 test("auth-tls-match-cn admits only matching subjects", async () => {
   await fixture.serve(
-    annotatedIngress("web", { ...settings, "auth-tls-verify-client": "optional", "auth-tls-match-cn": "CN=(ann|cy)," }),
+    annotatedIngress("web", {
+      ...shopCaSettings,
+      "auth-tls-verify-client": "optional",
+      "auth-tls-match-cn": "CN=(ann|cy),",
+    }),
   );
   expect(await statusesOf("ann", "bob", undefined, "stranger")).toEqual([200, 403, 403, 400]);
 });
 
 test("auth-tls-error-page redirects", async () => {
-  await fixture.serve(annotatedIngress("web", { ...settings, "auth-tls-error-page": "https://help.test/certificate" }));
+  await fixture.serve(
+    annotatedIngress("web", { ...shopCaSettings, "auth-tls-error-page": "https://help.test/certificate" }),
+  );
   expect((await send()).head).toMatch(/ 302 .*location: https:\/\/help.test\/certificate/is);
 });
 
 test("a revoked certificate is rejected", async () => {
-  await fixture.serve(annotatedIngress("web", settings));
+  await fixture.serve(annotatedIngress("web", shopCaSettings));
   expect(await statusesOf("ann", "bob")).toEqual([200, 200]);
   fixture.secrets.set("ca", { "ca.crt": read("root.crt"), "ca.crl": read("root.crl") });
-  await fixture.serve(annotatedIngress("web", settings));
+  await fixture.serve(annotatedIngress("web", shopCaSettings));
   expect(await statusesOf("ann", "bob")).toEqual([200, 400]);
 });
 
 test("auth-tls-verify-depth limits the intermediate CAs", async () => {
   fixture.secrets.set("ca", { "ca.crt": read("root.crt") + read("first.crt") + read("second.crt") });
-  await fixture.serve(annotatedIngress("web", settings));
+  await fixture.serve(annotatedIngress("web", shopCaSettings));
   expect(await statusesOf("ann", "depth1", "depth2")).toEqual([200, 200, 400]);
-  await fixture.serve(annotatedIngress("web", { ...settings, "auth-tls-verify-depth": "2" }));
+  await fixture.serve(annotatedIngress("web", { ...shopCaSettings, "auth-tls-verify-depth": "2" }));
   expect(await statusesOf("depth2")).toEqual([200]);
 });
 
 test("neither plain HTTP nor a handshake for another host bypasses the check", async () => {
   fixture.secrets.set("other", { "ca.crt": read("stranger.crt") });
   await fixture.serve(
-    annotatedIngress("web", settings),
+    annotatedIngress("web", shopCaSettings),
     annotatedIngress("open", {}, { host: "open.test" }),
     annotatedIngress("other", { "auth-tls-secret": "other" }, { host: "other.test" }),
   );
@@ -165,7 +171,7 @@ test("neither plain HTTP nor a handshake for another host bypasses the check", a
 });
 
 test("one Ingress's certificate requirement applies to all Ingresses of the host, even if its CA is missing", async () => {
-  const ingresses = [annotatedIngress("open", {}), annotatedIngress("admin", settings, { path: "/admin" })];
+  const ingresses = [annotatedIngress("open", {}), annotatedIngress("admin", shopCaSettings, { path: "/admin" })];
   await fixture.serve(...ingresses);
   expect([...(await statusesOf("ann", undefined)), await fixture.fetchStatus()]).toEqual([200, 400, 403]);
   fixture.secrets.delete("ca");
@@ -174,9 +180,9 @@ test("one Ingress's certificate requirement applies to all Ingresses of the host
   expect(events.filter((event) => event.startsWith("NotServed"))).toHaveLength(2);
 });
 
-test("the routes of a wildcard host still require a certificate when they are reached through a more specific host", async () => {
+test("a wildcard host's routes require a certificate even if another Ingress has the request's exact host", async () => {
   await fixture.serve(
-    annotatedIngress("protected", settings, { host: "*.test", path: "/admin" }),
+    annotatedIngress("protected", shopCaSettings, { host: "*.test", path: "/admin" }),
     annotatedIngress("sibling", {}, { host: "*.test", path: "/sibling" }),
     annotatedIngress("exact", {}, { path: "/own" }),
   );
@@ -190,7 +196,7 @@ test("cert-manager's HTTP-01 solver stays reachable", async () => {
   const path = "/.well-known/acme-challenge/token";
   fixture.services.set("cm-acme-http-solver-a", fixture.services.get("app") ?? []);
   await fixture.serve(
-    annotatedIngress("web", settings),
+    annotatedIngress("web", shopCaSettings),
     annotatedIngress("solver", {}, { path, to: "cm-acme-http-solver-a" }),
   );
   expect([await fixture.fetchStatus({}, path), await fixture.fetchStatus({}, `${path}-other`)]).toEqual([200, 403]);
@@ -219,7 +225,7 @@ test.each(["team.test", "*.team.test"])(
   },
 );
 
-const ownCaSettings = { "auth-tls-secret": "ca" };
+const sameNamespaceCaSettings = { "auth-tls-secret": "ca" };
 
 function sharedWithAll(ingress: TestIngress): TestIngress {
   const annotations = { ...ingress.metadata.annotations, "wherry.io/share-hosts-with": "*" };
@@ -233,11 +239,12 @@ function sharedWithAll(ingress: TestIngress): TestIngress {
  */
 function serveTenants(teamSecret: StringMap, { owned = "", team = "", shop = "" }: Partial<StringMap> = {}) {
   fixture.secrets.set("team/ca", teamSecret);
-  const owner = owned === "" ? [] : [sharedWithAll(inNamespace("owner", annotatedIngress("web", {}, { host: owned })))];
+  const hostOwnerIngresses =
+    owned === "" ? [] : [sharedWithAll(inNamespace("owner", annotatedIngress("web", {}, { host: owned })))];
   return fixture.serve(
-    ...owner.map((ingress) => ({ ...ingress, spec: { rules: [{ host: owned }] } })),
-    inNamespace("team", annotatedIngress("web", ownCaSettings, { host: team, path: "/team" })),
-    annotatedIngress("web", ownCaSettings, { host: shop, path: "/shop" }),
+    ...hostOwnerIngresses.map((ingress) => ({ ...ingress, spec: { rules: [{ host: owned }] } })),
+    inNamespace("team", annotatedIngress("web", sameNamespaceCaSettings, { host: team, path: "/team" })),
+    annotatedIngress("web", sameNamespaceCaSettings, { host: shop, path: "/shop" }),
   );
 }
 const statusesAt = (path: string, ...users: (string | undefined)[]) =>
@@ -297,10 +304,10 @@ test("the handshake omits CA names that OpenSSL or Java cannot parse", async () 
 test("enforces large CA bundles and revocation lists, also after they change", async () => {
   const largeSecret = { "ca.crt": read("root.crt").repeat(10), "ca.crl": pki.revocationList("root", []).repeat(20) };
   fixture.secrets.set("ca", largeSecret);
-  await fixture.serve(annotatedIngress("web", settings));
+  await fixture.serve(annotatedIngress("web", shopCaSettings));
   expect(await statusesOf("ann", "bob", "eve")).toEqual([200, 200, 400]);
   fixture.secrets.set("ca", { ...largeSecret, "ca.crl": read("root.crl").repeat(20) });
-  await fixture.serve(annotatedIngress("web", settings));
+  await fixture.serve(annotatedIngress("web", shopCaSettings));
   expect(await statusesOf("ann", "bob", "eve")).toEqual([200, 400, 400]);
 });
 
@@ -315,7 +322,7 @@ test("parses a CA Secret once, and stores one copy of it for all routes", () => 
     },
   };
   const ingresses = Array.from({ length: 20 }, (_, at) =>
-    annotatedIngress(`web${at}`, ownCaSettings, { path: `/${at}` }),
+    annotatedIngress(`web${at}`, sameNamespaceCaSettings, { path: `/${at}` }),
   );
   const { httpsHosts: hosts } = ingressRoutes(clusterOf(ingresses, { secrets: [secret] }), 0);
   const state = withSharedCas({ listeners: [{ port: 443, tls: true, hosts }], certificates: [] });
@@ -351,8 +358,8 @@ test("each request of an HTTP/2 connection is checked against its own route's CA
 });
 
 test.each([
-  ["a revocation list is added", "ann", settings, 200],
-  ["its certificate is revoked", "bob", settings, 400],
+  ["a revocation list is added", "ann", shopCaSettings, 200],
+  ["its certificate is revoked", "bob", shopCaSettings, 400],
   ["the host gets its first CA", "ann", {}, 421],
 ])("an open connection is checked again and then closed if %s", async (_, user, initialSettings, status) => {
   await fixture.serve(annotatedIngress("web", initialSettings));
@@ -366,7 +373,7 @@ test.each([
   };
   expect(await statuses()).toEqual([200, 200]);
   fixture.secrets.set("ca", { "ca.crt": read("root.crt"), "ca.crl": read("root.crl") });
-  await fixture.serve(annotatedIngress("web", settings));
+  await fixture.serve(annotatedIngress("web", shopCaSettings));
   const closed = Promise.all([once(socket, "close"), once(session, "goaway")]);
   expect(await statuses()).toEqual([status, status]);
   await closed;
@@ -406,12 +413,12 @@ test("on a shared host, a certificate from another namespace's CA is not reporte
   fixture.services.set("auth", [service]);
   fixture.secrets.set("team/ca", { "ca.crt": read("rival.crt") });
   const lenientSettings = {
-    ...ownCaSettings,
+    ...sameNamespaceCaSettings,
     "auth-tls-verify-client": "optional_no_ca",
     "auth-url": "http://auth.shop.svc/",
   };
   await fixture.serve(
-    sharedWithAll(inNamespace("team", annotatedIngress("web", ownCaSettings, { path: "/team" }))),
+    sharedWithAll(inNamespace("team", annotatedIngress("web", sameNamespaceCaSettings, { path: "/team" }))),
     annotatedIngress("web", lenientSettings, { path: "/shop" }),
   );
   const { received } = await send("eve", { path: "/shop" });

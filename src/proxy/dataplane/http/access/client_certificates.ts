@@ -2,7 +2,7 @@ import { Buffer } from "node:buffer";
 import type { X509Certificate } from "node:crypto";
 import { type ClientCertificate, clientCertificateHeaders } from "../../../../ingress/http_access.ts";
 import type { Client } from "../interfaces.ts";
-import { compilePattern, patternsLoading } from "../routing/pattern.ts";
+import { compilePattern, pendingRe2Load } from "../routing/pattern.ts";
 import { type AccessRequest, type AccessVerdict, confusableHeaderNames, denied } from "./verdict.ts";
 
 type Header = { readonly name: string; readonly value: string };
@@ -36,7 +36,7 @@ export class ClientCertificateChecker {
     const checkSubject = () =>
       outcome !== anonymousOutcome && Array.isArray(pattern?.(outcome.subject)) ? allowVerdict : denied(403);
     // If the regular expression engine is still loading, wait for it.
-    return patternsLoading()?.then(checkSubject) ?? checkSubject();
+    return pendingRe2Load()?.then(checkSubject) ?? checkSubject();
   }
 
   /**

@@ -87,20 +87,20 @@ export class ForwardAuthenticator {
     const cached = cacheKey === undefined ? undefined : this.#cache.get(cacheKey);
     if (cached !== undefined) return this.#verdict(service, cached, access, variables);
 
-    const releaseClient = this.#inFlight.acquire(
+    const releaseClientSlot = this.#inFlight.acquire(
       `${match.route.key} ${clientKey(client.address())}`,
       maxInFlightPerClient,
     );
-    const releaseRoute = releaseClient && this.#inFlight.acquire(match.route.key, maxInFlight);
+    const releaseRouteSlot = releaseClientSlot && this.#inFlight.acquire(match.route.key, maxInFlight);
     try {
-      if (releaseRoute === undefined) return denied(503, ["retry-after", "1"]);
+      if (releaseRouteSlot === undefined) return denied(503, ["retry-after", "1"]);
       const result = await this.#send(service, access, variables, certificateHeaders);
       if (cacheKey !== undefined && subrequest.cache !== undefined && "status" in result)
         this.#cache.set(cacheKey, result, subrequest.cache);
       return this.#verdict(service, result, access, variables);
     } finally {
-      releaseClient?.();
-      releaseRoute?.();
+      releaseClientSlot?.();
+      releaseRouteSlot?.();
     }
   }
 

@@ -23,19 +23,19 @@ export async function matchesHash(password: Buffer, hash: string): Promise<boole
     case "bcrypt":
       return matchesBcrypt(password, hash);
     case "md5":
-      return isEqual(await md5Crypt(password, hash), hash);
+      return constantTimeEqual(await md5Crypt(password, hash), hash);
     case "sha256":
     case "sha512":
-      return isEqual(await shaCrypt(scheme, password, hash), hash);
+      return constantTimeEqual(await shaCrypt(scheme, password, hash), hash);
     case "des":
-      return isEqual(desCrypt(password, hash.slice(0, 2)), hash);
+      return constantTimeEqual(desCrypt(password, hash.slice(0, 2)), hash);
     case "sha1":
     case "saltedSha1": {
       const stored = Buffer.from(hash.slice(hash.indexOf("}") + 1), "base64");
-      return isEqual(digest("sha1", [password, stored.subarray(20)]), stored.subarray(0, 20));
+      return constantTimeEqual(digest("sha1", [password, stored.subarray(20)]), stored.subarray(0, 20));
     }
     case "plain":
-      return isEqual(password, hash.slice("{PLAIN}".length));
+      return constantTimeEqual(password, hash.slice("{PLAIN}".length));
     default:
       return false;
   }
@@ -59,7 +59,7 @@ export async function matchesPortableBcrypt(password: Buffer, hash: string): Pro
 }
 
 /** Compares two values in constant time. Hashes them first, so that the timing does not reveal their length either. */
-function isEqual(a: string | Buffer, b: string | Buffer): boolean {
+function constantTimeEqual(a: string | Buffer, b: string | Buffer): boolean {
   const digestOf = (value: string | Buffer) =>
     digest("sha256", [typeof value === "string" ? Buffer.from(value) : value]);
   return timingSafeEqual(digestOf(a), digestOf(b));

@@ -90,10 +90,10 @@ describe("rate limits", () => {
 
   function createLimiter(rates: RateLimit["rates"], generationSize?: number) {
     const time = { nowMs: 1e9 };
-    const limits = new RateLimiter({ ...realClock, monotonicMs: () => time.nowMs }, generationSize);
+    const limiter = new RateLimiter({ ...realClock, monotonicMs: () => time.nowMs }, generationSize);
     const filter: RateLimit = { type: "rateLimit", zone: "z", rates, exempt: [] };
     const countAdmitted = (address: string, attempts = 100) =>
-      Array.from({ length: attempts }, () => limits.check(filter, address)).filter(({ denial }) => !denial).length;
+      Array.from({ length: attempts }, () => limiter.check(filter, address)).filter(({ denial }) => !denial).length;
     return { time, countAdmitted };
   }
 

@@ -42,7 +42,7 @@ class Subrequest implements UpstreamEvents, ConnectCallbacks {
   #connecting: { cancel(): void } | undefined;
   #connectTimer: Timer | undefined;
   #upstreamRequest: UpstreamRequest | undefined;
-  #timer: Timer | undefined;
+  #responseTimer: Timer | undefined;
   #hasResponse = false;
   #discardedBytes = 0;
 
@@ -59,7 +59,7 @@ class Subrequest implements UpstreamEvents, ConnectCallbacks {
   }
 
   start(timeoutMs: number): void {
-    this.#timer = this.#clock.schedule(timeoutMs, () => this.#stop(`no response within ${timeoutMs} ms`));
+    this.#responseTimer = this.#clock.schedule(timeoutMs, () => this.#stop(`no response within ${timeoutMs} ms`));
     this.#attempt("it has no ready endpoint, or its name does not resolve");
   }
 
@@ -122,8 +122,8 @@ class Subrequest implements UpstreamEvents, ConnectCallbacks {
   responseStarted(status: number, headers: Headers): void {
     this.#hasResponse = true;
     this.#resolve({ status, headers });
-    this.#timer?.cancel();
-    this.#timer = this.#clock.schedule(discardTimeoutMs, () => this.#stop("the body is too slow"));
+    this.#responseTimer?.cancel();
+    this.#responseTimer = this.#clock.schedule(discardTimeoutMs, () => this.#stop("the body is too slow"));
   }
 
   responseData(_bytes: Uint8Array, from: number, to: number): void {
@@ -133,7 +133,7 @@ class Subrequest implements UpstreamEvents, ConnectCallbacks {
 
   responseEnded(): void {
     this.#upstreamRequest = undefined;
-    this.#timer?.cancel();
+    this.#responseTimer?.cancel();
   }
 
   switchedProtocols(_headers: Headers, _upgrade: string, wire: Wire): void {
@@ -147,7 +147,7 @@ class Subrequest implements UpstreamEvents, ConnectCallbacks {
 
   /** Cancels all timers and I/O. Resolves the subrequest with `failure`, unless a response has already arrived. */
   #stop(failure: string): void {
-    this.#timer?.cancel();
+    this.#responseTimer?.cancel();
     this.#connectTimer?.cancel();
     this.#connecting?.cancel();
     this.#upstreamRequest?.cancel();

@@ -6,7 +6,7 @@ import { BodyReader, type BodySink } from "../messages/body.ts";
 import type { HeaderCasing, Headers } from "../messages/fields.ts";
 import { BadMessage, chunkedBody, noBody, parseRequestHead, type RequestHead, untilClose } from "../messages/head.ts";
 import { HeadReader } from "../messages/head_reader.ts";
-import { headerLines, lengthLine, writeChunk, writeLastChunk } from "../messages/serialize.ts";
+import { framingHeaderLine, headerLines, writeChunk, writeLastChunk } from "../messages/serialize.ts";
 import { statusText } from "../messages/status_text.ts";
 import type { ClientCa, PeerCertificate, Wire } from "../transport/wire.ts";
 import type { ClientLink, HttpConnectionOwner } from "./client_link.ts";
@@ -37,7 +37,7 @@ export class Http1ClientConnection implements StreamEvents, Client, ClientConnec
   readonly version = "1.1";
   /** The underlying TCP connection, which enforces the per-client limits. */
   readonly #link: ClientLink;
-  readonly #wire: Wire;
+  readonly #socket: Wire;
   readonly #owner: HttpConnectionOwner;
   /**
    * When the connection times out. This applies mainly between requests, because `#exchange` enforces the timeouts of a
@@ -72,7 +72,7 @@ export class Http1ClientConnection implements StreamEvents, Client, ClientConnec
 
   constructor(link: ClientLink, owner: HttpConnectionOwner) {
     this.#link = link;
-    this.#wire = link.wire;
+    this.#socket = link.wire;
     this.#owner = owner;
     this.#origin = link.peer;
     this.#setTimeout(link.sharedState.settings.headerTimeoutMs);
@@ -129,13 +129,13 @@ export class Http1ClientConnection implements StreamEvents, Client, ClientConnec
 
   ended(): void {
     this.#hasClientHalfClosed = true;
-    if (this.#isClosing || (this.#request === undefined && this.#input === undefined)) this.#wire.close();
+    if (this.#isClosing || (this.#request === undefined && this.#input === undefined)) this.#socket.close();
     else if (this.#request !== undefined) this.#afterHalfClose();
   }
 
   #afterHalfClose(): void {
     if (this.#isRequestComplete) {
-      this.#wire.keepAlive();
+      this.#socket.keepAlive();
       if (!this.#hasResponseStarted) this.#setTimeout(halfCloseTimeoutMs);
       return;
     }
@@ -162,13 +162,13 @@ export class Http1ClientConnection implements StreamEvents, Client, ClientConnec
     // A client that is still reading the last response is not idle. If the client stops reading, `ClientLink` resets
     // the connection.
     if (this.#request === undefined || this.#isClosing)
-      if (this.#wire.unwrittenBytes > 0) {
+      if (this.#socket.unwrittenBytes > 0) {
         this.#setTimeout(lingerMs);
         return;
       }
     this.#deadlineMs = noDeadline;
-    if (this.#isClosing) this.#wire.close();
-    else if (this.#hasClientHalfClosed) this.#wire.reset();
+    if (this.#isClosing) this.#socket.close();
+    else if (this.#hasClientHalfClosed) this.#socket.reset();
     else if (this.#headReader.hasPartialHead) this.#reject(408);
     else this.#close();
   }
@@ -199,7 +199,7 @@ export class Http1ClientConnection implements StreamEvents, Client, ClientConnec
   }
 
   get #wantsInput(): boolean {
-    return this.#request === undefined ? this.#wire.unwrittenBytes < maxBacklogBytes : !this.#isRequestComplete;
+    return this.#request === undefined ? this.#socket.unwrittenBytes < maxBacklogBytes : !this.#isRequestComplete;
   }
 
   #readNextRequest(): void {
@@ -270,7 +270,7 @@ export class Http1ClientConnection implements StreamEvents, Client, ClientConnec
   setReadingBody(shouldRead: boolean): void {
     if (shouldRead && this.#mustSendContinue) {
       this.#mustSendContinue = false;
-      this.#wire.writeText("HTTP/1.1 100 Continue\r\n\r\n");
+      this.#socket.writeText("HTTP/1.1 100 Continue\r\n\r\n");
     }
     this.#setPaused(!shouldRead);
   }
@@ -278,18 +278,18 @@ export class Http1ClientConnection implements StreamEvents, Client, ClientConnec
   #setPaused(isPaused: boolean): void {
     if (this.#isPaused === isPaused) return;
     this.#isPaused = isPaused;
-    if (isPaused) this.#wire.pause();
-    else this.#wire.resume();
+    if (isPaused) this.#socket.pause();
+    else this.#socket.resume();
   }
 
   // Writing the response.
 
   sendInformational(status: number, headers: Headers): void {
     if (this.#request?.isHttp10) return;
-    this.#wire.writeText(`HTTP/1.1 ${status} ${statusText(status)}\r\n${headerLines(headers)}\r\n`);
+    this.#socket.writeText(`HTTP/1.1 ${status} ${statusText(status)}\r\n${headerLines(headers)}\r\n`);
   }
 
-  startResponse(status: number, headers: Headers, bodyLength: number, spellings?: HeaderCasing): void {
+  startResponse(status: number, headers: Headers, bodyLength: number, headerCasing?: HeaderCasing): void {
     const length = bodyLength === noBody ? 0 : bodyLength;
     const isHttp10 = this.#request?.isHttp10 ?? false;
     const hasBody = this.#request?.method !== "HEAD" && status !== 204 && status !== 304;
@@ -300,20 +300,20 @@ export class Http1ClientConnection implements StreamEvents, Client, ClientConnec
     if (!this.#isRequestComplete || this.#owner.isDraining || (hasBody && length < 0 && isHttp10))
       this.#isKeepAlive = false;
     const framing = hasBody
-      ? lengthLine(this.#isChunked ? chunkedBody : length < 0 ? untilClose : length, spellings)
+      ? framingHeaderLine(this.#isChunked ? chunkedBody : length < 0 ? untilClose : length, headerCasing)
       : "";
     const connection = this.#isKeepAlive ? (isHttp10 ? "connection: keep-alive\r\n" : "") : "connection: close\r\n";
-    this.#wire.writeText(
-      `HTTP/1.1 ${status} ${statusText(status)}\r\n${headerLines(headers, spellings)}${framing}${connection}\r\n`,
+    this.#socket.writeText(
+      `HTTP/1.1 ${status} ${statusText(status)}\r\n${headerLines(headers, headerCasing)}${framing}${connection}\r\n`,
     );
   }
 
   send(bytes: Uint8Array, from: number, to: number): boolean {
-    return this.#isChunked ? writeChunk(this.#wire, bytes, from, to) : this.#wire.write(bytes, from, to);
+    return this.#isChunked ? writeChunk(this.#socket, bytes, from, to) : this.#socket.write(bytes, from, to);
   }
 
   finish(trailers: Headers | undefined): void {
-    if (this.#isChunked) writeLastChunk(this.#wire, trailers);
+    if (this.#isChunked) writeLastChunk(this.#socket, trailers);
     this.#exchange = undefined;
     if (!this.#isKeepAlive) {
       this.#close();
@@ -328,7 +328,7 @@ export class Http1ClientConnection implements StreamEvents, Client, ClientConnec
   abort(): void {
     this.#exchange = undefined;
     this.#isClosing = true;
-    this.#wire.reset();
+    this.#socket.reset();
   }
 
   /** Always returns false, because HTTP/1.1 has no equivalent of HTTP/2's REFUSED_STREAM. */
@@ -336,13 +336,13 @@ export class Http1ClientConnection implements StreamEvents, Client, ClientConnec
     return false;
   }
 
-  switchProtocols(headers: Headers, upgrade: string, spellings: HeaderCasing): UpgradedConnection | undefined {
+  switchProtocols(headers: Headers, upgrade: string, headerCasing: HeaderCasing): UpgradedConnection | undefined {
     if (this.#isClosing) return undefined;
-    const lines = headerLines([...headers, "connection", "upgrade", "upgrade", upgrade], spellings);
-    this.#wire.writeText(`HTTP/1.1 101 Switching Protocols\r\n${lines}\r\n`);
+    const lines = headerLines([...headers, "connection", "upgrade", "upgrade", upgrade], headerCasing);
+    this.#socket.writeText(`HTTP/1.1 101 Switching Protocols\r\n${lines}\r\n`);
     const leftoverBytes = this.#input ?? empty;
     this.#detach();
-    return { wire: this.#wire, leftoverBytes };
+    return { wire: this.#socket, leftoverBytes };
   }
 
   /** Stops handling the connection, so that another protocol can take it over. */
@@ -360,7 +360,7 @@ export class Http1ClientConnection implements StreamEvents, Client, ClientConnec
       const { headers, body } = errorPage(status);
       const bytes = Buffer.from(body);
       this.startResponse(status, headers, bytes.length);
-      this.#wire.write(bytes, 0, bytes.length);
+      this.#socket.write(bytes, 0, bytes.length);
     }
     this.#close();
   }
@@ -372,15 +372,15 @@ export class Http1ClientConnection implements StreamEvents, Client, ClientConnec
     this.#input = undefined;
     this.#setPaused(false);
     if (this.#hasClientHalfClosed) {
-      this.#wire.close();
+      this.#socket.close();
       return;
     }
-    this.#wire.finish();
+    this.#socket.finish();
     this.#setTimeout(lingerMs);
   }
 
   #discardInput(bytes: number): void {
     this.#discardedBytes += bytes;
-    if (this.#discardedBytes > lingerBytes) this.#wire.reset();
+    if (this.#discardedBytes > lingerBytes) this.#socket.reset();
   }
 }

@@ -81,8 +81,8 @@ export class Http2ClientConnection implements ClientConnection, Http2ConnectionO
 
   checkTimeouts(nowMs: number): void {
     const requests = this.#requests.list();
-    const hasAnyProgressed = requests.filter((request) => request.pollProgress()).length > 0;
-    for (const request of requests) request.resetIfStalled(nowMs, hasAnyProgressed);
+    const hasAnyStreamProgressed = requests.filter((request) => request.pollProgress()).length > 0;
+    for (const request of requests) request.resetIfStalled(nowMs, hasAnyStreamProgressed);
     if (this.#hasOpenedStream || requests.length > 0 || this.link.wire.unwrittenBytes > 0) this.#lastActiveMs = nowMs;
     this.#hasOpenedStream = false;
     if (nowMs - this.#lastActiveMs >= this.link.sharedState.settings.idleTimeoutMs)
@@ -222,9 +222,9 @@ class Http2Request implements StreamOwner, Client {
    * Resets the stream if the client has stopped reading it. A stream does not count as stalled if it is only waiting
    * for other streams to be sent.
    */
-  resetIfStalled(nowMs: number, hasAnyProgressed: boolean): void {
+  resetIfStalled(nowMs: number, hasAnyStreamProgressed: boolean): void {
     const { queuedBytes, sendWindow } = this.#stream;
-    if (queuedBytes === 0 || this.#hasProgressed || (sendWindow > 0 && hasAnyProgressed)) {
+    if (queuedBytes === 0 || this.#hasProgressed || (sendWindow > 0 && hasAnyStreamProgressed)) {
       this.#stalledSinceMs = undefined;
       return;
     }

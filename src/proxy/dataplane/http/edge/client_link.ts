@@ -28,7 +28,7 @@ export interface HttpConnectionOwner {
 export interface LinkOwner {
   readonly publicListener: PublicListener;
   /** Whether the port has TLSRoutes. If so, the ClientHello must be read before a handshake starts. */
-  readonly routesByServerName: boolean;
+  readonly usesSniRouting: boolean;
   /** Routes the connection by its SNI server name. `hello` holds every byte that the client has sent so far. */
   route(link: ClientLink, serverName: string, hello: Uint8Array): void;
   /** Called when the PROXY header and the TLS handshake are complete. */
@@ -85,7 +85,7 @@ export class ClientLink implements StreamEvents, ConnectionWithTimeouts, Bufferi
       return;
     }
     sharedState.budget.open++;
-    sharedState.watch(this);
+    sharedState.startTimeoutChecks(this);
     wire.events = this;
     wire.whenClosed = () => this.#release();
     if (sendsProxyHeader) this.#partialProxyHeader = empty;
@@ -95,13 +95,13 @@ export class ClientLink implements StreamEvents, ConnectionWithTimeouts, Bufferi
   /** Counts the connection against the limits. `address` is undefined until the PROXY header identifies the client. */
   #admit(address: string | undefined): void {
     this.#isTrustedProxy = address !== undefined && this.sharedState.trustedProxies.has(address);
-    this.#usage = this.sharedState.limits.admit(
+    this.#usage = this.sharedState.clientLimits.admit(
       address === undefined || this.#isTrustedProxy ? undefined : clientKey(address),
     );
   }
 
   #startProtocol(initialBytes: Uint8Array): void {
-    if (this.#owner.routesByServerName) {
+    if (this.#owner.usesSniRouting) {
       this.#readHello(Buffer.from(initialBytes));
       return;
     }
@@ -122,7 +122,7 @@ export class ClientLink implements StreamEvents, ConnectionWithTimeouts, Bufferi
 
   #release(): void {
     this.sharedState.budget.open--;
-    this.sharedState.unwatch(this);
+    this.sharedState.stopTimeoutChecks(this);
     this.#releaseUsage();
     this.#owner.linkClosed(this);
   }
@@ -133,7 +133,7 @@ export class ClientLink implements StreamEvents, ConnectionWithTimeouts, Bufferi
     this.#setBufferedBytes(0);
     this.trySetRequestCount(0);
     this.#usage = undefined;
-    this.sharedState.limits.release(usage);
+    this.sharedState.clientLimits.release(usage);
   }
 
   /** The client's address and the port that it connected to, as reported by a trusted proxy if there is one. */
@@ -150,9 +150,9 @@ export class ClientLink implements StreamEvents, ConnectionWithTimeouts, Bufferi
     const usage = this.#usage;
     if (usage === undefined) return false;
     for (; this.#extraRequestCount > Math.max(0, count - 1); this.#extraRequestCount--)
-      this.sharedState.limits.release(usage);
+      this.sharedState.clientLimits.release(usage);
     for (; this.#extraRequestCount < count - 1; this.#extraRequestCount++)
-      if (this.sharedState.limits.admit(usage.key || undefined) === undefined) return false;
+      if (this.sharedState.clientLimits.admit(usage.key || undefined) === undefined) return false;
     return true;
   }
 
@@ -168,7 +168,7 @@ export class ClientLink implements StreamEvents, ConnectionWithTimeouts, Bufferi
     const change = bytes - this.bufferedBytes;
     if (change === 0 || this.#usage === undefined) return;
     this.bufferedBytes = bytes;
-    this.sharedState.limits.charge(this.#usage, this, change);
+    this.sharedState.clientLimits.charge(this.#usage, this, change);
   }
 
   evict(): void {

@@ -13,7 +13,7 @@ import {
   pseudoHeaders,
   SteppedClock,
   startRawBackend,
-  waitForBackend,
+  waitForBackendToReceive,
   waitForHttp2Outcome,
 } from "../peers.test_support.ts";
 import { bunSocketProvider } from "../transport/wire_bun.ts";
@@ -159,7 +159,7 @@ describe.each([
     expect(await responseTextFor(dial(fixture))).toStartWith(`${address} `);
   });
 
-  test("counts concurrent HTTP/2 requests as connections, unless the client is a trusted proxy", async () => {
+  test("counts each concurrent HTTP/2 request towards the client's connection limit, unless the client is a trusted proxy", async () => {
     fixture.settings = { maxConnectionsPerClient: 2, trustedProxies: [secondClient.localAddress] };
     const backend = await startRawBackend(fixture);
     await fixture.apply({ a: [{ to: [backend] }] });
@@ -167,11 +167,11 @@ describe.each([
     const client = dial(fixture).send(Buffer.concat([http2ClientPreface, ...[1, 3, 5].map(request)]));
     expect(await waitForHttp2Outcome(client, 5)).toBe(`reset ${errorCode.refusedStream}`);
     for (const index of [0, 1])
-      (await waitForBackend(backend, "\r\n\r\n", index)).send("HTTP/1.1 204 OK\r\nConnection: close\r\n\r\n");
+      (await waitForBackendToReceive(backend, "\r\n\r\n", index)).send("HTTP/1.1 204 OK\r\nConnection: close\r\n\r\n");
     await Promise.all([waitForHttp2Outcome(client, 1), waitForHttp2Outcome(client, 3)]);
     client.send(request(7)).send(request(9));
     dial(fixture, false, secondClient).send(Buffer.concat([http2ClientPreface, ...[1, 3, 5].map(request)]));
-    await waitForBackend(backend, "\r\n\r\n", 6);
+    await waitForBackendToReceive(backend, "\r\n\r\n", 6);
   });
 
   test.each([

@@ -24,7 +24,9 @@ export class SharedListenerState {
   settings = defaultHttpSettings;
   trustedProxies = new CidrSet([]);
   proxyProtocolFrom = new CidrSet([]);
-  readonly limits = new ClientLimits(defaultHttpSettings, (limit, client) => this.#warnLimitExceeded(limit, client));
+  readonly clientLimits = new ClientLimits(defaultHttpSettings, (limit, client) =>
+    this.#warnLimitExceeded(limit, client),
+  );
   /** The limit on open connections (file descriptors). It is shared with the proxy that forwards Service traffic. */
   readonly budget: ConnectionBudget;
   readonly clock: Clock;
@@ -41,17 +43,17 @@ export class SharedListenerState {
 
   configure(overrides: Partial<HttpSettings> | undefined): void {
     this.settings = { ...defaultHttpSettings, ...overrides };
-    this.limits.limits = this.settings;
+    this.clientLimits.limits = this.settings;
     this.trustedProxies = new CidrSet(this.settings.trustedProxies);
     this.proxyProtocolFrom = new CidrSet(this.settings.proxyProtocolFrom);
   }
 
-  watch(connection: ConnectionWithTimeouts): void {
+  startTimeoutChecks(connection: ConnectionWithTimeouts): void {
     this.#connections.add(connection);
     this.#scheduleCheck();
   }
 
-  unwatch(connection: ConnectionWithTimeouts): void {
+  stopTimeoutChecks(connection: ConnectionWithTimeouts): void {
     this.#connections.delete(connection);
   }
 

@@ -1,4 +1,4 @@
-import type { Deadlines, Expiring } from "../deadlines.ts";
+import type { DeadlineItem, Deadlines } from "../deadlines.ts";
 import type { UpstreamEvents, UpstreamRequest, UpstreamRequestHead } from "../interfaces.ts";
 import type { Headers } from "../messages/head.ts";
 import type { LiveBackend } from "../routing/live_route.ts";
@@ -9,7 +9,7 @@ import type { ConnectCallbacks, Endpoint, EndpointConnection } from "../upstream
 const maxBufferedBytes = 256 << 10;
 
 /** A mirrored request, whose response is discarded. It never delays the original request. */
-export class Mirror implements UpstreamEvents, ConnectCallbacks, Expiring {
+export class Mirror implements UpstreamEvents, ConnectCallbacks, DeadlineItem {
   deadlineMs: number;
   /** This request's index in the `Deadlines` array, or -1 if no timeout is running. */
   deadlineIndex = -1;
@@ -31,10 +31,10 @@ export class Mirror implements UpstreamEvents, ConnectCallbacks, Expiring {
     this.#head = head;
     // The client address is empty, because mirrored requests need no session affinity.
     const endpoint: Endpoint | undefined = balancer.pick("");
-    const idleConnection = endpoint?.takePooledConnection(true);
+    const idleConnection = endpoint?.takePooledConnection(/* canRetry */ true);
     if (idleConnection !== undefined) this.connected(idleConnection);
     else if (endpoint !== undefined) this.#connecting = endpoint.connect(this);
-    else this.#finish();
+    else this.#markFinished();
   }
 
   connected(connection: EndpointConnection): void {
@@ -59,13 +59,13 @@ export class Mirror implements UpstreamEvents, ConnectCallbacks, Expiring {
 
   /** Abandons the mirrored request, for example because the original request was not completed. */
   stop(): void {
-    this.#finish();
+    this.#markFinished();
     this.#connecting?.cancel();
     this.#upstreamRequest?.cancel();
     this.#upstreamRequest = undefined;
   }
 
-  expired(): void {
+  onExpired(): void {
     this.stop();
   }
 
@@ -86,11 +86,11 @@ export class Mirror implements UpstreamEvents, ConnectCallbacks, Expiring {
   }
 
   connectFailed(): void {
-    this.#finish();
+    this.#markFinished();
   }
 
   /** Marks the mirrored request as finished and drops its buffered data. */
-  #finish(): void {
+  #markFinished(): void {
     this.#deadlines.unwatch(this);
     this.#isFinished = true;
     this.#bufferedChunks = [];
@@ -98,12 +98,12 @@ export class Mirror implements UpstreamEvents, ConnectCallbacks, Expiring {
 
   upstreamFailed(): void {
     this.#upstreamRequest = undefined;
-    this.#finish();
+    this.#markFinished();
   }
 
   responseEnded(): void {
     this.#upstreamRequest = undefined;
-    this.#finish();
+    this.#markFinished();
   }
 
   switchedProtocols(_headers: Headers, _upgrade: string, wire: Wire): void {

@@ -9,7 +9,7 @@ export interface BodySink {
 }
 
 /** The maximum length of the extensions on a chunk's size line. */
-const maxLineBytes = 4096;
+const maxExtensionBytes = 4096;
 const maxTrailerBytes = 16_384;
 const [cr, lf] = [13, 10];
 
@@ -35,7 +35,7 @@ export class BodyReader {
   /** The remaining bytes of the body or of the current chunk. */
   #remaining = 0;
   #sizeDigits = 0;
-  #lineBytes = 0;
+  #extensionBytes = 0;
   #trailers = "";
 
   get isReading(): boolean {
@@ -99,7 +99,7 @@ export class BodyReader {
     this.#state = "size";
     this.#remaining = 0;
     this.#sizeDigits = 0;
-    this.#lineBytes = 0;
+    this.#extensionBytes = 0;
   }
 
   /** Processes one byte of chunk framing. */
@@ -122,7 +122,7 @@ export class BodyReader {
       case "extension":
         if (byte === cr) this.#state = "sizeEnd";
         else if (byte === lf || byte === 0) throw new BadMessage(400, "a chunk's size line is malformed");
-        else if (++this.#lineBytes > maxLineBytes) throw new BadMessage(400, "a chunk's line is too long");
+        else if (++this.#extensionBytes > maxExtensionBytes) throw new BadMessage(400, "a chunk's line is too long");
         return;
       case "sizeEnd":
         if (byte !== lf) throw new BadMessage(400, "a chunk's size line is malformed");

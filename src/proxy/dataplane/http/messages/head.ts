@@ -86,7 +86,7 @@ function lowerName(name: string): string {
  * Data collected while parsing headers: the values of the framing and hop-by-hop headers, which are not forwarded, and
  * the original capitalization of all names.
  */
-interface Framing {
+interface HeaderParseState {
   length: string | undefined;
   isChunked: boolean;
   connection: string;
@@ -97,7 +97,7 @@ interface Framing {
 }
 
 /** Reads header lines from `from` to the empty line at the end of `text`. */
-function readHeaders(text: string, from: number, framing: Framing): string[] {
+function readHeaders(text: string, from: number, parseState: HeaderParseState): string[] {
   const headers: string[] = [];
   const end = text.length - 2;
   let at = from;
@@ -113,8 +113,8 @@ function readHeaders(text: string, from: number, framing: Framing): string[] {
       throw badMessage(`the header ${name} contains a control character`);
     const value = trimmedValue(text, valueFrom, at);
     at += 2;
-    framing.spellings.set(name, originalName);
-    if (!consumeFramingHeader(name, value, framing)) headers.push(name, value);
+    parseState.spellings.set(name, originalName);
+    if (!consumeSpecialHeader(name, value, parseState)) headers.push(name, value);
     if (headers.length > maxFieldCount * 2) throw badMessage(`more than ${maxFieldCount} headers`, 431);
   }
   return headers;
@@ -124,31 +124,31 @@ function readHeaders(text: string, from: number, framing: Framing): string[] {
  * If the proxy handles the header itself (Host, Expect, and the hop-by-hop and framing headers), saves any needed value
  * in `parseState` and returns true. The caller then leaves the header out of the list to forward.
  */
-function consumeFramingHeader(name: string, value: string, framing: Framing): boolean {
+function consumeSpecialHeader(name: string, value: string, parseState: HeaderParseState): boolean {
   switch (name) {
     case "content-length":
-      if (framing.length !== undefined || parseContentLength(value) === undefined)
+      if (parseState.length !== undefined || parseContentLength(value) === undefined)
         throw badMessage(`invalid Content-Length "${value}"`);
-      framing.length = value;
+      parseState.length = value;
       return true;
     case "transfer-encoding":
-      if (framing.isChunked || value.toLowerCase() !== "chunked")
+      if (parseState.isChunked || value.toLowerCase() !== "chunked")
         throw badMessage(`Transfer-Encoding "${value}" is not supported`, 501);
-      framing.isChunked = true;
+      parseState.isChunked = true;
       return true;
     case "connection":
-      framing.connection += `${framing.connection === "" ? "" : ","}${value.toLowerCase()}`;
+      parseState.connection += `${parseState.connection === "" ? "" : ","}${value.toLowerCase()}`;
       return true;
     case "host":
-      if (framing.host !== undefined) throw badMessage("more than one Host");
-      framing.host = value;
+      if (parseState.host !== undefined) throw badMessage("more than one Host");
+      parseState.host = value;
       return true;
     case "upgrade":
-      framing.upgrade = value;
+      parseState.upgrade = value;
       return true;
     case "expect":
       if (value.toLowerCase() !== "100-continue") throw badMessage(`Expect "${value}" cannot be met`, 417);
-      framing.expectsContinue = true;
+      parseState.expectsContinue = true;
       return true;
     // These headers are dropped too. "Proxy" is not hop-by-hop, but CGI programs would use it as HTTP_PROXY (the
     // httpoxy vulnerability).
@@ -162,7 +162,7 @@ function consumeFramingHeader(name: string, value: string, framing: Framing): bo
   }
 }
 
-const newFraming = (): Framing => ({
+const newHeaderParseState = (): HeaderParseState => ({
   length: undefined,
   isChunked: false,
   connection: "",
@@ -173,11 +173,11 @@ const newFraming = (): Framing => ({
 });
 
 /** Applies the Connection header: determines keep-alive, and removes the headers that it lists. */
-function applyConnectionHeader(framing: Framing, headers: string[], isKeepAliveByDefault: boolean) {
-  if (framing.connection === "") return { headers, isKeepAlive: isKeepAliveByDefault, upgrade: undefined };
-  const options = framing.connection.split(",").map((option) => option.trim());
+function applyConnectionHeader(parseState: HeaderParseState, headers: string[], isKeepAliveByDefault: boolean) {
+  if (parseState.connection === "") return { headers, isKeepAlive: isKeepAliveByDefault, upgrade: undefined };
+  const options = parseState.connection.split(",").map((option) => option.trim());
   const isKeepAlive = !options.includes("close") && (isKeepAliveByDefault || options.includes("keep-alive"));
-  const upgrade = options.includes("upgrade") ? framing.upgrade : undefined;
+  const upgrade = options.includes("upgrade") ? parseState.upgrade : undefined;
   const isConnectionOption = (name: string) =>
     name === "close" || name === "keep-alive" || name === "upgrade" || name === "te";
   const headersToRemove = options.filter((option) => option !== "" && !isConnectionOption(option));
@@ -200,11 +200,11 @@ const httpUpgrade = /(^|[\s,])(h2c?|http|tls)(?![\w-])/i;
 export function parseRequestHead(text: string): RequestHead {
   const [line, method = "", rawTarget] = requestLine.exec(text) ?? [];
   if (line === undefined || rawTarget === undefined || !isValidMethod(method)) throw badMessage("invalid request line");
-  const framing = newFraming();
-  const allHeaders = readHeaders(text, line.length, framing);
+  const parseState = newHeaderParseState();
+  const allHeaders = readHeaders(text, line.length, parseState);
   const isHttp10 = line.endsWith("0\r\n");
   let target = rawTarget;
-  let authority = framing.host;
+  let authority = parseState.host;
   if (!rawTarget.startsWith("/")) {
     const [, targetAuthority, rest = ""] = absoluteForm.exec(rawTarget) ?? [];
     if (targetAuthority !== undefined) {
@@ -214,13 +214,13 @@ export function parseRequestHead(text: string): RequestHead {
   }
   if (method === "CONNECT" || !isValidTarget(method, target))
     throw badMessage(`invalid target "${rawTarget.slice(0, 100)}"`);
-  if (!framing.host && !isHttp10) throw badMessage("no Host");
+  if (!parseState.host && !isHttp10) throw badMessage("no Host");
   authority ??= "";
   const host = hostOf(authority);
   if (host === undefined) throw badMessage(`invalid Host "${authority.slice(0, 100)}"`);
-  if (framing.isChunked && (framing.length !== undefined || isHttp10))
+  if (parseState.isChunked && (parseState.length !== undefined || isHttp10))
     throw badMessage("Transfer-Encoding together with Content-Length or HTTP/1.0");
-  const { headers, isKeepAlive, upgrade } = applyConnectionHeader(framing, allHeaders, !isHttp10);
+  const { headers, isKeepAlive, upgrade } = applyConnectionHeader(parseState, allHeaders, !isHttp10);
   return {
     method,
     target,
@@ -228,11 +228,11 @@ export function parseRequestHead(text: string): RequestHead {
     authority,
     isHttp10,
     headers,
-    spellings: framing.spellings,
-    length: framing.isChunked ? chunkedBody : Number(framing.length ?? 0),
+    spellings: parseState.spellings,
+    length: parseState.isChunked ? chunkedBody : Number(parseState.length ?? 0),
     isKeepAlive,
     upgrade: isHttp10 || httpUpgrade.test(upgrade ?? "") ? undefined : upgrade,
-    expectsContinue: framing.expectsContinue && !isHttp10,
+    expectsContinue: parseState.expectsContinue && !isHttp10,
   };
 }
 
@@ -243,33 +243,33 @@ export function parseResponseHead(text: string, method: string): ResponseHead {
   const [line, minor, code] = statusLine.exec(text) ?? [];
   if (line === undefined) throw badMessage("invalid status line");
   const status = Number(code);
-  const framing = newFraming();
-  const allHeaders = readHeaders(text, line.length, framing);
-  const { headers, isKeepAlive, upgrade } = applyConnectionHeader(framing, allHeaders, minor !== "0");
-  const { spellings } = framing;
+  const parseState = newHeaderParseState();
+  const allHeaders = readHeaders(text, line.length, parseState);
+  const { headers, isKeepAlive, upgrade } = applyConnectionHeader(parseState, allHeaders, minor !== "0");
+  const { spellings } = parseState;
   if (method === "HEAD" || status === 304) {
     // Forward Content-Length here, because it reports the length that a GET's body would have.
-    if (framing.length !== undefined) headers.push("content-length", framing.length);
+    if (parseState.length !== undefined) headers.push("content-length", parseState.length);
     return { status, headers, spellings, length: 0, isKeepAlive, upgrade };
   }
   if (status < 200 || status === 204) return { status, headers, spellings, length: 0, isKeepAlive, upgrade };
   // A response with both chunked encoding and Content-Length is invalid, but widely tolerated. Accept it as chunked,
   // but do not reuse its connection.
-  if (framing.isChunked)
+  if (parseState.isChunked)
     return {
       status,
       headers,
       spellings,
       length: chunkedBody,
-      isKeepAlive: isKeepAlive && framing.length === undefined,
+      isKeepAlive: isKeepAlive && parseState.length === undefined,
       upgrade,
     };
-  if (framing.length === undefined)
+  if (parseState.length === undefined)
     return { status, headers, spellings, length: untilClose, isKeepAlive: false, upgrade };
-  return { status, headers, spellings, length: Number(framing.length), isKeepAlive, upgrade };
+  return { status, headers, spellings, length: Number(parseState.length), isKeepAlive, upgrade };
 }
 
 /** Parses the trailer lines after the last chunk. Throws BadMessage if they are invalid. */
 export function parseTrailers(text: string): Headers {
-  return readHeaders(text, 0, newFraming());
+  return readHeaders(text, 0, newHeaderParseState());
 }

@@ -4,13 +4,13 @@ import { chunkedBody } from "./head.ts";
 
 /** Writes the parts of HTTP/1.1 messages to a socket (`Wire`). */
 
-export const noSpellings: HeaderCasing = new Map();
+export const noHeaderCasing: HeaderCasing = new Map();
 
 /**
  * Serializes headers. `spellings` holds the sender's original capitalization of each name, and `defaults` is the
  * fallback. A name that is in neither map is written in lower case.
  */
-export function headerLines(headers: Headers, spellings = noSpellings, defaults = noSpellings): string {
+export function headerLines(headers: Headers, spellings = noHeaderCasing, defaults = noHeaderCasing): string {
   let text = "";
   for (let at = 0; at < headers.length; at += 2) {
     const name = headers[at] ?? "";
@@ -20,7 +20,7 @@ export function headerLines(headers: Headers, spellings = noSpellings, defaults 
 }
 
 /** Returns the Content-Length or Transfer-Encoding line, or "" if the body ends when the connection closes. */
-export function lengthLine(length: number, spellings = noSpellings, defaults = noSpellings): string {
+export function framingHeaderLine(length: number, spellings = noHeaderCasing, defaults = noHeaderCasing): string {
   if (length === chunkedBody) return headerLines(["transfer-encoding", "chunked"], spellings, defaults);
   return length >= 0 ? headerLines(["content-length", String(length)], spellings, defaults) : "";
 }

@@ -47,9 +47,9 @@ export const credentials = { authorization: `Basic ${btoa("ann:secret")}` };
  * Builds an Ingress of the class "nginx". Pass annotation names without the ingress-nginx prefix. Each path's host
  * defaults to "shop.test".
  */
-export function nginxIngress(name: string, annotations: Readonly<Record<string, string>>, specs: TestIngressOptions) {
-  const paths = (specs.paths ?? []).map((path) => ({ host, ...path }));
-  return ingressOf(name, { className: "nginx", annotations: nginxAnnotations(annotations), ...specs, paths });
+export function nginxIngress(name: string, annotations: Readonly<Record<string, string>>, options: TestIngressOptions) {
+  const paths = (options.paths ?? []).map((path) => ({ host, ...path }));
+  return ingressOf(name, { className: "nginx", annotations: nginxAnnotations(annotations), ...options, paths });
 }
 
 export class IngressFixture {

@@ -21,7 +21,7 @@ export interface LiveRoute {
 }
 
 /** Retains each backend's load balancer across configuration updates, so that failed endpoints are remembered. */
-export class Backends {
+export class BackendRegistry {
   readonly #endpoints: EndpointRegistry;
   readonly #nowMs: () => number;
   #currentBalancers = new Map<string, Balancer<Endpoint>>();

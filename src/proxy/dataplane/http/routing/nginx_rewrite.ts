@@ -6,7 +6,7 @@ import { encodePath, encodeQueryText, encodeUnprintable, pathOf, queryOf } from 
 /**
  * Matches a ".." path segment. Some servers also treat a backslash or a semicolon as a delimiter, so those match too.
  */
-const parentSegment = /[/\\]\.\.(?:[/\\;]|$)/;
+const parentSegmentPattern = /[/\\]\.\.(?:[/\\;]|$)/;
 
 /** Whether a variable's value is percent-decoded text. */
 const isDecoded = ({ variable }: HttpVariable) => variable === "capture" || variable === "uri";
@@ -19,7 +19,7 @@ const isDecoded = ({ variable }: HttpVariable) => variable === "capture" || vari
 export function nginxRewriteTarget(rewrite: NginxRewrite, context: RequestContext): string | undefined {
   const expanded = expandTemplate(rewrite.path, context);
   const path = expanded.startsWith("/") ? expanded : `/${expanded}`;
-  if (parentSegment.test(path) && rewrite.path.some((part) => typeof part !== "string")) return undefined;
+  if (parentSegmentPattern.test(path) && rewrite.path.some((part) => typeof part !== "string")) return undefined;
   const query = queryFor(rewrite, context).replaceAll("#", "%23");
   return query === "" ? encodePath(path) : `${encodePath(path)}?${query}`;
 }

@@ -1,11 +1,11 @@
 import { expect, test } from "bun:test";
 import fc from "fast-check";
 import { literalPrefix, planRegex } from "../../../../ingress/regex/regex_plan.ts";
-import { compilePattern, patternsLoading } from "./pattern.ts";
+import { compilePattern, pendingRe2Load } from "./pattern.ts";
 
 async function matchPattern(pattern: string, input: string, ignoreCase = false) {
   const compiled = compilePattern(pattern, "start", ignoreCase);
-  await patternsLoading();
+  await pendingRe2Load();
   const result = compiled === undefined ? "unusable" : compiled(input);
   return typeof result === "object" ? [...result] : result;
 }

@@ -20,7 +20,7 @@ let loading: Promise<void> | undefined;
  * Returns a promise while the RE2 library is loading, and undefined otherwise. Await the result before running any
  * pattern. Loading starts the first time that `compilePattern` gets a pattern that needs RE2.
  */
-export function patternsLoading(): Promise<void> | undefined {
+export function pendingRe2Load(): Promise<void> | undefined {
   return loading;
 }
 
@@ -49,7 +49,7 @@ function re2Pattern({ source, maxLength }: RegexPlan): Pattern {
   let regex: import("re2js").RE2JS | undefined;
   return (input) => {
     if (input.length > maxLength) return "tooLong";
-    if (re2 === undefined) throw new Error("a pattern was run before patternsLoading() resolved");
+    if (re2 === undefined) throw new Error("a pattern was run before pendingRe2Load() resolved");
     regex ??= re2.RE2JS.compile(source);
     const matcher = regex.matcher(input);
     if (!matcher.lookingAt()) return undefined;

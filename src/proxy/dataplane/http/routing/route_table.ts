@@ -54,7 +54,7 @@ interface Wildcard<T> extends HostRoutes<T> {
 }
 
 /**
- * The hosts and routes of one listener. Await `patternsLoading()` before calling `find`, because the regular expression
+ * The hosts and routes of one listener. Await `pendingRe2Load()` before calling `find`, because the regular expression
  * library may still be loading.
  */
 export class RouteTable<T> {

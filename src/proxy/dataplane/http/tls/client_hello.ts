@@ -1,9 +1,9 @@
 /** Reads the server name (RFC 6066) from a TLS ClientHello without taking part in the handshake. Does no I/O. */
 import { Buffer } from "node:buffer";
 
-const handshakeRecord = 22;
-const clientHello = 1;
-const serverNameExtension = 0;
+const handshakeRecordType = 22;
+const clientHelloMessageType = 1;
+const serverNameExtensionType = 0;
 const recordHeaderBytes = 5;
 /**
  * The maximum total size of the ClientHello's records. A real ClientHello is about 2 KiB with post-quantum key shares.
@@ -18,7 +18,7 @@ const maxRecords = 64;
 export function parseClientHello(bytes: Buffer): { readonly serverName: string } | "incomplete" | "invalid" {
   const fragments: Buffer[] = [];
   for (let at = 0; at < bytes.length; ) {
-    if (bytes[at] !== handshakeRecord || fragments.length === maxRecords) return "invalid";
+    if (bytes[at] !== handshakeRecordType || fragments.length === maxRecords) return "invalid";
     if (at + recordHeaderBytes > bytes.length) break;
     const end = at + recordHeaderBytes + bytes.readUInt16BE(at + 3);
     if (end > maxBytes) return "invalid";
@@ -27,7 +27,7 @@ export function parseClientHello(bytes: Buffer): { readonly serverName: string }
     at = end;
     const message = Buffer.concat(fragments);
     if (message.length < 4) continue;
-    if (message[0] !== clientHello) return "invalid";
+    if (message[0] !== clientHelloMessageType) return "invalid";
     const length = 4 + message.readUIntBE(1, 3);
     if (message.length >= length) return serverNameIn(message.subarray(4, length));
   }
@@ -51,7 +51,7 @@ function serverNameIn(hello: Buffer): { readonly serverName: string } | "invalid
   let extensions = extensionsBlock?.length === 0 ? extensionsBlock : readVector(extensionsBlock, 2)?.content;
   while (extensions !== undefined && extensions.length > 0) {
     const extension = readVector(extensions.subarray(2), 2);
-    if (extension !== undefined && extensions.readUInt16BE(0) === serverNameExtension) {
+    if (extension !== undefined && extensions.readUInt16BE(0) === serverNameExtensionType) {
       const names = readVector(extension.content, 2)?.content;
       const name = names?.[0] === 0 ? readVector(names.subarray(1), 2)?.content : undefined;
       return name === undefined ? "invalid" : { serverName: name.toString("latin1").toLowerCase() };

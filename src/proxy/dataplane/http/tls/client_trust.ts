@@ -1,5 +1,5 @@
 import type { HttpHost, HttpListener, HttpState } from "../../../../ingress/http_state.ts";
-import { type ClientCa, type ClientTrust, notRequested } from "../transport/wire.ts";
+import { type ClientCa, type ClientTrust, certificateNotRequested } from "../transport/wire.ts";
 import { ClientVerifier } from "./client_verifier.ts";
 
 /**
@@ -93,6 +93,7 @@ function createClientTrust(verifiers: readonly FilterVerifier[], requiredCa: Cli
     advertisedCas: bytes <= maxAdvertisedBytes ? cas.join("") : "",
     requiredCa,
     verify: (chain, { ca, crl, depth }) =>
-      verifiers.find((entry) => entry.ca === ca && entry.crl === crl)?.verifier.verify(chain, depth) ?? notRequested,
+      verifiers.find((entry) => entry.ca === ca && entry.crl === crl)?.verifier.verify(chain, depth) ??
+      certificateNotRequested,
   };
 }

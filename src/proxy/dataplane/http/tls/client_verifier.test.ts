@@ -188,7 +188,7 @@ test.each([
   expectVerdict(isValid, ["leaf"], ["other"]);
 });
 
-test("a root CA can revoke its own certificate, and an expired revocation list is ignored", () => {
+test("a root CA can revoke its own certificate, and an expired revocation list is ignored if there is a current one", () => {
   expectVerdict(false, ["ann"], ["root"], pki.revocationList("root", ["root"]));
   const expired = ["-crl_lastupdate", "20200101000000Z", "-crl_nextupdate", "20200102000000Z"];
   const lists = pki.revocationList("root", ["ann"], ...expired) + pki.revocationList("root", []);

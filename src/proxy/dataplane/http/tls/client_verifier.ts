@@ -100,18 +100,18 @@ export class ClientVerifier {
   }
 
   /** Verifies a chain, which starts with the client's certificate. Never throws. */
-  verify(chain: readonly X509Certificate[], depth: number): PeerCertificate {
+  verify(chain: readonly X509Certificate[], maxIntermediates: number): PeerCertificate {
     const [certificate] = chain;
     if (certificate === undefined) return { status: "none" };
     const results = this.#results.get(chain) ?? new Map<number, PeerCertificate>();
-    let result = results.get(depth);
+    let result = results.get(maxIntermediates);
     if (result !== undefined) return result;
     try {
-      result = this.#search(certificate, chain.slice(1), depth);
+      result = this.#search(certificate, chain.slice(1), maxIntermediates);
     } catch {
       result = { status: "invalid", certificate, reason: "malformed certificate" };
     }
-    this.#results.set(chain, results.set(depth, result));
+    this.#results.set(chain, results.set(maxIntermediates, result));
     return result;
   }
 
@@ -119,7 +119,11 @@ export class ClientVerifier {
    * Searches depth first for a valid path to a self-signed CA. The configured CAs are tried before the intermediates
    * that the client sent.
    */
-  #search(certificate: X509Certificate, sentIntermediates: readonly X509Certificate[], depth: number): PeerCertificate {
+  #search(
+    certificate: X509Certificate,
+    sentIntermediates: readonly X509Certificate[],
+    maxIntermediates: number,
+  ): PeerCertificate {
     const leaf = readCertificateFields(certificate);
     let reason = validityProblem(leaf);
     if (reason !== undefined) return { status: "invalid", certificate, reason };
@@ -134,7 +138,8 @@ export class ClientVerifier {
     const candidates = [...this.#trusted, ...intermediates];
     const budget = new WorkBudget();
     const isValid = (path: readonly CertificateFields[]): boolean => {
-      const problem = path.length - 2 > depth ? "certificate chain too long" : this.#pathProblem(path, budget);
+      const problem =
+        path.length - 2 > maxIntermediates ? "certificate chain too long" : this.#pathProblem(path, budget);
       reason ??= problem;
       return problem === undefined;
     };
@@ -267,7 +272,7 @@ function issuerProblem(ca: CertificateFields, subordinateCas: readonly Certifica
   if (!isCa && !(isRoot && isImplicitCa)) return "invalid CA certificate";
   // Self-issued certificates, which a CA uses to roll over its key, do not count towards the path length.
   const { length } = subordinateCas.filter((certificate) => !isSelfIssued(certificate));
-  const pathLength = constraints.find(({ tag }) => tag === derTags.integer);
-  const isTooLong = pathLength !== undefined && length > Number.parseInt(hexOf(pathLength), 16);
+  const pathLengthConstraint = constraints.find(({ tag }) => tag === derTags.integer);
+  const isTooLong = pathLengthConstraint !== undefined && length > Number.parseInt(hexOf(pathLengthConstraint), 16);
   return isTooLong ? "path length constraint exceeded" : undefined;
 }

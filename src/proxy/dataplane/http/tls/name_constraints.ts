@@ -16,7 +16,7 @@ const nameTags = { email: 0x81, dns: 0x82, directory: 0xa4, uri: 0x86, ip: 0x87 
 const subtreeTags = { permitted: 0xa0, excluded: 0xa1 } as const;
 
 /** A decoded X.509 GeneralName. Names are decoded in advance, so that the work is not repeated for every comparison. */
-interface Name {
+interface GeneralName {
   readonly tag: number;
   readonly bytes: Uint8Array;
   readonly text: string;
@@ -32,11 +32,11 @@ const ipv6Bytes = 16;
  * Checks each certificate in a chain against the constraints of the CAs above it. The chain starts with the leaf. A
  * name of an unsupported type cannot be compared, so it is rejected if a CA has any constraint for that type.
  */
-export function satisfiesNameConstraints(path: readonly CertificateFields[]): boolean {
-  if (!path.some(({ extensions }) => extensions.has(oids.nameConstraints))) return true;
-  let names: readonly Name[] = [];
+export function satisfiesNameConstraints(chain: readonly CertificateFields[]): boolean {
+  if (!chain.some(({ extensions }) => extensions.has(oids.nameConstraints))) return true;
+  let names: readonly GeneralName[] = [];
   let comparisons = 0;
-  return path.every((certificate, at) => {
+  return chain.every((certificate, at) => {
     const subordinateNames = names;
     // A self-issued CA certificate, which a CA uses to roll over its key, is exempt.
     if (at === 0 || !isSelfIssued(certificate))
@@ -50,7 +50,11 @@ export function satisfiesNameConstraints(path: readonly CertificateFields[]): bo
   });
 }
 
-function areAllowed(names: readonly Name[], permitted: readonly Name[], excluded: readonly Name[]): boolean {
+function areAllowed(
+  names: readonly GeneralName[],
+  permitted: readonly GeneralName[],
+  excluded: readonly GeneralName[],
+): boolean {
   return names.every((name) => {
     const permittedOfType = permitted.filter(({ tag }) => tag === name.tag);
     const isPermitted =
@@ -61,7 +65,7 @@ function areAllowed(names: readonly Name[], permitted: readonly Name[], excluded
   });
 }
 
-function decode(name: DerElement): Name {
+function decode(name: DerElement): GeneralName {
   const { tag, content: bytes } = name;
   const text = tag === nameTags.directory ? comparableName(childrenOf(name)[0]) : textOf(name).toLowerCase();
   if (tag === nameTags.email) return { tag, bytes, text, host: /^[^@]+@([^@]+)$/.exec(text)?.[1] };
@@ -90,7 +94,7 @@ function namesOf({ subject, extensions }: CertificateFields, isLeaf: boolean): D
  * Whether a name matches a constraint. Returns undefined if the name is malformed or its type is not
  * supported.
  */
-function isWithin({ tag, bytes, text, host }: Name, constraint: Name): boolean | undefined {
+function isWithin({ tag, bytes, text, host }: GeneralName, constraint: GeneralName): boolean | undefined {
   const suffix = constraint.text;
   const matchesHost = host === undefined ? undefined : suffix.startsWith(".") ? host.endsWith(suffix) : host === suffix;
   switch (tag) {

@@ -65,7 +65,7 @@ export interface RevocationList extends SignatureInfo {
  * Digest names, keyed by object identifier. The identifier is either a signature algorithm, or a digest from the
  * parameters of RSA-PSS.
  */
-const digests: ReadonlyMap<string, string | null> = new Map([
+const digestNamesByOid: ReadonlyMap<string, string | null> = new Map([
   ["2b6570", null],
   ...Object.entries({
     sha1: ["2a864886f70d010105", "2a8648ce3d0401", "2b0e03021a"],
@@ -113,7 +113,7 @@ function readSignature(signedData: DerElement, algorithm: DerElement, signature:
   const [identifier, parameters] = childrenOf(algorithm);
   const oid = hexOf(required(identifier));
   const isPss = oid === oids.rsaPss;
-  const digest = isPss ? pssDigestOf(parameters) : digests.get(oid);
+  const digest = isPss ? pssDigestOf(parameters) : digestNamesByOid.get(oid);
   const padding = isPss ? { padding: constants.RSA_PKCS1_PSS_PADDING } : {};
   return {
     digest,
@@ -133,7 +133,7 @@ function readSignature(signedData: DerElement, algorithm: DerElement, signature:
 
 function pssDigestOf(parameters: DerElement | undefined): SignatureInfo["digest"] {
   const field = childrenOf(parameters).find(({ tag }) => tag === derTags.context0);
-  return field === undefined ? "sha1" : digests.get(hexOf(required(childrenOf(childrenOf(field)[0])[0])));
+  return field === undefined ? "sha1" : digestNamesByOid.get(hexOf(required(childrenOf(childrenOf(field)[0])[0])));
 }
 
 function readExtensions(tagged: DerElement | undefined): Map<string, Extension> {
@@ -141,11 +141,11 @@ function readExtensions(tagged: DerElement | undefined): Map<string, Extension> 
   for (const parts of childrenOf(childrenOf(tagged)[0]).map(childrenOf)) {
     const oid = hexOf(required(parts[0]));
     if (extensions.has(oid)) throw new Error("duplicate extension");
-    const wrapped = required(parts.at(-1));
+    const octetString = required(parts.at(-1));
     // Standard extensions, whose identifiers start with "551d", must contain DER. Private extensions may contain
     // anything.
-    const value = oid.startsWith("551d") ? required(childrenOf(wrapped)[0]) : readDer(wrapped.content)?.[0];
-    extensions.set(oid, { isCritical: parts.length > 2 && parts[1]?.content[0] !== 0, value: value ?? wrapped });
+    const value = oid.startsWith("551d") ? required(childrenOf(octetString)[0]) : readDer(octetString.content)?.[0];
+    extensions.set(oid, { isCritical: parts.length > 2 && parts[1]?.content[0] !== 0, value: value ?? octetString });
   }
   return extensions;
 }

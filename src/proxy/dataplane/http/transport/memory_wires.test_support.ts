@@ -2,7 +2,7 @@
  * In-memory connections for tests. They let a test control how bytes are split, and run thousands of connections per
  * second.
  */
-import { type AcceptedWire, noopHandlers, notRequested, type SocketProvider } from "./wire.ts";
+import { type AcceptedWire, certificateNotRequested, noopHandlers, type SocketProvider } from "./wire.ts";
 
 /** The proxy's end of an in-memory connection. `Wire` is the proxy's socket interface. */
 export class MemoryWire implements AcceptedWire {
@@ -78,7 +78,7 @@ export class MemoryWire implements AcceptedWire {
 
   finish = () => this.close();
   address = () => "192.0.2.7";
-  peerCertificate = () => notRequested;
+  peerCertificate = () => certificateNotRequested;
   keepAlive(): void {}
   startTls(): void {}
 }

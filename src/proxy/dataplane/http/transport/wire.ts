@@ -176,4 +176,4 @@ export interface SocketProvider {
 }
 
 export const noopHandlers: StreamEvents = { data() {}, drained() {}, ended() {}, closed() {} };
-export const notRequested: PeerCertificate = { status: "notRequested" };
+export const certificateNotRequested: PeerCertificate = { status: "notRequested" };

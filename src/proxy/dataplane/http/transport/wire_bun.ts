@@ -12,9 +12,9 @@ import {
   type AcceptedWire,
   type ClientCa,
   type ClientTrust,
+  certificateNotRequested,
   closeTimeoutMs,
   noopHandlers,
-  notRequested,
   type PeerCertificate,
   type SocketProvider,
   type TlsHost,
@@ -96,15 +96,15 @@ class BunWire implements AcceptedWire {
   }
 
   peerCertificate(ca: ClientCa): PeerCertificate {
-    if (this.tls === undefined) return notRequested;
+    if (this.tls === undefined) return certificateNotRequested;
     const { trust, chain = [], tlsHost, serverName = "" } = this.tls;
-    const resultAtHandshake = trust?.verify(chain, ca) ?? notRequested;
+    const resultAtHandshake = trust?.verify(chain, ca) ?? certificateNotRequested;
     if (resultAtHandshake.status !== "notRequested") return resultAtHandshake;
     // At the time of the handshake, the TLS settings for this server name did not include `ca`. Check whether the
     // current settings include it.
-    const currentResult = tlsHost(serverName).clientTrust?.verify(chain, ca) ?? notRequested;
+    const currentResult = tlsHost(serverName).clientTrust?.verify(chain, ca) ?? certificateNotRequested;
     if (currentResult.status !== "notRequested") this.isHandshakeOutdated = true;
-    return trust === undefined ? notRequested : currentResult;
+    return trust === undefined ? certificateNotRequested : currentResult;
   }
 
   writeText(text: string): void {
@@ -367,7 +367,7 @@ function createServerTlsConfig(tlsHost: (serverName: string) => TlsHost) {
   };
   const secureContext = contexts.forHost({ pair: tlsHost("").pair, clientTrust: undefined }).context;
   // Safe cast: Bun accepts the native context of node:tls, although its types omit it.
-  const tls = { secureContext, ALPNProtocols: protocolList(["h2", "http/1.1"]) } as TLSOptions;
+  const tls = { secureContext, ALPNProtocols: encodeAlpnProtocols(["h2", "http/1.1"]) } as TLSOptions;
   return { tls, withoutAlpn: { secureContext } as TLSOptions, socket };
 }
 
@@ -458,7 +458,7 @@ export const bunSocketProvider: SocketProvider = {
               serverName: tls.serverName,
               ...(tls.verify?.ca === undefined ? {} : { ca: tls.verify.ca }),
               ...(tls.pair && { cert: tls.pair.certificate, key: tls.pair.key }),
-              ...(tls.protocols.length > 0 ? { ALPNProtocols: protocolList(tls.protocols) } : {}),
+              ...(tls.protocols.length > 0 ? { ALPNProtocols: encodeAlpnProtocols(tls.protocols) } : {}),
             },
             socket: {
               ...socket,
@@ -512,6 +512,6 @@ function handshakeProblem(
 }
 
 /** Encodes names in ALPN's wire format, with a length byte before each. */
-function protocolList(names: readonly string[]): string {
+function encodeAlpnProtocols(names: readonly string[]): string {
   return names.map((name) => String.fromCharCode(name.length) + name).join("");
 }

@@ -6,9 +6,9 @@ import { identityProblem } from "../tls/backend_identity.ts";
 import { SecureContexts } from "../tls/secure_contexts.ts";
 import {
   type AcceptedWire,
+  certificateNotRequested,
   closeTimeoutMs,
   noopHandlers,
-  notRequested,
   type PeerCertificate,
   type SocketProvider,
   type TlsHost,
@@ -74,11 +74,11 @@ class NodeWire implements AcceptedWire {
   }
 
   /**
-   * Always returns `notRequested`, because this implementation does not support client certificates. node:tls cannot
-   * request them per host, and Deno reports every client as authorized.
+   * Always returns `certificateNotRequested`, because this implementation does not support client certificates.
+   * node:tls cannot request them per host, and Deno reports every client as authorized.
    */
   peerCertificate(): PeerCertificate {
-    return notRequested;
+    return certificateNotRequested;
   }
 
   #dispatch(handler: () => void): void {

@@ -4,7 +4,7 @@ import type { UpstreamEvents, UpstreamRequest, UpstreamRequestHead } from "../in
 import { BodyReader, type BodySink } from "../messages/body.ts";
 import { chunkedBody, type Headers, parseResponseHead, type ResponseHead } from "../messages/head.ts";
 import { HeadReader } from "../messages/head_reader.ts";
-import { headerLines, lengthLine, noSpellings, writeChunk, writeLastChunk } from "../messages/serialize.ts";
+import { framingHeaderLine, headerLines, noHeaderCasing, writeChunk, writeLastChunk } from "../messages/serialize.ts";
 import type { Wire } from "../transport/wire.ts";
 
 export interface Http1ConnectionPool {
@@ -81,7 +81,7 @@ export class Http1BackendConnection implements StreamEvents, UpstreamRequest, Bo
     return this.wire.unwrittenBytes;
   }
 
-  request(head: UpstreamRequestHead, events: UpstreamEvents, headerCasing = noSpellings): UpstreamRequest {
+  request(head: UpstreamRequestHead, events: UpstreamEvents, headerCasing = noHeaderCasing): UpstreamRequest {
     this.#events = events;
     this.#method = head.method;
     this.#isChunked = head.length === chunkedBody;
@@ -92,7 +92,7 @@ export class Http1BackendConnection implements StreamEvents, UpstreamRequest, Bo
     const upgrade = head.upgrade === undefined ? "" : lines(["connection", "upgrade", "upgrade", head.upgrade]);
     const length =
       head.length !== 0 || bodyMethods.has(head.method)
-        ? lengthLine(head.length, headerCasing, defaultHeaderCasing)
+        ? framingHeaderLine(head.length, headerCasing, defaultHeaderCasing)
         : "";
     this.wire.writeText(
       `${head.method} ${head.target} HTTP/1.1\r\n${host}${lines(head.headers)}${upgrade}${length}\r\n`,

@@ -32,7 +32,7 @@ export class Http2BackendConnection implements Http2ConnectionOwner {
   /** When the connection was last picked for a request, in monotonic time. */
   lastUsedMs = 0;
   readonly http2: Http2Connection;
-  readonly #onLost: (connection: Http2BackendConnection) => void;
+  readonly #onUnusable: (connection: Http2BackendConnection) => void;
 
   readonly #scheme: string;
 
@@ -41,9 +41,9 @@ export class Http2BackendConnection implements Http2ConnectionOwner {
     scheme: "http" | "https",
     { afterEvents }: SocketProvider,
     monotonicMs: () => number,
-    onLost: (connection: Http2BackendConnection) => void,
+    onUnusable: (connection: Http2BackendConnection) => void,
   ) {
-    this.#onLost = onLost;
+    this.#onUnusable = onUnusable;
     this.#scheme = scheme;
     const adapter = new Http2WireAdapter(wire);
     const options = {
@@ -54,7 +54,7 @@ export class Http2BackendConnection implements Http2ConnectionOwner {
       monotonicMs,
     };
     this.http2 = new Http2Connection(adapter, { ...options, role: "client" }, this);
-    adapter.attach(this.http2, () => onLost(this));
+    adapter.attach(this.http2, () => onUnusable(this));
     wire.keepAlive();
   }
 
@@ -79,11 +79,11 @@ export class Http2BackendConnection implements Http2ConnectionOwner {
 
   /** Called when the connection's capacity for new streams changes. */
   changed(): void {
-    if (!this.http2.acceptsStreams) this.#onLost(this);
+    if (!this.http2.acceptsStreams) this.#onUnusable(this);
   }
 
   ended(): void {
-    this.#onLost(this);
+    this.#onUnusable(this);
   }
 }
 

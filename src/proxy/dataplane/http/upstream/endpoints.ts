@@ -101,7 +101,7 @@ export class Endpoint implements EndpointAddress, Http1ConnectionPool {
   }
 
   /** Whether the endpoint may have an open connection to an address that a NetworkPolicy now restricts. */
-  get bypassesPolicy(): boolean {
+  get hasDialedRestrictedAddress(): boolean {
     return [...this.#dialedAddresses].some((address) => this.#options.isRestricted(address, this.port));
   }
 
@@ -165,8 +165,8 @@ export class Endpoint implements EndpointAddress, Http1ConnectionPool {
       return this.#options.clock.schedule(0, () => callbacks.failed(error));
     }
     this.#dialedAddresses.add(address);
-    const id = this.#target.tls?.clientCertificate;
-    const pair = id === undefined ? undefined : this.#options.clientCertificate(id);
+    const certificateId = this.#target.tls?.clientCertificate;
+    const pair = certificateId === undefined ? undefined : this.#options.clientCertificate(certificateId);
     const tls = { serverName, protocols: protocol === "h2" ? ["h2"] : [], verify, pair };
     const isSecure = protocol === "https" || protocol === "h2";
     return this.#options.socketProvider.connect({ address, port, ...(isSecure ? { tls } : {}) }, callbacks);
@@ -273,7 +273,9 @@ export class EndpointRegistry {
     const key = `${target.protocol} ${target.address}:${target.port} ${JSON.stringify(target.tls)}`;
     const existing = this.#nextEndpoints.get(key) ?? this.#currentEndpoints.get(key);
     const endpoint =
-      existing?.bypassesPolicy === false ? existing : new Endpoint(target, this.#options, this.#scheduleSweep);
+      existing?.hasDialedRestrictedAddress === false
+        ? existing
+        : new Endpoint(target, this.#options, this.#scheduleSweep);
     this.#nextEndpoints.set(key, endpoint);
     return endpoint;
   }

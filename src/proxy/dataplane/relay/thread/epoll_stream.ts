@@ -161,7 +161,7 @@ export class EpollStream implements Stream, Watcher {
   }
 
   #release(): void {
-    this.#loop.release(this.#fd);
+    this.#loop.closeDescriptor(this.#fd);
     this.#fd = -1;
     this.#queue = undefined;
   }

@@ -86,7 +86,7 @@ export class EventLoop implements Clock {
   }
 
   /** Closes the descriptor. Its watcher gets no more events. */
-  release(fd: number): void {
+  closeDescriptor(fd: number): void {
     this.#watchers[fd] = undefined;
     libc.close(fd);
   }

@@ -2,7 +2,7 @@ import { abi } from "../../../../env/real/linux_abi.ts";
 import { libc } from "./system_calls.ts";
 
 /** The TCP keepalive settings, which match Bun's sockets: after 60 s of idle time, ten probes one second apart. */
-const probes = { idleSeconds: 60, intervalSeconds: 1, count: 10 };
+const keepAliveSettings = { idleSeconds: 60, intervalSeconds: 1, count: 10 };
 
 const optionBuffer = new Int32Array(2);
 
@@ -27,7 +27,7 @@ export const resetOnClose = (fd: number): void =>
 
 export function enableKeepAlive(fd: number): void {
   setOption(fd, abi.SOL_SOCKET, abi.SO_KEEPALIVE, 1);
-  setOption(fd, abi.IPPROTO_TCP, abi.TCP_KEEPIDLE, probes.idleSeconds);
-  setOption(fd, abi.IPPROTO_TCP, abi.TCP_KEEPINTVL, probes.intervalSeconds);
-  setOption(fd, abi.IPPROTO_TCP, abi.TCP_KEEPCNT, probes.count);
+  setOption(fd, abi.IPPROTO_TCP, abi.TCP_KEEPIDLE, keepAliveSettings.idleSeconds);
+  setOption(fd, abi.IPPROTO_TCP, abi.TCP_KEEPINTVL, keepAliveSettings.intervalSeconds);
+  setOption(fd, abi.IPPROTO_TCP, abi.TCP_KEEPCNT, keepAliveSettings.count);
 }

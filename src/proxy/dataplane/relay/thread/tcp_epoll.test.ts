@@ -5,14 +5,14 @@ import { epollTcp } from "./tcp_epoll.ts";
 
 // In this test the loop shares a thread with its clients, so it must never block.
 const loop = new EventLoop();
-let next: NodeJS.Immediate;
+let nextTick: NodeJS.Immediate;
 const tick = () => {
   loop.runOnce(0);
-  next = setImmediate(tick);
+  nextTick = setImmediate(tick);
 };
 beforeAll(tick);
 afterAll(() => {
-  clearImmediate(next);
+  clearImmediate(nextTick);
   loop.close();
 });
 

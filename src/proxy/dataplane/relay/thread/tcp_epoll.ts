@@ -105,7 +105,7 @@ class Listener implements TcpListener, Watcher {
   }
 
   stop(): void {
-    if (this.#fd >= 0) this.#loop.release(this.#fd);
+    if (this.#fd >= 0) this.#loop.closeDescriptor(this.#fd);
     this.#fd = -1;
   }
 }
@@ -160,6 +160,6 @@ class ConnectAttempt implements Watcher {
     this.#isSettled = true;
     if (this.#fd < 0) return;
     resetOnClose(this.#fd);
-    this.#loop.release(this.#fd);
+    this.#loop.closeDescriptor(this.#fd);
   }
 }

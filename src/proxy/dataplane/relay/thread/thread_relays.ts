@@ -76,16 +76,16 @@ export class ThreadRelays implements TcpRelays {
   }
 
   async open(bind: RelayAddress, targets: RelayTargets): Promise<LiveRelay> {
-    const relay = this.#nextRelayId++;
+    const relayId = this.#nextRelayId++;
     return {
-      port: await this.#request({ type: "open", relay, bind, targets }),
+      port: await this.#request({ type: "open", relay: relayId, bind, targets }),
       setTargets: async (next) => {
         // The worker responds with the time since its load balancer last picked an endpoint. Convert that duration to a
         // timestamp on this thread's clock.
-        const msSinceLastPick = await this.#request({ type: "setTargets", relay, targets: next });
+        const msSinceLastPick = await this.#request({ type: "setTargets", relay: relayId, targets: next });
         return this.#clock.monotonicMs() - msSinceLastPick;
       },
-      stop: () => this.#requestIgnoringErrors({ type: "stop", relay }),
+      stop: () => this.#requestIgnoringErrors({ type: "stop", relay: relayId }),
     };
   }
 

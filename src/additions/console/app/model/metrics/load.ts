@@ -2,7 +2,7 @@
 import type { CountSeries, NodeTimeSeries, TimeSeriesQuery } from "../../../../wherry_api/metrics/forecast.ts";
 import type { App } from "../apps.ts";
 
-export interface Load {
+export interface AppUsage {
   /** The time of each step (sampling interval), in seconds since the epoch, oldest first. */
   readonly times: readonly number[];
   readonly cpuMillis: readonly (number | null)[];
@@ -20,7 +20,7 @@ export function timeRangeOf(ageMs: number): Omit<TimeSeriesQuery, "namespace"> {
 }
 
 /** Sums the series of all nodes. CPU and memory are null in the steps in which no pod ran. */
-export function loadOf(app: App, allSeries: readonly NodeTimeSeries[], steps: number, nowMs: number): Load {
+export function appUsageOf(app: App, allSeries: readonly NodeTimeSeries[], steps: number, nowMs: number): AppUsage {
   const podSeries = allSeries.flatMap(({ pods }) => pods.filter(({ name }) => isPodOf(app, name)));
   const stepMinutes = allSeries[0]?.stepMinutes ?? 1;
   const perStep = <T>(select: (step: number) => T) =>

@@ -41,7 +41,7 @@ export function keyOf(peer: TrafficPeer): string {
   return "name" in peer ? `${peer.kind}/${peer.namespace}/${peer.name}` : peer.kind;
 }
 
-export const callsOf = (flows: readonly TrafficFlow[]): Call[] =>
+export const edgesOf = (flows: readonly TrafficFlow[]): Call[] =>
   flows.map(({ from, to, bytesPerSecond }) => ({ from: keyOf(from), to: keyOf(to), bytesPerSecond }));
 
 /** Computes the layout. `keys` identifies all boxes to display. Boxes without any traffic are placed last. */

@@ -94,10 +94,11 @@ export function planDomain(
         return name;
     }
   };
-  const candidates = app.services.flatMap(({ metadata, spec }) =>
+  const servicePorts = app.services.flatMap(({ metadata, spec }) =>
     tcpPortsOf(spec.ports ?? []).map((one) => ({ ...one, service: metadata.name })),
   );
-  const existingPort = candidates.find((one) => one.port === port) ?? candidates.find((one) => one.targetPort === port);
+  const existingPort =
+    servicePorts.find((one) => one.port === port) ?? servicePorts.find((one) => one.targetPort === port);
   // A Compose app has a Service that forwards all ports. An Ingress needs a declared port, so add the port to that
   // Service.
   const composeService = app.services.find(

@@ -147,13 +147,13 @@ export function planEnvironment(
     [environmentOwnerLabel]: labelValueOf(app.name),
     ...(project === undefined ? {} : { [composeProjectLabel]: project, [composeEnvironmentLabel]: app.name }),
   };
-  const keyOf = (edit: VariableEdit) => {
+  const dataKeyOf = (edit: VariableEdit) => {
     const isUnique = edits.every((other) => other === edit || other.name !== edit.name);
     return isUnique && isValidKey(edit.name) && !/^\d/.test(edit.name) ? edit.name : `${edits.indexOf(edit)}`;
   };
   const objects = (["Secret", "ConfigMap"] as const).flatMap((kind) => {
     const data = edits.flatMap((edit) =>
-      edit.kind === kind && edit.value !== undefined ? [[keyOf(edit), encodeValue(kind, edit.value)]] : [],
+      edit.kind === kind && edit.value !== undefined ? [[dataKeyOf(edit), encodeValue(kind, edit.value)]] : [],
     );
     return data.length === 0
       ? []
@@ -161,7 +161,7 @@ export function planEnvironment(
   });
   const entriesOf = (edit: VariableEdit): EnvVar[] => {
     if (edit.value === undefined) return [];
-    const reference = { name, key: keyOf(edit) };
+    const reference = { name, key: dataKeyOf(edit) };
     if (edit.kind === "Secret") return [{ name: edit.name, valueFrom: { secretKeyRef: reference } }];
     if (edit.kind === "ConfigMap") return [{ name: edit.name, valueFrom: { configMapKeyRef: reference } }];
     // Escape plain values, because Kubernetes expands $(NAME) and reads "$$" as "$".

@@ -59,7 +59,7 @@ describe("environment", () => {
     ]);
   });
 
-  test("edited values go into a new Secret or ConfigMap, and overrides of envFrom variables come first in env", () => {
+  test("edited values are stored in a new Secret or ConfigMap, and a variable that overrides envFrom is put first in env", () => {
     const { objects, patch } = plan(
       edit({ name: "PASSWORD", kind: "Secret", entry: password, value: "pé" }),
       edit({ name: "HOST", kind: "ConfigMap", value: "b" }),

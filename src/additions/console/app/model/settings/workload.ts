@@ -6,18 +6,18 @@
 import type { PodSpec } from "../../../../../kinds/core/pod/spec.ts";
 import { compareQuantities, tryParseQuantity } from "../../../../../kinds/machinery/quantity.ts";
 import type { DeepReadonly } from "../../../../../kinds/schema.ts";
-import { type Scalable, sharedVolumes } from "../../../../diagnosis/app_settings/scale_warning.ts";
+import { type Scalable, sharedVolumeDescriptions } from "../../../../diagnosis/app_settings/scale_warning.ts";
 import { stoppedKey } from "../../../../wherry_api/deploy/compose_label.ts";
 import type { App, ClusterObjects } from "../apps.ts";
 
-export type Spec = DeepReadonly<PodSpec>;
-export type Container = Spec["containers"][number];
+export type ReadonlyPodSpec = DeepReadonly<PodSpec>;
+export type Container = ReadonlyPodSpec["containers"][number];
 export type Patch = { readonly metadata?: object; readonly spec?: object };
 
 /** The workload fields that the settings page uses, for any kind of workload. */
 export interface Workload extends Scalable {
   readonly spec?: NonNullable<Scalable["spec"]> & {
-    readonly jobTemplate?: { readonly spec?: { readonly template?: { readonly spec?: Spec } } };
+    readonly jobTemplate?: { readonly spec?: { readonly template?: { readonly spec?: ReadonlyPodSpec } } };
     readonly selector?: {
       readonly matchLabels?: Readonly<Record<string, string>>;
       readonly matchExpressions?: readonly unknown[];
@@ -33,7 +33,10 @@ export interface Workload extends Scalable {
 export const isEditable = (typeName: string) =>
   ["deployment", "statefulset", "daemonset", "cronjob"].includes(typeName);
 
-export const containersOf = ({ containers, initContainers = [] }: Spec) => [...containers, ...initContainers];
+export const containersOf = ({ containers, initContainers = [] }: ReadonlyPodSpec) => [
+  ...containers,
+  ...initContainers,
+];
 
 /** Another client has changed a value since the user began to edit it. */
 export class EditConflict extends Error {
@@ -139,8 +142,9 @@ export function fieldsPatch(workload: Workload, edits: readonly FieldEdit[]): Pa
  */
 export function volumesSharedDuringRollout(workload: Workload): string[] {
   const { strategy, replicas = 1 } = workload.spec ?? {};
-  const surges = strategy?.type === "RollingUpdate" && Number.parseInt(`${strategy.rollingUpdate?.maxSurge}`, 10) !== 0;
-  return surges && replicas === 1 ? sharedVolumes(workload) : [];
+  const startsNewPodFirst =
+    strategy?.type === "RollingUpdate" && Number.parseInt(`${strategy.rollingUpdate?.maxSurge}`, 10) !== 0;
+  return startsNewPodFirst && replicas === 1 ? sharedVolumeDescriptions(workload) : [];
 }
 
 export const recreateStrategy = { strategy: { type: "Recreate", rollingUpdate: null } };

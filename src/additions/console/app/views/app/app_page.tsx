@@ -80,10 +80,10 @@ export function AppPage({
     nodes: nodes.items,
     claims: claims.items,
     volumes: volumes.items,
-    tlsSecrets: cluster.checks.tlsSecrets,
-    closedPorts: cluster.checks.closedPorts,
+    tlsSecrets: cluster.reachability.tlsSecrets,
+    closedPorts: cluster.reachability.closedPorts,
     // The Ingresses that return 503 because their access control cannot be enforced.
-    closedRoutes: cluster.checks.closedRoutes,
+    closedRoutes: cluster.reachability.closedRoutes,
   };
   const { source } = originOf(origins, app);
   const url = app.addresses.find((address) => address.url)?.url;

@@ -3,7 +3,7 @@ import type { LastLogLines } from "../../../../diagnosis/observation.ts";
 import { containerStatusesOf, isContainerFailing, lastTermination } from "../../../../diagnosis/pod_view.ts";
 import { fetchApi } from "../../api.ts";
 import type { App } from "../../model/apps.ts";
-import { allowingStaleRead, pathOf } from "../../model/paths.ts";
+import { pathOf, withStaleRead } from "../../model/paths.ts";
 
 export interface LogTail extends LastLogLines {
   /** Whether the container that wrote these lines has terminated. */
@@ -40,7 +40,7 @@ export function useLogTail({ namespace, status }: App, nowMs: number): LogTail |
       previous: `${needsPreviousLog}`,
       tailLines: `${tailLines}`,
     });
-    const path = allowingStaleRead(`${pathOf("v1", "pods", namespace, podName)}/log?${query}`);
+    const path = withStaleRead(`${pathOf("v1", "pods", namespace, podName)}/log?${query}`);
     fetchApi(path, { accept: "*/*", signal: AbortSignal.timeout(timeoutMs) })
       .then((response) => response.text())
       .then((text) => {

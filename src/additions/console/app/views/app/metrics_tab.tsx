@@ -7,7 +7,7 @@ import {
 } from "../../../../wherry_api/metrics/forecast.ts";
 import { Age, Card, Failure } from "../../components.tsx";
 import { usePolled } from "../../hooks.ts";
-import { loadOf, timeRangeOf } from "../../model/metrics/load.ts";
+import { appUsageOf, timeRangeOf } from "../../model/metrics/load.ts";
 import { plotMarkersOf } from "../../model/metrics/plot_markers.ts";
 import { cpuPercentText } from "../../model/metrics/usage.ts";
 import { strings } from "../../strings.ts";
@@ -33,7 +33,7 @@ export function MetricsTab({ app, revisions, events, nowMs }: AppTabProps) {
     `${legacyTimeSeriesPath}?${formatTimeSeriesQuery({ ...timeRange, namespace: app.namespace })}`,
     30_000,
   );
-  const series = useMemo(() => loadOf(app, value?.nodes ?? [], timeRange.steps, Date.now()), [value]);
+  const series = useMemo(() => appUsageOf(app, value?.nodes ?? [], timeRange.steps, Date.now()), [value]);
   if (value === undefined) return failure ? <Failure failure={failure} /> : <p class="loading">{strings.loading}</p>;
   const visibleMarkers = plotMarkersOf(revisions, events).filter(({ atMs }) => atMs >= (series.times[0] ?? 0) * 1000);
   const plots = [

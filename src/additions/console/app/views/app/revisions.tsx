@@ -3,7 +3,7 @@ import { wherryCommand } from "../../../../diagnosis/command_text.ts";
 import { applyChange } from "../../api.ts";
 import { Card, Command, Failure } from "../../components.tsx";
 import { type App, shortImage } from "../../model/apps.ts";
-import { differenceOf } from "../../model/difference.ts";
+import { yamlDiff } from "../../model/difference.ts";
 import { originOf } from "../../model/origins.ts";
 import { pathOf } from "../../model/paths.ts";
 import { linkToProject } from "../../model/projects.ts";
@@ -30,7 +30,7 @@ export function Revisions({ app, revisions, nowMs }: RevisionsProps) {
   const [current, previous] = revisions;
   const from = revisions.find(({ number }) => number === selection.from) ?? previous;
   const to = revisions.find(({ number }) => number === selection.to) ?? current;
-  const diffLines = useMemo(() => differenceOf(from?.template, to?.template), [from, to]);
+  const diffLines = useMemo(() => yamlDiff(from?.template, to?.template), [from, to]);
   const { record, source: gitSource } = originOf(useOrigins(app.namespace), app);
   // A release is one deploy of the whole project, whereas a revision holds only this workload's pod template.
   const hasReleases = useReleases(app.namespace)(record?.id).length > 0;

@@ -31,11 +31,11 @@ export function AddNode({ members, nowMs }: ViewProps) {
   const [ttlSeconds, setTtlSeconds] = useState(3600);
   const [createdToken, setCreatedToken] = useState<CreatedToken>();
   const { run, isBusy, failure } = useAction();
-  const voters = members.value?.members ?? [];
+  const raftMembers = members.value?.members ?? [];
   // Maps each host's name to whether it is ready. A server or an agent is ready if its Node is Ready. A witness only
   // votes in Raft and has no Node, so it is ready if it is connected.
   const hosts = new Map([
-    ...voters.map(({ name, role, connected }) => [name, role === "witness" && connected] as const),
+    ...raftMembers.map(({ name, role, connected }) => [name, role === "witness" && connected] as const),
     ...nodes.items.map((node) => [node.metadata.name, isNodeReady(node)] as const),
   ]);
   const create = (event: SubmitEvent) => {
@@ -58,7 +58,7 @@ export function AddNode({ members, nowMs }: ViewProps) {
       <PageHeader title={text.title} back={{ title: strings.title, href: linkTo("servers") }} />
       <Card title={text.role}>
         <form onSubmit={create}>
-          {voters.length > 0 && <Notice tone="info">{text.advice(voters.length)}</Notice>}
+          {raftMembers.length > 0 && <Notice tone="info">{text.advice(raftMembers.length)}</Notice>}
           <fieldset class="choices" aria-label={text.role}>
             {roles.map((name) => (
               <Choice key={name} group="role" checked={role === name} onChange={() => setRole(name)}>

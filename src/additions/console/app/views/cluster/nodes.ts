@@ -1,6 +1,6 @@
 import type { Node } from "../../../../../kinds/core/node.ts";
 import type { Observed } from "../../../../../kinds/kind.ts";
-import { versionInKubelet } from "../../../../../lib/version.ts";
+import { wherryVersionFromKubeletVersion } from "../../../../../lib/version.ts";
 import { useLive } from "../../hooks.ts";
 import { pathOf } from "../../model/paths.ts";
 
@@ -9,6 +9,6 @@ export const useNodes = () => useLive<Observed<Node>>(pathOf("v1", "nodes", unde
 export const isNodeReady = ({ status }: Observed<Node>) =>
   status.conditions?.find(({ type }) => type === "Ready")?.status === "True";
 
-export const versionsOf = (nodes: readonly Observed<Node>[]) => [
-  ...new Set(nodes.flatMap(({ status }) => versionInKubelet(status.nodeInfo?.kubeletVersion) ?? [])),
+export const distinctWherryVersions = (nodes: readonly Observed<Node>[]) => [
+  ...new Set(nodes.flatMap(({ status }) => wherryVersionFromKubeletVersion(status.nodeInfo?.kubeletVersion) ?? [])),
 ];

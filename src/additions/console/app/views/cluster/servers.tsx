@@ -1,7 +1,7 @@
 import { useState } from "preact/hooks";
 import { integerValue, milliValue, parseQuantity } from "../../../../../kinds/machinery/quantity.ts";
 import { formatBytes } from "../../../../../lib/byte_size.ts";
-import { versionInKubelet } from "../../../../../lib/version.ts";
+import { wherryVersionFromKubeletVersion } from "../../../../../lib/version.ts";
 import { isReady, isSucceededOrDeleting } from "../../../../diagnosis/pod_view.ts";
 import { isUpgradeRunning, upgradePath } from "../../../../upgrade/paths.ts";
 import type { UpgradeOverview } from "../../../../upgrade/status.ts";
@@ -16,7 +16,7 @@ import { cpuText, type UsageOfNode, usageOf } from "../../model/metrics/usage.ts
 import { strings } from "../../strings.ts";
 import { Badge, Icon, Notice, PageHeader } from "../../ui/index.ts";
 import { keyOfApp, Traffic } from "../traffic.tsx";
-import { isNodeReady, useNodes, versionsOf } from "./nodes.ts";
+import { distinctWherryVersions, isNodeReady, useNodes } from "./nodes.ts";
 import { strings as text } from "./strings.ts";
 
 interface ServersProps {
@@ -27,7 +27,7 @@ interface ServersProps {
 /** The Servers page, which shows each node's Raft role, pods and resource usage. */
 export function Servers({ cluster, members }: ServersProps) {
   const nodes = useNodes();
-  const versions = versionsOf(nodes.items);
+  const versions = distinctWherryVersions(nodes.items);
   const upgrade = usePolled<UpgradeOverview>(upgradePath, 10_000).value?.upgrade;
   const metrics = usePolled<{ readonly items: readonly UsageOfNode[] }>("/apis/metrics.k8s.io/v1beta1/nodes", 10_000);
   // The forecast response also has the data from which each server's replication lag is computed.
@@ -64,7 +64,7 @@ export function Servers({ cluster, members }: ServersProps) {
           const pods = cluster.objects.pods.filter(({ spec }) => spec.nodeName === name);
           const ready = isNodeReady(node);
           const { cpu = "0", memory = "0" } = node.status.allocatable ?? {};
-          const version = versionInKubelet(node.status.nodeInfo?.kubeletVersion);
+          const version = wherryVersionFromKubeletVersion(node.status.nodeInfo?.kubeletVersion);
           const totalUsage = usage === undefined ? undefined : usageOf([usage]);
           return (
             <section class={`card server ${ready ? "" : "bad"}`} key={name}>

@@ -8,7 +8,7 @@ import { linkTo, usePolled } from "../../hooks.ts";
 import { Badge, confirmAction, Field, Notice, PageHeader, useAction } from "../../ui/index.ts";
 import type { ViewProps } from "../../view_props.ts";
 import { Choice } from "../data/choice.tsx";
-import { useNodes, versionsOf } from "./nodes.ts";
+import { distinctWherryVersions, useNodes } from "./nodes.ts";
 import { strings } from "./strings.ts";
 import { uploadArchives, verifyArchive } from "./upload.ts";
 
@@ -26,7 +26,7 @@ const requestUpgrade = (request: object) =>
   fetchJson<Upgrade>(upgradePath, { method: "POST", body: JSON.stringify(request) });
 
 export function UpgradePage({ nowMs }: ViewProps) {
-  const versions = versionsOf(useNodes().items);
+  const versions = distinctWherryVersions(useNodes().items);
   const { value, failure } = usePolled<UpgradeOverview>(upgradePath, 2000);
   // The upgrade that this page started. The server may restart before the next poll, so the polled value can still be
   // the previous upgrade (`previousId`) for a while. The page displays `startedUpgrade` until the polled ID changes.

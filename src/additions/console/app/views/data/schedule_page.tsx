@@ -83,13 +83,15 @@ function ScheduleForm({ schedule: polled, hasLostBackups }: ScheduleFormProps) {
       buttonStyle: "primary",
     } as const;
     if (!hasKey || (scheduleAtOpen !== undefined && !(await confirmAction(confirmation)))) return;
-    await submitAndGoBack(async () => sendDataRequest("PUT", "backups/schedule", requestOf(await readSchedule())));
+    await submitAndGoBack(async () =>
+      sendDataRequest("PUT", "backups/schedule", buildSaveRequest(await readSchedule())),
+    );
   };
   /**
    * Builds the save request. The API replaces the whole schedule, so unedited fields are taken from the latest stored
    * version.
    */
-  const requestOf = (latest: ScheduleSummary | undefined) => {
+  const buildSaveRequest = (latest: ScheduleSummary | undefined) => {
     const merged = withEdits(initialValues(latest ?? scheduleAtOpen), initialValues(scheduleAtOpen), values);
     // The destination fields depend on each other, as do the interval fields. If the user edited any field in such a
     // group, take the whole group from the form.

@@ -14,7 +14,7 @@ import { ListingNotices } from "./volumes.tsx";
 const text = strings.trash;
 const dayMs = 86_400_000;
 
-const contentsOf = ({ volumes, objects, bytes }: TrashItem) =>
+const describeContents = ({ volumes, objects, bytes }: TrashItem) =>
   `${text.contents(volumes.length, objects)}${bytes === undefined ? "" : ` (${formatBytes(bytes)})`}`;
 
 export function Trash({ namespace, nowMs }: ViewProps) {
@@ -50,7 +50,7 @@ export function Trash({ namespace, nowMs }: ViewProps) {
     const { id, name } = item;
     const confirmation = {
       title: text.purgeTitle(name),
-      text: text.purgeText(contentsOf(item)),
+      text: text.purgeText(describeContents(item)),
       confirmLabel: text.purge,
     };
     if (await confirmAction({ ...confirmation, typeToConfirm: name }))
@@ -82,7 +82,7 @@ export function Trash({ namespace, nowMs }: ViewProps) {
                       {item.reason !== "deleted" && `, ${text.replacedBy(item.reason)}`}
                     </small>
                   </td>
-                  <td data-name={contentsHeader}>{contentsOf(item)}</td>
+                  <td data-name={contentsHeader}>{describeContents(item)}</td>
                   <td data-name={deletedHeader}>
                     {strings.ago(ageOf(item.deletedAt, Math.max(nowMs, Date.parse(item.deletedAt))))}
                   </td>

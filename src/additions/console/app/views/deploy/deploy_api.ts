@@ -11,7 +11,7 @@ import {
   type ReleaseRequest,
   type ReleaseRollbackRequest,
   type RollbackPreview,
-  savedFilesSecret,
+  savedFilesSecretName,
   savedRequestKey,
 } from "../../../../deploy/route/protocol.ts";
 import { fetchJson } from "../../api.ts";
@@ -61,7 +61,7 @@ export const previewRollback = (request: ReleaseRollbackRequest) =>
 export const readReleaseLog = (request: ReleaseRequest) => queryDeployApi<ReleaseLog>("release-log", request);
 
 /** Returns the request fields that confirm a preview: its digest and the IDs of its hazards. */
-export const confirmationOf = (preview: Preview) => ({ digest: preview.digest, allow: hazardIdsOf(preview) });
+export const confirmationFieldsOf = (preview: Preview) => ({ digest: preview.digest, allow: hazardIdsOf(preview) });
 
 export const applyFiles = async (request: DeployRequest, onEvents: (events: readonly ApplyEvent[]) => void) =>
   startAndFollowRun("apply", bodyOf(request), onEvents);
@@ -71,7 +71,7 @@ export const applyFiles = async (request: DeployRequest, onEvents: (events: read
  * hyphens.
  */
 export const savedFilesSecretPath = (namespace: string, name: string) =>
-  pathOf("v1", "secrets", namespace, savedFilesSecret(name.replaceAll("_", "-")));
+  pathOf("v1", "secrets", namespace, savedFilesSecretName(name.replaceAll("_", "-")));
 
 /** Parses the value under `key` in the Secret as JSON. Returns undefined if the value is missing or malformed. */
 export function parseSavedJson({ data }: ConfigObject, key: string): unknown {

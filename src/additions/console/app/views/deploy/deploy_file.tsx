@@ -69,7 +69,7 @@ function FileFormView({ initial, readSaved, isRedeploy, nowMs, namespaceFilter }
   const [problems, setProblems] = useState<readonly string[]>([]);
   const [hasNewVariables, setHasNewVariables] = useState(false);
   const [plan, setPlan] = useState<Plan>();
-  const isOutdated = useIsOutdated(plan === undefined ? readSaved : undefined);
+  const hasClusterDrifted = useHasClusterDrifted(plan === undefined ? readSaved : undefined);
   const action = useAction();
   const textarea = useRef<HTMLTextAreaElement>(null);
   /** The saved version on which the user's edits are based. */
@@ -110,7 +110,7 @@ function FileFormView({ initial, readSaved, isRedeploy, nowMs, namespaceFilter }
     // the preview then has placeholder image names, which always look like changes. In that case, and for a normal
     // deploy, rely on `hasClusterDrifted`.
     const revertsClusterChanges =
-      plan.request.recreate && !plan.servicesToBuild?.length ? revertsChanges(plan.preview) : isOutdated;
+      plan.request.recreate && !plan.servicesToBuild?.length ? revertsChanges(plan.preview) : hasClusterDrifted;
     return (
       <Review {...plan} revertsClusterChanges={revertsClusterChanges} nowMs={nowMs} onBack={() => setPlan(undefined)} />
     );
@@ -148,7 +148,7 @@ function FileFormView({ initial, readSaved, isRedeploy, nowMs, namespaceFilter }
   return (
     <form onSubmit={submit}>
       {requestOf(form) === undefined && <SavedFilesLinks namespace={namespaceFilter} />}
-      {isOutdated && <Notice tone="warning">{strings.review.revertWarning}</Notice>}
+      {hasClusterDrifted && <Notice tone="warning">{strings.review.revertWarning}</Notice>}
       <FileEditor
         files={form.files}
         selectedIndex={selectedIndex}
@@ -205,17 +205,17 @@ function FileFormView({ initial, readSaved, isRedeploy, nowMs, namespaceFilter }
  * Returns whether the objects in the cluster differ from the saved files. While `readSaved` is undefined, the hook
  * keeps its last result. It checks again when `readSaved` becomes defined.
  */
-function useIsOutdated(readSaved: (() => Promise<FileForm>) | undefined): boolean {
-  const [isOutdated, setOutdated] = useState(false);
+function useHasClusterDrifted(readSaved: (() => Promise<FileForm>) | undefined): boolean {
+  const [hasClusterDrifted, setHasClusterDrifted] = useState(false);
   useEffect(() => {
     const check = async () => {
       const request = readSaved && requestOf(await readSaved());
-      if (request !== undefined) setOutdated(revertsChanges((await previewFiles(request)).preview));
+      if (request !== undefined) setHasClusterDrifted(revertsChanges((await previewFiles(request)).preview));
     };
     // Ignore failures here, because the user's own preview reports them.
     check().catch(() => undefined);
   }, [readSaved === undefined]);
-  return isOutdated;
+  return hasClusterDrifted;
 }
 
 /**

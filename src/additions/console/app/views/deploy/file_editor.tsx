@@ -135,7 +135,7 @@ export function FileEditor({ files, selectedIndex, inspection, textarea, onChang
               </p>
             );
           })}
-          <p>{texts.missingHint}</p>
+          <p>{texts.missingFileHint}</p>
         </Notice>
       )}
     </Card>

@@ -1,7 +1,7 @@
 import type { Preview } from "../../../../deploy/preview.ts";
 import type { ApplyEvent } from "../../../../deploy/route/protocol.ts";
 import { useCluster } from "../../cluster.ts";
-import { Card, Health } from "../../components.tsx";
+import { Card, HealthBadge } from "../../components.tsx";
 import { linkTo } from "../../hooks.ts";
 import type { App } from "../../model/apps.ts";
 import { type UnfinishedWorkload, unfinishedWorkloads } from "../../model/deploy/rollouts.ts";
@@ -137,7 +137,7 @@ function DeployedApps({ apps }: { readonly apps: readonly App[] }) {
       <ul class="deploy-changes">
         {apps.map((app) => (
           <li key={`${app.namespace}/${app.typeName}/${app.name}`} class="row">
-            <Health health={app.health} />
+            <HealthBadge health={app.health} />
             <a href={linkTo("app", app.namespace, app.typeName, app.name)}>{app.name}</a>
             {app.addresses.map(
               ({ text, url }) =>

@@ -5,10 +5,10 @@
 import { useState } from "preact/hooks";
 import type { RemovalRequest } from "../../../../deploy/plan/plan.ts";
 import type { Preview } from "../../../../deploy/preview.ts";
-import { savedFilesSecret, savedSettingsSecret } from "../../../../deploy/route/protocol.ts";
+import { savedFilesSecretName, savedSettingsSecret } from "../../../../deploy/route/protocol.ts";
 import { linkTo } from "../../hooks.ts";
 import { confirmAction, Notice } from "../../ui/index.ts";
-import { confirmationOf, previewRemoval } from "./deploy_api.ts";
+import { confirmationFieldsOf, previewRemoval } from "./deploy_api.ts";
 import { HazardCheckboxes } from "./hazards.tsx";
 import { errorsOf, hasRunSucceeded, startAndFollowRun } from "./run_stream.ts";
 import { strings } from "./strings.ts";
@@ -42,30 +42,30 @@ async function loadRemovalOption(baseRequest: RemovalRequest, deleteVolumes: boo
 /** Shows what is deleted, deletes it if the user agrees, and then opens the list of apps. */
 export async function confirmAndRemove(removal: Removal): Promise<void> {
   const { subject, name, request } = removal;
-  const keepVolumes = await loadRemovalOption(request, false);
+  const keepVolumesOption = await loadRemovalOption(request, false);
   // Previewing the deletion of the volumes can fail, for example if the user may not delete PVCs. In that case, the
   // only option is to keep the volumes.
-  const trashVolumes = await loadRemovalOption(request, true).catch(() => keepVolumes);
-  let chosen = trashVolumes;
+  const trashVolumesOption = await loadRemovalOption(request, true).catch(() => keepVolumesOption);
+  let chosen = trashVolumesOption;
   const text = (
     <RemovalEffects
       {...removal}
-      keepVolumes={keepVolumes}
-      trashVolumes={trashVolumes}
+      keepVolumesOption={keepVolumesOption}
+      trashVolumesOption={trashVolumesOption}
       onChoose={(one) => (chosen = one)}
     />
   );
-  const confirmation = {
+  const dialog = {
     title: texts.confirmTitle[subject](name),
     confirmLabel: texts.confirmLabel[subject],
     typeToConfirm: name,
     text,
   };
-  if (!(await confirmAction(confirmation))) return;
+  if (!(await confirmAction(dialog))) return;
   const hashAtStart = location.hash;
   const events = await startAndFollowRun(
     "remove",
-    JSON.stringify({ ...chosen.request, ...confirmationOf(chosen.preview) }),
+    JSON.stringify({ ...chosen.request, ...confirmationFieldsOf(chosen.preview) }),
   );
   if (hasRunSucceeded(events)) {
     // Open the app list only if the user is still on the same page.
@@ -78,21 +78,28 @@ export async function confirmAndRemove(removal: Removal): Promise<void> {
 }
 
 interface EffectsProps extends Removal {
-  readonly keepVolumes: RemovalOption;
+  readonly keepVolumesOption: RemovalOption;
   /** The option that moves the volumes to the trash. */
-  readonly trashVolumes: RemovalOption;
+  readonly trashVolumesOption: RemovalOption;
   readonly onChoose: (choice: RemovalOption) => void;
 }
 
-function RemovalEffects({ gitSource, helmRelease, domains, keepVolumes, trashVolumes, onChoose }: EffectsProps) {
-  const [choice, setChoice] = useState(trashVolumes);
+function RemovalEffects({
+  gitSource,
+  helmRelease,
+  domains,
+  keepVolumesOption,
+  trashVolumesOption,
+  onChoose,
+}: EffectsProps) {
+  const [choice, setChoice] = useState(trashVolumesOption);
   const objectsDeletedBy = ({ preview }: RemovalOption) =>
     preview.changes.flatMap(({ action, object }) => (action === "delete" ? object : []));
-  const volumes = objectsDeletedBy(trashVolumes).filter(({ kind }) => kind === claimKind);
+  const volumes = objectsDeletedBy(trashVolumesOption).filter(({ kind }) => kind === claimKind);
   const objects = objectsDeletedBy(choice).filter(({ kind }) => kind !== claimKind);
   const { kept, hazards } = choice.preview;
   const toggle = () => {
-    const other = choice === trashVolumes ? keepVolumes : trashVolumes;
+    const other = choice === trashVolumesOption ? keepVolumesOption : trashVolumesOption;
     setChoice(other);
     onChoose(other);
   };
@@ -103,7 +110,7 @@ function RemovalEffects({ gitSource, helmRelease, domains, keepVolumes, trashVol
       <ul class="effects">
         <li>{texts.deletedObjects(objects.map(({ kind, name }) => `${kind} ${name}`))}</li>
         {objects.some(
-          ({ name }) => name.startsWith(savedFilesSecret("")) || name.startsWith(savedSettingsSecret("")),
+          ({ name }) => name.startsWith(savedFilesSecretName("")) || name.startsWith(savedSettingsSecret("")),
         ) && <li>{texts.savedFilesWarning}</li>}
         {domains.length > 0 && <li>{texts.lostAddresses(domains)}</li>}
         {kept.map(({ object, reason }) => (
@@ -115,7 +122,7 @@ function RemovalEffects({ gitSource, helmRelease, domains, keepVolumes, trashVol
       {volumes.length > 0 && (
         <>
           <label class="choice">
-            <input type="checkbox" checked={choice === trashVolumes} onChange={toggle} />
+            <input type="checkbox" checked={choice === trashVolumesOption} onChange={toggle} />
             {texts.trashVolumes(volumes.map(({ name }) => name))}
           </label>
           <small>{texts.trashHint}</small>

@@ -4,7 +4,7 @@ import type { Change, Preview } from "../../../../deploy/preview.ts";
 import type { ApplyEvent, DeployRequest } from "../../../../deploy/route/protocol.ts";
 import { Card, Failure } from "../../components.tsx";
 import { Badge, confirmAction, Icon, Notice, useAction } from "../../ui/index.ts";
-import { applyFiles, confirmationOf, previewFiles } from "./deploy_api.ts";
+import { applyFiles, confirmationFieldsOf, previewFiles } from "./deploy_api.ts";
 import { confirmHazards, HazardCheckboxes } from "./hazards.tsx";
 import { Progress } from "./progress.tsx";
 import { hasRunSucceeded, hazardsOf } from "./run_stream.ts";
@@ -67,7 +67,7 @@ export function Review({ request, preview, servicesToBuild = [], revertsClusterC
     if (removedObjects.length > 0 && !(await confirmAction(confirmation))) return;
     setEvents([]);
     const hasStarted = await run(async () => {
-      const confirmedRequest = { ...request, ...confirmationOf(preview) };
+      const confirmedRequest = { ...request, ...confirmationFieldsOf(preview) };
       let allEvents = await applyFiles(confirmedRequest, setEvents);
       // Some hazards are found only after the images are built, so the preview did not list them. Confirm them now.
       const hazards = servicesToBuild.length > 0 ? hazardsOf(allEvents) : [];
@@ -118,7 +118,7 @@ export function Review({ request, preview, servicesToBuild = [], revertsClusterC
 
 interface ChangesProps {
   readonly preview: Preview;
-  readonly wording?: Readonly<Record<"nothing" | "orphans", string>>;
+  readonly wording?: Readonly<Record<"noChanges" | "orphans", string>>;
 }
 
 export function Changes({ preview: { namespace, changes, notes, kept }, wording = texts }: ChangesProps) {
@@ -136,7 +136,7 @@ export function Changes({ preview: { namespace, changes, notes, kept }, wording 
         </Notice>
       )}
       <Card title={texts.title(namespace)}>
-        {changed.length === 0 && <p>{wording.nothing}</p>}
+        {changed.length === 0 && <p>{wording.noChanges}</p>}
         <ul class="deploy-changes">
           {changed.map((change) => (
             <li key={JSON.stringify(change.object)}>

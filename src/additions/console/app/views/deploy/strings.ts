@@ -53,7 +53,7 @@ export const strings = {
     remove: "Remove file",
     unused: "not used",
     missingFile: (path: string) => `The project refers to ${path}, which is not among the files.`,
-    missingHint: "That is right for a data directory: it gets a volume, which keeps its data in later deployments.",
+    missingFileHint: "That is right for a data directory: it gets a volume, which keeps its data in later deployments.",
     addFile: (path: string) => `Add ${path}`,
     useFile: (path: string) => `Use ${path}`,
     tooLarge: (kilobytes: number) =>
@@ -84,7 +84,7 @@ export const strings = {
   },
   review: {
     title: (namespace: string) => `Changes in the namespace ${namespace}`,
-    nothing: "The cluster already matches these files.",
+    noChanges: "The cluster already matches these files.",
     notes: "Notes",
     buildNotice: (services: readonly string[]) =>
       `The cluster first builds ${services.join(", ")}. If a build fails, the running app is not changed.`,

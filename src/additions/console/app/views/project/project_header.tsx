@@ -2,7 +2,7 @@ import { useState } from "preact/hooks";
 import type { Source } from "../../../../sources/source.ts";
 import { Failure } from "../../components.tsx";
 import { linkTo } from "../../hooks.ts";
-import { resourceOf, verbsOf } from "../../model/actions.ts";
+import { consoleActionsOf, resourceOf } from "../../model/actions.ts";
 import type { App, ClusterObjects } from "../../model/apps.ts";
 import { externalAddressesOf, type Project, projectOf, workloadRef } from "../../model/projects.ts";
 import { isAppStopped, isEditable, stopOrStartPatch } from "../../model/settings/workload.ts";
@@ -66,7 +66,9 @@ export function ProjectHeader({ project, composeName, cronJobs, sources, savedFi
     )
       return;
     for (const one of sources) await sendSourceRequest("POST", [one.name, "sync"]);
-    const restartableApps = apps.filter(({ typeName }) => verbsOf(resourceOf(typeName), ["patch"]).includes("restart"));
+    const restartableApps = apps.filter(({ typeName }) =>
+      consoleActionsOf(resourceOf(typeName), ["patch"]).includes("restart"),
+    );
     if (!source) await forEachApp(restartableApps, (app) => rollOut(app, { patch: () => restartPatch(app) }));
   };
   const setStopped = async (shouldStop: boolean) => {

@@ -9,7 +9,7 @@ import { Card, Failure } from "../../components.tsx";
 import { Icon, Notice, PageHeader, useAction } from "../../ui/index.ts";
 import type { ViewProps } from "../../view_props.ts";
 import { Choice } from "../data/choice.tsx";
-import { confirmationOf, previewRollback } from "../deploy/deploy_api.ts";
+import { confirmationFieldsOf, previewRollback } from "../deploy/deploy_api.ts";
 import { HazardCheckboxes } from "../deploy/hazards.tsx";
 import { Progress } from "../deploy/progress.tsx";
 import { Changes } from "../deploy/review.tsx";
@@ -72,7 +72,7 @@ function RollbackForm({ target, nowMs }: { readonly target: ReleaseRequest; read
   const rollBack = async (event: SubmitEvent) => {
     event.preventDefault();
     if (preview === undefined) return;
-    const body = JSON.stringify({ ...request, ...confirmationOf(preview) });
+    const body = JSON.stringify({ ...request, ...confirmationFieldsOf(preview) });
     setEvents([]);
     scrollTo(0, 0);
     if (!(await run(() => startAndFollowRun("rollback", body, setEvents)))) setEvents(undefined);

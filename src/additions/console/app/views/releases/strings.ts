@@ -49,7 +49,7 @@ export const strings = {
     cancel: "Cancel",
     // The rollback page reuses the `Changes` and `Progress` components. The strings below replace their default
     // wording.
-    nothing: "The cluster already matches this release.",
+    noChanges: "The cluster already matches this release.",
     orphans: "Objects that the release does not have keep running, unless you remove them under Options.",
     running: "Rolling back, and waiting for the pods… This continues if you close the page.",
     succeeded: "Rolled back. Data in volumes and databases was left as it is.",

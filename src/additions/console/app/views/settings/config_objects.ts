@@ -1,6 +1,6 @@
 import { useEffect, useState } from "preact/hooks";
 import { type ApiFailure, fetchJson } from "../../api.ts";
-import { allowingStaleRead, pathOf } from "../../model/paths.ts";
+import { pathOf, withStaleRead } from "../../model/paths.ts";
 import { type ConfigObject, type ConfigRef, pluralOf } from "../../model/settings/entries.ts";
 
 /**
@@ -18,7 +18,7 @@ export function useConfigObjects(namespace: string, refs: readonly ConfigRef[]) 
     const found = new Map<string, ConfigObject>();
     let failure: ApiFailure | undefined;
     const load = (path: string) =>
-      fetchJson<ConfigObject>(allowingStaleRead(path), { signal: abortController.signal }).then(
+      fetchJson<ConfigObject>(withStaleRead(path), { signal: abortController.signal }).then(
         (object) => found.set(path, object),
         (error: ApiFailure) => (failure ??= error.status === 404 ? undefined : error),
       );

@@ -4,9 +4,9 @@ import { environmentOwnerLabel } from "../../../../wherry_api/deploy/values_labe
 import { fetchJson } from "../../api.ts";
 import { Card, Failure } from "../../components.tsx";
 import { usePolled } from "../../hooks.ts";
-import { resourceOf, verbsOf } from "../../model/actions.ts";
+import { consoleActionsOf, resourceOf } from "../../model/actions.ts";
 import type { App } from "../../model/apps.ts";
-import { allowingStaleRead, pathOf } from "../../model/paths.ts";
+import { pathOf, withStaleRead } from "../../model/paths.ts";
 import {
   type ConfigObject,
   type ConfigRef,
@@ -40,10 +40,10 @@ interface Draft {
 /** A form that edits the keys of a Secret or a ConfigMap in place. */
 export function KeysForm({ kind, name, namespace, app }: KeysFormProps) {
   const path = pathOf("v1", pluralOf(kind), namespace, name);
-  const { value: latest, failure, refresh } = usePolled<ConfigObject>(allowingStaleRead(path), 10_000);
+  const { value: latest, failure, refresh } = usePolled<ConfigObject>(withStaleRead(path), 10_000);
   const [draft, setDraft] = useState<Draft>();
   const [successMessage, setSuccessMessage] = useState<string>();
-  const action = useAction();
+  const saveAction = useAction();
   const restartAction = useAction();
   const base = draft?.base ?? latest;
   if (base === undefined) return <Failure failure={failure} />;
@@ -57,7 +57,7 @@ export function KeysForm({ kind, name, namespace, app }: KeysFormProps) {
     setEdits(new Map());
     refresh();
   };
-  const canRestart = app !== undefined && verbsOf(resourceOf(app.typeName), ["patch"]).includes("restart");
+  const canRestart = app !== undefined && consoleActionsOf(resourceOf(app.typeName), ["patch"]).includes("restart");
   const saveLabel = canRestart ? strings.saveAndRestart : strings.save;
   const save = async () => {
     const confirmation = {
@@ -136,7 +136,7 @@ export function KeysForm({ kind, name, namespace, app }: KeysFormProps) {
       <SaveBar
         unsavedCount={edits.size}
         saveLabel={saveLabel}
-        action={action}
+        action={saveAction}
         successMessage={successMessage}
         save={save}
         discard={discard}

@@ -3,7 +3,7 @@ import { wherryCommand } from "../../../../diagnosis/command_text.ts";
 import { applyChange } from "../../api.ts";
 import { Card, Command, Failure } from "../../components.tsx";
 import { linkTo, usePolled } from "../../hooks.ts";
-import { changeRequestOf, resourceOf, verbsOf } from "../../model/actions.ts";
+import { changeRequestOf, consoleActionsOf, resourceOf } from "../../model/actions.ts";
 import type { App } from "../../model/apps.ts";
 import { pathOf } from "../../model/paths.ts";
 import {
@@ -61,9 +61,11 @@ function LifecycleCard({ app, stopped }: { readonly app: App; readonly stopped: 
   const { run, isBusy, failure } = useAction();
   const resource = resourceOf(app.typeName);
   // The console actions, such as "scale" and "restart", that this resource supports through a PATCH request.
-  const verbs = verbsOf(resource, ["patch"]);
+  const supportedActions = consoleActionsOf(resource, ["patch"]);
   const autoscalers = usePolled<Autoscalers>(
-    verbs.includes("scale") ? pathOf("autoscaling/v2", "horizontalpodautoscalers", app.namespace) : undefined,
+    supportedActions.includes("scale")
+      ? pathOf("autoscaling/v2", "horizontalpodautoscalers", app.namespace)
+      : undefined,
     60_000,
   );
   const autoscaler = autoscalers.value?.items?.find(
@@ -94,7 +96,7 @@ function LifecycleCard({ app, stopped }: { readonly app: App; readonly stopped: 
       text: app.typeName === "cronjob" ? texts.suspendText : texts.stopText,
       confirmLabel: texts.stop,
     });
-  const toggleStopped = async () => {
+  const stopOrStart = async () => {
     if (stopped || (await confirmStop())) await updateWorkload(app, (latest) => stopOrStartPatch(latest, !stopped));
     return undefined;
   };
@@ -104,7 +106,7 @@ function LifecycleCard({ app, stopped }: { readonly app: App; readonly stopped: 
   return (
     <Card title={texts.title} actions={manifestLink}>
       {autoscaler && <Notice tone="info">{texts.autoscaler(autoscaler.metadata.name)}</Notice>}
-      {verbs.includes("scale") && (
+      {supportedActions.includes("scale") && (
         <form class="bar" onSubmit={scale}>
           <label>
             {texts.replicas}
@@ -125,17 +127,13 @@ function LifecycleCard({ app, stopped }: { readonly app: App; readonly stopped: 
       )}
       {isEditable(app.typeName) && (
         <div class="buttons" aria-busy={isBusy}>
-          {verbs.includes("restart") && !stopped && (
+          {supportedActions.includes("restart") && !stopped && (
             <button type="button" onClick={() => runAndShowMessage(restart)}>
               <Icon name="restart" />
               {strings.restart.confirmLabel}
             </button>
           )}
-          <button
-            type="button"
-            class={stopped ? "primary" : undefined}
-            onClick={() => runAndShowMessage(toggleStopped)}
-          >
+          <button type="button" class={stopped ? "primary" : undefined} onClick={() => runAndShowMessage(stopOrStart)}>
             <Icon name={stopped ? "play" : "stop"} />
             {stopped ? texts.start : texts.stop}
           </button>

@@ -27,7 +27,7 @@ export function Variables({ app, container, title, variables, edits, setEdits }:
   const canEdit = isEditable(app.typeName);
   const findVariable = (name: string) => variables.find((one) => one.name === name);
   // Returns `currentEdits` with one variable set to `value`. A value of undefined removes the variable.
-  const withValue = (
+  const editsWithValue = (
     currentEdits: readonly VariableEdit[],
     name: string,
     value: string | undefined,
@@ -44,7 +44,7 @@ export function Variables({ app, container, title, variables, edits, setEdits }:
     return [...otherEdits, { container, name, kind, entry: variable?.entry, isNew: variable === undefined, value }];
   };
   const setVariable = (name: string, value: string | undefined, isSecret?: boolean) =>
-    setEdits(withValue(edits, name, value, isSecret));
+    setEdits(editsWithValue(edits, name, value, isSecret));
   const paste = (values: Readonly<Record<string, string>>) => {
     for (const name of Object.keys(values)) {
       if (!isVariableName(name)) throw new Error(`${name}: ${texts.badName}`);
@@ -52,7 +52,7 @@ export function Variables({ app, container, title, variables, edits, setEdits }:
     }
     setEdits(
       Object.entries(values).reduce(
-        (all, [name, value]) => withValue(all, name, value, looksSecret(name, value)),
+        (all, [name, value]) => editsWithValue(all, name, value, looksSecret(name, value)),
         edits,
       ),
     );

@@ -3,7 +3,7 @@
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
 import type { Source } from "../../../../sources/source.ts";
-import { credentialsFor, type SourceForm } from "../../model/source_form.ts";
+import { credentialFieldsFor, type SourceForm } from "../../model/source_form.ts";
 import { Field } from "../../ui/index.ts";
 import { Choice } from "../data/choice.tsx";
 import { DomainFields } from "../deploy/domain_fields.tsx";
@@ -41,7 +41,7 @@ interface SourceFieldsProps {
 
 export function SourceFields({ form: { values, set, input }, source, children }: SourceFieldsProps) {
   const text = strings.form;
-  const credentialFields = credentialsFor(values.url);
+  const credentialFields = credentialFieldsFor(values.url);
   const storedVariables = source?.variables.join(", ");
   return (
     <>

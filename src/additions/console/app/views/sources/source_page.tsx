@@ -7,7 +7,7 @@ import { linkTo, usePolled } from "../../hooks.ts";
 import type { App } from "../../model/apps.ts";
 import { originOf } from "../../model/origins.ts";
 import { projectOf, projectsOf } from "../../model/projects.ts";
-import { changeOf, formOf } from "../../model/source_form.ts";
+import { changedFieldsOf, formOf } from "../../model/source_form.ts";
 import { confirmAction, Field, Icon, PageHeader, useAction } from "../../ui/index.ts";
 import type { ViewProps } from "../../view_props.ts";
 import { AddressLink, linkToApp } from "../apps.tsx";
@@ -50,12 +50,12 @@ export function SourcePage({ routeParams: [name = "", subpage], cluster, nowMs }
   // Hazards are risks, such as data loss, that a user must approve before the commit is deployed.
   const { commit, hazards } = source.status.error ?? {};
   const approve = async () => {
-    const takeOverFields = hazards && (await confirmHazards(hazards)) && (await confirmTakeOver(source));
-    if (takeOverFields)
+    const confirmation = hazards && (await confirmHazards(hazards)) && (await confirmTakeOver(source));
+    if (confirmation)
       await sendSourceRequest("POST", [name, "approve"], {
         commit: commit?.id,
         hazards: hazards.map(({ id }) => id),
-        ...takeOverFields,
+        ...confirmation,
       });
     refresh();
   };
@@ -263,9 +263,9 @@ function Settings({ source, isOpen, onSaved }: SettingsProps) {
   const submit = (event: SubmitEvent) => {
     event.preventDefault();
     void run(async () => {
-      const change = changeOf(values, savedValues);
-      const takeOverFields = await confirmTakeOver(source);
-      if (takeOverFields && (await saveSource("PATCH", [source.name], { ...change, ...takeOverFields }))) form.reset();
+      const change = changedFieldsOf(values, savedValues);
+      const confirmation = await confirmTakeOver(source);
+      if (confirmation && (await saveSource("PATCH", [source.name], { ...change, ...confirmation }))) form.reset();
       onSaved();
     });
   };

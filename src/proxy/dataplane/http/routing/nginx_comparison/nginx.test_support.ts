@@ -81,7 +81,7 @@ function locationDirectives(ingress: TestIngress, port: number, directory: strin
  * Returns the nginx `location` selectors, longest path first. A Prefix path gets two locations: an exact match and a
  * match for its subpaths.
  */
-function locationSelectors(ingresses: readonly TestIngress[]): [selector: string, site: TestIngress][] {
+function locationSelectors(ingresses: readonly TestIngress[]): [selector: string, ingress: TestIngress][] {
   const isRegex = ingresses.some(usesRegex);
   const exactPaths = ingresses.filter(({ type }) => type === "Exact").map(({ path }) => path);
   const sorted = [...ingresses].sort((a, b) => b.path.length - a.path.length || (a.path > b.path ? -1 : 1));
