@@ -39,7 +39,10 @@ class Pruner {
    */
   pruneValue(value: unknown, schema: JsonSchema | undefined, isResource: boolean): unknown {
     if (Array.isArray(value)) {
-      const itemSchema = itemSchemaOf(schema);
+      let itemSchema = itemSchemaOf(schema);
+      // As in Kubernetes, the items inherit this setting from the array.
+      if (schema?.["x-kubernetes-preserve-unknown-fields"] === true)
+        itemSchema = { ...itemSchema, "x-kubernetes-preserve-unknown-fields": true };
       let copy: unknown[] | undefined;
       for (const [index, before] of value.entries()) {
         const after = this.#withPathStep(index, () =>
