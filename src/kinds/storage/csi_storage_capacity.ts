@@ -49,6 +49,7 @@ export const csiStorageCapacityKind = defineKind<typeof CSIStorageCapacity>({
       errors.push(invalidValue("capacity", capacity, "must be greater than or equal to 0"));
     if (old === undefined) return errors;
     return [
+      ...errors,
       ...checkImmutable(nodeTopology, old.nodeTopology, "nodeTopology"),
       ...checkImmutable(storageClassName, old.storageClassName, "storageClassName"),
     ];
