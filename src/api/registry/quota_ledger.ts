@@ -96,7 +96,11 @@ export class QuotaLedger {
       const puts = this.#planUsageUpdates(kind, quotas, quotaChange);
       const outcome = await commit({
         ...quotaChange,
-        compare: [...(quotaChange.compare ?? []), quotasUnchangedComparison(namespace, quotas)],
+        compare: [
+          ...(quotaChange.compare ?? []),
+          quotasUnchangedComparison(namespace, quotas),
+          ...quotas.map(quotaExistsComparison),
+        ],
         extraOperations: [...(quotaChange.extraOperations ?? []), ...puts],
       });
       if (
@@ -107,7 +111,8 @@ export class QuotaLedger {
         return outcome;
       const currentQuotas = await this.#readQuotas(namespace);
       // If the quotas are unchanged, the transaction failed for another reason, so do not retry here.
-      if (newestRevision(currentQuotas) === newestRevision(quotas)) return outcome;
+      if (currentQuotas.length === quotas.length && newestRevision(currentQuotas) === newestRevision(quotas))
+        return outcome;
       quotas = currentQuotas;
     }
   }
@@ -252,4 +257,10 @@ function quotasUnchangedComparison(namespace: string, quotas: Quotas): Compare {
     result: "<",
     operand: newestRevision(quotas) + 1,
   };
+}
+
+/** A comparison that fails if the quota was deleted. Without it, the usage update would re-create the quota. */
+function quotaExistsComparison({ metadata }: StoredObject): Compare {
+  const key = keyBytes(objectKey(resourceQuotaKind, metadata.namespace, metadata.name));
+  return { key, target: "mod", result: ">", operand: 0 };
 }

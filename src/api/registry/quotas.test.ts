@@ -159,4 +159,15 @@ describe("a quota", () => {
     };
     expect((await rejectionOf(cluster.create("pods", pod("a")))).message).toContain("exceeded quota: q");
   });
+
+  test("stays deleted if another server deletes it during a write", async () => {
+    const cluster = await clusterWithQuota({ pods: "2" });
+    await cluster.create("resourcequotas", { metadata: { name: "newer" }, spec: { hard: { pods: "2" } } });
+    const other = new TestCluster({ store: cluster.store });
+    cluster.store.beforeTxn = async () => {
+      await other.delete("resourcequotas", "q");
+    };
+    await cluster.create("pods", pod("a"));
+    expect((await rejectionOf(cluster.get("resourcequotas", "q"))).code).toBe(404);
+  });
 });
