@@ -79,8 +79,8 @@ export function settingLines(container: ReadonlyContainer, indent: string, podMe
   if (container.livenessProbe) lines.push(`${indent}Liveness:\t${probeText(container.livenessProbe)}`);
   if (container.readinessProbe) lines.push(`${indent}Readiness:\t${probeText(container.readinessProbe)}`);
   if (container.startupProbe) lines.push(`${indent}Startup:\t${probeText(container.startupProbe)}`);
+  if (container.envFrom?.length) lines.push(`${indent}Environment Variables from:`);
   for (const { prefix = "", configMapRef, secretRef } of container.envFrom ?? []) {
-    if (lines.at(-1)?.startsWith(`${indent}  `) !== true) lines.push(`${indent}Environment Variables from:`);
     const from = configMapRef
       ? `ConfigMap\tOptional: ${configMapRef.optional === true}`
       : `Secret\tOptional: ${secretRef?.optional === true}`;

@@ -53,6 +53,9 @@ export async function podsOf({ api, namespace }: Session, kind: AnyKind, name: s
   const selector = selectorOf(owner);
   if (selector === undefined)
     throw new UsageError(`a ${kind.kind} has no pods: name a pod, or a workload such as deployment/web`);
+  // An empty selector would match every pod in the namespace.
+  if (Object.keys(selector).length === 0)
+    throw new Error(`${kind.singular} "${name}" is defined without a selector: name a pod instead`);
   const labelSelector = selectorString({ matchLabels: { ...selector } });
   const pods = await readList(api, podKind, namespace, { labelSelector });
   return [...pods].sort((a, b) => (a.metadata.creationTimestamp < b.metadata.creationTimestamp ? -1 : 1));

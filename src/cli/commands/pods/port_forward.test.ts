@@ -145,3 +145,15 @@ describe("port-forward", () => {
     expect(await stderrOf("web-1", "80")).toContain("unable to listen on port 80: no network here");
   });
 });
+
+test("port-forward rejects a Service without a selector", async () => {
+  const { recorded, ...fakes } = fakeNetwork("", []);
+  const withoutSelector = { ...service, spec: { ports: service.spec.ports } };
+  const { code, err } = await wherry(["port-forward", "service/web", "8080:80"], {
+    respond: (request) => (request.path.endsWith("/services/web") ? withoutSelector : respond(request)),
+    ...fakes,
+  });
+  expect(err).toContain('service "web" is defined without a selector');
+  expect(code).toBe(1);
+  expect(recorded.urls).toEqual([]);
+});
