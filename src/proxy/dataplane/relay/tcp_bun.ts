@@ -89,8 +89,8 @@ class BunStream implements Stream {
  * Returns the unwritten part of a chunk. A small remainder is copied, so that a slow reader does not keep the entire
  * chunk (up to 512 KiB) in memory.
  */
-function unwrittenPart(chunk: Uint8Array, written: number): Uint8Array {
-  return written * 2 > chunk.length ? chunk.slice(written) : chunk.subarray(written);
+export function unwrittenPart(chunk: Uint8Array, written: number): Uint8Array {
+  return written * 2 > chunk.length ? new Uint8Array(chunk.subarray(written)) : chunk.subarray(written);
 }
 
 /** All sockets share these handlers. The per-socket state is in socket.data. */
