@@ -22,9 +22,12 @@ const calls = {
   trickle: call(`${httpUrl}/trickle`, { limits: { totalMs: 500 } }),
   tooLong: call(`${httpUrl}/trickle`, { limits: { maxBytes: 2 } }),
   busy: call(`${httpUrl}/busy-once`, { method: "PUT", body: new Uint8Array(1 << 20) }),
-  closed: call(`${httpUrl}/close`, { method: "POST", body: "x", limits: { retry: "unprocessed" } }).then(
-    () => "failed",
-  ),
+  closed: realHttpClient
+    .fetch(`${httpUrl}/close`, { isExternal: true, method: "POST", body: "x", limits: { retry: "unprocessed" } })
+    .then(
+      () => "succeeded",
+      () => "failed",
+    ),
   credentials: call(`${httpUrl.replace("//", "//me:p%40ss@")}/authorization`),
 };
 const results: Record<string, string> = {};
