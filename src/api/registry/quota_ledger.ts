@@ -28,6 +28,7 @@ export interface QuotaChange extends ObjectChange {
 }
 
 type Quotas = readonly StoredObject[];
+type Put = Extract<Operation, { type: "put" }>;
 
 /** Events expire automatically, and quotas do not count them. */
 const uncountedResources = ["events"];
@@ -99,7 +100,7 @@ export class QuotaLedger {
         compare: [
           ...(quotaChange.compare ?? []),
           quotasUnchangedComparison(namespace, quotas),
-          ...quotas.map(quotaExistsComparison),
+          ...puts.map(quotaExistsComparison),
         ],
         extraOperations: [...(quotaChange.extraOperations ?? []), ...puts],
       });
@@ -126,15 +127,11 @@ export class QuotaLedger {
    * Returns the store operations that update the quotas' usage for this write. Throws Forbidden if a quota does not
    * allow the write.
    */
-  #planUsageUpdates(
-    kind: AnyKind,
-    quotas: Quotas,
-    { key, put, old }: Pick<QuotaChange, "key" | "put" | "old">,
-  ): Operation[] {
+  #planUsageUpdates(kind: AnyKind, quotas: Quotas, { key, put, old }: Pick<QuotaChange, "key" | "put" | "old">): Put[] {
     // Do not change the usage for a pod that is past its deletionTimestamp. The quota controller decides when to stop
     // counting such a pod, and recounts when the pod is deleted.
     if (old && isPastDeletionTimestamp(kind, old, this.#clock.now())) return [];
-    const quotaWrites: Operation[] = [];
+    const quotaWrites: Put[] = [];
     for (const storedQuota of quotas) {
       const quotaKey = objectKey(resourceQuotaKind, storedQuota.metadata.namespace, storedQuota.metadata.name);
       if (quotaKey === key) continue;
@@ -260,7 +257,6 @@ function quotasUnchangedComparison(namespace: string, quotas: Quotas): Compare {
 }
 
 /** A comparison that fails if the quota was deleted. Without it, the usage update would re-create the quota. */
-function quotaExistsComparison({ metadata }: StoredObject): Compare {
-  const key = keyBytes(objectKey(resourceQuotaKind, metadata.namespace, metadata.name));
+function quotaExistsComparison({ key }: Put): Compare {
   return { key, target: "mod", result: ">", operand: 0 };
 }

@@ -1,4 +1,4 @@
-import { describe, expect, test } from "bun:test";
+import { describe, expect, spyOn, test } from "bun:test";
 import { rejectionOf, TestCluster, valueAt } from "./cluster.test_support.ts";
 import type { Fields } from "./object.ts";
 
@@ -169,5 +169,15 @@ describe("a quota", () => {
     };
     await cluster.create("pods", pod("a"));
     expect((await rejectionOf(cluster.get("resourcequotas", "q"))).code).toBe(404);
+  });
+
+  test("adds no comparison to a write that it does not count, because etcd limits their number", async () => {
+    const cluster = await clusterWithQuota({ pods: "2" });
+    const txn = spyOn(cluster.store, "txn");
+    await cluster.create("pods", pod("a"));
+    const comparisonCount = txn.mock.lastCall?.[0].compare?.length ?? 0;
+    await cluster.create("resourcequotas", { metadata: { name: "other" }, spec: { hard: { secrets: "1" } } });
+    await cluster.create("pods", pod("b"));
+    expect(txn.mock.lastCall?.[0].compare).toHaveLength(comparisonCount);
   });
 });
