@@ -73,7 +73,8 @@ const noRules: EffectiveRules = { rules: [], problems: [] };
 /** Allows everything for system:masters regardless of roles, so that the cluster administrator cannot be locked out. */
 export const mastersAuthorizer: Authorizer = {
   decide: ({ identity }) => (isMaster(identity) ? allowed : denied),
-  // No rules are needed here: system:masters is also bound to cluster-admin, so the RBAC authorizer reports them.
+  // Report no rules. The group system:masters is also bound to the cluster-admin role, so the RBAC authorizer already
+  // lists its permissions.
   rulesOf: () => noRules,
 };
 

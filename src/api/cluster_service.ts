@@ -136,8 +136,8 @@ export const ClusterMembers = z.object({
       /** When the connection was lost (RFC 3339). Set only for a disconnected member. */
       missingSince: z.string().optional(),
       /**
-       * True if the responding server has never connected to this member since the server started. In that case,
-       * `missingSince` is the server's start time.
+       * True if this member has been unreachable ever since the responding server started. `missingSince` is then that
+       * server's start time.
        */
       missingSinceStart: z.boolean().optional(),
       /** The directory that needs free space. Set only if the member's disk is full. */

@@ -73,7 +73,10 @@ export interface CoreResponse {
    * other callers.
    */
   readonly object: unknown;
-  /** The remaining items of the list in `object`, at the same revision. Can be iterated once. Throws StatusError. */
+  /**
+   * If the list is returned in pages, `object` holds the first page, and this yields the other pages at the same
+   * revision. It can be iterated only once, and may throw StatusError.
+   */
   readonly remainingPages?: AsyncIterable<readonly unknown[]>;
   /** Texts for Warning headers. */
   readonly warnings: readonly string[];

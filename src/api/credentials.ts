@@ -57,8 +57,9 @@ export async function loadCa(pki: Pki, options: CredentialOptions): Promise<KeyP
   if (typeof stored === "object") return stored;
   const { disk, dataDir } = options;
   const files = pathsOf(dataDir, "ca");
-  // Do not create a new CA if clients may already trust an old one. That is possible if either the CA certificate or
-  // the server certificate exists, because the server certificate is issued only after the CA has been written.
+  // Do not create a new CA if clients may already trust an old one. An old CA has existed if its certificate is
+  // present. It has also existed if the server certificate is present, because that is issued only after the CA has
+  // been written.
   if ((await disk.exists(files.certificate)) || (await disk.exists(pathsOf(dataDir, "apiserver").certificate)))
     throw new CaError(
       `Cannot use the cluster's certificate authority: ${files.certificate} ${stored === "mismatch" ? `does not belong to ${files.key}` : `or ${files.key} is missing`}. ` +
@@ -135,9 +136,9 @@ export async function loadServerCertificate(
     ipAddresses: [...new Set(["127.0.0.1", "::1", ...names.nodeIps, names.serviceIp, ...extraIps])],
     usages: ["server"] as const,
   };
-  // To detect that the user has removed an extra name, compare with the list that was saved last time. The certificate
-  // alone cannot show this: an address that is no longer requested might be a node IP that the host has lost only
-  // temporarily.
+  // Re-issue the certificate if the extra names differ from the list that was saved last time. Comparing with the
+  // certificate itself would not work. A surplus address in it may be one that the user has removed, but it may also be
+  // a node IP that the host has lost only temporarily.
   const listPath = `${dataDir}/pki/apiserver.names`;
   const recordedNames = (await disk.exists(listPath)) ? new TextDecoder().decode(await disk.readFile(listPath)) : "";
   const haveExtraNamesChanged = recordedNames !== extra.join("\n");

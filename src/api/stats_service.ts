@@ -20,7 +20,7 @@ export interface StatsService {
   timeSeries(query: TimeSeriesQuery): Promise<TimeSeries>;
   /**
    * Returns the Ingresses that have failed closed: they respond with 503 because Wherry cannot enforce the access
-   * control that they configure. Calls `check` before each read of API objects.
+   * control that they configure. Calls `authorizeRead` before each read of API objects.
    */
   closedRoutes(check: ReadCheck): Promise<ClosedRoute[]>;
 }

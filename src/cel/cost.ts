@@ -145,9 +145,9 @@ export const listTraversalCost: CostRule = {
 };
 
 /**
- * The cost of traversing a value recursively. Counting stops above `maxTreeCost`, where every cost limit is already
- * exceeded. A full count could take too long: nested lists that share their items can be small in memory but have
- * billions of leaves.
+ * The cost of traversing a value recursively. Counting stops once the cost exceeds `maxTreeCost`, because the
+ * evaluation is then over every cost limit anyway. A full count could take too long: nested lists that share their
+ * items can be small in memory but have billions of leaves.
  */
 function treeCost(root: Value): number {
   let cost = 0;

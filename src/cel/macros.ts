@@ -110,8 +110,8 @@ function expandComprehension(
 }
 
 /**
- * Expands `optMap` and `optFlatMap`. The expansion uses the target twice, so it binds the target to a variable. Copying
- * the target instead would double the size of the tree for each macro in a chain.
+ * Expands `target.optMap(...)` and `target.optFlatMap(...)`. The expansion needs `target` twice, so it binds `target`
+ * to a variable. Inserting the expression twice would double the size of the syntax tree with each call in a chain.
  */
 function expandOptMap(target: Expr, variableName: string, body: Expr, isFlatMap: boolean, at: number): Expr {
   const callOnTarget = (text: string): Expr => ({

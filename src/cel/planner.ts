@@ -69,8 +69,8 @@ class Planner {
       case "name":
         return this.#name(expr, expr.name);
       case "select":
-        // The checker may have resolved `a.b` as one qualified name instead of a field selection. The empty name is
-        // harmless, because that argument is used only to look up local variables, whose names are never qualified.
+        // The checker may have resolved `a.b` as one qualified name instead of a field selection. `#name` needs its
+        // second argument only for local variables. A qualified name is never a local variable, so pass "".
         return this.#checked.references.has(expr) ? this.#name(expr, "") : this.#select(expr);
       case "call":
         return this.#call(expr);

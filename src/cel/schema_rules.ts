@@ -169,8 +169,8 @@ interface OldValue {
   readonly value: unknown;
   readonly isCorrelated: boolean;
   /**
-   * Whether the update left the value unchanged. If `isCorrelated` is false, there is no old value to compare with, so
-   * the nearest enclosing value that is correlated is compared instead.
+   * Whether the update left the value unchanged. If `isCorrelated` is false, there is no old value to compare with. The
+   * result is then that of the nearest correlated ancestor, such as the whole list.
    */
   isUnchanged(): boolean;
 }

@@ -68,9 +68,9 @@ const listConcatCost: CostRule = {
 };
 
 /**
- * Concatenation normally creates a JoinedList, which refers to its two operands without copying them. This is how
- * deeply JoinedLists may be nested. A deeper list is copied into a flat list, and the copy counts against the
- * evaluation's work limit.
+ * The maximum nesting depth of JoinedLists. Concatenation normally creates a JoinedList, which refers to its two
+ * operands without copying them. If the result would be nested more deeply, it is copied into a flat list instead. The
+ * copy counts against the evaluation's work limit.
  */
 const maxConcatDepth = 32;
 
@@ -228,7 +228,8 @@ const conversions = new Library()
   .add("int(uint) -> int", ({ value }: Uint) => checkedInt(value))
   .add("int(double) -> int", (value: number) => {
     const integer = truncateToBigInt(value);
-    // cel-go rejects the int64 limits themselves, because doubles of that size are imprecise.
+    // Like cel-go, also reject a double that equals the smallest or largest int64, because doubles of that size are
+    // imprecise.
     return integer === undefined || !fitsInt(integer) || Math.abs(value) >= 2 ** 63 ? intOverflow : integer;
   })
   .add("int(string) -> int", (text: string) => {

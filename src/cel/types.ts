@@ -27,7 +27,7 @@ export interface ListType {
   readonly item: Type;
   /**
    * Set only if x-kubernetes-list-type is "set" or "map". For such lists, equality ignores the order, and `+` merges
-   * items. For the type "map", `keys` names the fields that identify an item.
+   * items. A "map" list is represented by `{ keys }`, the names of the fields that identify an item.
    */
   readonly merge?: "set" | { readonly keys: readonly string[] };
 }

@@ -73,8 +73,9 @@ export interface LocalNode {
   /** If undefined, DOCKER_HOST is used, or else the local socket. */
   readonly dockerHost: string | undefined;
   /**
-   * If true, also remove the Wherry binary (if install.sh installed it) and this host's witness (a vote-only cluster
-   * member).
+   * If true, two more things are removed:
+   * - The Wherry binary, if install.sh installed it.
+   * - The witness on this host, if there is one. A witness is a cluster member that votes but stores no data.
    */
   readonly removesBinary: boolean;
 }

@@ -110,8 +110,8 @@ export interface CliTestOptions {
   /** Replaces the default environment, which sets only KUBECONFIG. */
   readonly environment?: CliEnv["environment"];
   /**
-   * The longest timer delay that still fires. By default every timer fires immediately, so every timeout expires at
-   * once.
+   * Timers with a longer delay never fire. Set this to keep a timeout from expiring, because by default the fake clock
+   * fires every timer immediately.
    */
   readonly maxTimerMs?: number;
   readonly runningNodeDataDir?: string;

@@ -137,8 +137,8 @@ export function kubectlOnlyCommandError(path: readonly string[]): UsageError | u
 }
 
 /**
- * The error for a flag that only kubectl has. Undefined for any other flag. `path` is the command, such as ["rollout",
- * "undo"]. If it is empty, only the global flags are checked.
+ * Returns the error for a flag that only kubectl has, or undefined for any other flag. `path` is the command, such as
+ * ["rollout", "undo"]. If `path` is empty, only the global flags are checked.
  */
 export function kubectlOnlyFlagError(path: readonly string[], flag: string): UsageError | undefined {
   const commandFlags = path.length === 0 ? "" : unsupportedKubectlFlags[path.join(" ")];

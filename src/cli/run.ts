@@ -119,9 +119,9 @@ async function execute(
   } catch (error) {
     if (error instanceof CommanderError && error.code === "commander.helpDisplayed")
       return await terminal.write(renderHelp(commandPage(commandName, resolved.entry, command), textWidth(terminal)));
-    // If the arguments have a flag that only kubectl supports, report that flag instead of Commander's error. Do this
-    // for every parsing error, because Commander may report a missing required flag before an unknown one. Unknown
-    // flags remain in `command.args`.
+    // If the user passed a flag that only kubectl supports, report that flag instead of Commander's error. Commander
+    // leaves unknown flags in `command.args`. Look there after any parsing error, because a "missing required flag"
+    // error can hide an unknown flag.
     if (error instanceof CommanderError)
       for (const arg of command.args.filter((argument) => !cli.afterDash?.includes(argument))) {
         const kubectlOnlyError = kubectlOnlyFlagError(resolved.path, /^(--[^=]+|-\w)/.exec(arg)?.[0] ?? "");
@@ -177,7 +177,8 @@ function resolveCommand(argv: readonly string[]): ResolvedCommand {
         found === undefined ? [arg] : found.subcommands ? [] : [found.name, argv[position + 1] ?? ""];
       const kubectlOnlyError = kubectlOnlyCommandError([...path, ...wordsToCheck]);
       if (kubectlOnlyError !== undefined) throw kubectlOnlyError;
-      // The unknown word may be the value of a preceding kubectl-only flag. If so, report that flag instead.
+      // `arg` is not a command, but it may be the value of a preceding kubectl-only flag. If so, report that flag
+      // instead.
       if (found === undefined)
         throw kubectlOnlyFlagError([], argv[position - 1] ?? "") ?? unknownCommand(arg, path, table);
       entry = found;

@@ -81,9 +81,9 @@ export async function checkVersionSupportsFormats(client: Client, version: strin
 }
 
 /**
- * Like `checkVersionSupportsFormats`, but also blocks formats newer than `version` until `unpinFormats` is called. This
- * function and `markFormatInUse` write the same ConfigMap, so if they race, one of them gets a conflict and checks
- * again.
+ * Checks that `version` supports the cluster's data, and then makes `markFormatInUse` reject formats that `version`
+ * does not support, until `unpinFormats` is called. A concurrent `markFormatInUse` cannot slip past the pin: both
+ * functions write the same ConfigMap, so the second write gets a conflict and repeats its check.
  */
 export function pinFormats(client: Client, version: string): Promise<void> {
   return updateFormatsConfigMap(client, async (stored) => {

@@ -81,7 +81,7 @@ export interface ControllersOptions {
   readonly issueSecretToken?: IssueSecretToken | undefined;
   /** Whether the leader can reach the Wherry server process on the given control-plane node. See node_lifecycle.ts. */
   readonly isServerReachable?: (nodeName: string) => boolean | undefined;
-  /** Whether a node has joined the cluster and has not been removed from it. See node_lifecycle.ts. */
+  /** Whether the node is one of the cluster's servers, connected or not. See node_lifecycle.ts. */
   readonly isServer?: (nodeName: string) => boolean;
   /** Whether the given agent (worker) node is connected. See node_lifecycle.ts. */
   readonly isAgentConnected?: (nodeName: string) => boolean | undefined;

@@ -29,7 +29,7 @@ test("rollouts stay within their bounds and converge under API faults", async ()
       const created = await client.create(deploymentKind, deploymentOf("web", { replicas: 6 }));
       const { maxSurge, maxUnavailable } = rollingUpdateLimits(created);
 
-      // Inject faults into all requests except deletes. As in Kubernetes, a rollout counts desired replicas rather than
+      // The predicate exempts deletes from the faults. As in Kubernetes, a rollout counts desired replicas rather than
       // existing pods, so a failed delete could leave more pods than maxSurge allows.
       const startFaults = () => injectFaults(cluster, ({ verb }) => verb === "delete");
       let stopFaults = startFaults();

@@ -21,8 +21,8 @@ export interface ClusterRecords {
   /** Host entries: the user-defined entries and the nodes' names. */
   readonly hosts?: readonly HostEntry[];
   /**
-   * Aliases, each of which maps one exact name to another name. They apply in every zone, but a matching rewrite in
-   * `rules` takes precedence.
+   * Each alias maps one exact name to another name, in any zone. If a rewrite in `rules` also matches the name, the
+   * rewrite takes precedence.
    */
   readonly aliases?: readonly NameAlias[];
   readonly rules?: readonly RuleBlock[];
@@ -50,7 +50,7 @@ export interface RuleBlock {
 export const hostServersPlaceholder = "/etc/resolv.conf";
 
 export interface ForwardedZone {
-  /** Such as "example.com". "." matches every name. */
+  /** The zone's name, such as "example.com". The root zone "." matches every name. */
   readonly zone: string;
   /**
    * The upstream servers, such as "192.0.2.53:53". If the list is empty, a name without a local record gets NXDOMAIN.

@@ -30,8 +30,8 @@ export class ClusterZone {
   readonly #namespaces: ReadonlySet<string>;
   readonly #services = new Map<string, DnsService>();
   /**
-   * The addresses for the extra DNS names (`otherNames`) that an annotation can give a Service. The key is
-   * "NAME.NAMESPACE".
+   * An annotation can give a Service additional DNS names (`otherNames`). This maps each of them, as "NAME.NAMESPACE",
+   * to the Service's addresses.
    */
   readonly #addressesByOtherName = new Map<string, string[]>();
   #namesByAddress: ReadonlyMap<string, readonly string[]> | undefined;
@@ -53,8 +53,8 @@ export class ClusterZone {
   /** Answers a query from the cluster's records. Returns undefined if the name does not belong to the cluster. */
   answer(name: string, type: number): ZoneAnswer | undefined {
     const { domain } = this.#records;
-    // Treat a name under .arpa as a reverse lookup only if it encodes an address, because the cluster domain itself may
-    // be under home.arpa (RFC 8375).
+    // The cluster domain itself may end in .arpa, such as home.arpa (RFC 8375). A query for an .arpa name is therefore
+    // a reverse lookup only if the name encodes an IP address.
     const address = name.endsWith(".arpa") ? addressOfReverse(name) : undefined;
     if (address !== undefined) return this.#reverseAnswer(name, address, type);
     if (!isInZone(name, domain)) return undefined;

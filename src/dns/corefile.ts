@@ -1,4 +1,6 @@
-/** Reads the parts of a CoreDNS configuration that define names: `hosts`, `forward`, `rewrite` and `template`. Pure. */
+/**
+ * Reads the CoreDNS directives that affect name resolution: `hosts`, `forward`, `rewrite` and `template`. Does no I/O.
+ */
 import { ipFamily } from "../lib/ip.ts";
 import {
   type ForwardedZone,
@@ -123,7 +125,10 @@ function directiveRecords(directive: Directive, zones: readonly string[]): Parti
   return plugin === "template" || builtInDirectives.has(plugin) ? {} : { ignored: [{ line: lineOf(directive) }] };
 }
 
-/** Rejects `import`, except for k3s's import of the coredns-custom keys, which Wherry reads anyway. */
+/**
+ * Throws for any `import` directive, except the one that k3s uses to import the coredns-custom ConfigMap. Wherry reads
+ * that ConfigMap anyway.
+ */
 function checkImportDirective({ words }: Directive): Partial<StaticRecords> {
   if (/\*\.(override|server)$/.test(words[1] ?? "")) return {};
   throw new DirectiveError("files and snippets cannot be imported; write their directives here");

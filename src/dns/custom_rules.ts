@@ -132,7 +132,7 @@ function restoreReply(reply: Reply, { name: rewrittenName, responseRewrites }: R
   const restore = (record: ResourceRecord, isAnswer: boolean): ResourceRecord => {
     const mapped = mapName(record.name);
     // Always restore the original name in answers, because glibc discards an answer that has the rewritten name.
-    // CoreDNS does this only if the rewrite has an `answer` option.
+    // This differs from CoreDNS, which restores the name only if the rewrite has an `answer` option.
     const name = isAnswer && mapped === rewrittenName ? original : mapped;
     if ("target" in record) return { ...record, name, target: mapValue(record.target) };
     if (record.type === "SOA") return { ...record, name, server: mapValue(record.server) };

@@ -40,7 +40,7 @@ const retryDelayMs = 400;
  */
 const timeoutMs = 3000;
 /**
- * How long the client waits while no upstream server is reachable (`#isOffline`). After this time, the upstream query
+ * A shorter timeout for the client, used while no upstream server is reachable (`#isOffline`). The upstream query
  * continues in the background, so that a late response can still clear `#isOffline`.
  */
 const offlineTimeoutMs = 300;

@@ -38,8 +38,8 @@ export type ResourceRecord = { readonly name: string; readonly ttl: number } & (
   | { readonly type: "TXT"; readonly text: string }
   | { readonly type: "SRV"; readonly weight: number; readonly port: number; readonly target: string }
   | { readonly type: "SOA"; readonly server: string; readonly mailbox: string; readonly serial: number }
-  // Any other record type, identified by its numeric code. The record's data (RDATA) consists of the raw bytes
-  // `before`, then the domain names in `names`, then the raw bytes `after`.
+  // Any other record type, identified by its numeric code. The record's data (RDATA) consists of `leadingBytes`, then
+  // the domain names in `names`, then `trailingBytes`.
   | {
       readonly type: "other";
       readonly code: number;

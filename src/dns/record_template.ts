@@ -105,7 +105,7 @@ function parseRecord([owner = "", ...rest]: readonly string[]): ResourceRecord {
   const expectFields = (count: number) => {
     if (rest.length !== count) throw new DirectiveError(`a record of type ${type} has ${count} data field(s)`);
   };
-  // Builds a record from raw data: the bytes `before`, then the domain `names`, then the bytes `after`.
+  // Builds a record from raw data: `leadingBytes`, then the domain `names`, then `trailingBytes`.
   const genericRecord = (
     code: number,
     before: readonly number[],

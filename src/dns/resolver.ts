@@ -33,8 +33,9 @@ const maxTcpBytes = 65_535;
 /** The longest CNAME chain that is followed. */
 const maxCnameDepth = 8;
 /**
- * A new Compose pod can send a query before its IP address is in the records. Such an "early" query is held until the
- * address appears, so that the pod's first lookup succeeds. These are the poll interval, the maximum wait, and the
+ * A Compose service's short name (such as "db") can be resolved only if the records contain the client pod's IP
+ * address. A new pod can send a query before its address is there. Such an "early" query is held until the address
+ * appears, so that the pod's first lookup succeeds. These constants are the poll interval, the maximum wait, and the
  * maximum number of held queries.
  */
 const [earlyPollMs, earlyWaitMs, maxEarlyQueries] = [100, 2000, 64];
@@ -79,8 +80,10 @@ export class Resolver {
   }
 
   /**
-   * Responds to a query, synchronously if possible. Returns undefined if the message is not a query. Send a synchronous
-   * reply immediately, because the next call may overwrite its buffer. The caller may reuse `message`.
+   * Responds to a query, synchronously if possible. Returns undefined if the message is not a query.
+   *
+   * If the reply is synchronous, the caller must send it immediately, because the next call may overwrite the reply's
+   * buffer. The caller may overwrite `message` as soon as this method returns.
    */
   answer(message: Uint8Array, transport: "udp" | "tcp", client?: string): Uint8Array | Promise<Uint8Array> | undefined {
     // Handle Docker Compose short names such as "db" first. Their replies depend on the client, so they must bypass the
@@ -103,8 +106,8 @@ export class Resolver {
     else if (localAnswer === undefined && ruleResult === undefined) reply = this.#forward(query, maxBytes);
     else
       reply = andThen(this.#resolve(query, query.name, ruleResult, 0), (found) => writeReply(query, found, maxBytes));
-    // Cache a reply that is not purely local for only one second, because it may contain upstream records whose TTL
-    // must count down.
+    // A purely local reply stays cached until the records change. Any other reply is cached for only one second,
+    // because it may contain upstream records, whose TTL must count down.
     if (transport === "udp" && !(reply instanceof Promise))
       this.#packetCache.put(query.bytes, query.questionEnd, reply, isPurelyLocal ? undefined : nowMs + 1000);
     return reply;
@@ -155,8 +158,8 @@ export class Resolver {
     const answers = reply?.code === responseCode.NOERROR ? (reply.answers ?? []) : [];
     const addresses = answers.flatMap((record) => {
       if (record.type === "A") return record.address;
-      // The data of an upstream record is not decoded. Such a record has the type "other", and its raw bytes are in the
-      // field `record.before`.
+      // Records from upstream servers are not decoded, so even an A record has the type "other". Its address is the
+      // four raw bytes of its data.
       const isAddress = record.type === "other" && record.code === recordType.A && record.before.length === 4;
       return isAddress ? Array.from(record.before).join(".") : [];
     });
@@ -166,7 +169,8 @@ export class Resolver {
   /** Answers from local records. Returns undefined if the query must be forwarded. */
   #answerLocally(name: string, type: number): ZoneAnswer | undefined {
     const localAnswer = this.#findLocalRecords(name, type);
-    // A zone with an empty list of upstream servers is never forwarded.
+    // If the name's zone has an empty list of upstream servers, there is nowhere to forward the query. It is then
+    // answered below, with no records.
     if (localAnswer !== undefined || this.#staticZone?.serversOf(name)?.length !== 0) return localAnswer;
     return { code: this.#rules.hasTemplateRecords(name) ? responseCode.NOERROR : responseCode.NXDOMAIN };
   }
@@ -212,7 +216,8 @@ export class Resolver {
     if (ruleResult === undefined) return this.#resolveRecords(query, name, undefined, depth);
     if (ruleResult.reply !== undefined)
       return andThen(this.#followCname(query, ruleResult.reply, depth), ruleResult.restoreReply);
-    // As in CoreDNS, a rewritten query goes to the upstream servers of the Corefile block that rewrote it.
+    // A rule has rewritten the name. As in CoreDNS, the upstream servers are still those of the original name's zone.
+    // If that is the root zone or has no servers, the new name selects the servers instead.
     const servers =
       this.#staticZone?.forwardedZoneOf(name) === "." ? [] : this.#upstreams(this.#staticZone?.serversOf(name) ?? []);
     return andThen(

@@ -62,8 +62,8 @@ export class ShortNames {
   }
 
   /**
-   * Returns the addresses of `name`, as seen by the pod whose IP address is `client`. `name` may include the pod's
-   * first search domain, as in "db.shop.svc.cluster.local".
+   * Returns the addresses of `name`, as seen by the pod whose IP address is `clientAddress`. `name` may include the
+   * pod's first search domain, as in "db.shop.svc.cluster.local".
    */
   find(name: string, client: string): string[] {
     const clientService = this.#servicesByPodAddress.get(client);
@@ -74,8 +74,9 @@ export class ShortNames {
       haveCommonNetwork(clientService, service),
     );
     const inClientNamespace = visible.filter(({ service }) => service.namespace === clientService.namespace);
-    // Resolve a name that contains a dot only within the client's namespace. Any namespace can join a shared network,
-    // so without this rule it could hijack a name such as example.com for everyone on that network.
+    // A name that contains a dot resolves only to services in the client's namespace. Otherwise, a service in any
+    // namespace could join a shared network under a name such as example.com, and hijack that domain for the whole
+    // network.
     const found = inClientNamespace.length > 0 || shortName.includes(".") ? inClientNamespace : visible;
     return [...new Set(found.flatMap(({ addresses }) => addresses))];
   }

@@ -74,8 +74,8 @@ export function readUpstreamReply(bytes: Uint8Array): UpstreamReply | undefined 
   }
   const isPositive = code === responseCode.NOERROR && answerCount > 0;
   const isNegative = !isPositive && (code === responseCode.NOERROR || code === responseCode.NXDOMAIN);
-  // If the response has an SOA record, the negative TTL limits caching. This also applies to a response with answer
-  // records: those form a CNAME chain whose last name has no record of the requested type.
+  // An SOA record marks a negative response, so the negative TTL limits caching. A negative response can still have
+  // answer records, if a CNAME chain leads to a name that has no record of the requested type.
   const limitSeconds = negativeTtlSeconds ?? (isPositive ? ttlSeconds : defaultNegativeTtlSeconds);
   const trimmed = new Uint8Array(bytes.subarray(0, end));
   const authorityCount = ttlOffsets.length - answerEnds.length;

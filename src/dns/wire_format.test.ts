@@ -159,8 +159,8 @@ describe("properties", () => {
             }
             expect([...reply.subarray(0, 2)]).toEqual([...query.subarray(0, 2)]);
             expect(reply.length).toBeLessThanOrEqual(protocol === "udp" ? 1232 : 65_535);
-            // Check that the whole reply can be parsed, if it has a question (QDCOUNT is in byte 5). The parser strips
-            // the OPT record, which is 11 bytes long, so add its length back (ARCOUNT is in byte 11).
+            // If the reply has a question (byte 5 is QDCOUNT), check that the parser consumes all of it. The parsed
+            // bytes omit the 11-byte OPT record, so add 11 if the reply has one (byte 11 is ARCOUNT).
             if (reply[5] === 1) expect(parseReply(reply).bytes.length + 11 * (reply[11] ?? 0)).toBe(reply.length);
           }
         },

@@ -25,7 +25,7 @@ export interface HostDiagnostics {
    * systemd.
    */
   readonly dockerSetsGogc?: boolean | undefined;
-  /** The highest number of inotify instances that any user has open, and the per-user limit. */
+  /** `used` is the number of open inotify instances of the user who has the most. `limit` is the per-user limit. */
   readonly inotify: { readonly used: number; readonly limit: number } | undefined;
   /** Whether each systemd unit starts at boot. Undefined without systemd. */
   readonly units: Readonly<Record<"wherry" | "docker", "enabled" | "disabled" | "absent">> | undefined;

@@ -20,7 +20,7 @@ export interface WebSocketConnection {
   readonly protocol: string;
   /** Resolves when the frame is passed to the kernel or the connection closes. Await it for backpressure. */
   send(frame: Uint8Array): Promise<void>;
-  /** The peer's frames, in order; ends when the connection does. */
+  /** Yields the peer's frames in order, until the connection closes. */
   readonly messages: AsyncIterable<Uint8Array>;
   close(code: number, reason?: string): void;
 }
@@ -168,8 +168,8 @@ export interface ClientTls {
 export interface ClientInit extends RequestInit {
   readonly tls?: ClientTls;
   /**
-   * Set if the target is outside the cluster. The request then has time and size limits and may be retried (see
-   * outbound.ts). A Wherry server uses the host's HTTP proxy only for such requests.
+   * Set this if the target is outside the cluster. An external request has time and size limits, and may be retried
+   * (see outbound.ts). On a Wherry server, only external requests go through the host's HTTP proxy.
    */
   readonly isExternal?: boolean | undefined;
   /** Overrides the default limits. Applies only if `isExternal` is set. */
@@ -262,7 +262,10 @@ export interface WebSocketConnectOptions {
 }
 
 export interface WebSocketClientConnection extends WebSocketConnection {
-  /** The peer's close code and reason, once `messages` has ended. 1006 when the connection broke. */
+  /**
+   * Resolves to the peer's close code and reason after `messages` has ended. The code is 1006 if the connection was
+   * lost.
+   */
   readonly closed: Promise<{ readonly code: number; readonly reason: string }>;
 }
 

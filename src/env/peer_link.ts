@@ -2,7 +2,7 @@
 
 import type { KeyPair } from "./pki.ts";
 
-/** The reason sent to a peer that connects but is not admitted. */
+/** The rejection reason that a peer gets if `PeerHandler.admits` returns false for its key. */
 export const notAdmitted = "not admitted";
 /** The reason sent to a peer that is rejected because another process with the same key is already connected. */
 export const alreadyConnected = "another process with this key is connected";

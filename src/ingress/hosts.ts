@@ -49,8 +49,8 @@ export function buildHostRouteTables(
   for (const { host } of fallbacks) if (!byHost.has(host)) byHost.set(host, []);
   for (const routes of byHost.values()) routes.sort((a, b) => compareRoutes(a, b) || compareRegexes(a, b));
   const fallbacksByHost = Map.groupBy(fallbacks, ({ host }) => host);
-  // An owned host may need a table even if it has no Ingress rules. Without one, its requests could match a wildcard or
-  // host-less route that the owner does not allow.
+  // Also consider the hosts that a namespace owns but that have no Ingress rules. If such a host had no table, its
+  // requests could match a wildcard or host-less route that the owner does not allow.
   return [...new Set([...byHost.keys(), ...owners.hosts()])].sort().flatMap((name) => {
     const candidates = [...new Set([name, name.replace(/^[^.]+/, "*"), ""])];
     const routes = [

@@ -42,8 +42,8 @@ export type ForwardAuth = { readonly type: "forwardAuth" } & AuthService;
 export type AuthService =
   | { readonly subrequest: AuthSubrequest; readonly backend: AuthBackend; readonly authority: string }
   /**
-   * The authentication service is behind this same proxy, so the subrequest is routed internally. It may be routed only
-   * to `ownHosts`, which are the hosts of the protected Ingress.
+   * In this variant, the authentication service is behind the same ingress proxy, which routes the subrequest
+   * internally. The subrequest may go only to the hosts of the protected Ingress, listed in `ownHosts`.
    */
   | {
       readonly subrequest: AuthSubrequest;
@@ -63,7 +63,10 @@ export interface AuthBackend {
   readonly protocol: "http" | "https" | "h2c" | "h2";
 }
 
-/** If a field's comment says "template", its value may contain the variables that auth_variables.ts defines. */
+/**
+ * The request that the proxy sends to the authentication service. Fields marked "template" may contain the variables
+ * defined in auth_variables.ts.
+ */
 export interface AuthSubrequest {
   readonly method: string;
   /** Template: path and query. */
@@ -77,7 +80,7 @@ export interface AuthSubrequest {
   readonly responseHeaders: readonly string[];
   /** Template: where a client is redirected instead of getting 401. */
   readonly signInUrl?: string;
-  /** Whether the service's cookies are also set on error responses. */
+  /** Whether the authentication service's Set-Cookie headers are passed to the client even in an error response. */
   readonly alwaysSetCookie: boolean;
   readonly timeoutMs: number;
   readonly cache?: AuthCacheSettings;
@@ -128,8 +131,8 @@ export interface ClientCertificate {
   /** The certificate revocation lists, in PEM format. */
   readonly crl?: string;
   /**
-   * The first three modes are those of nginx's ssl_verify_client. "any" admits every client, and only reports the
-   * verification result to the backend.
+   * "on", "optional" and "optional_no_ca" work as in nginx's ssl_verify_client. "any" admits every client, and only
+   * reports the verification result to the backend.
    */
   readonly verify: "on" | "optional" | "optional_no_ca" | "any";
   /**

@@ -8,8 +8,8 @@ export interface HttpSettings {
   /** CIDRs of the peers that start every connection with a PROXY protocol header. */
   readonly proxyProtocolFrom: readonly string[];
   /**
-   * The pod and Service CIDRs. A backend's DNS name must not resolve to an address in them, because that would bypass
-   * NetworkPolicies.
+   * The pod and Service CIDRs. If a backend is specified by DNS name, the name must not resolve to an address in these
+   * CIDRs, because the proxy could then be used to bypass NetworkPolicies.
    */
   readonly clusterNetworks: readonly string[];
   /** The timeout for a connection without a request. */

@@ -22,8 +22,8 @@ export interface HttpState {
   /** Overrides for the default settings. */
   readonly settings?: Partial<HttpSettings>;
   /**
-   * Set if a Gateway has a TCP or UDP listener. Such ports are not in `listeners`, so this flag makes the node report
-   * its IngressReady condition even if `listeners` is empty.
+   * Set if a Gateway has a TCP or UDP listener. Those listeners are not in `listeners`, and a node normally reports no
+   * IngressReady condition if `listeners` is empty. This flag makes the node report the condition anyway.
    */
   readonly hasForwardedPorts?: true;
   /** The Service addresses and ports that the proxy must never connect to. */
@@ -48,7 +48,10 @@ export interface HttpListener {
   readonly port: number;
   /** The address to listen on. Defaults to every IPv4 and IPv6 address. */
   readonly address?: string;
-  /** The port that clients connect to, if a Service forwards them here from another port. The default is `port`. */
+  /**
+   * The port that clients connect to. It differs from `port` (the default) if a Service maps another port to this
+   * listener.
+   */
   readonly publicPort?: number;
   readonly tls: boolean;
   /**
@@ -59,8 +62,8 @@ export interface HttpListener {
   /** The TLSRoutes of a port with `tls`. The most specific name that matches the client's SNI applies. */
   readonly tlsRoutes?: readonly TlsRoute[];
   /**
-   * If set, the proxy must not open this port, and reports this text as the reason. Used for a port that is reserved
-   * for another process, even while that process is not listening.
+   * The reason why the proxy must not open this port. It is set if the port is reserved for another process, even if
+   * that process is not listening at the moment. The proxy reports this text instead of opening the port.
    */
   readonly unavailable?: string;
 }
@@ -183,8 +186,8 @@ export interface HttpBackend {
   /** The template for a hash key. Requests with the same key go to the same endpoint. */
   readonly hashBy?: HttpTemplate;
   /**
-   * Set on a canary backend, whose weight is 0. Selects the requests that go to this backend instead of the route's
-   * first backend.
+   * The conditions under which a request goes to this canary backend instead of the route's first backend. A canary
+   * backend has weight 0, so it gets no other requests.
    */
   readonly canary?: HttpCanary;
 }

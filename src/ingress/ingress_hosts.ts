@@ -5,8 +5,8 @@ import { isChallengePath, tlsOf } from "./managed_tls.ts";
 /**
  * Returns the hosts of the Ingresses that Wherry serves. A host is omitted if its Ingress is in a namespace that is not
  * allowed to use the host.
- * - `all`: every host. A TLSRoute can match these hosts by exact name at most, never by wildcard.
- * - `withTls`: the hosts that are served over HTTPS. A TLSRoute cannot match these hosts at all.
+ * - `all`: every host. A TLSRoute's wildcard hostname never matches these hosts.
+ * - `withTls`: the hosts that are served over HTTPS. A TLSRoute cannot match these hosts, even by exact name.
  */
 export function ingressHostsOf({ served, owners, reservedHosts, certificates }: IngressRoutes) {
   const certificateHosts = new Set(certificates.flatMap(({ hosts }) => hosts));

@@ -45,7 +45,7 @@ export interface IngressFinding {
 }
 
 export interface IngressRoutes {
-  /** The Ingresses that Wherry serves, the oldest first. */
+  /** The Ingresses that Wherry is responsible for, oldest first. This includes those in `rejectedUids`. */
   readonly served: readonly Observed<Ingress>[];
   /**
    * The UIDs of Ingresses that get no routes, because another namespace owns their hosts, or because their namespace
@@ -115,8 +115,8 @@ export function ingressRoutes(
     }));
     const mainIngresses = parsed.filter(({ settings }) => settings.canary === undefined);
     const canaries = new Canaries(parsed, owners);
-    // Closing a host makes its routes respond with 503. That happens if a host-wide access restriction cannot be
-    // enforced.
+    // If an access restriction for an entire host cannot be enforced, `closeHosts` makes that host's routes respond
+    // with 503.
     const closeHosts = createHostCloser(ingresses, owners, reporterFor);
     const withClientCertificates = createClientCertificateEnforcer(ingresses, objects, owners, reporterFor);
     const hostsOf = (isSecure: boolean) =>

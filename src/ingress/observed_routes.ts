@@ -56,8 +56,8 @@ export class ObservedRoutes {
   /** Ports 80 and 443 are opened only once there is an Ingress to serve, and stay open from then on. */
   #hasEverServedIngress = false;
   /**
-   * The last known entries of that Service's PortsHeld condition. They include `addressPoolEntry` if there is an
-   * address pool.
+   * The last known entries in the PortsHeld condition of the `kubernetes` Service. They include `addressPoolEntry` if
+   * there is an address pool.
    */
   #lastHeldPorts: ReadonlySet<string> | undefined;
 
@@ -81,7 +81,7 @@ export class ObservedRoutes {
 
   #hasAddressPool(): boolean {
     const { hasAddressPool, services } = this.#options;
-    // Keep the last recorded value while the API server's Service is being re-created.
+    // Keep the last recorded value while the `kubernetes` Service is being re-created.
     this.#lastHeldPorts =
       heldPortsOf(services.get(kubernetesService.namespace, kubernetesService.name)) ?? this.#lastHeldPorts;
     return hasAddressPool ?? this.#lastHeldPorts?.has(addressPoolEntry) === true;

@@ -41,8 +41,8 @@ export class OnDemandWatcher<T extends KubeObject> {
   }
 
   /**
-   * Returns the object, and starts watching it if needed. Returns undefined if it does not exist or is not loaded yet.
-   * `onChange` is called when it arrives.
+   * Returns the object, or undefined if the object does not exist or is not loaded yet. The first call for an object
+   * starts a watch, which calls `onChange` when the object is loaded, changed or deleted.
    */
   get(namespace: string, name: string): Observed<T> | undefined {
     // Do not watch an invalid name. It could produce an invalid field selector, and the informer would then never sync.

@@ -8,8 +8,8 @@ import { parseTlsSecret } from "./certificates.ts";
 import { detectHashScheme, hashesByUser, htpasswdLines } from "./htpasswd_file.ts";
 
 /**
- * "auth-file" and "auth-map" are ingress-nginx's two formats for basic auth. "challenges" is for pending ACME
- * challenges.
+ * The purposes for which a route can use a Secret. "auth-file" and "auth-map" are ingress-nginx's two formats for basic
+ * auth. "challenges" is for pending ACME challenges.
  */
 export type SecretUse = "certificate" | "ca" | "auth-file" | "auth-map" | "challenges";
 

@@ -242,8 +242,8 @@ export interface KindDefinition<T extends KubeObject> {
   /** If set, a completed DELETE returns the deleted object instead of a Status. */
   readonly returnsDeletedObject?: true;
   /**
-   * If this field is set, a DELETE that specifies no propagation policy orphans the object's dependents. The field's
-   * value is the warning that the client then gets. Use "" to orphan without a warning.
+   * Setting this field has two effects on a DELETE that specifies no propagation policy: the object's dependents are
+   * orphaned, and the client gets this text as a warning. Use "" to orphan without a warning.
    */
   readonly orphanByDefaultWarning?: string;
   /** Returns the reason why the object may not be deleted (the text after `is forbidden: `), or undefined if it may. */

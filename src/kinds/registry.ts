@@ -89,8 +89,8 @@ export class KindRegistry {
   }
 
   /**
-   * Registers a name for a kind. If two kinds have the same name, the first one wins; as in kubectl, the core group
-   * comes first.
+   * Registers a name for a kind. If two kinds have the same name, the kind that was registered first keeps it. The core
+   * group is registered first, so it takes precedence, as in kubectl.
    */
   #addName(name: string, kind: AnyKind): void {
     if (!this.#byName.has(name)) this.#byName.set(name, kind);

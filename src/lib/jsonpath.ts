@@ -29,8 +29,8 @@ type Operand =
   | { readonly type: "value"; readonly value: unknown };
 
 /**
- * A part of a parsed template. Unlike a filter's `Operand`, a path here does not record whether it starts with "@" or
- * "$". As in kubectl, both mean the current item inside a {range}, and the whole document elsewhere.
+ * A part of a parsed template. A path node does not record whether it started with "@" or "$", because outside a filter
+ * the two mean the same, as in kubectl: the current item inside a {range}, and the whole document elsewhere.
  */
 type TemplateNode =
   | { readonly type: "text"; readonly text: string }

@@ -55,8 +55,8 @@ export function tarHeader(entry: TarHeader): Uint8Array {
   const mode = entry.type === "symlink" ? 0o777 : entry.mode;
   const longNameBlocks: Uint8Array[] = [];
   /**
-   * Adds a GNU long-name entry for a path ("L") or link target ("K") that does not fit in the header. Returns the value
-   * for the regular header field, which is left empty.
+   * Adds a GNU long-name entry for a path ("L") or link target ("K") that does not fit in the header. Returns "", which
+   * the caller puts in the regular header field.
    */
   const addLongName = (kind: "L" | "K", text: string) => {
     const bytes = encoder.encode(`${text}\0`);
@@ -108,8 +108,8 @@ export class TruncatedArchive extends Error {
 }
 
 /**
- * Yields entries as they arrive, skipping types other than files, directories and symlinks. Throws TruncatedArchive if
- * the archive is incomplete.
+ * Yields files, directories and symlinks as they arrive, and also hard links if `hardLinks` is true. Other entries are
+ * skipped. Throws TruncatedArchive if the archive is incomplete.
  */
 export async function* readTar(
   archive: AsyncIterable<Uint8Array>,

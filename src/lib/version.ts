@@ -15,8 +15,9 @@ export function isOlderRelease(version: string, other: string): boolean {
 }
 
 /**
- * Encodes a Wherry version as the build metadata that follows the "+" in a Kubernetes version. Build metadata cannot
- * contain a plus sign, so that sign becomes a dot.
+ * Encodes a Wherry version as the build metadata that follows the "+" in a Kubernetes version. The Wherry version's own
+ * "+" becomes a dot, because build metadata cannot contain one. For example, "0.2.0+g1a2b3c4d" becomes
+ * "wherry.0.2.0.g1a2b3c4d".
  */
 export const versionMetadata = (version: string): string => `wherry.${version.replace("+", ".")}`;
 

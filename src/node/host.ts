@@ -78,8 +78,8 @@ export interface PodFiles {
    */
   shareMounts(path: string): Promise<void>;
   /**
-   * Whether new mounts that the host creates below `path` become visible in a running container that has mounted
-   * `path`.
+   * Whether mounts below `path` propagate from the host into containers. If they do, a running container that has
+   * mounted `path` also sees file systems that the host mounts below `path` later.
    */
   receivesMountPropagation(path: string): Promise<boolean>;
   /** Moves a directory together with the mounts below it. A missing directory is not an error. */
@@ -121,10 +121,9 @@ export interface Dialer {
 /** Detects and delays a host shutdown. */
 export interface ShutdownInhibitor {
   /**
-   * Resolves when the host starts to shut down. The shutdown is then delayed until `release` is called, or until the
-   * granted delay has passed. The argument `seconds` is the requested delay. The result's `seconds` is the granted
-   * delay, which can be shorter. Resolves to undefined if the host does not announce shutdowns, or if `signal` is
-   * aborted.
+   * Waits until the host starts to shut down, and then delays the shutdown until `release` is called or the time is up.
+   * The result's `seconds` is the delay that the host allows, which can be less than `requestedDelaySeconds`. Resolves
+   * to undefined if the host does not announce shutdowns, or if `signal` is aborted.
    */
   waitForShutdown(
     seconds: number,

@@ -21,8 +21,8 @@ describe("a pod that is bound to the node", () => {
     await node.createPod("web", { containers: [web] });
     const before = node.clock.monotonicMs();
     await node.until(() => node.isReady("web"), "a ready pod");
-    // The limit leaves time only to start the sandbox and then the container. The rest of the pod's setup must run in
-    // parallel with those two steps.
+    // 350 ms is just enough to start the sandbox and then the container, so this checks that the rest of the pod's
+    // setup runs in parallel.
     expect(node.clock.monotonicMs() - before).toBeLessThan(350);
     const status = node.pod("web")?.status;
     expect(status?.phase).toBe("Running");

@@ -53,8 +53,8 @@ export interface Kubelet {
 }
 
 /**
- * Creates the kubelet. Its components call each other through callbacks. A callback may refer to a component that is
- * created further down, because no callback is invoked before `run`.
+ * Creates the kubelet. Its components call each other through callbacks. Some callbacks refer to a component that is
+ * created later in this function. That is safe, because no callback is invoked before `run`.
  */
 export function createKubelet(options: KubeletOptions): Kubelet {
   const { client, clock, files, hostInfo, settings, nodeName, policies = noPolicyGate } = options;

@@ -44,8 +44,9 @@ export interface KubeletOptions {
   readonly pods: Informer<Pod>;
   readonly runtime: ContainerRuntime;
   /**
-   * Returns the last monotonic time at which the pod was frozen. When this node loses the lease on a volume, it freezes
-   * the pods that use the volume, so that they cannot write to it. Failed probes do not kill a frozen pod.
+   * Returns the current monotonic time if the pod is frozen now, or else the time at which it was last frozen. The
+   * kubelet uses this to ignore probes that failed during a freeze. A node that loses its lease on a volume freezes the
+   * pods that use the volume, so that they cannot write to it.
    */
   readonly lastFrozenMs?: (podUid: string) => number | undefined;
   /** Tracks the containers that a backup or a snapshot has paused, so that their probes do not fail. */

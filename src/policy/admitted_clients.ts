@@ -20,7 +20,7 @@ export type AdmittedClientsLookup = (address: string, port: number) => readonly 
 type Peer = DeepReadonly<NetworkPolicyPeer>;
 type Inputs = Pick<PolicyInputs, "policies" | "pods" | "namespaces">;
 
-/** Returns a function that computes the result lazily, for one pod and port at a time. */
+/** Returns a lookup that evaluates the policies on demand, for one pod and port at a time. */
 export function admittedClients(inputs: Inputs): AdmittedClientsLookup {
   let podsByAddress: ReadonlyMap<string, PolicyPod> | undefined;
   return (address, port) => {
@@ -38,8 +38,8 @@ export function admittedClients(inputs: Inputs): AdmittedClientsLookup {
       .flatMap(({ spec }) => rulesOf(spec, "ingress"))
       .filter(({ ports }) => ports.length === 0 || ports.some((portSpec) => matchesPort(portSpec, pod, port)));
     const peers = rules.flatMap((rule) => rule.peers);
-    // If a policy allows the pods of a well-known ingress controller, such as ingress-nginx, all clients of the proxy
-    // are allowed.
+    // Wherry's proxy takes the place of well-known ingress controllers, such as ingress-nginx. A policy that allows the
+    // pods of such a controller therefore allows all clients of the proxy.
     const selectsController = (peer: Peer) => selectedControllers(peer, pod.namespace, inputs.namespaces).length > 0;
     if (rules.some((rule) => rule.peers.length === 0) || peers.some(selectsController)) return undefined;
     const cidrsFor = (family: IpFamily) =>

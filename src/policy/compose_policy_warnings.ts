@@ -1,7 +1,7 @@
 /**
- * Wherry generates a NetworkPolicy for each Compose service (see generated_policies.ts). If the user's own policies
- * also select the service's pod, the generated policy allows less traffic. This file reports that as a warning event on
- * the pod.
+ * Records a warning event on a pod that is selected by both a generated and a user-written NetworkPolicy. Wherry
+ * generates a policy for each Compose service (see generated_policies.ts). If a user's policy also selects the pod,
+ * Wherry narrows the generated policy to the services in the pod's Compose networks.
  */
 import { type EventOptions, EventRecorder } from "../client/events.ts";
 import type { Pod } from "../kinds/core/pod.ts";

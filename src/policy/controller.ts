@@ -18,14 +18,15 @@ import type { NodeNetwork, PolicyFirewall } from "./policy_view.ts";
 import { ReferencedObjects, type ReferencedObjectsOptions } from "./referenced_objects.ts";
 
 export interface PolicyControllerOptions extends ReferencedObjectsOptions {
-  /** The interface through which rules are written to the kernel. */
+  /** Writes the rules to the kernel. */
   readonly link: PolicyFirewall;
   readonly node: NodeNetwork;
   /** The cluster DNS address, if the nodes serve DNS. */
   readonly clusterDns?: string | undefined;
   /**
-   * Called once the policies have been listed, and after every change. `addresses` are the IPs of all pods with ingress
-   * restrictions. `admitted` looks up the client CIDRs that may reach a given pod and port.
+   * Called after the policies are first listed, and again after every change. `addresses` are the IPs of all pods whose
+   * incoming traffic is restricted. `lookUpAllowedClients` returns the client CIDRs that may reach a given pod and
+   * port.
    */
   readonly onRestrictedPods?: ((addresses: ReadonlySet<string>, admitted: AdmittedClientsLookup) => void) | undefined;
   /** Changes within this many milliseconds are applied together. */

@@ -1,8 +1,9 @@
 /**
- * Narrows the NetworkPolicies that Wherry generates for Compose services. NetworkPolicies are additive, so a generated
- * policy could allow traffic that the user's own policy is meant to block. To limit this, if a user's policy selects
- * the same pod, the generated policy allows only pods in the same namespace that share a Compose network with the
- * service.
+ * Narrows the NetworkPolicies that Wherry generates for Compose services.
+ *
+ * NetworkPolicies are additive, so a generated policy could allow traffic that the user's own policy is meant to block.
+ * A generated policy is therefore narrowed for any pod that a user's policy also selects. The narrowed policy allows
+ * only pods that are in the same namespace and share a Compose network with the service.
  */
 
 import { composeProjectLabel, runLabel } from "../additions/wherry_api/deploy/compose_label.ts";

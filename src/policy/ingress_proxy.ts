@@ -1,9 +1,9 @@
 /**
- * Extends egress rules to Wherry's ingress proxy. The proxy runs on the nodes, but NetworkPolicies are usually written
- * for clusters where the ingress controller is a pod. So a pod may connect to the proxy if an egress rule allows either
- * of these:
+ * Applies NetworkPolicy egress rules to connections from pods to Wherry's ingress proxy. The proxy is a host process,
+ * but NetworkPolicies are usually written for clusters where the ingress controller is a pod. To keep such policies
+ * working, a pod may connect to the proxy if an egress rule allows either of these:
  * - the node or Gateway IP that the pod connects to
- * - the pods of ingress-nginx or Traefik
+ * - the pods of ingress-nginx or Traefik, even if neither is installed
  */
 
 import { matchesSelector } from "../kinds/meta/label_selector.ts";
@@ -60,9 +60,10 @@ const knownControllers = [
 ];
 
 /**
- * Whether the peer's selectors match the pod. `policyNamespace` is the NetworkPolicy's namespace. The pod may be an
- * imaginary one from `knownControllers`, so its namespace may not exist. A missing namespace is assumed to have the
- * usual name labels.
+ * Whether the peer's selectors match the pod. `policyNamespace` is the NetworkPolicy's namespace.
+ *
+ * The caller may pass an entry of `knownControllers` instead of a real pod, so the pod's namespace may not exist. In
+ * that case, the namespace selector is matched against labels that commonly hold a namespace's name.
  */
 export function selectsPod(
   { namespaceSelector, podSelector = {} }: Peer,

@@ -19,7 +19,7 @@ const masqueradeMark = "0x4000";
 
 /**
  * Returns this node's gateway IP, and an nft match for the gateway IP of any node. A gateway IP is the first address of
- * a pod CIDR. It never belongs to a pod: the node itself uses it, including as its tunnel endpoint.
+ * a pod CIDR. It belongs to the node, never to a pod. The node also uses it as the address of its tunnel endpoint.
  */
 function gateways({ podCidr, clusterCidr }: NodeNetwork): { readonly own: string; readonly any: string } {
   const [pods, cluster] = [parseCidr(podCidr), parseCidr(clusterCidr)];

@@ -57,7 +57,7 @@ export class ReferencedObjects {
     ]);
     this.#gatewayClasses = watch(new Informer(gatewayClassKind, options), ({ spec }) => spec.controllerName);
     // Do not wait for the Gateway informer, which may never sync if a user has replaced the Gateway CRD. It is safe to
-    // go on without Gateways, because the rules then allow less traffic, not more.
+    // go on without Gateways, because a missing Gateway can only make the firewall rules stricter.
     this.synced = Promise.all([this.pods.synced, this.#namespaces.synced, this.#nodes.synced]);
   }
 

@@ -10,10 +10,11 @@ export interface BalancerOptions {
 }
 
 /**
- * Picks an endpoint for a new connection or UDP flow in round-robin order, and skips endpoints that failed recently.
- * Least-connections balancing is opt-in, because it would send all traffic to a broken endpoint that accepts
- * connections and immediately closes them. A removed endpoint is never picked again, but its open connections are not
- * affected. Does no I/O.
+ * Picks an endpoint for a new connection or UDP flow in round-robin order, and skips endpoints that failed recently. A
+ * removed endpoint is never picked again, but its open connections are not affected. Does no I/O.
+ *
+ * Least-connections balancing is opt-in, because it favours a broken endpoint that closes every connection immediately.
+ * That endpoint always has the fewest connections, so it would get all the traffic.
  */
 export class Balancer<E extends EndpointAddress = EndpointAddress> {
   readonly #nowMs: () => number;
@@ -50,8 +51,8 @@ export class Balancer<E extends EndpointAddress = EndpointAddress> {
   /**
    * Replaces the endpoints. An `affinitySeconds` of 0 disables session affinity.
    *
-   * If any endpoint was removed, returns the time of the last `pick`, because that call may have chosen a removed
-   * endpoint. Otherwise returns -Infinity.
+   * Returns the latest time at which a connection may have been sent to an endpoint that this call removes. That is the
+   * time of the last `pick`, or -Infinity if no endpoint is removed.
    */
   setEndpoints(endpoints: readonly E[], affinitySeconds = 0): number {
     const previousEndpoints = this.#endpoints;

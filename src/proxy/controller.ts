@@ -64,12 +64,13 @@ export interface ProxyController {
   readonly ready: Promise<void>;
   /**
    * Resolves when the pod receives no more new connections: no EndpointSlice lists `address` as ready, and the proxy
-   * has acknowledged a state that reflects this. The kubelet calls this before it stops the containers of a deleted
-   * pod.
+   * has applied that change. The kubelet calls this before it stops the containers of a deleted pod. There is one
+   * exception: if a Service has no other ready endpoint, the terminating pod may still receive its connections
+   * (KEP-1669).
    *
    * Resolves immediately if the address was never an endpoint. Also resolves after 5 s or when `signal` is aborted, so
    * that an unreachable proxy cannot block a deletion. Never throws. `podUid` distinguishes host-network pods, which
-   * share an address. The last endpoint of a Service may still receive connections while it terminates (KEP-1669).
+   * share an address.
    */
   waitUntilDrained(address: string, signal: AbortSignal, podUid?: string): Promise<void>;
   /**
@@ -98,8 +99,8 @@ const maxHttpRoutesBytes = 24 * 1024 * 1024;
 const initialBackoffMs = 100;
 const maxBackoffMs = 5000;
 /**
- * The number of consecutive failures after which a problem is reported. With backoff, reaching this count takes three
- * seconds, so a normal restart of the proxy process is not reported.
+ * The number of consecutive failures after which a problem is reported. With backoff, this many attempts take three
+ * seconds. A normal restart of the proxy process is quicker, so it is not reported.
  */
 const persistentFailureCount = 6;
 /** How often to check for new conflicts between pods' host ports and processes on the host. */
@@ -334,7 +335,7 @@ class Controller implements ProxyController {
     this.#setRoutedEndpoints(routedEndpoints(routes?.forwardedPorts ?? [], serviceCidr));
     const services = this.#observedServices.current();
     const podHostPorts = await this.#syncHostPorts(services.wildcardListeners);
-    // `keptPorts` are the ports that stay with host processes. The proxy must not forward them.
+    // `keptPorts` is the state's name for the ports that the proxy must not forward, because host processes use them.
     const keptPorts = podHostPorts.exemptPorts;
     this.#reportServiceProblems(services.problems);
     const dnsState = this.#dns?.current(services.dnsRecords, this.#ownDnsAddresses());
@@ -400,6 +401,7 @@ class Controller implements ProxyController {
       this.#restrictedAddresses,
     );
     const restricted = applyRoutePolicies(routes, this.#admittedClients, frontends);
+    // Objects whose routes do not fit within the limit are "shed": they are not served.
     const { http, shed: droppedObjects } = applySizeLimit(restricted, translation, maxHttpRoutesBytes);
     const namespaces = [...new Set(droppedObjects.values())].sort().join(", ");
     if (namespaces !== "" && namespaces !== this.#oversizedNamespaces)

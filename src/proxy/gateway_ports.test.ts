@@ -27,8 +27,9 @@ test("repeats endpoints in proportion to their backend's weight", () => {
 });
 
 test("marks the ports of Wherry servers and host processes as unavailable", () => {
-  // The node's condition reports conflicts on ports 22, 80 and 8080, but only port 22 should stay blocked. The proxy
-  // always retries port 80, and the node's annotations show that no process listens on port 8080 anymore.
+  // The node's condition reports conflicts on ports 22, 80 and 8080. Of these, only port 22 stays unavailable:
+  // - Port 80 is always retried by the proxy.
+  // - Port 8080 is free again, according to the host ports in the node's annotations.
   const message = [22, 80, 8080].map((port) => `port ${port} is in use by x (process 1)`).join("; ") + portAdvice;
   const node = stored<Node>({
     metadata: {

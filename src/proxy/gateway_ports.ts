@@ -66,9 +66,9 @@ export function weightedEndpoints(
 /**
  * Returns the ports that the proxy could not open because a host process uses them, each with its error message.
  *
- * A port stays in the result for as long as the Node reports it as a listening port. This stops the proxy from taking
- * the port while the host process restarts. Ports 80 and 443 are excluded, because the proxy should take them as soon
- * as they are free.
+ * A port stays in the result until the Node's host report no longer lists it as in use. This stops the proxy from
+ * taking the port while the host process is merely restarting. Ports 80 and 443 are excluded, because the proxy should
+ * take them as soon as they are free.
  */
 export function portsOfHostProcesses(node: Observed<Node> | undefined): Map<number, string> {
   if (node === undefined) return new Map();

@@ -25,8 +25,8 @@ export interface HostPortOptions {
   /** The sockets on which host processes listen. */
   readonly listeningPorts?: readonly HostListeningPort[] | undefined;
   /**
-   * The listeners of Services that are exposed on all addresses of the node. They never take traffic away from a host
-   * process that listens on the same port.
+   * The listeners of Services that are exposed on all addresses of the node. If a host process listens on the same
+   * port, the host process takes precedence and keeps its traffic.
    */
   readonly wildcardListeners?: readonly Listener[] | undefined;
 }
@@ -93,7 +93,8 @@ export function computeHostPorts(
           listeners.push({
             key,
             protocol,
-            // The frontend type "nodePort" means all addresses of the node, and "clusterIP" means any single address.
+            // Host ports reuse the frontend types of Services. A "nodePort" frontend listens on all addresses of the
+            // node. A "clusterIP" frontend listens on one given address, which need not be a ClusterIP.
             frontend: isWildcard
               ? { type: "nodePort", port: hostPort }
               : { type: "clusterIP", address: hostIP, port: hostPort },

@@ -77,8 +77,8 @@ export function withHttpPortStatus(link: ProxyLink, options: HttpPortsOptions, s
 }
 
 /**
- * Returns a function that lists the ports on which host processes listen, except for the proxy's own HTTP ports. A pod
- * or Service may take over those HTTP ports, so that users can run another Ingress controller.
+ * Wraps `listeningPorts` so that its result omits the proxy's own HTTP ports. Those ports do not count as taken,
+ * because a pod or Service may take them over, for example to run another Ingress controller.
  */
 export function portsOfOtherProcesses(
   listeningPorts: () => Promise<readonly HostListeningPort[]>,

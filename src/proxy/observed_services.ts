@@ -15,7 +15,10 @@ import {
 import { parseProxyAnnotations } from "./service_annotations.ts";
 import type { HealthCheck, Listener } from "./state.ts";
 
-/** The proxy configuration that is derived from all Services. An unchanged field keeps its object identity. */
+/**
+ * The proxy configuration that is derived from all Services. If a field has not changed, the next view reuses the same
+ * array.
+ */
 export interface ServicesView {
   readonly listeners: readonly Listener[];
   /**
@@ -144,8 +147,8 @@ export class ObservedServices {
       this.#sortedKeys.length !== this.#configsByService.size ||
       this.#sortedKeys.some((key) => !this.#configsByService.has(key))
     )
-      // A listener's key has the form "SERVICE_KEY:...". Append the colon when sorting the Service keys, so that
-      // concatenating the Services' listeners gives a list that is sorted by listener key.
+      // Sort the Services so that their listeners end up sorted by listener key. A listener key has the form
+      // "SERVICE_KEY:...", so the comparison must include the colon.
       this.#sortedKeys = [...this.#configsByService.keys()].sort((a, b) => (`${a}:` < `${b}:` ? -1 : 1));
     const oldView = this.#view;
     const concatField = <P extends keyof ServicesView>(field: P): ServicesView[P][number][] => {

@@ -1,8 +1,10 @@
 /**
- * Finds the frontends (Service addresses and node ports) that forward to restricted pods, meaning pods that a
- * NetworkPolicy selects. NetworkPolicies always allow traffic from the node, so a client could bypass them through the
- * ingress proxy, which runs on the node. To prevent this, the ingress proxy checks the client against the policies
- * before it connects to one of these frontends.
+ * A pod is "restricted" if a NetworkPolicy selects it. This file finds the frontends (Service addresses and node ports)
+ * that forward to restricted pods.
+ *
+ * NetworkPolicies always allow traffic from the node, and the ingress proxy runs on the node. A client could therefore
+ * bypass the policies by going through the ingress proxy. To prevent this, the proxy checks the client against the
+ * policies before it connects to one of these frontends.
  */
 import type { RestrictedFrontends } from "../ingress/http_state.ts";
 import type { EndpointAddress, Listener } from "./state.ts";
@@ -17,10 +19,9 @@ export class RestrictedFrontendIndex {
 
   constructor(listeners: readonly Listener[], nodeAddresses: readonly string[], restrictedPodIps: ReadonlySet<string>) {
     this.#nodeAddresses = new Set(nodeAddresses);
-    // `addressed` collects the frontends that have a specific address, as "ADDRESS:PORT".
     const [addressed, nodePorts]: [string[], number[]] = [[], []];
-    // `inside` lists the endpoints that the node itself reaches, if they differ from `endpoints`. `otherPorts` marks a
-    // catch-all listener, which has no specific port.
+    // The ingress proxy is an in-cluster client, so it reaches a listener's in-cluster endpoints. Catch-all listeners
+    // are skipped, because they have no specific port.
     for (const { key, protocol, frontend, endpoints, inside = endpoints, otherPorts } of listeners) {
       if (protocol !== "TCP" || otherPorts || !inside.some(({ address }) => restrictedPodIps.has(address))) continue;
       if (frontend.type === "clusterIP") {
@@ -28,8 +29,8 @@ export class RestrictedFrontendIndex {
         this.#podsByFrontend.set(`${frontend.address}:${frontend.port}`, inside);
       } else {
         nodePorts.push(frontend.port);
-        // Host ports also have the frontend type "nodePort", but only a Service's node port has a key that ends in
-        // "/node". Do not record the pods of a host port, because it forwards to a different pod on each node.
+        // This frontend is either a Service's node port, whose key ends in "/node", or a host port. Record the pods
+        // only for a Service's node port, because a host port forwards to a different pod on each node.
         if (key.endsWith("/node")) this.#podsByFrontend.set(`${frontend.port}`, inside);
       }
     }

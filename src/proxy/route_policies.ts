@@ -14,8 +14,8 @@ export function applyRoutePolicies(
   admittedClients: AdmittedClients,
   frontends?: RestrictedFrontendIndex,
 ): HttpState {
-  // An endpoint can be a "frontend" (a Service address or node port). If it forwards to pods with a policy, use those
-  // pods instead.
+  // An endpoint is usually a pod, but it can also be a "frontend" (a Service address or node port). If a NetworkPolicy
+  // restricts the pods behind a frontend, replace the frontend with those pods.
   const podsOf = ({ endpoints }: HttpBackend) =>
     endpoints.flatMap((endpoint) => frontends?.podsBehind(endpoint) ?? endpoint);
   const restrictFilter = (filter: HttpFilter): HttpFilter => {
@@ -31,9 +31,9 @@ export function applyRoutePolicies(
     return { ...filter, backend: { ...filter.backend, endpoints } };
   };
   /**
-   * Adds client IP allowlists ("sources" filters) to a backend. A request can go to any of its pods, so every pod must
-   * admit the client. Pods that admit no client at all are removed from the backend, unless that would remove every
-   * pod.
+   * Adds client IP allowlists ("sources" filters) to a backend. A request can go to any of the backend's pods, so the
+   * client must be on every pod's allowlist. One pod that admits no client would thus block all requests. Such pods are
+   * removed from the backend, unless no pod would remain.
    */
   const restrictBackend = (backend: HttpBackend): HttpBackend => {
     const pods = podsOf(backend).map((endpoint) => ({

@@ -481,7 +481,8 @@ test("a host port is rejected if a host process listens on it, unless that proce
       status: { phase: "Running", podIP: "10.42.0.5" },
     };
     const listeningPorts = [{ protocol: "TCP", address, port: 22 }] as const;
-    // `exemptPorts` lists the sockets of host processes that keep their traffic although a pod has the same host port.
+    // `exemptPorts` lists the host processes' sockets whose traffic is not forwarded to the pod, although the pod's
+    // host port has the same number.
     const { listeners, rejected, exemptPorts } = computeHostPorts([pod], {
       serviceCidr: "10.43.0.0/16",
       listeningPorts,

@@ -28,12 +28,14 @@ export interface RuleOptions extends NodeTopology {
   /** The server's TCP ports on this node. A Service that intercepted them would make the API unreachable. */
   readonly serverPorts?: readonly number[] | undefined;
   /**
-   * The ports that are reserved for Wherry's servers, Ingresses and Gateways. The leader first decides which ports
-   * every other Service may use, and then records the reserved ports on the `kubernetes` Service. Undefined until then.
+   * The ports that are reserved for Wherry's servers, Ingresses and Gateways, as recorded on the `kubernetes` Service.
+   * The leader records them only after it has granted ports to all other Services. So if this is undefined, the leader
+   * has not finished granting ports.
    */
   readonly reservedPorts?: ReadonlySet<string> | undefined;
   /**
-   * The address of the built-in DNS server. If a Service has this address and a selector, its pods serve DNS instead.
+   * The ClusterIP of the built-in DNS server. A Service with this ClusterIP gets listeners only if it has a selector.
+   * The selected pods then replace the built-in server.
    */
   readonly dnsAddress?: string | undefined;
   readonly nodeIp?: string | undefined;
@@ -119,9 +121,9 @@ function otherPortsListener(
 }
 
 /**
- * Removes the pods that NetworkPolicies restrict from both endpoint lists: `endpoints`, and `inside`, which is for
- * in-cluster clients. The listener uses the userspace proxy, which hides the source IP, so those policies could not be
- * enforced.
+ * Removes the pods that NetworkPolicies restrict from a listener that uses the userspace proxy. That proxy hides the
+ * source IP, so the policies could not be enforced. Both endpoint lists are filtered: `endpoints`, and `inside` (the
+ * endpoints for in-cluster clients).
  */
 function withoutRestrictedPods(listener: Listener, { isRestricted = () => false }: RuleOptions): Listener {
   const { endpoints, inside } = listener;
@@ -219,7 +221,7 @@ function portListeners(
   return listeners;
 }
 
-/** Whether a Wherry server listens on the port `name`, such as "6443/TCP". */
+/** Whether a Wherry server listens on the port. `portText` has the form "6443/TCP". */
 const isServerPort = (name: string, { serverPorts = [], reservedPorts }: RuleOptions) =>
   reservedPorts?.has(name) === true || serverPorts.some((port) => formatPort({ port }) === name);
 
@@ -239,9 +241,9 @@ function grantChecker(service: Observed<Service>, options: RuleOptions): IsGrant
   return (address, port) => {
     const [name, isLoadBalancerIp] = [formatPort(port), loadBalancerIps.includes(address)];
     if (isServerPort(name, options) && (!isLoadBalancerIp || address === apiServer?.address)) return false;
-    // The Service's status lists no granted ports. Load balancer IPs are allowed anyway. External IPs are allowed only
-    // if `reservedPorts` is missing too, which means that no leader has granted any ports yet, for example because it
-    // runs an earlier release.
+    // If the leader has recorded no grants for this Service yet, allow its load balancer IPs. Allow its external IPs
+    // only if the cluster does not use grants yet, for example because the leader runs an earlier release. In that
+    // case, `reservedPorts` is undefined.
     if (grantedPorts === undefined) return isLoadBalancerIp || reservedPorts === undefined;
     return grantedPorts.has(heldPortEntry(address, name)) || (isLoadBalancerIp && grantedPorts.has(name));
   };

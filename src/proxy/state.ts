@@ -16,8 +16,8 @@ export interface ProxyState {
   readonly generation: number;
   readonly serviceCidr: string;
   /**
-   * The ClusterIPs from additional ServiceCIDRs. Individual addresses are listed instead of ranges, because a range
-   * might overlap the host's network and make the node unreachable.
+   * The ClusterIPs from additional ServiceCIDRs. They are listed individually, because a ServiceCIDR might overlap the
+   * host's network. Intercepting the entire range would then make the node unreachable.
    */
   readonly otherClusterIps?: readonly string[];
   readonly clusterCidr: string;
@@ -99,9 +99,9 @@ export interface Listener {
    */
   readonly sources?: readonly string[];
   /**
-   * Marks a catch-all listener, which handles every protocol and port that has no other listener on this address.
-   * Traffic keeps its destination port, so this listener's `protocol` and port numbers are placeholders. Requires
-   * in-kernel forwarding.
+   * Marks a catch-all listener. It handles all traffic to its address that no other listener handles, whatever the
+   * protocol or port. The destination port is not rewritten, so this listener's `protocol` and port numbers are
+   * placeholders. Requires in-kernel forwarding.
    */
   readonly otherPorts?: true;
   /** Features that require the userspace proxy. If absent, the kernel forwards the traffic where it can. */

@@ -49,7 +49,10 @@ function applyStep(draft: MutableConf, { type, id }: ConfStep): void {
   else draft.witnesses.delete(id);
 }
 
-/** Requires a voter with data in every quorum, so that committed entries survive a crash (§3.7). */
+/**
+ * Throws unless every possible quorum includes a voter that stores data. Otherwise a committed entry might not survive
+ * a crash (§3.7).
+ */
 function checkQuorumHasData({ voters, witnesses }: MutableConf): void {
   if (voters.size === witnesses.size)
     throw new ConfChangeError("Cannot change membership: at least one voting member with data must remain");

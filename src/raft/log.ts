@@ -10,7 +10,7 @@ const compactedEntry: Entry = { index: 0, term: 0, type: "normal", data: new Uin
  * Invariants: compacted <= applied <= min(commit, stable), and stable <= last.
  */
 export class RaftLog {
-  /** The entries from `#compactedIndex + 1` on, preceded by placeholders for compacted entries. */
+  /** An array that starts with `#placeholderCount` placeholders, followed by the entries after `#compactedIndex`. */
   #entries: Entry[] = [];
   #placeholderCount = 0;
   #compactedIndex: number;

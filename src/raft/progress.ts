@@ -21,8 +21,8 @@ export class Progress {
   /** Whether the follower has been heard from since the last quorum check (§6.2). */
   recentActive = false;
   /**
-   * The heartbeat round in which the follower was last unreachable. (The leader numbers its heartbeats, and each number
-   * is a "round".) Only a response to a later round proves that the follower is back.
+   * The leader numbers its heartbeats, and calls each number a "round". This is the last round in which the follower
+   * was unreachable. Only a response to a later round proves that the follower is back.
    */
   lastUnreachableRound = 0;
   /** The newest heartbeat round that the follower has acknowledged (§6.4). */
@@ -144,7 +144,8 @@ export class Progress {
     this.ackedRound = Math.max(this.ackedRound, round);
     if (round <= this.#sentRound) return;
     this.probeSent = false;
-    // Send an empty append to learn the follower's position. Do not send more entries, because its disk may be stuck.
+    // Some entries are still unacknowledged. Send an empty append to learn the follower's position. Do not send more
+    // entries, because the follower's disk may be stuck.
     if (this.state === "replicate" && this.match < this.next - 1) this.needsEmptyAppend = true;
   }
 
@@ -161,8 +162,8 @@ export class Progress {
     }
     if (this.next - 1 !== prevIndex) return false;
     this.sentCommit = 0;
-    // All logs match at index 0, so a rejection there means that the follower needs a snapshot. Setting `next` to 0
-    // makes the leader send a snapshot.
+    // Logs cannot conflict at index 0. If the follower rejects even that index, it needs a snapshot, and setting `next`
+    // to 0 makes the leader send one.
     this.next = prevIndex === 0 ? 0 : Math.max(Math.min(prevIndex, hint + 1), this.match + 1);
     this.probeSent = false;
     return true;

@@ -90,8 +90,9 @@ export class Raft {
   /** The index up to which the log has been verified against this term's leader since startup (§3.5). */
   #verifiedIndex = 0;
   /**
-   * The highest index that this term's leader says this member has acknowledged (its match index). The acknowledgement
-   * may predate a restart. If the log no longer has that entry, the disk has lost data.
+   * The highest index that this member has acknowledged, according to this term's leader (the leader's match index).
+   * This member may have sent that acknowledgement before a restart. If its log now lacks that entry, its disk has lost
+   * data.
    */
   #reportedMatch = 0;
   #hasLostData = false;
@@ -100,7 +101,10 @@ export class Raft {
    * lost writes.
    */
   readonly #recovery: Recovery;
-  /** A term in which this member must not vote, because it may have voted before startup and lost the record. */
+  /**
+   * A term in which this member must not vote. It may already have voted in that term before it restarted, and its disk
+   * may have lost that vote.
+   */
   #noVoteTerm = 0;
 
   // Leader state
@@ -120,8 +124,8 @@ export class Raft {
   #pendingConfIndex = 0;
   #uncommittedBytes = 0;
   /**
-   * Whether commits need the witness (a voter without data). They do if too few of the other voters are in sync to form
-   * a quorum.
+   * Whether the leader needs the acknowledgement of the witness (a voter without data) to commit. This is the case
+   * while the in-sync voters that store data are too few to form a quorum.
    */
   #witnessNeeded = false;
   #snapshotWanted = false;
@@ -133,7 +137,10 @@ export class Raft {
   #heartbeatRoundWanted = false;
   /** Heartbeat rounds up to and including this one cannot grant a lease for reads. */
   #lastRoundWithoutLease = 0;
-  /** Whether this leader has sent timeoutNow, which starts an election that ignores leases. */
+  /**
+   * True once this leader has sent timeoutNow. That message starts an election in which voters do not wait for the
+   * lease to expire, so this leader can no longer rely on a lease.
+   */
   #leaseForfeited = false;
   /** Reads that are waiting for a quorum to confirm leadership, oldest first. */
   #reads: PendingRead[] = [];
@@ -173,8 +180,9 @@ export class Raft {
     this.#durableTerm = this.#term;
     this.log = new RaftLog(config.snapshot, config.entries);
     this.log.commit = Math.max(this.log.commit, Math.min(config.hardState.commit, this.log.lastIndex));
-    // Assume recent contact with a leader, because this member may have confirmed a lease just before it restarted. A
-    // member in term 0 has never had a leader.
+    // This member may have confirmed a leader's read lease just before it restarted, and must not vote until that lease
+    // has expired. So start as if a leader had just been heard from. This is unnecessary in term 0, which never has a
+    // leader.
     this.#ticksSinceLeader = this.#term === 0 ? config.electionTicks : 0;
     this.#forwardedReads = new ForwardedReads(config.random);
     this.#recovery = new Recovery(config.random, config.electionTicks, this.#term > 0);
@@ -308,9 +316,11 @@ export class Raft {
   }
 
   /**
-   * Starts an election, with a pre-vote unless this is the only voter (§3.4, §9.6). Returns false if this member is the
-   * leader, is not a data voter, has a membership change to apply, or has heard from a leader within `electionTicks`
-   * (which is assumed after a restart).
+   * Starts an election, with a pre-vote unless this is the only voter (§3.4, §9.6). Returns false without starting one
+   * if this member:
+   * - is already the leader, or is not a data voter;
+   * - has not finished startup recovery, or has a membership change to apply;
+   * - has heard from a leader or restarted within the last `electionTicks`, and is not the only voter.
    */
   campaign(): boolean {
     if (this.#role === "leader" || !this.#mayCampaign()) return false;
@@ -446,9 +456,9 @@ export class Raft {
    * Reports that the connection to the leader has closed. The leader's process has probably exited, because a stalled
    * leader keeps its connections open. This member drops the leader (§4.2.3) and campaigns within a few ticks.
    *
-   * This is safe if the leader is still alive: its next message makes it the leader again, and a pre-vote (§9.6)
-   * succeeds only if a quorum has lost contact too. Does nothing if the leader uses lease reads (§6.4.1), because the
-   * lease must expire first.
+   * This is safe even if the leader is still alive: this member follows it again when its next message arrives, and a
+   * pre-vote (§9.6) succeeds only if a quorum has lost contact too. Does nothing if the leader uses lease reads
+   * (§6.4.1), because the lease must expire first.
    */
   reportLeaderDisconnected(id: MemberId): void {
     if (this.#role !== "follower" || this.#leader !== id || this.#leaderUsesLeases) return;
@@ -809,9 +819,10 @@ export class Raft {
   }
 
   /**
-   * Whether this member and `id` are the only two voters. Both then have every committed entry (§3.5), so if one loses
-   * data, the other simply resends it. A larger cluster would replace the damaged member instead. A pair cannot do
-   * that, because a membership change needs both votes.
+   * Whether this member and `id` are the only two voters, called a pair. A pair handles data loss differently. A larger
+   * cluster replaces a member that has lost data, but a pair cannot, because a membership change needs both votes.
+   * Instead, the intact member resends the lost entries. It has all committed entries, because every commit needed both
+   * members (§3.5).
    */
   #isPairWith(id: MemberId): boolean {
     return votersOf(this.#conf).length === 2 && isVoter(this.#conf, this.id) && isVoter(this.#conf, id);
@@ -953,9 +964,8 @@ export class Raft {
       type: isPreVote ? "requestPreVoteResponse" : "requestVoteResponse",
       from: this.id,
       to: message.from,
-      // A rejection must have at least the candidate's current term. Otherwise the candidate would ignore the
-      // rejection, and miss the commit index in it. A pre-vote request's term is one ahead of the candidate's current
-      // term.
+      // The candidate ignores responses from terms older than its own, but it needs the commit index in a rejection. So
+      // a rejection carries at least the candidate's current term. For a pre-vote, that is the request's term minus 1.
       term: grant ? message.term : Math.max(this.#term, message.term - (isPreVote ? 1 : 0)),
       reject: !grant,
       ...this.#commitPoint(),
@@ -1315,10 +1325,12 @@ export class Raft {
   }
 
   /**
-   * Replicates to a witness by sending it only a log position, called the mark (§3.5). The marked entry must be from
-   * this term (§3.6.2). It must also be durable on enough data members that the witness completes a quorum. The reason
-   * is that a witness does not vote for a member whose log is behind its mark. If the leader crashes before the
-   * response arrives, the witness can therefore still vote for those data members.
+   * Asks a witness to acknowledge a log position, called the mark, instead of sending it entries (§3.5). The marked
+   * entry must be from this term (§3.6.2).
+   *
+   * From then on, the witness votes only for candidates that have the marked entry. That entry must therefore already
+   * be durable on enough data members to form a quorum together with the witness. Otherwise a crash of the leader could
+   * leave no candidate that the witness would vote for.
    */
   #sendMark(id: MemberId, progress: Progress): void {
     if (!this.#witnessNeeded || progress.probeSent) return;

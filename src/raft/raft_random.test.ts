@@ -111,8 +111,6 @@ describe("Under message loss, duplication, reordering, crashes, hung disks and p
 });
 
 describe("A healthy cluster", () => {
-  // The failure "cut" disconnects a member from all others, "part" disconnects it only from the leader, and "hang"
-  // hangs its disk.
   const cases: Omit<MemberLossScenario, "seed">[] = [
     { members: 3, lost: 1, failureMode: "crash" },
     { members: 3, lost: 1, failureMode: "hang" },

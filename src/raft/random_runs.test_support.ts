@@ -17,8 +17,8 @@ export interface RandomRunOptions {
    */
   readonly changes?: "simple" | "joint";
   /**
-   * If true, enables lease reads, and the members' clock rates differ by at most about a third. Otherwise, members tick
-   * at random.
+   * If true, the leader serves reads under a lease. Leases need bounded clock drift, so the members' clock rates then
+   * differ by at most about a third. If false, members tick at random.
    */
   readonly lease?: boolean;
   /** If true, the leader sends one entry per message, and has one message in flight at a time. */
@@ -95,7 +95,7 @@ function createCluster(
 function actionWeights(runOptions: RandomRunOptions, random: RandomChoices) {
   const randomized = (weight: number) => weight * (random.pick([0, 0.3, 1, 2]) ?? 1);
   return {
-    // Lease runs need many events per tick, or the leases would expire before they are used.
+    // With lease reads, many events must happen per tick, or the leases would expire before they are used.
     deliver: runOptions.lease ? 200 : 60,
     tick: runOptions.lease ? 25 : 18,
     write: runOptions.lease ? 60 : 20,
@@ -291,7 +291,11 @@ export interface MemberLossScenario {
   /** How many members are lost permanently at the same moment. The witness may be one of them. */
   readonly lost: number;
   /**
-   * How they are lost: a crash, a hung disk, a full partition ("cut"), or a partition from the leader only ("part").
+   * How the members fail:
+   * - "crash": they crash.
+   * - "hang": their disks hang.
+   * - "isolate": they are partitioned from all other members.
+   * - "isolateFromLeader": they are partitioned from the leader only.
    */
   readonly failureMode: "crash" | "hang" | "cut" | "part";
 }
@@ -401,7 +405,7 @@ export function ticksToRecoverFromRollback({
       clocks.advance(cluster);
       runSteps(60);
       // Do not save disk images from term 0, because a member restored from such an image looks like a new member
-      // (§3.4).
+      // (Raft thesis, §3.4).
       for (const id of ids)
         if (random.chance(0.02) && cluster.copyDisk(id).hardState.term > 0) savedImages.set(id, cluster.copyDisk(id));
     }

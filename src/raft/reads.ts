@@ -25,6 +25,8 @@ export function roundAfter(last: number, nowTick: number): number {
 
 /**
  * The reads that a member has forwarded to the leader (§6.4). They are resent after a leader change or a timeout.
+ *
+ * Each read has two IDs. The local caller knows it by its `context`, and the leader knows it by its `requestNumber`.
  * Request numbers start at a random value, so a response from before a restart cannot match a current read.
  */
 export class ForwardedReads {

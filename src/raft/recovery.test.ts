@@ -30,7 +30,10 @@ function startMember(witnesses: readonly bigint[] = []): Raft {
 
 type Response = Partial<Extract<Message, { readonly type: "recoveryResponse" }>>;
 
-/** Delivers a recovery response from member `from`. Omitted fields match the starting member's own state. */
+/**
+ * Delivers a recovery response from member `from`. By default, the response reports the same term and log that
+ * `startMember` sets up.
+ */
 function respond(raft: Raft, from: bigint, response: Response = {}): void {
   raft.reportReachable(from);
   const query = raft.ready().messages.find(({ type, to }) => type === "recovery" && to === from);
@@ -78,6 +81,8 @@ test("recovery waits one election timeout for a silent member, counted from the 
 });
 
 test("a member detects data loss if its disk lacks an acknowledgement or a campaign that a peer remembers", () => {
+  // `match` is the highest index that the peer saw this member acknowledge. `vote: 2n` means that the peer voted for
+  // this member.
   const responsesProvingLoss: readonly Response[] = [
     { match: 4, matchTerm: 1 },
     { match: 3, matchTerm: 2 },
@@ -106,7 +111,9 @@ test("a recovered member votes only for a candidate that has all reported commit
   const raft = startMember();
   respond(raft, 1n, { lastIndex: 6, lastTerm: 3, commit: 5, commitTerm: 3 });
   respond(raft, 3n);
+  // At first, the candidate needs every reported entry (up to index 6).
   expect([grantsVote(raft, 4), grantsVote(raft, 5, 5, 3), grantsVote(raft, 6, 6, 3)]).toEqual([false, false, true]);
+  // After four election timeouts, it needs only the committed entries (up to index 5).
   for (let tick = 0; tick < 40; tick++) raft.tick();
   expect([grantsVote(raft, 50), grantsVote(raft, 51, 5, 3)]).toEqual([false, true]);
 });

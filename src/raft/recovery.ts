@@ -24,6 +24,8 @@ export function provesLostWrites(
   { term, vote, match, matchTerm }: Extract<Message, { readonly type: "recoveryResponse" }>,
   member: { readonly id: MemberId; readonly term: number; readonly log: RaftLog },
 ): boolean {
+  // `term` and `vote` are the peer's own. `match` is the last index that this member acknowledged to the peer, and
+  // `matchTerm` is the term of that entry.
   if (term > member.term) return vote === member.id || match > 0;
   if (term < member.term || match === 0) return false;
   const localTerm = member.log.term(match);
@@ -68,9 +70,10 @@ export class Recovery {
   }
 
   /**
-   * Whether the peer `id` will resend any entries that this member has lost. A peer does so if it is the only other
-   * voter. If a heartbeat from such a peer commits entries that this member lacks, this member need not stop: the
-   * heartbeat may rely on acknowledgements from before the restart, and the entries will be resent (§3.8).
+   * Whether the peer `id` resends entries that this member has lost, which a peer does if it is the only other voter.
+   *
+   * Normally, this member stops if a heartbeat's commit index is past the end of its log, because that proves that it
+   * has lost acknowledged entries (§3.8). If the heartbeat's sender resends lost entries, this member can keep running.
    */
   resendsLostEntries(id: MemberId): boolean {
     return this.#resendingPeers.has(id);

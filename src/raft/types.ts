@@ -116,14 +116,15 @@ export type Message = Envelope &
          */
         readonly context: number;
         /**
-         * Whether the leader uses lease reads (§6.4.1). If so, the receiver must not vote for a full election timeout.
+         * Whether the leader uses lease reads (§6.4.1). If so, the receiver must not grant any vote until a full
+         * election timeout has passed.
          */
         readonly lease: boolean;
       }
     | { readonly type: "heartbeatResponse"; readonly context: number }
     /**
-     * Replaces appendEntries for a witness. The entry at `index` is from the current term. The reply is an
-     * appendEntriesResponse.
+     * Sent to a witness instead of appendEntries. `index` always refers to an entry of the current term. The witness
+     * replies with an appendEntriesResponse.
      */
     | { readonly type: "witnessAppend"; readonly index: number }
     | { readonly type: "installSnapshot"; readonly snapshot: SnapshotMeta }
@@ -164,9 +165,10 @@ export type Message = Envelope &
 /**
  * A batch of work that Raft's caller must do now. The order matters:
  * - Persist `snapshot` first, and then `entries` and `hardState`. Afterwards, send `messagesAfterAppend` and call
- *   `advance()`. Until `advance()` is called, Raft holds back new writes, so these four fields are empty in later
- *   batches.
- * - `messages` may be sent in parallel with the write (§10.2.1), because they promise nothing about this member's disk.
+ *   `advance()`. Raft issues only one write at a time: until `advance()` is called, further batches have nothing to
+ *   persist and no `messagesAfterAppend`.
+ * - `messages` may be sent in parallel with the write (§10.2.1), because they do not claim that anything is on this
+ *   member's disk.
  * - `committedEntries` are already durable. Apply them immediately, once and in order.
  * - Respond to each of the `readStates` when its index is applied.
  */

@@ -77,7 +77,7 @@ describe("A witness", () => {
 
   test("never lowers its last acknowledged index when messages are reordered", () => {
     expect(replay(append(1n, 3, 8), append(1n, 3, 5))).toMatchObject({ record: { lastIndex: 8 }, reply: { index: 8 } });
-    // The index may decrease in a new term, because a new leader can replace uncommitted entries with a shorter log.
+    // In a new term, however, the index may decrease, because the new leader's log may lack some uncommitted entries.
     expect(replay(append(1n, 3, 8), append(2n, 4, 6))).toMatchObject({ record: { lastTerm: 4, lastIndex: 6 } });
   });
 

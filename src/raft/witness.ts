@@ -1,9 +1,9 @@
 import { type MemberId, type Message, noMember } from "./types.ts";
 
 /**
- * The entire state of a witness, which is a voter that holds no data. The witness's "mark" is the position (`lastTerm`
- * and `lastIndex`) of the last log entry that it acknowledged. The witness votes only for a candidate whose log has
- * that entry. The § numbers in this file refer to the Raft thesis.
+ * The entire state of a witness, which is a voter that holds no data. `lastTerm` and `lastIndex` identify the last log
+ * entry that the witness acknowledged. This file calls that position the "mark". The witness votes only for a candidate
+ * whose log reaches the mark. The § numbers in this file refer to the Raft thesis.
  */
 export interface WitnessRecord {
   readonly term: number;
@@ -28,7 +28,7 @@ export function stepWitness(id: MemberId, record: WitnessRecord, message: Messag
   const envelope = { from: id, to: message.from };
   switch (message.type) {
     case "requestVote": {
-      // Grant one vote per term (§3.4), and only to a candidate that has the marked entry (§3.6.1).
+      // Grant one vote per term (§3.4), and only to a candidate whose log reaches the mark (§3.6.1).
       const mayVote = message.term > record.term || (message.term === record.term && mayVoteFor(record, message.from));
       const grant = mayVote && reachesMark(record, message);
       const recordAfterVote = { ...record, term: message.term, vote: message.from };
@@ -102,9 +102,9 @@ export function stepWitness(id: MemberId, record: WitnessRecord, message: Messag
         reply: { ...envelope, type: "heartbeatResponse", term: message.term, context: message.context },
       };
     case "recovery": {
-      // A restarted member is asking for the witness's state. Report the marked entry as committed (§3.8). That is
-      // correct, because the leader sends an entry to the witness only if the witness's acknowledgement completes the
-      // quorum for that entry.
+      // A restarted member is asking for the witness's state. Report the entry at the mark as committed (§3.8). The
+      // leader sends an entry to the witness only if the witness's acknowledgement completes the quorum, so every entry
+      // that the witness has acknowledged is committed.
       const { term, vote, lastIndex, lastTerm } = record;
       const mark = { lastIndex, lastTerm, commit: lastIndex, commitTerm: lastTerm };
       const { context } = message;
@@ -166,9 +166,9 @@ export interface WitnessRegister<Version> {
 }
 
 /**
- * Processes a witness message against a shared register. Any number of members may do so concurrently. The reply is
- * returned only after the record that it depends on has been read or stored (§3.8). Throws if the register fails, in
- * which case the message can be treated as lost.
+ * Processes a message on behalf of a witness whose record is in a shared register. Any number of members may do so
+ * concurrently. If the message changes the record, the reply is returned only after the change is stored (§3.8). Throws
+ * if the register fails, in which case the message can be treated as lost.
  */
 export async function stepWitnessOnRegister<Version>(
   register: WitnessRegister<Version>,

@@ -9,9 +9,11 @@ import type { ConfState, Entry, MemberId } from "./types.ts";
 
 /**
  * Whether commits need the witness's acknowledgement (§3.5). They need it only while the in-sync voters that store data
- * cannot form a quorum by themselves. The witness is left out at other times for this reason: with a leader, a follower
- * and a witness, the witness's mark could get ahead of the follower's log. If the leader then failed, the witness would
- * not vote for the follower, so a single failure would stop the cluster.
+ * cannot form a quorum by themselves.
+ *
+ * Using the witness at other times would make the cluster less available. Consider a leader, a follower and a witness.
+ * The witness's mark could get ahead of the follower's log. If the leader then failed, the witness would not vote for
+ * the follower, so a single failure would stop the cluster.
  */
 export function needsWitness(conf: ConfState, isInSync: (id: MemberId) => boolean): boolean {
   const lacksQuorum = (voters: readonly MemberId[]): boolean => {
@@ -33,8 +35,8 @@ export interface MarkInputs {
 }
 
 /**
- * Returns the highest index that the leader may ask the witness to acknowledge. The entry must already be durable on
- * enough members that the witness's acknowledgement commits it (§3.5).
+ * Returns the highest index that the leader may ask the witness to acknowledge. An entry qualifies only if the members
+ * that have stored it durably form a quorum together with the witness (§3.5).
  *
  * A membership change must also be durable on a data-storing voter of the new configuration. Otherwise the old and the
  * new majority might overlap only in the witness (§4.1), and a removed member might have the only copy of the data.

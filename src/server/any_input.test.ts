@@ -158,8 +158,8 @@ const textParsers: Readonly<Record<string, Parser<string>>> = {
 };
 
 /**
- * Returns the result of `read`, or undefined if it throws. It wraps YAML or JSON decoding where only the code that
- * consumes the decoded value is under test.
+ * Returns the result of `read`, or undefined if it throws. Tests use this to ignore YAML and JSON syntax errors, when
+ * they fuzz only the code that receives the decoded value.
  */
 function ignoringErrors(read: () => unknown): unknown {
   try {

@@ -149,8 +149,8 @@ export function startReleaseTasks(
 }
 
 /**
- * Runs the controllers and the scheduler on the leader. Their writes are accepted only during the leadership term in
- * which they were started.
+ * Runs the controllers and the scheduler on the leader. Their clients are tied to the current leadership term, so their
+ * writes are rejected once this server has lost leadership.
  */
 export function startControlLoops(
   api: ApiServer,

@@ -1,6 +1,6 @@
 /**
- * Checks that a node serves the metrics that the dashboards, rules and alerts of kube-prometheus (kubernetes-mixin)
- * query.
+ * Checks that a node serves the metrics that kube-prometheus (kubernetes-mixin) queries in its dashboards, rules and
+ * alerts.
  */
 import { describe, expect, test } from "bun:test";
 import { persistentVolumeKind } from "../kinds/core/persistent_volume.ts";

@@ -44,8 +44,8 @@ export async function startWithAutoRejoin(
       if (restartedServer === undefined) throw error;
       return restartedServer;
     }
-    // If `stop` was called while the components were starting, it missed the components that started later. Stop those
-    // now.
+    // If `stop` was called during startup, it stopped only the components that had started by then. Stop the remaining
+    // components now.
     if (isStopped) await attemptLifecycle.stop();
     server.ready.then(ready.resolve, (error: unknown) => hasLostMembership || ready.reject(error));
     membershipLost.promise.then(restart).then(

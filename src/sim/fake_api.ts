@@ -330,8 +330,8 @@ export class FakeApi implements Transport {
 type JsonObject = { [key: string]: unknown };
 
 /**
- * Whether the object's deletion grace period is over. Only scheduled pods have one, and it does not expire with time.
- * It ends when the pod is deleted with `gracePeriodSeconds: 0`.
+ * Whether the object's deletion grace period is over. Only scheduled pods have a grace period. In this fake, it never
+ * times out, and ends only when the pod is deleted again with `gracePeriodSeconds: 0`.
  */
 function isGracePeriodOver({ kind, spec, metadata }: StoredObject): boolean {
   return kind !== "Pod" || spec?.nodeName === undefined || metadata.deletionGracePeriodSeconds === 0;

@@ -112,7 +112,7 @@ export class SimulatedNode {
   dockerVolumes: DockerVolumes | undefined;
   /** The Git server. A test that needs Git sources sets this before `start`. */
   git: Git | undefined;
-  /** Responds to the requests that the server sends to targets outside the cluster. */
+  /** Simulates the internet: it handles the node's HTTP requests to hosts outside the cluster. */
   internet: HttpClient | undefined;
   /** The console's files. A test that needs the console sets this before `start`. */
   consoleApp: AppFiles | undefined;
@@ -360,9 +360,8 @@ export class SimulatedNode {
   }
 
   /**
-   * Kills the process and discards unsynced data. Containers are deliberately left running, although a real power cut
-   * would stop them, so that tests cover a restarted node that adopts existing containers. To stop the containers too,
-   * call `docker.restart()`.
+   * Kills the process and discards unsynced data. Unlike a real power cut, this leaves the containers running, so that
+   * tests can check that a restarted node adopts them. To stop the containers too, call `docker.restart()`.
    */
   cutPower(): void {
     this.isPowered = false;

@@ -5,7 +5,7 @@
  * Terms:
  * - Witness: a member that votes but stores no data.
  * - Register witness: a witness without a process. The other members keep its state in external storage.
- * - Slot: the data that a new member needs in order to join: the cluster ID, its member ID and the member list.
+ * - Slot: a new member's `AssignedMembership`, which consists of the cluster ID, its member ID and the member list.
  */
 import type { Clock, Timer } from "../env/clock.ts";
 import type { Disk } from "../env/disk.ts";
@@ -292,7 +292,7 @@ export interface StoreClusterOptions {
   readonly log: Log;
   readonly note?: (text: string) => void;
   readonly store?: Partial<EmbeddedStoreOptions>;
-  /** The external storage for a witness that has no process. Defaults to simulated storage. */
+  /** Handles the messages for a register witness. Defaults to a handler that uses simulated storage. */
   readonly witness?: WitnessMessageHandler | undefined;
 }
 
@@ -304,9 +304,12 @@ export class StoreCluster {
   /** The members that store data. */
   readonly machines: StoreMachine[] = [];
   witness: WitnessMachine | undefined;
-  /** Simulated storage for a witness that has no process. */
+  /** Simulated storage for a register witness. */
   readonly simulatedRegisters: SimulatedWitnessRegisters;
-  /** The witness storage that the members actually use: `simulatedRegisters`, unless the options supply another. */
+  /**
+   * Handles the members' messages to a register witness. It uses `simulatedRegisters`, unless the `witness` option is
+   * set.
+   */
   readonly witnessRegisters: WitnessMessageHandler;
   #hasRegisterWitness = false;
   readonly options: Partial<EmbeddedStoreOptions>;
@@ -363,7 +366,7 @@ export class StoreCluster {
     return machine;
   }
 
-  /** Adds a witness that has no process and keeps its state in `witnessRegisters`. */
+  /** Adds a register witness. The members reach it through `handleWitnessMessage`. */
   async addRegisterWitness(): Promise<void> {
     const [first] = this.machines;
     if (first === undefined) throw new Error("There are no members");

@@ -8,7 +8,8 @@ export interface Member {
   /** The node's name; empty until the member has started. */
   readonly name: string;
   /**
-   * Where the member listens for peers, such as "192.0.2.7:2380". Only a hint, because a peer is identified by its key.
+   * The addresses where the member listens for peers, such as "192.0.2.7:2380". They are used only to reach the member.
+   * Its public key is what identifies it.
    */
   readonly peerAddresses: readonly string[];
   /**
@@ -42,7 +43,10 @@ export interface MemberConnection {
   /** The remote address. */
   readonly address: string | undefined;
   readonly roundTripMs: number | undefined;
-  /** Set if the peer rejects us as a duplicate, because another process is already connected to it with our key. */
+  /**
+   * Set if the peer rejects this member as a duplicate, because another process has already connected to the peer with
+   * this member's key.
+   */
   readonly hasOurKey?: true;
   /**
    * Set if a second process tried to connect with this peer's key. Holds the second process's address, and the time

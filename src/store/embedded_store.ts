@@ -187,15 +187,16 @@ async function startFromDisk(options: EmbeddedStoreOptions): Promise<ClusterStor
     await walContents.wal.close();
     throw new StoreError("Corrupt", `The log in ${walDirectory} and the snapshot belong to different clusters`);
   }
-  // Load the known peers from members.json too. A joining member that stopped before receiving a snapshot has no other
-  // list of its peers.
+  // Get the known peers from the join options or from members.json. A joining member needs them, because its own state
+  // lists no members until it receives the leader's snapshot.
   const knownMembership = options.slot ?? (await readMembersFile(disk, directory));
   return EmbeddedStore.start(options, snapshot, walContents, knownMembership?.members ?? []);
 }
 
 /**
- * The log index of a new cluster's initial snapshot, which takes the place of entry 1 in term 1. Because the log never
- * holds the initial state, a joining member always receives a snapshot. It learns the membership from that snapshot.
+ * The log index of a new cluster's initial snapshot. The cluster starts as if entry 1 (term 1) had already been
+ * compacted. The leader therefore has to send every joining member a snapshot, from which that member learns the member
+ * list.
  */
 const bootstrapIndex = 1;
 
@@ -285,8 +286,8 @@ class EmbeddedStore implements ClusterStore {
       snapshot,
       walContents,
     );
-    // `cluster.witness` is set if the witness (a voter without data) is a record in external storage instead of a
-    // process. Such a record is called a witness register.
+    // A witness is a voting member that stores no data. Instead of a process, it can be a record in external storage,
+    // called a "witness register". `cluster.witness` configures that record.
     const hasWitnessRegister = cluster?.witness !== undefined;
     const guardRename = cluster?.guardRename;
     this.#memberChanges = new MemberChanges({ replica: this.#replica, clock, random, hasWitnessRegister, guardRename });
@@ -504,8 +505,8 @@ class EmbeddedStore implements ClusterStore {
   }
 
   /**
-   * Confirms that no other leader was elected before this call, so that this member's clock is authoritative for
-   * leases. A read barrier alone does not prove that, because another leader may have served it.
+   * Confirms that this member is still the leader, because only the leader's clock decides when leases expire. The read
+   * barrier can also succeed through a newly elected leader, so the role and the term are checked afterwards.
    */
   async #confirmLeadership(): Promise<boolean> {
     const { raft } = this.#replica;

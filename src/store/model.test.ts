@@ -58,9 +58,9 @@ class Model {
 type Step =
   | { readonly type: "put"; readonly key: string; readonly value: string }
   | { readonly type: "delete"; readonly from: string; readonly to: string };
-// For "compact" and "read", `back` selects a revision: 0 is the current revision, 1 is the one before, and so on. A
-// transaction's `guard` compares a key's mod revision with its actual value minus `back`, so the guard passes only if
-// `back` is 0.
+// `back` is a number of revisions to subtract:
+// - "compact" and "read" use the current revision minus `back`.
+// - A transaction's `guard` expects the key's mod revision minus `back`, so the guard passes only if `back` is 0.
 type Action =
   | {
       readonly type: "txn";

@@ -14,8 +14,9 @@ export interface Message {
 }
 
 /**
- * An alert is normally pending until it has lasted for `settings.for`. If a message is being sent anyway, pending
- * alerts of at least this age are included early. Younger alerts are left out, because they may be transient.
+ * An alert is normally not sent until it has lasted for the duration `settings.for`. If a message is being sent anyway,
+ * it also includes the alerts that are still waiting and have reached this age. Younger alerts are left out, because
+ * they may be transient.
  */
 const minEarlyAlertAgeMs = 30_000;
 

@@ -113,7 +113,10 @@ const AlertsFile = z.strictObject({
   /** A URL that is called periodically, so that an external monitor notices when the cluster is down. */
   heartbeat: Heartbeat.optional(),
   minSeverity: severity.optional(),
-  /** How long a problem must last before an alert is sent. The same delay applies before its resolution is sent. */
+  /**
+   * How long a problem must last before an alert is sent. A problem must also be gone for this long before it is
+   * reported as resolved.
+   */
   for: duration.optional(),
   /** The minimum time between two messages to one target. Changes in between go into the next message. */
   minInterval: duration.optional(),

@@ -23,8 +23,8 @@ export const Alert = z.object({
 export type Alert = z.infer<typeof Alert>;
 
 /**
- * The alerting state. It is stored in the ConfigMap wherry-alerts, so that a new leader can continue from it.
- * report.ts maps the field names to the stored keys.
+ * The alerting state. It is stored in the ConfigMap wherry-alerts, so that a new leader can continue from it. The
+ * stored JSON uses other names for some fields, and report.ts converts between the two.
  */
 export const AlertState = z.object({
   version: z.literal(1),

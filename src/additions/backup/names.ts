@@ -6,8 +6,8 @@ export interface Owner {
   /** A hash of the cluster's UID, which stays the same when the cluster is restored. */
   readonly cluster: string;
   /**
-   * Identifies the schedule. It is a hash of the schedule's ID and the datastore's cluster ID. A restore generates a
-   * new datastore ID, so this hash changes.
+   * Identifies the schedule that wrote the backup. It is a hash of the schedule's ID and the datastore's ID. A restore
+   * generates a new datastore ID, so a restored cluster counts as a different writer.
    */
   readonly writer: string;
 }

@@ -34,8 +34,8 @@ export interface PrunePlan {
 
 /** Whether the schedule may prune this backup: the schedule either wrote it or adopted it (`wherry backup adopt`). */
 export function isManagedBySchedule(name: string, { schedule, owner, storeClusterId }: PruneOptions): boolean {
-  // Ignore adoptions that were made before a restore. A restored cluster inherits the list of adopted backups, but must
-  // not prune them.
+  // Ignore the list of adopted backups if it was written before the cluster was restored, which the store's cluster ID
+  // shows. A restored cluster inherits that list, but must not prune the backups in it.
   const adopted = schedule.adopted?.clusterId === storeClusterId ? schedule.adopted : undefined;
   const backup = parseBackupName(name);
   if (backup === undefined) return false;

@@ -55,8 +55,9 @@ export function restorableObjects(objects: readonly BackedUpObject[]): Restorabl
     .filter(({ plural, object }) => {
       const metadata = asRecord(object.metadata);
       const owners = Array.isArray(metadata.ownerReferences) ? metadata.ownerReferences.map(asRecord) : [];
-      // Skip an object if its controller will re-create it. Do not skip a PersistentVolumeClaim for that reason,
-      // because the new claim would be empty, unless a pod owns the claim (an ephemeral volume).
+      // Skip an object if its controller will re-create it. A PersistentVolumeClaim is an exception: it is restored,
+      // because a re-created claim would be empty. The claim of an ephemeral volume, which a pod owns, is still
+      // skipped.
       const willBeRecreated =
         !mayHoldGeneratedData(plural) &&
         owners.some(

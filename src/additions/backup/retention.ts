@@ -9,9 +9,9 @@ export const policyOf = ({ keep, retention }: RetentionFields): RetentionPolicy 
   retention ?? { last: keep, daily: 0, weekly: 0, monthly: 0 };
 
 /**
- * Converts a policy to the schedule's `keep` and `retention` fields. A leader on an older Wherry release ignores
- * `retention`, and deletes all but the newest `keep` backups. To stop it from deleting the daily, weekly and monthly
- * backups, `keep` is set very high if the policy has any.
+ * Converts a policy to the schedule's `keep` and `retention` fields. If the policy retains daily, weekly or monthly
+ * backups, `keep` is set very high. This protects those backups from a leader on an older Wherry release, which ignores
+ * `retention` and deletes all but the newest `keep` backups.
  */
 export function retentionFields(policy: RetentionPolicy): RetentionFields {
   return policy.daily + policy.weekly + policy.monthly === 0 ? { keep: policy.last } : { keep: 1e6, retention: policy };

@@ -55,8 +55,8 @@ export function s3Destination(
     name,
     list: () => list(""),
     async contains(file) {
-      // Only restic writes files to subdirectories, and it collapses repeated slashes in the prefix. Collapse them here
-      // too, so that its files are found.
+      // A file in a subdirectory was written by restic, which collapses repeated slashes in the prefix ("a//b" becomes
+      // "a/b"). Collapse them in the same way to find the file.
       const directory = file.includes("/") ? prefix.replace(/\/+/g, "/") : prefix;
       return (await list(file, directory)).some((found) => found.name === file);
     },
@@ -127,8 +127,8 @@ async function uploadParts(
 
 /**
  * Deletes an object. In a versioned bucket (all Backblaze B2 buckets are versioned), a plain DELETE only hides the
- * object, so its versions are deleted instead. An object under Object Lock is left visible, so that a later run deletes
- * it once the lock has expired.
+ * object, so each version is deleted instead. If Object Lock prevents that, this function throws and does not hide the
+ * object. A later cleanup can then still find the object, and delete it once the lock has expired.
  */
 async function remove(client: S3Client, key: string): Promise<void> {
   const versions = await versionsOf(client, key);

@@ -19,8 +19,8 @@ export const scheduleKey = "schedule.json";
 export const VolumeSettings = z.object({
   memoryLimitBytes: z.int().positive().optional(),
   /**
-   * Whether the bind mounts of Compose projects are backed up. Absent means false, as in schedules from earlier
-   * releases.
+   * Whether the bind mounts of Compose projects are backed up. The default is false. Schedules written by earlier
+   * Wherry releases do not have this field.
    */
   bindMounts: z.boolean().optional(),
   /** The maximum duration of a pod's backup command, such as pg_dump. A pod cannot raise this limit. */
@@ -47,8 +47,8 @@ export const BackupSchedule = z.object({
     .object({ last: z.int().min(1), daily: z.int().min(0), weekly: z.int().min(0), monthly: z.int().min(0) })
     .optional(),
   /**
-   * The settings for backing up volume data. False after --no-volumes, and absent in a schedule set by an earlier
-   * release. In both cases, only Kubernetes objects are backed up.
+   * The settings for backing up volume data. If this field is false or absent, only Kubernetes objects are backed up.
+   * It is false after --no-volumes, and absent if an earlier Wherry release wrote the schedule.
    */
   volumes: z.union([z.literal(false), VolumeSettings]).optional(),
   /** The volume settings that --no-volumes turned off. They are kept so that --volumes can restore them. */
@@ -130,8 +130,8 @@ export const BackupState = z.object({
   /** The time of the last successful integrity check of the volume data. */
   checked: z.string().optional(),
   /**
-   * Each integrity check covers one part of the volume data, in rotation. This is the number of the last part that
-   * passed.
+   * The number of the last part of the volume data that passed an integrity check. The data is divided into parts, and
+   * each check verifies the next part.
    */
   checkedPart: z.string().optional(),
   /** The error of the latest check of the volume data, if it failed. */
@@ -155,7 +155,8 @@ export function keptBackupsOf(state: BackupState | undefined): KeptBackup[] {
 }
 
 /**
- * Returns the settings to copy into the ConfigMap, where users can read them without access to the schedule's Secret.
+ * Returns the schedule's non-secret settings. They are copied into the ConfigMap, so that users can read them without
+ * access to the Secret.
  */
 export function publicSettingsOf({ configuredAt, to, volumes }: BackupSchedule) {
   const onOrOff = (isOn: boolean) => (isOn ? ("on" as const) : ("off" as const));

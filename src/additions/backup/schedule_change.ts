@@ -67,8 +67,9 @@ function volumeSettingsAfterChange(
   { volumes, volumeSettings }: ScheduleChange,
   previousSettings: PreviousScheduleSettings,
 ): Pick<BackupSchedule, "volumes" | "pausedVolumes"> {
-  // A new schedule backs up bind mounts by default. An existing schedule keeps its settings, even if it predates bind
-  // mount backups. Its user must opt in, because bind mounts can be very large (a media library, for example).
+  // A new schedule backs up bind mounts by default. A schedule that was created before Wherry could back up bind mounts
+  // does not get this default. The user must opt in there, because bind mounts can be very large (a media library, for
+  // example).
   const settings =
     current === undefined
       ? overlay<VolumeSettings>({ bindMounts: true }, previousSettings.volumes)

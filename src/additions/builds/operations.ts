@@ -105,8 +105,8 @@ export const downloadBuiltImage = {
 } as const;
 
 /**
- * Removes the listed images, except those whose ID is in `keptIds`. The result's `inUse` lists every image that was not
- * removed, whether or not a container uses it.
+ * Removes the listed images, except those whose ID is in `keptIds`. Despite its name, `inUse` lists all images that
+ * were not removed, for whatever reason.
  */
 export const removeImages = {
   name: "build-remove-images",

@@ -3,7 +3,9 @@ import { z } from "zod";
 
 export const buildsPath = "/wherry/v1/builds";
 
-/** The maximum size of a context's archive, including the additional contexts. */
+/**
+ * The maximum size of the uploaded archive, which contains the main build context and any additional build contexts.
+ */
 export const maxContextBytes = 1_000_000_000;
 export const maxContextEntries = 200_000;
 /**

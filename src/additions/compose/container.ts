@@ -44,8 +44,8 @@ export async function containerOf(
   return {
     name: context.objectNames.get(service),
     image: builtImage?.image ?? imageOf(context, service, spec),
-    // An image that Wherry built never changes, so Always is unnecessary. Never would not work, because a node may have
-    // to fetch the image from a server.
+    // Images that Wherry built use IfNotPresent. They never change, so the policy Always is unnecessary. The policy
+    // Never would stop a node from fetching the image from a server.
     imagePullPolicy: builtImage === undefined ? pullPolicy(context, service, spec) : "IfNotPresent",
     ...command,
     ...fieldIfSet("workingDir", spec.working_dir),

@@ -60,8 +60,9 @@ export function declaredRoute(service: string, variable: string, value: string |
   const [, variableKind, id = "", port] = domainVariablePattern.exec(variable) ?? [];
   if (variableKind === undefined || (value !== null && !value.startsWith("/"))) return undefined;
   const normalizeName = (text: string) => text.toUpperCase().replaceAll(/[^A-Z0-9]/g, "");
-  // Outside Coolify, a variable such as SERVICE_URL_PAYMENTS may be an ordinary setting, which must not expose the
-  // service. Such a variable declares a route only if it includes a port or is named after this service.
+  // A variable such as SERVICE_URL_PAYMENTS is ambiguous if the file was not written for Coolify. It may be an ordinary
+  // setting, and treating it as a route would expose the service. So in such a file, it declares a route only if its
+  // name includes a port or matches this service's name.
   const declaresRoute =
     isCoolify || variableKind === "FQDN" || port !== undefined || normalizeName(id) === normalizeName(service);
   return declaresRoute ? { port: port === undefined ? undefined : Number(port), path: value ?? "" } : undefined;

@@ -32,8 +32,8 @@ export function dockerfileProject(app: DockerfileApp): Project {
     build: { context: directory, dockerfile },
     restart: "unless-stopped",
     expose: port === undefined ? [] : [port],
-    // List each variable with a null value. Its value then comes from the project's `environment`, and is stored in a
-    // Secret.
+    // In Compose, a null value means "take the value from the project's environment", which is set to `variables`
+    // below. Values from that environment are stored in a Secret.
     environment: Object.fromEntries(Object.keys(variables).map((variable) => [variable, null])),
   };
   const notes = [

@@ -78,8 +78,8 @@ function guessHttpService(specs: DomainContext["specs"], host: string): string {
 
 /**
  * Chooses the domain's port from the ports that the service declares, or else from the ports that its image exposes.
- * Returns undefined if the image's ports are needed but not known yet. They are then reported later, by the node that
- * runs the pod.
+ * Returns undefined if the service declares no ports and the image's ports are not known yet. In that case, the node
+ * that runs the pod reports the image's ports later.
  */
 function defaultPort({ builtImages, note }: DomainContext, service: string, spec: ServiceSpec): number | undefined {
   const declared = declaredTcpPorts(spec);

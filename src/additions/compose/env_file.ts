@@ -25,8 +25,10 @@ const restOfLine = /[^\n]*/y;
 
 /**
  * Parses an env file. Quoted values may span lines. Variables are substituted everywhere except in single quotes.
- * `externalValues` holds the variables from outside the file, such as the shell's. They take precedence in
- * substitutions. They also supply the value for a line that has only a name.
+ *
+ * `externalValues` holds the variables from outside the file, such as the shell's. If a variable is defined both there
+ * and in the file, a substitution uses the external value. A line with only a name (no "=") also gets the external
+ * value.
  */
 export function parseEnvFile(
   rawText: string,

@@ -13,8 +13,8 @@ import type { ServiceSpec } from "./service_spec.ts";
 type Fields = Readonly<Record<string, unknown>>;
 
 /**
- * Escapes text so that Kubernetes does not expand $(NAME) or turn "$$" into "$". Compose's own variables are already
- * substituted.
+ * Escapes text so that Kubernetes does not expand $(NAME) or turn "$$" into "$". Any "$" in the text is literal,
+ * because Compose's variables have already been substituted.
  */
 export const escapeVariableReferences = (text: string) => text.replaceAll(/\$(?=[$(])/g, () => "$$");
 
@@ -92,8 +92,9 @@ export class Environment {
       environment.fromEnvFiles = Object.keys(envFileValues).filter(
         (name) => envFileValues[name] !== "" && !Object.hasOwn(spec.environment ?? {}, name),
       );
-    // The service's `environment` key overrides the env files. This includes an entry without a value, such as `-
-    // DEBUG`: if neither the shell nor .env sets DEBUG, it stays unset, even if an env file sets it.
+    // The service's `environment` key overrides the env files, even for a variable that it lists without a value. For
+    // example, with `environment: [DEBUG]`, DEBUG comes only from the shell or .env. If neither sets it, it stays
+    // unset.
     for (const [name, value] of Object.entries({ ...envFileValues, ...Object.fromEntries(inlineEntries) })) {
       if (value === undefined) continue;
       const isInComposeFile = typeof spec.environment?.[name] === "string";
@@ -111,8 +112,8 @@ export class Environment {
   }
 
   /**
-   * Maps each variable that the service uses to whether it has a value. A default counts as a value, except for
-   * credentials.
+   * Maps each variable that the service uses to whether it has a value. A default, as in `${VAR:-default}`, counts as a
+   * value unless the variable's name suggests a credential.
    */
   get hasValueByVariable(): Record<string, boolean> {
     return Object.fromEntries(

@@ -4,9 +4,9 @@ import { ComposeError } from "./compose_error.ts";
 import type { DeviceRequestSpec, ServiceSpec } from "./service_spec.ts";
 
 /**
- * A placeholder hostPath volume, which is never mounted. Pod Security admission does not understand the Docker settings
- * in this file, but it does restrict hostPath volumes. This volume is therefore added to a pod whose settings need host
- * access.
+ * A placeholder hostPath volume, which is never mounted. It is added to a pod whose Docker settings need host access,
+ * so that Pod Security admission restricts the pod. Admission does not understand those settings, but it does check for
+ * hostPath volumes.
  */
 export const hostAccessVolume = { name: "raised-ulimits-or-devices", hostPath: { path: "/dev/null" } };
 

@@ -150,7 +150,8 @@ secrets: {s: {environment: S}}
 configs: {c: {content: $C}}`;
   const environment = { A: "1", EMPTY: "", S: "1", E: "1" };
   const { services } = await convert(text, { environment, fileContents: { "/srv/shop/web.env": "X=$E" } });
-  // `true` means that the variable has a non-empty value. A default counts as a value, except for a credential.
+  // `true` means that the variable has a non-empty value. A default value counts (TAG), unless the variable is a
+  // credential (DB_PASSWORD).
   expect(services.map(({ variables }) => variables)).toEqual([
     { TAG: true },
     { TAG: true, A: true, PASSED: false, DB_PASSWORD: false, EMPTY: false, S: true, C: false, E: true },

@@ -63,9 +63,9 @@ export interface ServiceInfo {
   /** All mounts except tmpfs mounts, devices and system paths such as /etc/localtime. */
   readonly mounts: readonly Mount[];
   /**
-   * Whether each environment variable that the service uses has a non-empty value. This covers variables that are
-   * interpolated in the Compose file or passed through to the container. A default, as in `${VAR:-default}`, counts as
-   * a value, unless the variable's name suggests a credential.
+   * Maps each environment variable that the service uses to whether it has a non-empty value. A variable is used if the
+   * Compose file interpolates it or passes it through to the container. A default, as in `${VAR:-default}`, counts as a
+   * value, unless the variable's name suggests a credential.
    */
   readonly variables: Readonly<Record<string, boolean>>;
   /** The variables that get a value from an `env_file`. Undefined if the service has no `env_file`. */

@@ -7,8 +7,8 @@ import type { ComposedObject, ConversionContext } from "./context.ts";
 import type { ServiceSpec } from "./service_spec.ts";
 
 /**
- * A label on every pod that was generated from a Compose file. The NetworkPolicies allow traffic from pods without this
- * label, just as Docker allows traffic from the host.
+ * A label on every pod that was generated from a Compose file. The generated NetworkPolicies isolate only these pods
+ * from each other. Any pod without this label may connect to a Compose service, just as the host may in Docker.
  */
 const composePodLabel = "compose.wherry.io/networks";
 /** The label prefix for a network that belongs to a project in the pod's namespace. */

@@ -161,8 +161,8 @@ function inDependencyOrder(specs: ReadonlyMap<string, ServiceSpec>): [string, Se
     ordered.set(name, spec);
   };
   for (const name of specs.keys()) visit(name, []);
-  // Several services can share a pod. Sort each pod by whichever of its services comes last, so that the pod comes
-  // after the dependencies of all its services.
+  // Several services can share a pod, which is represented by its "main" service. Give each pod the position of its
+  // last service in the dependency order. The pod then comes after the dependencies of all its services.
   const mainServices = [...ordered.keys()].map((service) => mainServiceOf(specs, service));
   return [...ordered]
     .filter(([service]) => mainServices.includes(service))

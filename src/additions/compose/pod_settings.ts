@@ -29,8 +29,8 @@ export function podSettings(
   const [spec = {}] = specs;
   for (const [member, memberSpec] of podServices) checkLinuxNamespaces(context, member, memberSpec, spec);
   const sysctls = Object.entries(Object.assign({}, ...specs.map((serviceSpec) => serviceSpec.sysctls)));
-  // Use supplementalGroups only if the pod has a single service, because the field applies to every container. If
-  // several services share the pod, their groups are stored in the Compose settings annotation instead.
+  // supplementalGroups applies to every container, so use it only if the pod has a single service. Otherwise, each
+  // service's groups are passed to the node in the pod's `ComposeSettings` annotation.
   const groups =
     podServices.length > 1 ? [] : (spec.group_add ?? []).filter((group) => /^\d+$/.test(group)).map(Number);
   const security = {
@@ -52,8 +52,8 @@ export function podSettings(
     if (ip !== null && /^[\d.]+$|^[\da-f.]*:[\da-f.:]+$/i.test(ip)) return [[name, ip] as const];
     throw new ComposeError(`services.${service}.extra_hosts: ${name} is "${ip}", which is not an IP address`);
   });
-  // Kubernetes rejects upper-case letters and underscores in hostAliases. Such names go in the Compose settings
-  // annotation (`otherHosts`), from which the node adds them to /etc/hosts.
+  // Kubernetes rejects upper-case letters and underscores in hostAliases. Pass such names in the `otherHosts` field of
+  // the pod's `ComposeSettings` annotation instead. The node adds them to /etc/hosts.
   const invalidAliasEntries = fixedHosts.filter(([name]) => /^[\w.-]+$/.test(name) && /[A-Z_]/.test(name));
   const aliases = fixedHosts
     .filter((one) => !invalidAliasEntries.includes(one))

@@ -54,7 +54,7 @@ export interface Project {
   readonly otherKeys: readonly string[];
   /** The variables from the shell and from .env. */
   readonly environment: Readonly<Record<string, string | undefined>>;
-  /** The strings in the Compose files that contained a variable, as they read after interpolation. */
+  /** The final value of each string in the Compose files that contained a variable. */
   readonly substitutedTexts?: ReadonlySet<string>;
   /** The values of the referenced variables whose names suggest a secret, such as DB_PASSWORD or API_KEY. */
   readonly credentials?: readonly string[];
@@ -126,8 +126,8 @@ export async function readProject(sources: readonly Source[], options: ProjectOp
   const sections = Object.fromEntries(
     sectionNames.map((sectionName) => [sectionName, section(combined, sectionName)]),
   ) as Pick<Project, (typeof sectionNames)[number]>;
-  // Older Wherry versions also honoured a COMPOSE_PROJECT_NAME from the shell, so such a name has not changed. They had
-  // no --env-file flag, so a project that is read with that flag has no former name either.
+  // Older Wherry versions chose a different name only if COMPOSE_PROJECT_NAME came from .env. They already honoured
+  // that variable in the shell, and they had no --env-file flag.
   const mayHaveFormerName = !shellVariables.COMPOSE_PROJECT_NAME && !options.envFiles?.length;
   const services = activeServices(sections.services, profiles);
   return {
@@ -226,7 +226,9 @@ export function resolvePath(directory: string, path: string, home: string | unde
   return `/${out.join("/")}`;
 }
 
-/** Resolves the `device` of each volume with bind options, because it may be a relative path. */
+/**
+ * Makes `driver_opts.device` an absolute path in each volume that is a bind mount (`driver_opts.o` includes "bind").
+ */
 function withResolvedDevices(volumes: YamlMapping, resolve: (path: string) => string): YamlMapping {
   return Object.fromEntries(
     Object.entries(volumes).map(([name, entry]) => {

@@ -153,16 +153,16 @@ function routesInFile(context: ConversionContext, service: string, spec: Service
 }
 
 /**
- * Returns the number of the container port that serves the `--host` domain, if the Service can target that port by
- * name. The port is then named "image-port" (`imagePortName`). Otherwise returns undefined.
+ * Decides whether the Service for the `--host` domain can refer to the container port by the name "image-port"
+ * (`imagePortName`). If so, returns the number of the port that gets this name. Otherwise returns undefined.
  *
- * A named target port is preferable, because Kubernetes resolves the name separately for each pod. The old pods
- * therefore keep receiving traffic during a rollout that changes the port number.
+ * A named target port is preferable, because Kubernetes resolves the name separately for each pod. If a rollout changes
+ * the port number, the old pods therefore keep receiving traffic.
  */
 export function namedDomainPort(context: ConversionContext, service: string, spec: ServiceSpec): number | undefined {
   if (context.domain?.service !== service || spec.network_mode !== undefined) return undefined;
-  // The name "image-port" is not available if a route in the Compose file specifies no port. Such a route already uses
-  // that name for the lowest port that the image exposes.
+  // A route in the Compose file may already need the name "image-port": if a route specifies no port, that name goes to
+  // the lowest port that the image exposes. The domain's port cannot have the name too.
   return routesInFile(context, service, spec).some(targetsPortByName) ? undefined : context.domain.port;
 }
 
@@ -196,8 +196,9 @@ export function routesOf(context: ConversionContext, service: string, spec: Serv
     ...(spec.ports ?? []).map(({ target }) => target),
     ...(spec.expose ?? []).map((text) => Number.parseInt(text, 10)),
   ]);
-  // Compose services that share a network namespace run in one pod. The node reports the exposed ports only for the
-  // image of the pod's main service, so the other services cannot fall back to their image's port.
+  // A route without a port can fall back to a port that the image exposes, but only for the main service of a pod.
+  // (Compose services that share a network namespace run in one pod.) The node does not report the exposed ports of the
+  // other services' images.
   const canUseImagePort = mainServiceOf(specs, service) === service;
   const routes = parsedRoutes.map((route) => {
     const port = route.port ?? (declaredPorts.size > 0 ? Math.min(...declaredPorts) : undefined);

@@ -28,11 +28,11 @@ function withTemplate<T extends object>(workload: T, template: Template): T {
 
 /**
  * Adjusts a workload that mounts a volume with bind options. `applied` is the last applied version of the workload, and
- * `mounts` are the mounts of its Compose services.
- * - If the new template has no node selector, it stays pinned to the node in `applied`. The selector is missing if the
- *   deploy runs on a host that is not a node, such as a laptop.
- * - Older Wherry releases generated a "legacy" template, with DirectoryOrCreate and no node selector. If that is the
- *   only difference from `applied`, the legacy template is kept, so that the pods do not restart.
+ * `mounts` are the mounts of its Compose services. There are two adjustments:
+ * - A deploy from a host that is not a node, such as a laptop, generates no node selector. The selector is then copied
+ *   from `applied`, so that the pods stay on their node.
+ * - Older Wherry releases generated a "legacy" template, with the hostPath type DirectoryOrCreate and no node selector.
+ *   If `applied` is such a template and nothing else has changed, it is kept, so that the pods do not restart.
  */
 export function alignWithRunningTemplate<T extends object>(workload: T, applied: unknown, mounts: readonly Mount[]): T {
   const newTemplate = templateOf(workload);

@@ -28,8 +28,8 @@ export function inactiveGuests({ inactiveServices = {} }: Project): string[] {
 }
 
 /**
- * Enables guest services that are running although their profile is inactive. Otherwise, the deploy would remove their
- * containers from the shared pod, whereas Docker Compose leaves such containers running.
+ * Enables guest services that are running although their profile is inactive. This matches Docker Compose, which leaves
+ * such containers running. If the guests stayed disabled, the deploy would remove their containers from the shared pod.
  */
 export function withRunningGuests(project: Project, runningServiceNames: readonly string[]): Project {
   const guests = inactiveGuests(project).filter((name) => runningServiceNames.includes(objectName(name)));

@@ -39,7 +39,8 @@ export function networkObjectsOf(
   const { objectNames, labels, specs, note } = context;
   const name = objectNames.get(service) ?? service;
   const selector = selectorOf(context, service);
-  // The pod's "members" are this service and the services that share its network namespace through `network_mode`.
+  // The "members" of the pod are this Compose service and the services that share its network namespace through
+  // `network_mode`.
   const members = servicesInPod(specs, service);
   const routes = members.map(([member, memberSpec]) => [member, routesOf(context, member, memberSpec)] as const);
   const routedPorts = routes.flatMap(([, memberRoutes]) => memberRoutes.flatMap(({ port }) => port ?? []));
@@ -91,7 +92,7 @@ export function networkObjectsOf(
       ),
     },
   };
-  // This Service backs the routes that specify no port. It targets the lowest TCP port that the image exposes.
+  // An Ingress that names no port points at this Service, which targets the lowest TCP port that the image exposes.
   const imagePortServiceObject: ComposedObject = {
     apiVersion: "v1",
     kind: "Service",

@@ -90,7 +90,7 @@ function requireList(value: unknown, where: string): readonly unknown[] {
   throw new ComposeError(`${where} must be a list`);
 }
 
-/** Converts ["A=b", "C"] to { A: "b", C: null }. */
+/** Returns a parser that converts ["A=b", "C"] to { A: "b", C: null }. */
 const keyValueParser =
   (separator: string) =>
   (value: unknown, where: string): YamlMapping => {

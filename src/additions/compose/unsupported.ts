@@ -41,8 +41,8 @@ export const adviceByUnsupportedKey: Readonly<Record<string, string>> = {
 const singleNetworkAdvice = "all pods use the cluster network and get their IP addresses from it";
 
 /**
- * Advice for unsupported nested keys. Each pattern is matched against the key's path without user-chosen names and list
- * indexes. For example, "depends_on.db.restart" is matched as "depends_on.restart". The first match applies.
+ * Advice for unsupported nested keys. The first pattern that matches the key's path applies. User-chosen names and list
+ * indexes are removed from the path before matching, so "depends_on.db.restart" becomes "depends_on.restart".
  */
 const nestedKeyAdvice: readonly (readonly [RegExp, string])[] = [
   [/^build\.cache_(from|to)$/, "each node has its own build cache"],

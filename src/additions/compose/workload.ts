@@ -180,6 +180,8 @@ function dependenciesOf(context: ConversionContext, mainService: string, members
         );
       else if (dependencyMainService === mainService && dependency !== mainService && condition === "service_healthy")
         note(`${where}: both run in the pod of ${mainService}, so they start together`);
+      // Several dependencies can refer to the same workload. "service_started" is the weakest condition, so it never
+      // replaces a condition that is already set.
       const shouldSetCondition =
         condition !== "service_started" || !conditions.has(objectNames.get(dependencyMainService));
       if (dependencyMainService !== mainService && shouldSetCondition)

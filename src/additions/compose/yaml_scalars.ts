@@ -6,7 +6,7 @@
 export class YamlNumber {
   /** The original text in the file. */
   readonly source: string;
-  /** The text that Compose passes to a container. */
+  /** The normalized form that Compose passes to a container, such as "1.1" for 1.10. */
   readonly text: string;
 
   constructor(source: string, text: string) {

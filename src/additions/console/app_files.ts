@@ -2,7 +2,7 @@
 export type AppFiles = Readonly<Record<string, string>>;
 
 /**
- * The bundled files. The build script replaces `undefined` with their contents. When Wherry runs from source, the files
- * are bundled on the first request instead.
+ * The bundled files. In a release build, the build script replaces this `undefined` with their contents. When Wherry
+ * runs from source, the value stays undefined, and the files are bundled on the first request.
  */
 export const builtApp: AppFiles | undefined = undefined;

@@ -14,9 +14,10 @@ const formEncoded = (text: string) => new URLSearchParams({ _: text }).toString(
 const basicCredentials = (id: string, secret: string) => btoa(`${formEncoded(id)}:${formEncoded(secret)}`);
 
 /**
- * Returns the credentials to try, in order. `methods` are the authentication methods that the issuer supports. The
- * result has one entry for each of them that sends the client secret, so it can be empty. A client without a secret
- * sends only its ID.
+ * Returns the credentials to try, in order. `methods` lists the authentication methods that the issuer supports.
+ * - A client without a secret sends only its ID.
+ * - A client with a secret tries client_secret_basic and then client_secret_post, if they are in `methods`. The result
+ *   is empty if neither is.
  */
 export function clientCredentials({ clientId, clientSecret }: OAuthClient, methods: readonly string[]): Credentials[] {
   if (clientSecret === undefined) return [{ fields: { client_id: clientId } }];

@@ -38,8 +38,8 @@ export interface ConsoleOptions extends CookieKeyOptions {
 const maxBodyLength = 64 * 1024;
 
 const SignInRequest = z.union([
-  // `page` is a random ID that the browser generates on each page load. A retry with the same ID may reuse the one-time
-  // code.
+  // `page` is a random ID that the browser generates on each page load. A code normally works only once, but a request
+  // with the same `page` may use it again, so that the browser can retry.
   z.object({ code: z.string(), page: z.string().optional() }),
   z.object({ token: z.string().trim().min(1) }),
 ]);
@@ -145,8 +145,8 @@ class ConsoleRoutes {
     const { address, publicHost } = this.#options;
     const host = await publicHost?.();
     const code = this.#codes.create(token);
-    // Append this server's IP address to the code. The page passes that address to the ingress proxy, which then routes
-    // the sign-in request to this server.
+    // The code is valid only on this server, so append this server's IP address to the link. The console page passes
+    // that address to the ingress proxy, which then routes the sign-in request here.
     const link = host && `https://${host}/console/#code=${code}_${address.replace(/:\d+$/, "").replaceAll(".", "_")}`;
     return Response.json({ code, address, link });
   }

@@ -15,8 +15,9 @@ const cookiesOf = (response: Response) =>
     .join("; ");
 
 /**
- * Sets up a sign-in against a fake issuer. `discovery` overrides fields of its discovery document. The issuer accepts
- * only `client.requiredAuth`, which has the form "post SECRET" or "basic ID:SECRET".
+ * Sets up a sign-in against a fake issuer. `discovery` overrides fields of the issuer's discovery document.
+ * `client.secret` is the client secret that Wherry is configured with. `client.requiredAuth` is the only client
+ * authentication that the issuer accepts: "post SECRET" (in the form body) or "basic ID:SECRET" (HTTP Basic).
  */
 function setUp(discovery: object = {}, client?: { readonly secret: string; readonly requiredAuth: string }) {
   const keyOptions = { caKeyPem: "key", clock: new VirtualClock(), random: new SeededRandom(1) };

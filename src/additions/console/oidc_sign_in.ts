@@ -130,9 +130,9 @@ export class OidcSignIn {
   }
 
   /**
-   * Exchanges the code for tokens. Tries each client authentication method in turn, because an issuer may list several
-   * methods but accept only the one that this client is registered with. The code stays valid if the issuer rejects a
-   * method.
+   * Exchanges the authorization code for tokens. Tries each client authentication method in turn, because an issuer may
+   * list several methods but accept only the one that this client is registered with. Retrying is safe, because a
+   * request that fails client authentication does not use up the code.
    */
   async #redeem(discovery: z.infer<typeof Discovery>, grant: Readonly<Record<string, string>>) {
     const { issuer } = this.#options;

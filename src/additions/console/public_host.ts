@@ -9,8 +9,8 @@ import { isConsolePath, messageResponse, pathOf, sessionKeyOfRequest, sessionKey
 import type { SessionCookie } from "./session_cookie.ts";
 
 /**
- * The routes that nodes use to join and connect. They are blocked even for signed-in users, because a join token can
- * also be used to sign in. Anyone with a join token could otherwise join a node from the internet.
+ * The routes that nodes use to join and connect. They are blocked even for signed-in users. Otherwise, anyone with a
+ * join token could sign in with that token, and then join a node from the internet.
  */
 const nodeRoutes = /\/wherry\/+v1\/+(join|agent)\b/;
 

@@ -15,8 +15,8 @@ export class SessionCookie {
   readonly #random: Random;
 
   constructor(options: CookieKeyOptions) {
-    // The cookie's encryption key is derived from `purpose`. The value differs from that of earlier Wherry releases, so
-    // that they cannot decrypt this cookie. They would otherwise accept it without checking the session key.
+    // Earlier Wherry releases do not check the session key, so they must not be able to decrypt this cookie. The "2" in
+    // `purpose` ensures that, because the encryption key is derived from `purpose`.
     const spec = { purpose: "wherry console session 2", maxAgeSeconds: 12 * 3600, content: Session };
     this.#cookie = new EncryptedCookie({ ...spec, name: "__Host-wherry", sameSite: "Strict" }, options);
     this.#random = options.random;

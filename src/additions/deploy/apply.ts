@@ -30,8 +30,8 @@ export interface ApplyBundleOptions extends PreviewOptions, Omit<ExecuteOptions,
   /** Whether to wait until the rolling updates of Compose services have stopped their old pods. */
   readonly awaitsReplacement?: boolean | undefined;
   /**
-   * Called after the first checks have passed, before anything is written. `PreviewOptions.mustRecreate` is evaluated
-   * again afterwards, so this hook can still mark workloads for re-creation.
+   * Called after the first check has passed, before anything is written. The hook can still cause workloads to be
+   * re-created, because the `mustRecreate` callback is consulted again afterwards.
    */
   readonly onPreviewed?: ((preview: Preview) => Promise<void>) | undefined;
   /** Called after all checks have passed and the namespaces exist, before any other object is applied. */
@@ -112,8 +112,8 @@ async function checkAndExecute(
       event.type === "object" && isCreated(keyOf(event.object)) ? undefined : context.report(event);
     const onRecorded = async () => recorder?.start(checked);
     const record = await execute({ ...lockedContext, report }, checked, { ...options, onRecorded });
-    // `execute` does not call `onRecorded` if an image pull fails or nothing changes. Call it here, so that the release
-    // recorder is also started in those cases.
+    // Make sure that the release recorder has started. `execute` normally starts it through `onRecorded`, but not if an
+    // image pull fails or nothing changes.
     await onRecorded();
     return { checked, preview, record };
   };
@@ -122,8 +122,9 @@ async function checkAndExecute(
       ? await executePlan(context, firstCheck, [])
       : await withNamespaces(context, bundle, firstCheck.preview, (createdNamespaces, keepNamespaces) =>
           withLock(context, firstCheck.plan.record?.id, async (lockedContext) => {
-            // Check again, because another deploy may have held the lock meanwhile, and because admission policies
-            // cannot evaluate an object until its namespace exists.
+            // The bundle usually needs a second check. Another deploy may have changed the cluster while this deploy
+            // waited for the lock. Also, admission policies could not evaluate objects whose namespace did not exist
+            // yet.
             const canSkipRecheck =
               firstCheck.plan.record === undefined && createdNamespaces.length === 0 && !options.onPreviewed;
             const finalCheck = canSkipRecheck
@@ -192,8 +193,8 @@ async function needsRecreation(checked: CheckedPlan, { mustRecreate }: PreviewOp
 }
 
 /**
- * Returns `finalPreview` with `createdNamespaces` shown as new. `finalPreview` was computed after these namespaces were
- * created, so their changes are taken from `firstPreview`.
+ * Returns `finalPreview` with `createdNamespaces` shown as new. These namespaces already existed when `finalPreview`
+ * was computed, so their "create" entries are copied from `firstPreview`.
  */
 function withCreatedNamespaces(
   finalPreview: Preview,

@@ -37,16 +37,16 @@ export interface Bundle {
    */
   readonly generated?: Readonly<Record<string, string>> | undefined;
   /**
-   * Whether stateless Compose services get rolling updates, in which the new pod starts before the old pod stops (see
-   * plan/rolling_updates.ts).
-   * - true: they do. If the project is new, this also becomes its default for later deploys.
-   * - "ifNew": like true for a new project. An existing project keeps its default.
-   * - "asRunning": only the services that already have rolling updates keep them.
+   * Selects which stateless Compose services get rolling updates, in which the new pod starts before the old pod stops
+   * (see plan/rolling_updates.ts).
+   * - true: enable rolling updates. A new project also stores this as its default for later deploys.
+   * - "ifNew": the same as true if the project is new. An existing project uses its stored default.
+   * - "asRunning": keep rolling updates for the services that already have them.
    */
   readonly overlapsVersions?: boolean | "ifNew" | "asRunning" | undefined;
   /**
-   * The workloads whose running pods were found to listen on their declared port, so that a rolling update can safely
-   * probe that port (see `candidateProbePort` in plan/rolling_updates.ts).
+   * The workloads whose running pods are known to listen on their declared port. A rolling update can safely use that
+   * port for a readiness probe (see `candidateProbePort` in plan/rolling_updates.ts).
    */
   readonly listeningWorkloads?: readonly string[] | undefined;
   /**

@@ -13,8 +13,9 @@ import type { Change } from "./preview_types.ts";
 export function digestOf({ objects }: ClusterSnapshot, { steps, hazards }: Plan, changes: readonly Change[]): string {
   const live = new Map(objects.map((one) => [keyOf(refOf(one)), one.object.metadata]));
   const plannedWrites = changes
-    // Leave out objects that are not written ("orphan" means no longer in the files, but kept). Also leave out
-    // Namespaces: an apply creates them before it recomputes this hash, so their entries would differ from the preview.
+    // Leave out the objects that the apply does not write: unchanged objects, and orphans (removed from the files, but
+    // kept in the cluster). Also leave out Namespaces. The apply creates them before it checks this hash, so their
+    // action would no longer match the preview.
     .filter(({ action, object }) => !/^(unchanged|orphan)$/.test(action) && object.kind !== "Namespace")
     .map(({ object, action, fields }) => {
       const { uid, resourceVersion } = live.get(keyOf(object)) ?? {};

@@ -74,8 +74,8 @@ export const isOmittedFromOutput = (object: AnyObject | undefined): boolean =>
   object?.metadata?.labels?.[composeEnvironmentLabel] !== undefined;
 
 /**
- * Checks the plan and returns its preview. Failed checks are listed in the preview; this throws only if the cluster
- * fails to respond. No events are reported.
+ * Checks the plan and returns its preview. Failed checks are listed in the preview, so this function throws only if the
+ * cluster fails to respond. It does not call `context.report`.
  */
 export function checkPlan(
   context: DeployContext,
@@ -134,8 +134,8 @@ class DryRun {
     const changes = this.#changesOf(results);
     const decisions = new Map<Step, Decision>();
     for (const [step, { decision }] of resultsByStep) if (decision !== undefined) decisions.set(step, decision);
-    // `observed.record` lists what earlier deploys applied. If it is missing or empty, this is the first deploy. It can
-    // be empty because a first attempt failed while building an image.
+    // This is the first deploy if `observed.record`, which lists what earlier deploys applied, is missing or empty. An
+    // empty record is left behind if the first attempt fails while building an image.
     const isFirstDeploy = !observed.record?.objects.length && !observed.record?.services.length;
     const generalNotes = isFirstDeploy ? (bundle?.generalNotes ?? []) : [];
     const preview: Preview = {
@@ -325,9 +325,9 @@ class DryRun {
   }
 
   /**
-   * Whether the dry run failed only because a prerequisite from the same bundle does not exist yet. It is safe to
-   * ignore a "namespace not found" error, because the server reports it only after it has authorized and validated the
-   * request.
+   * Whether the dry run failed only because it needs a prerequisite that this plan has yet to create. Ignoring a
+   * "namespace not found" error does not hide authorization or validation errors, because the server checks for those
+   * first.
    */
   #isCausedByPendingPrerequisite({ kind }: Manifest, error: unknown): boolean {
     if (!(error instanceof StatusError) || describeRbacDenial(error) !== undefined) return false;

@@ -8,7 +8,7 @@ export const causeOf = (error: unknown): unknown => (error instanceof ApplyFaile
 
 /**
  * If the error is an RBAC denial, returns a message that names the missing permission. The message omits the object's
- * name, so that duplicates can be merged.
+ * name, so that all objects that need the same permission produce one identical message.
  */
 export function describeRbacDenial(error: unknown): string | undefined {
   const denial = /User "(.*?)" cannot (\w+) resource "(.*?)" in API group ".*?"(?: in the namespace "(.*?)")?/;

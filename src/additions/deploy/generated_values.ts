@@ -122,8 +122,9 @@ export async function readWithGeneratedValues(
 const placeholderRandom: Random = { bytes: (length) => new Uint8Array(length), fraction: () => 0 };
 
 /**
- * Reads the files. If that fails and they use generated variables, reads them again with placeholder values. The real
- * values cannot be used yet: they are stored under the project's name, which is known only after the files are read.
+ * Reads the project's files before the values of its generated variables are available. Those values are stored under
+ * the project's name, which is known only after the files are read. If reading fails without the values, this function
+ * tries again with placeholders.
  */
 export async function readWithPlaceholders(
   readProject: (variables: Values) => Promise<ReadResult>,

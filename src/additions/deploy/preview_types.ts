@@ -28,8 +28,8 @@ export interface Preview {
   /** Objects that are no longer in the files but will not be deleted, each with the reason. */
   readonly kept: readonly KeptObject[];
   /**
-   * A hash that detects an outdated preview. It covers the files and the live objects that the deploy would modify,
-   * excluding their status.
+   * A hash that is used to detect an outdated preview. It covers the input files, and the live objects that the deploy
+   * would modify. The objects' `status` fields are not hashed.
    */
   readonly digest: string;
 }

@@ -47,8 +47,8 @@ export async function applyRemoval(
 }
 
 /**
- * Returns the deployments whose record or saved files are removed. Their releases (the deploy history) must be deleted
- * too, because the releases contain copies of the files and variables.
+ * Returns the projects and apps that this request removes completely. The caller must also delete their releases (the
+ * deploy history), because each release contains a copy of the deployed files and variables.
  */
 function fullyRemovedDeployments({ plan }: CheckedPlan, request: RemovalRequest): DeploymentId[] {
   const { namespace, project, forgets, workloads, keepsAttached } = request;
@@ -63,8 +63,9 @@ function fullyRemovedDeployments({ plan }: CheckedPlan, request: RemovalRequest)
 }
 
 /**
- * Whether data may outlive the project, in a host directory or in the volume trash. If so, the generated variable
- * values are not deleted, because a database still needs its password.
+ * Whether data may outlive the project, in a host directory or in the volume trash. If so, the caller keeps the values
+ * that Wherry generated for the project's variables. For example, a remaining database can only be opened with its
+ * generated password.
  */
 function mayLeaveDataBehind({ observed: { record } }: CheckedPlan): boolean {
   // If there is no deployment record, assume that data remains: an earlier removal deleted the record and deliberately

@@ -78,8 +78,9 @@ export async function readSettings(api: RestClient, { name, namespace }: Project
 }
 
 /**
- * Discards the settings if a rollback has undone them. A rollback to a release without a settings Secret does not
- * delete the current Secret, but marks it as an orphan. In that case, this function keeps only `directories`.
+ * Discards the settings, except for `directories`, if the project was rolled back to a release that had no settings
+ * Secret. Such a rollback does not delete the Secret. It only marks the Secret as an "orphan" (no longer part of the
+ * release) in the deployment's record.
  */
 export async function withoutRolledBackSettings(
   api: RestClient,
@@ -92,8 +93,9 @@ export async function withoutRolledBackSettings(
 }
 
 /**
- * Reads the settings from the last saved release. This is the fallback for a missing settings Secret: `compose down`
- * deletes that Secret if it has no variables, but keeps the releases as long as the project has data.
+ * Reads the settings from the last saved release. Used if the settings Secret is missing, which can happen after
+ * `compose down`. That command deletes the Secret if the Secret holds no variables, but keeps the releases as long as
+ * the project has data.
  */
 async function settingsOfLastRelease(api: RestClient, project: ProjectRef): Promise<SavedSettings | undefined> {
   const id = { type: "compose", ...project } as const;

@@ -21,10 +21,12 @@ interface DeployedSettings extends DomainOptions {
 }
 
 /**
- * Adds the settings Secret to the objects that a deploy applies. Nothing is added if the user may not read Secrets.
+ * Adds the Secret that stores the app's settings to the objects that a deploy applies. Nothing is added if the user may
+ * not read Secrets.
  *
- * For a Compose project without a domain, the Secret is only updated, never created. Saved variables override .env, so
- * a new Secret would make `wherry compose up` ignore later edits to their values in .env.
+ * For a Compose project without a domain, an existing Secret is updated, but no new Secret is created. The reason is
+ * that saved variables override .env: once a variable is saved, `wherry compose up` ignores later edits to that
+ * variable in .env.
  */
 export async function withSettings(
   api: RestClient,

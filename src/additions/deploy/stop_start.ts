@@ -17,8 +17,8 @@ import type { ProjectRequest, StartRequest } from "./route/protocol.ts";
 
 export interface RunOptions {
   /**
-   * True if the request is part of `compose up`. The request may then take the project's lock away from a running
-   * deploy. A stop request may always do so.
+   * True if the request is part of `compose up`. If another deploy holds the project's lock, such a request interrupts
+   * that deploy and takes the lock. Stop requests do the same, regardless of this option.
    */
   readonly isDeploy?: boolean | undefined;
   /** Called before the first change. Returns image overrides, by container name. */

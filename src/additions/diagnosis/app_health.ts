@@ -69,10 +69,10 @@ export function appHealth(input: HealthInput): Health {
     isBatch || replicas === undefined
       ? Math.max(active.length, kind === "Pod" && input.pods.some(hasFailed) ? 1 : 0)
       : Math.max(0, replicas - completedCount);
-  // Whether a failed pod can be ignored:
-  // - For a batch app, it can if a Job has succeeded since the pod was created.
-  // - For an app that wants no pods, it always can.
-  // - For any other app, it can if enough pods are ready and the failure is not recent.
+  // A failed pod is superseded, and no longer affects the app's health, in these cases:
+  // - Batch app: the latest finished Job succeeded, and it ended after the pod was created.
+  // - App that wants no pods: always.
+  // - Any other app: enough pods are ready, and the failure is not recent.
   const isSuperseded = (pod: Observed<Pod>) =>
     isBatch
       ? lastJob !== undefined && lastJob.failure === undefined && createdAtMs(pod) <= lastJob.endedMs
@@ -191,8 +191,8 @@ function podProblem(pod: Observed<Pod>): string {
 const firstPodGraceMs = 60_000;
 
 /**
- * Whether the Job should have a pod but has none. This detects that the API server rejects the Job's pods, which the
- * Job's conditions do not show.
+ * Whether the Job should have a pod but has none. This is how pods that the API server rejects are detected, because
+ * the Job's conditions do not report such rejections.
  */
 function hasNoPodYet({ spec, status }: Observed<Job>): boolean {
   const expectsNoPods = spec.suspend === true || spec.parallelism === 0 || spec.managedBy !== undefined;

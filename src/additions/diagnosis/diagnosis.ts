@@ -7,10 +7,7 @@ export interface Diagnosis {
   readonly namespace: string | undefined;
   /** A summary such as "0 of 2 pods ready". */
   readonly state: string;
-  /**
-   * True if no problem was found. Every diagnosis has this field, whereas `health` is absent for a node or a deleted
-   * object.
-   */
+  /** True if no problem was found. Unlike `health`, this field is set for every kind of object. */
   readonly healthy: boolean;
   /**
    * The app's health, as `wherry status`, `wherry doctor` and the console report it. Absent for a node or a deleted
@@ -33,13 +30,14 @@ export interface Diagnosis {
 export type HealthState = "healthy" | "starting" | "degraded" | "down" | "failed" | "completed" | "stopped";
 
 /**
- * The stable ID of a cause. These IDs need explaining:
+ * The stable ID of a cause. IDs that start with "Source" are about the Git repository that the app is deployed from.
+ * The less obvious IDs are:
  * - VolumeHeld: a move, restore or rollback has locked the volume.
  * - VolumeFrozen: the pods of a replicated volume are paused during a failover or a loss of quorum.
  * - RegistryAway: the image registry is unreachable or failing.
  * - RouteRefused: the cluster rejected an Ingress's rules.
  * - RouteClosed: an Ingress returns 503 because its access control cannot be enforced.
- * - SourceWaits: a commit waits for approval. All Source IDs refer to the Git repository that the app is deployed from.
+ * - SourceWaits: a commit waits for approval.
  * - Gone: the object was deleted.
  */
 export type CauseId =

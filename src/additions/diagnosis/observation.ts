@@ -76,7 +76,7 @@ export interface WorkloadView extends Subject {
    * workload.
    */
   readonly dependentNames: readonly string[];
-  /** Its pod templates, from the oldest to the current one. Empty if the kind has no revision history. */
+  /** The workload's pod templates, from the oldest to the current one. Empty if the kind has no revision history. */
   readonly revisions: readonly Revision[];
   readonly rollout?: RolloutStatus | undefined;
 }

@@ -18,8 +18,8 @@ export function isSucceededOrDeleting({ status, metadata }: Observed<Pod>): bool
 }
 
 /**
- * True if the pod succeeded on its own, and was not deleted, evicted or shut down. Unlike in upstream Kubernetes, even
- * a Deployment's pod can run to completion, if it runs a one-shot Compose service.
+ * True if the pod succeeded on its own, and was not deleted, evicted or shut down. In Wherry, this can also be true for
+ * a Deployment's pod that runs a one-shot Compose service. In upstream Kubernetes, a Deployment's pods never complete.
  */
 export function ranToCompletion({ status, metadata }: Observed<Pod>): boolean {
   const isDisrupted = status.conditions?.some((one) => one.type === "DisruptionTarget" && one.status === "True");

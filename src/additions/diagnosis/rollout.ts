@@ -45,8 +45,8 @@ function deploymentRollout({ spec, status }: Observed<Deployment>, nowMs: number
   const { replicas = 0, updatedReplicas = 0, conditions = [] } = status;
   if (updatedReplicas >= (spec.replicas ?? 1) && replicas <= updatedReplicas) return undefined;
   if (spec.paused === true) return { state: "held", reason: "its rollout is paused" };
-  // If the controller reports the rollout as complete, believe it even if there are fewer replicas than desired. That
-  // is normal for a one-shot Compose service, whose pod exits and is not replaced.
+  // Trust the controller if it reports the rollout as complete, even if there are fewer replicas than desired. Missing
+  // replicas are normal for a one-shot Compose service, whose pod exits and is not replaced.
   const isComplete =
     conditions.some(({ reason }) => reason === "NewReplicaSetAvailable") && replicas <= updatedReplicas;
   const failure = conditions.find(({ type, status }) => type === "ReplicaFailure" && status === "True");

@@ -56,8 +56,7 @@ export function stuckPodFindings(state: StorageState): Finding[] {
  */
 function stuckPodsByNode(state: StorageState) {
   const { nodes, pods: allPods, volumes = [] } = state;
-  // A replicated volume's "holder" is the node that has its writable data. These pods use a volume whose holder is
-  // lost.
+  // Find the pods that use a replicated volume whose "holder" (the node with the writable copy) is lost.
   const podsOfLostVolumes = lostHolderProblems(state).flatMap(({ pods }) => pods);
   const nodeLocalVolumes = localVolumes(volumes);
   return nodes.filter(isUnreachable).flatMap(({ metadata: { name: node } }) => {

@@ -70,8 +70,8 @@ class HistoryFixture {
   }
 
   /**
-   * Returns the history as "MESSAGE TOTAL_COUNT" strings. An entry can merge several similar Events: `count` is the
-   * count of the newest Event, and `before` is the sum for the earlier ones.
+   * Returns the history as "MESSAGE TOTAL_COUNT" strings. One history entry can merge several similar Events. Its total
+   * is the newest Event's occurrences (`count`) plus the earlier Events' occurrences (`before`).
    */
   async read(sinceMs = 0) {
     const all = await this.clock.complete(

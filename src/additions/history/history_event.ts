@@ -8,8 +8,8 @@ import { changeEventReason, lastLinesAnnotation } from "../wherry_api/cluster/ev
 export const HistoryEvent = z.object({
   namespace: z.string(),
   /**
-   * The UID of the event's namespace. If that namespace has been deleted, the value is "". This keeps the event from
-   * being attributed to a new namespace of the same name. Absent in entries written by older Wherry releases.
+   * The UID of the event's namespace, or "" if that namespace has been deleted. The field keeps the event from being
+   * attributed to a new namespace of the same name. It is absent in entries written by older Wherry releases.
    */
   namespaceUid: z.string().optional(),
   /** The involved object's kind, such as "Pod". */

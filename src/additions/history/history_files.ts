@@ -20,7 +20,7 @@ interface Segment {
   /** The times of the first and last writes that the file covers, in the format "20261219T093000Z". */
   readonly from: string;
   readonly to: string;
-  /** The revision of the cluster store up to which Events had been copied when this file was written. */
+  /** The store revision when this file was written. The history contains all Events up to that revision. */
   readonly revision: number;
 }
 
@@ -45,8 +45,8 @@ function segmentOf(file: string): Segment | undefined {
 const fileOf = ({ from, to, revision }: Omit<Segment, "file">) => `v1-${from}-${to}-${revision}.jsonl.gz`;
 
 /**
- * Whether `other` has already been merged into `compacted`. A compacted file is recognised by its time range: in all
- * other files, `from` equals `to`.
+ * Whether the file `other` has already been merged into the file `compacted`. Only compaction creates files that span a
+ * time range (`from` differs from `to`), so no other file can supersede one.
  */
 const supersedes = (compacted: Segment, other: Segment) =>
   compacted.file !== other.file &&
@@ -161,8 +161,9 @@ export class HistoryFiles {
   }
 
   /**
-   * While the history exceeds its size limit, trims each namespace to its per-day quota, starting with the oldest day.
-   * This prevents one namespace from evicting the entries of other namespaces.
+   * If the history exceeds its size limit, drops the events that exceed each namespace's daily quota. It starts with
+   * the oldest day, and stops once the history fits. Otherwise, one noisy namespace could push the events of all other
+   * namespaces out of the history.
    */
   async #trim(nowMs: number): Promise<void> {
     const { maxDays, maxBytes } = this.#options;

@@ -64,8 +64,8 @@ const wherryFilePatterns: Readonly<Record<string, RegExp>> = {
 export const keepListFileName = ".wherry-keep";
 
 /**
- * A directory is recognized as a data directory if it contains all paths of any one group. Names such as `store` and
- * `pki` are too common to count on their own.
+ * The sets of paths that identify a data directory. A directory qualifies if it contains every path of at least one
+ * set. Names such as `store` and `pki` are too common to be enough by themselves.
  */
 const identifyingPathGroups = [
   ["cluster-uid"],
@@ -81,8 +81,8 @@ const identifyingPathGroups = [
 /** Matches the files in pki/ that a node writes while it joins a cluster. */
 const joinKeyPattern = /^(peer\.(key|crt)|node\.key|ca\.sha256)$/;
 /**
- * The entries that uninstall removes last, in this order. They identify a data directory, so an interrupted uninstall
- * can be run again.
+ * The entries that uninstall removes last, in this order. As long as they exist, the directory is still recognized as a
+ * data directory, so an interrupted uninstall can be run again.
  */
 const removedLast = ["pki", "cluster-uid", installationRecordFile];
 

@@ -33,8 +33,8 @@ export interface NodeFlags {
 
 /**
  * Finds this host's node from flags, environment variables, the running process and the systemd service. DESIGN.md
- * gives the order of precedence. Pass `witnessService` to find the host's witness (a Raft member that only votes)
- * instead.
+ * gives the order of precedence. To find the host's witness (a Raft member that only votes) instead, pass
+ * `witnessService` as `kind`.
  */
 export async function findLocalNode(
   host: LocalHost,

@@ -1,6 +1,6 @@
 /**
- * Configures the host's systemd service to run a node, and undoes that configuration. The service's pointer file
- * contains the path of the node's data directory. DESIGN.md has the rules.
+ * Configures the host's systemd service to run a node, and undoes that configuration. The path of the node's data
+ * directory is recorded in a "pointer file". See DESIGN.md for details.
  */
 import type { Disk } from "../../env/disk.ts";
 import { agentStateFile } from "../wherry_api/cluster/agent_state.ts";

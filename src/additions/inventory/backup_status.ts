@@ -13,8 +13,8 @@ export const itemStatusConfigMap = { namespace: "kube-system", name: "wherry-bac
 export const itemStatusKey = "items.json";
 
 /**
- * The backup statuses by item ID. Each status includes the item's display title for use in reports. A report could not
- * look up the title of a local image, because images are in the inventory only while a backup runs.
+ * The backup statuses by item ID. Each status also stores the item's display title, because a report cannot always get
+ * the title from the inventory: local images are listed there only while a backup runs.
  */
 export const ItemStatuses = z.record(z.string(), z.object({ ...VolumeBackupStatus.shape, title: z.string() }));
 export type ItemStatuses = z.infer<typeof ItemStatuses>;

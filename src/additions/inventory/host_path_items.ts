@@ -121,8 +121,7 @@ export function mountAnnotationProblems(workload: Workload): string[] {
   const writableNames = writableMounts(workload).flatMap(({ names }) => names);
   const mounts = [...spec.containers, ...(spec.initContainers ?? [])].flatMap(({ volumeMounts = [] }) => volumeMounts);
   // Returns every name by which an annotation can refer to a host path (if `isHostPath` is true) or to a PVC (if it is
-  // false). These names let the check accept two kinds of harmless entries: a PVC in the include list, and a read-only
-  // host path in the skip list.
+  // false).
   const volumeNamesOf = (isHostPath: boolean) =>
     (spec.volumes ?? [])
       .filter(({ hostPath, persistentVolumeClaim }) => (isHostPath ? hostPath : persistentVolumeClaim) !== undefined)
@@ -138,6 +137,8 @@ export function mountAnnotationProblems(workload: Workload): string[] {
         (entry) =>
           `the annotation ${annotation} of ${name} in ${namespace} names "${entry}", which is not one of its writable bind mounts or host paths: use the mount's path in the container${advice}`,
       );
+  // Two kinds of entries are harmless, so they are not reported: a PVC in the include list, and a read-only host path
+  // in the skip list.
   return [
     ...describeUnmatched(includeMountsAnnotation, [...writableNames, ...volumeNamesOf(false)], ""),
     ...describeUnmatched(

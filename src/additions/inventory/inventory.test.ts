@@ -44,7 +44,7 @@ test("only the claim named in a volume's claimRef owns the volume", () => {
 });
 
 test("a volume created for a Dockerfile VOLUME gets the same ID regardless of its generated name", () => {
-  // `slot` is the generated ID of a Compose service's replica.
+  // The volume's name contains `slot`, a generated ID that identifies one replica of a Compose service.
   const idOf = (slot: string) => {
     const record = {
       namespace: "shop",

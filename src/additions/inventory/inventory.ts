@@ -88,8 +88,8 @@ function assignGroups(items: readonly UngroupedItem[]): Item[] {
       mergeGroups(id, previousItemIdByWorkload.get(workload) ?? id);
       previousItemIdByWorkload.set(workload, id);
     }
-  // A directory's backup includes the mounts inside it. Put the directory and these mounts in one group, so that they
-  // are captured at the same instant.
+  // If one host path is inside another, the backup of the outer directory includes the inner one. Put both in one
+  // group, so that they are captured at the same instant.
   const hostPaths = groupableItems.filter(
     ({ volume, coverage }) => volume === undefined && coverage.action !== "excluded",
   );
@@ -99,8 +99,8 @@ function assignGroups(items: readonly UngroupedItem[]): Item[] {
 }
 
 /**
- * Returns an item for each workload that has a dump command, such as pg_dumpall. If a controller has several replicas,
- * they are sorted by name, and all but the first get an ID suffix: #1, #2 and so on.
+ * Returns an item for each workload that has a dump command, such as pg_dumpall. If a controller has several pods, each
+ * pod gets an item. The pods are sorted by name, and each item after the first gets an ID suffix: #1, #2 and so on.
  */
 function dumpItems(input: InventoryInput): UngroupedItem[] {
   // Ignore terminating pods. If that leaves a controller without pods, `workloadsOf` uses its pod template.

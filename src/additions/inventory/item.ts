@@ -40,8 +40,8 @@ export interface Item {
   /** Absent for images, and for a volume that never had a claim. */
   readonly namespace?: string | undefined;
   /**
-   * The ID of the item's group. Items form a group if one workload uses them together. The group's ID is the item ID
-   * that sorts first.
+   * The ID of the item's group. Items form a group if one workload uses them together. A group takes its ID from the
+   * member whose ID sorts first.
    */
   readonly group: string;
   /** The node that has the data, if it is known. */

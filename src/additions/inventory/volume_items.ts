@@ -115,9 +115,8 @@ export function volumeItems(
     if (claim === undefined) return [{ ...common, kind: "volume", id: `volume/${metadata.name}` }];
     if (imageVolume === undefined)
       return [{ ...common, kind: "claim", id: claimItemId(namespace ?? "", claim.metadata.name) }];
-    // Each replica of a service has its own image volumes, so the ID must tell the replicas apart. The oldest replica
-    // gets no suffix, and the others get #1, #2 and so on. `slot` is the replica's ID, and an older replica has a lower
-    // ID.
+    // Each replica of a service has its own image volumes, so the item ID must tell the replicas apart. The oldest
+    // replica gets no suffix, and the others get #1, #2 and so on. An older replica has a lower `slot`.
     const rank = claimedImageVolumes.filter(
       (other) => isSameService(other, imageVolume) && other.path === imageVolume.path && other.slot < imageVolume.slot,
     ).length;

@@ -42,8 +42,8 @@ export interface Workload {
   /** Absent for a template. */
   readonly pod?: Observed<Pod>;
   /**
-   * True if the workload has no pod and is not expected to have one at all times. This applies to CronJobs, DaemonSets
-   * and scaled-down controllers.
+   * True if the workload has no pod right now, and that is normal. It is normal for a CronJob, a DaemonSet, or a
+   * controller that was scaled down.
    */
   readonly isIdle: boolean;
 }

@@ -25,8 +25,8 @@ export const maxClockSkewMs = 300_000;
 export const timeHeader = "wherry-rpc-time";
 
 /**
- * The credential's signature is valid, but its timestamp is out of range. The caller can sign the request again with
- * `nowMs`, the receiver's time.
+ * Thrown if a credential's signature is valid, but its timestamp is too far from the receiver's time (`nowMs`). The
+ * sender can retry with a credential that is signed for that time.
  */
 export class ExpiredCredential extends StatusError {
   readonly nowMs: number;

@@ -35,8 +35,8 @@ export class NodeRpcServer implements OperationHandlers {
   }
 
   /**
-   * Makes requests fail with 503 and this reason, unless the operation is marked `isAlwaysAvailable`. A server that
-   * runs no kubelet calls this, because all operations without that mark need the kubelet's volumes.
+   * Makes requests fail with 503 and this reason. A server that runs no kubelet calls this, because most operations
+   * need the kubelet's volumes. Operations marked `isAlwaysAvailable` keep working.
    */
   disable(reason: string): void {
     this.#unavailableReason = reason;

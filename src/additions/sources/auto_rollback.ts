@@ -25,10 +25,12 @@ import type { StoredSource } from "./stored_source.ts";
  * There is no rollback if the deploy may have migrated the app's data.
  *
  * If the previous commit's trial has not ended, there are three cases:
- * - If the previous commit is not healthy yet, the old trial continues, so that the fallback remains a working release.
- * - If the new commit changes no workload, Service or Ingress, the old trial continues, because the same pods keep
- *   running and can still fail.
- * - Otherwise a new trial starts. It saves the old trial as `interrupted`, and also watches the old trial's workloads.
+ * - The previous commit is not healthy yet. The old trial continues, because a new trial would use that commit as its
+ *   fallback.
+ * - The new commit changes no workload, Service or Ingress. The old trial continues, because the same pods keep running
+ *   and can still fail.
+ * - Otherwise a new trial starts, which also watches the old trial's workloads. The old trial is saved as
+ *   `interrupted`, and resumes if the new commit is rolled back.
  */
 export async function nextTrial(
   attempt: AttemptContext,
@@ -52,8 +54,8 @@ export async function nextTrial(
     const { startedAt, fallback } = trial;
     return { startedAt, fallback, migration, interrupted, workloads: watchedObjects(trial.workloads, changes) };
   }
-  // The fallback is the latest release, provided that it succeeded and nothing was applied after it. Otherwise there is
-  // no fallback, because a failed release, or an apply that was not recorded as a release, may have migrated the data.
+  // Use the latest release as the fallback only if it succeeded and the last apply was recorded as a release. Otherwise
+  // there is no safe fallback, because the failed or unrecorded apply may have migrated the data.
   const lastApplyHasRelease = applied === undefined || applied.hasRelease === true;
   const fallback = lastApplyHasRelease && releases[0]?.outcome === "deployed" ? releases[0] : undefined;
   if (workloads.length === 0) return undefined;
@@ -111,8 +113,8 @@ export async function markTrialReleases(
   if (deployment === undefined || trial === undefined) return;
   const isAffected = ({ source, restores, at, commit }: Release, isCurrent: boolean) =>
     source === name &&
-    // A rollback also creates a release, and `restores` is the number of the release that it went back to. Skip
-    // rollbacks to the fallback or to an even older release.
+    // A rollback also creates a release, whose `restores` field is the number of the restored release. Skip it if it
+    // restored the fallback or an even older release, because that content was not on trial.
     (restores === undefined || restores > (trial.fallback ?? restores)) &&
     at >= trial.startedAt &&
     (outcome === "failed" || (isCurrent && commit?.id === applied?.commit.id));

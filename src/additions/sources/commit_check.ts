@@ -73,9 +73,9 @@ export function projectSwitchHazards(before: DeploymentId | undefined, bundle: B
 }
 
 /**
- * Returns a hazard for each other source whose objects the bundle would overwrite. Only sources without a deployment
- * record (the stored list of an app's objects) are checked here. A source lacks that record if, for example, it has
- * been paused since before a Wherry upgrade.
+ * Returns a hazard for each other source whose objects the bundle would overwrite. This checks only sources that have
+ * no deployment record (the stored list of an app's objects). An example is a source that an earlier Wherry release
+ * deployed, and that has been paused ever since.
  */
 export function unrecordedOwnerHazards(bundle: Bundle, others: readonly StoredSource[]): Hazard[] {
   const keys = new Set(bundle.manifests.map((manifest) => keyOf(refOf(manifest))));
@@ -90,9 +90,9 @@ export function unrecordedOwnerHazards(bundle: Bundle, others: readonly StoredSo
 }
 
 /**
- * Returns a hazard if a new source omits settings, such as `--host`, that an earlier deploy saved for the project. The
- * source does not inherit saved settings, because that would allow privilege escalation: any user who can edit the
- * namespace can change them, and the source may deploy with more permissions than that user has.
+ * Returns a hazard if a new source omits settings, such as `--host`, that an earlier deploy saved for the project.
+ * Inheriting the saved settings instead would allow privilege escalation. Any user who can edit the namespace can
+ * change those settings, and the source would apply them with its own, possibly greater, permissions.
  */
 export function droppedSettingsHazards(
   { project }: Bundle,

@@ -18,10 +18,11 @@ export function withChange(before: DraftDefinition, change: SourceChange): Draft
   const { url = spec.url, ref = spec.ref, path = spec.path, profiles = spec.profiles, prune = spec.prune } = change;
   const { intervalSeconds = spec.intervalSeconds, autoRollback = spec.autoRollback } = change;
   const { host = spec.host, tls = spec.tls, port = spec.port, buildsNamedImages = spec.buildsNamedImages } = change;
-  // The TLS mode needs a domain (`host`), so drop the stored mode if there is none. If the change itself sets a mode
-  // without a domain, keep the mode so that `resolveDomain` rejects it.
+  // A TLS mode is valid only with a domain (`host`). If the source has no domain after this change, its stored TLS mode
+  // is dropped. A mode that this change sets explicitly is kept, so that `resolveDomain` can report the error to the
+  // user.
   const dropsTls = !host && change.tls === undefined;
-  // Treat a Compose project's port in the same way, because the port only selects where the domain's traffic goes.
+  // The same applies to a Compose project's port, because that port only selects where the domain's traffic goes.
   const dropsPort = !host && !before.isDockerfileApp && change.port === undefined;
   const optionalSettings = {
     ...(autoRollback === undefined ? {} : { autoRollback }),

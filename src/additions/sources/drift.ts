@@ -46,8 +46,8 @@ export function driftOf(
 }
 
 /**
- * Finds a setting in the cluster that overrides the version in Git. A dry-run apply misses such a setting, because it
- * compares only the fields that Git sets.
+ * Finds a change in the cluster that overrides what Git specifies, such as a paused rollout. A dry-run apply can miss
+ * such a change, because it compares only the fields that Git sets.
  */
 function overrideOf(
   sourceName: string,

@@ -41,8 +41,10 @@ export function expiringJobs(
 }
 
 /**
- * Checks the Jobs. `awaited` lists the Jobs to check again. `rollouts` has a status entry for each Job with a pending
- * result, and for each deleted Job that did not succeed.
+ * Checks the Jobs, and returns two lists:
+ * - `awaited`: the Jobs to check again later.
+ * - `rollouts`: the statuses to report. There is one for each Job that has stopped running but has no known result yet,
+ *   and one for each deleted Job that did not succeed.
  */
 export async function checkExpiringJobs(
   api: RestClient,
@@ -59,8 +61,8 @@ export async function checkExpiringJobs(
       // Keep tracking the Job until it succeeds. A failed Job gets no entry in `rollouts` here, because the caller
       // reports failed Jobs itself for as long as they exist.
       if (!isFinished(live) || fieldOf(live, "status", "completionTime") === undefined) awaited.push(job);
-      // If the Job looks unfinished but has no active pod, report that its result is not known yet. The Job was read
-      // before its pods, so it may have finished in between.
+      // The Job was read before its pods. If it looks unfinished but has no active pod, it may have finished between
+      // the two reads, so report that its result is not known yet.
       const hasNoActivePod = workload?.health?.pods.every(({ status }) =>
         /^(Succeeded|Failed)$/.test(status.phase ?? ""),
       );

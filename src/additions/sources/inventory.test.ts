@@ -22,6 +22,6 @@ test("keeps an object in the inventory until its deletion has succeeded", () => 
 test("protects pre-existing objects and objects of other sources from pruning", () => {
   const objects = [{ ...job("own"), uid: "1" }, job("found"), { ...job("shared"), uid: "2" }];
   const otherSource = SourceStatus.parse({ objects: [job("shared"), job("own")], removed: [job("own")] });
-  // An object that is marked as adopted is never pruned.
+  // `isAdopted` is the flag that protects an object from pruning.
   expect(toRecordedObjects(objects, [otherSource]).map(({ isAdopted }) => isAdopted)).toEqual([undefined, true, true]);
 });

@@ -1,7 +1,9 @@
 /**
- * The inventory of a Git source: the list of objects that it has applied. An entry has a `uid` only if the source
- * created the object. The deployment record has a similar list, but is stored in the app's namespace, where users can
- * edit it. The inventory is stored in the source's Secret, so it can be trusted.
+ * The inventory of a Git source: the list of objects that the source has applied. An entry has a `uid` only if the
+ * source created the object.
+ *
+ * The inventory is stored in the source's Secret, so it can be trusted. Every deploy also records its objects in the
+ * app's namespace, but users of that namespace can edit that list.
  */
 import { keyOf, objectReference } from "../deploy/manifest.ts";
 import type { Change } from "../deploy/preview.ts";
@@ -37,8 +39,8 @@ export function appliedObjects({ objects, removed }: SourceStatus): Inventory {
 }
 
 /**
- * Converts the inventory to the deploy planner's format. An object that this source did not create, or that another
- * source also applies, is marked as adopted so that it is never pruned.
+ * Converts the inventory to the deploy planner's format. `isAdopted` stops the planner from pruning an object. It is
+ * set if this source did not create the object, or if another source also applies it.
  */
 export function toRecordedObjects(objects: Inventory, others: readonly SourceStatus[]): RecordedObject[] {
   const shared = new Set(others.flatMap(appliedObjects).map(keyOf));

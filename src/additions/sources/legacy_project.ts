@@ -15,9 +15,11 @@ import type { SourceObject } from "./source.ts";
 import type { StoredSource } from "./stored_source.ts";
 
 /**
- * Fills in missing UIDs from the live objects, but only for objects that no other field manager has written. UIDs can
- * be missing after an interrupted apply, or after the source was removed and added again, which older releases required
- * for changing its URL.
+ * Fills in missing UIDs from the live objects. An object is skipped unless its managedFields suggest that this source
+ * created it.
+ *
+ * UIDs can be missing after an interrupted apply, or after the source was removed and added again. In older releases,
+ * that was the only way to change a source's URL.
  */
 export async function withCreatedUids({ api, manager }: AttemptContext, objects: Inventory): Promise<Inventory> {
   const found = await observeObjects(
@@ -30,8 +32,9 @@ export async function withCreatedUids({ api, manager }: AttemptContext, objects:
 }
 
 /**
- * Writes the deployment record from the live objects, without reading the repository. This is needed if the source is
- * paused or its newest commit is not applied. Returns the name of the running Compose project, if any.
+ * Writes the deployment record from the live objects, without reading the repository. A source therefore gets its
+ * record even if it is paused or its newest commit is not applied. Returns the name of the running Compose project, if
+ * any.
  */
 export async function adoptLegacyProject(
   attempt: AttemptContext,
@@ -39,8 +42,8 @@ export async function adoptLegacyProject(
   applied: readonly SourceObject[],
   previous: readonly RecordedObject[],
 ): Promise<string | undefined> {
-  // Older releases chose between Compose and manifests for each commit, so only the live objects show which type is
-  // deployed.
+  // Use the live objects to tell whether the source deployed a Compose project or plain manifests. The source's
+  // settings do not tell, because older releases detected the type separately for each commit.
   const projectName = commonProjectName(await observeObjects(attempt.api, applied), project);
   const id = {
     type: projectName === undefined ? "manifests" : "compose",
@@ -52,8 +55,9 @@ export async function adoptLegacyProject(
 }
 
 /**
- * Returns the ID of the Compose project `project`, which an older release deployed, if `bundle` would replace it under
- * a different name. `project` may be the project's original name or the normalized name from its label.
+ * Detects whether `bundle` replaces a Compose project that an older release deployed under a different name. If so,
+ * returns the old project's ID. `project` is the old project's name, either as originally written or as normalized for
+ * its label.
  */
 export function replacedLegacyProject(project: string | undefined, bundle: Bundle): DeploymentId | undefined {
   if (project === undefined || [bundle.project, bundle.projectName].includes(project)) return undefined;

@@ -43,8 +43,8 @@ export interface RejectedCommit {
 }
 
 /**
- * A source definition whose namespace may not be known yet. The namespace of a new source can depend on the
- * repository's files, which must be read first.
+ * A source definition whose namespace may not be known yet. For a new source, the namespace can come from the
+ * repository's files, so it is undefined until they have been read.
  */
 export type DraftDefinition = Omit<Definition, "namespace"> & { readonly namespace: string | undefined };
 
@@ -150,7 +150,7 @@ async function readCommit(
   files.unloadUnused(firstRead);
   const convert = async (images?: Images): Promise<LoadedCommit> => {
     const read = images === undefined ? firstRead : await readWith(withGenerated(variables, generated), images);
-    // Unlike a Compose project, manifests may span several namespaces.
+    // All objects of a Compose project must be in the source's namespace. Plain manifests may span several namespaces.
     const requiredNamespace = read.project === undefined ? undefined : namespace;
     const resolved = await resolveBundle(api, read, requiredNamespace, namespace ?? defaultNamespace);
     // Do not save the variables with the project's settings. They can include build secrets, which the namespace's

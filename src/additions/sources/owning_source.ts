@@ -6,8 +6,9 @@ import { toRecordedObjects } from "./inventory.ts";
 import { Source, sourcesPath } from "./source.ts";
 
 /**
- * Returns the Git source that deploys the app, if any. The `owner` in the app's stored record is not trusted on its
- * own, because editors of the namespace can change it. The source's status must confirm that it deploys this app.
+ * Returns the Git source that deploys the app, if any. The app's stored record names the source in `owner`, but any
+ * editor of the namespace can change that record. This function therefore also checks that the source's status names
+ * this app.
  */
 export const findOwningSource: FindOwningSource = async (api, { id, owner }) => {
   if (owner.type !== "source") return undefined;

@@ -23,9 +23,9 @@ const storeRetryDelayMs = 5000;
 /** The maximum interval between workload health checks, regardless of the repository's poll interval. */
 const workloadCheckIntervalMs = 60_000;
 /**
- * The health check interval while a new commit is on "trial", meaning that it can still be rolled back. The interval
- * must be short to notice every crash, because a container that restarts immediately is reported as failing for only
- * ten seconds.
+ * The health check interval while a new commit is on "trial", meaning that it can still be rolled back. A container
+ * that crashes and restarts immediately is reported as failing for only ten seconds. The interval must be shorter than
+ * that, or a crash could be missed.
  */
 const trialCheckIntervalMs = 5000;
 
@@ -93,8 +93,9 @@ export class Poller {
   }
 
   /**
-   * Marks a removed source's apps as manually managed. The API request that removed the source has already done this,
-   * but a concurrent apply may have undone it.
+   * Marks a removed source's apps as manually managed. The API request that removed the source has marked them once
+   * already. This is repeated because a deploy that was still running may have marked them as managed by the source
+   * again.
    */
   async #disownDeployments(name: string): Promise<void> {
     if (this.#signal.aborted || [...this.#loops.values()].some(({ source }) => source.name === name)) return;
@@ -133,8 +134,8 @@ export class Poller {
     let nextPollMs = clock.monotonicMs();
     let progressChecks = 0;
     while (!signal.aborted) {
-      // Each request derives a child signal, which stays in memory until its parent is aborted. So use a separate
-      // parent signal for each iteration, and abort it afterwards.
+      // Give each iteration its own abort signal, to avoid a memory leak. Every request creates a child of the signal,
+      // and children stay in memory until their parent is aborted.
       const iteration = childAbortController(signal);
       const seenTriggerCount = sync.trigger.count;
       const isPollDue = nextPollMs <= clock.monotonicMs();

@@ -101,12 +101,14 @@ export const SourceChange = z
     port: Port.nullable(),
     credentials: Credentials,
     /**
-     * Used only if the change points `url` at a different Git server. If true, the stored credentials are kept and sent
-     * to the new server. If false, they are deleted.
+     * True keeps the stored credentials, even if the new `url` points at a different Git server. False deletes them. If
+     * the field is absent, they are kept only if the server stays the same.
      */
     keepCredentials: z.boolean(),
     variables: z.record(variableName, z.string().nullable()),
-    /** Confirms that a source created by another user will run with the caller's permissions from now on. */
+    /**
+     * Confirms that the caller takes over another user's source. The source then runs with the caller's permissions.
+     */
     takeOver: z.boolean(),
     /** The IDs of the hazards that the user confirms. The confirmation applies only to the newest commit. */
     allow: hazardIds,
@@ -177,8 +179,8 @@ const Drift = z.object({
   isMissing: z.boolean(),
   fields: z.array(z.string()),
   /**
-   * Set if the app is stopped, or if a setting in the cluster overrides Git. A sync might not undo such an override, so
-   * `command` gives the user a command that does.
+   * Set if the object differs because a user stopped the app or overrode one of its settings in the cluster. A sync
+   * might not undo that, so `command` shows the user how to undo it.
    */
   override: z.object({ message: z.string(), command: z.string() }).optional(),
 });
@@ -261,7 +263,7 @@ export const SourceStatus = z.object({
   applying: Commit.optional(),
   /**
    * An apply that was interrupted and must be retried. `stops` identifies the services that a user had stopped before
-   * that apply (see deploy/releases/stops.ts).
+   * that apply began (see deploy/releases/stops.ts).
    */
   unfinished: z.object({ commitId: z.string(), revision: z.string(), stops: z.array(z.string()) }).optional(),
   /** The last apply. If it failed, it is not repeated until the commit or the revision changes. */
@@ -355,7 +357,10 @@ export const SourceInspection = z.object({
   namespace: z.string().optional(),
   services: z.array(z.object({ name: z.string(), isBuilt: z.boolean() })),
   objects: z.array(SourceObject),
-  /** The variables that the Compose file uses. See `Variable` in deploy/read/input.ts. */
+  /**
+   * The variables that the Compose file uses. `fallback` is the default value that the file gives, and `isNeeded` is
+   * true if it gives none. See `Variable` in deploy/read/input.ts.
+   */
   variables: z.array(
     z.object({
       name: z.string(),

@@ -121,9 +121,10 @@ export class SourceService {
 
   async #draftOf(request: NewSource) {
     const { url, name = nameFromUrl(url), namespace, defaultNamespace = "default" } = request;
-    // Authorize the caller before connecting to the repository. If the request has no namespace, the repository's files
-    // determine it, so it is not known yet. For now, accept permission in either likely namespace: the one named after
-    // the source, or the default. `#validateDraft` checks the actual namespace later.
+    // Authorize the caller before connecting to the repository. If the request names no namespace, the namespace is not
+    // known until the repository's files are read. Until then, the caller needs permission in one of the two likely
+    // namespaces: the namespace with the source's name, or `defaultNamespace`. `#validateDraft` checks the actual
+    // namespace later.
     if (namespace !== undefined) this.#authorize("create", namespace);
     else if (name === "" || !this.#isAllowed("create", name)) this.#authorize("create", defaultNamespace);
     parseRepositoryUrl(url);
@@ -134,7 +135,7 @@ export class SourceService {
     return { name, draft, defaultNamespace };
   }
 
-  /** Returns the source if the caller may read its build log, which can quote secret values. */
+  /** Returns the source, or throws if the caller may not read its build log. A build log can contain secret values. */
   async getForBuildLog(name: string): Promise<StoredSource> {
     const source = await this.get(name);
     const { user, namespace } = source.definition;
@@ -163,8 +164,8 @@ export class SourceService {
    */
   async approve(name: string, request: Approval): Promise<StoredSource> {
     const source = await this.getForUpdate(name);
-    // The approver normally becomes the source's user. An administrator does so only with `takeOver`, so that the
-    // repository does not gain administrator permissions by accident.
+    // The approver normally becomes the source's user. If the approver is an administrator, the source keeps its
+    // current user unless `takeOver` is set. Otherwise the repository could gain administrator permissions by accident.
     const keepsUser = this.#isAdmin() && request.takeOver !== true;
     const user = keepsUser ? source.definition.user : await this.#userAfterUpdate(source, request.takeOver);
     const { status, pausedBy } = source;
@@ -220,7 +221,7 @@ export class SourceService {
     });
   }
 
-  /** Requests a sync. If `rebuilds` is true, the images are built again even if their inputs are unchanged. */
+  /** Requests a sync. If `forceRebuild` is true, the images are built again even if their inputs are unchanged. */
   sync(name: string, rebuilds = false): Promise<StoredSource> {
     return this.#modify(name, "patch", ({ pausedBy }) => {
       if (pausedBy !== undefined) throw conflict(`the source is paused. Run: wherry source resume ${name}`);
@@ -318,13 +319,14 @@ export class SourceService {
       const ids = hazards.map(({ id }) => id);
       const flags = ids.map((id) => `--allow ${id}`).join(" ");
       requireConfirmed(hazards, allow, `Nothing was changed. To accept that, add: ${flags}`);
-      // For an existing source, `sourceHazards` means that the newest commit switches to another project. That switch
-      // has not been confirmed, so keep the stored project name.
+      // The source already exists, so `sourceHazards` can only report that the newest commit switches to another
+      // project. The caller has not confirmed that switch, so keep the stored project name.
       if (skipsHazardCheck && sourceHazards.length > 0)
         return { ...source.definition, ...draft, namespace, approval: undefined };
       const approval = ids.length === 0 ? undefined : { commit: commit.id, revision, hazards: ids };
       const type = project === undefined ? "manifests" : "compose";
-      // Store the host as "SERVICE=HOSTNAME", so that a later commit cannot route the domain to another service.
+      // Store the hostname together with its service, as "SERVICE=HOSTNAME", so that a later commit cannot route the
+      // hostname to another service.
       const spec =
         domain && !isDockerfileApp ? { ...draft.spec, host: `${domain.service}=${domain.host}` } : draft.spec;
       return { ...draft, spec, namespace, project, type, isDockerfileApp: isDockerfileApp || undefined, approval };

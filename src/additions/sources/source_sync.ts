@@ -33,7 +33,7 @@ export class SourceSync {
    */
   #hasPollFailed = false;
   #pollStartedAtMs = 0;
-  /** True once the objects applied by an older Wherry release have been adopted. */
+  /** True once this instance has adopted the "legacy" objects, which an older version of Wherry applied. */
   #hasAdoptedLegacyObjects = false;
 
   constructor(context: SyncContext, source: StoredSource) {
@@ -100,8 +100,8 @@ export class SourceSync {
       const [wasProgressing, wasSettled] = [this.isProgressing, this.#isSettled];
       const workloads = await checkWorkloads(this.#state, attempt);
       await checkTrial(this.#state, source, attempt, workloads);
-      // The workloads may look healthy only because a user stopped or reverted them by hand. To detect that, compare
-      // them with the commit once they settle.
+      // Check for drift when the workloads become healthy or stop rolling out. They may look healthy only because a
+      // user has stopped or reverted them by hand, in which case they no longer match the commit.
       const hasSettled = this.#isSettled && (!wasSettled || this.#state.status.isDriftUnknown);
       if (hasSettled || (wasProgressing && !this.isProgressing))
         await measureDrift(this.#state, source, attempt, workloads);
@@ -152,7 +152,9 @@ export class SourceSync {
       await work();
     } catch (cause) {
       error = failureOf(cause, this.#state.valuesToMask(source));
-      // The workloads' state is now unknown. Passing no live workloads keeps only the permanent failures.
+      // After an error, the workloads' state is unknown. Drop the recorded rollout issues, except for permanent
+      // failures such as a failed Job. Given an empty list of workloads, `failuresOfDeletedWorkloads` returns all
+      // permanent failures.
       const permanentFailures = failuresOfDeletedWorkloads(this.#state.status.rollouts, []);
       this.#state.update({
         rollouts: permanentFailures.length === 0 ? undefined : permanentFailures,

@@ -1,6 +1,6 @@
 /**
- * Checks the identity of a Git source's user. A source (a repository that Wherry deploys from) runs with that user's
- * permissions.
+ * Checks the identity and permissions of the user that a Git source runs as. A Git source is a repository that Wherry
+ * deploys from.
  */
 import { serviceAccountKind } from "../../kinds/core/service_account.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";

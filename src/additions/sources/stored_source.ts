@@ -1,7 +1,7 @@
 /**
- * Stores each Git source (a repository that Wherry deploys from) in one Secret. The source's definition names the user
- * whose permissions its deploys use. The definition is signed, so that editing the Secret cannot grant another user's
- * permissions.
+ * Stores each Git source (a repository that Wherry deploys from) in one Secret. Deploys run with the permissions of the
+ * user named in the source's definition. The definition is signed, so that nobody can gain another user's permissions
+ * by editing the Secret.
  */
 import { createHmac, hkdfSync, timingSafeEqual } from "node:crypto";
 import { z } from "zod";

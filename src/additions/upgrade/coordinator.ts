@@ -14,8 +14,8 @@ import { chunkBytes, isUpgradeRunning, legacySoakTimeMs, type NodeProgress, type
 
 const pollMs = 500;
 /**
- * The soak time for a version that is already known to work, as in a rollback. The "soak time" is how long a restarted
- * node must stay ready before the upgrade continues.
+ * The "soak time" is how long a restarted node must stay ready before the upgrade continues. This shorter value applies
+ * if the version is already known to work, as in a rollback.
  */
 const shortSoakMs = 2000;
 /**
@@ -38,7 +38,7 @@ export async function runUpgrade(cluster: UpgradeCluster, log: Log, signal: Abor
   while (!signal.aborted) {
     const { upgrade, revision } = await cluster.load();
     // During an upgrade, storage formats are pinned to those that the oldest release can read. Remove the pin even if
-    // no upgrade is stored, because a cluster that was restored from a backup may still have it.
+    // no upgrade is stored, because a restored backup may contain a leftover pin.
     if (upgrade === undefined || !isUpgradeRunning(upgrade)) return unpinFormats(cluster.client);
     const next = await new UpgradeStep(cluster, upgrade, signal).run();
     if (signal.aborted) return;
@@ -253,8 +253,9 @@ class UpgradeStep {
       if (version !== node.to || !isReady || !cluster.isConnected(node)) throw new Error("it is not ready");
       readySinceMs = sinceMs;
       const isSoaked = cluster.clock.monotonicMs() - sinceMs >= soakMs;
-      // `isUntried` means that the node skipped the trial run, because another node on its host had already installed
-      // the executable. Such a node has not been through the soak time yet, so wait for that here.
+      // The soak time normally passes during the node's trial run, before the executable is installed. A node skips
+      // that run (`isUntried`) if another node on its host has already installed the executable. In that case, wait for
+      // the soak time here.
       if (attempt.phase === "installed" && (isSoaked || attempt.isUntried !== true)) return;
       if (isSoaked) await cluster.call(node, { type: "confirm", id, isSoaked, backup });
       throw new Error("the new executable is not installed yet");

@@ -1,6 +1,6 @@
 /**
- * The upgrade requests that a server sends to one node. A node first runs a new executable without installing it (a
- * "trial run"), and installs it only when the server confirms.
+ * The upgrade requests that a server, such as the leader, sends to one node. The node first runs a new executable
+ * without installing it (a "trial run"). The node installs the executable only after a "confirm" request.
  *
  * The server and the node may run different releases, so fields may be added but never changed or removed.
  */
@@ -96,6 +96,7 @@ export interface NodeUpgradeHandler {
 export const upgradeOperation = {
   name: "upgrade",
   allowed: "servers",
+  // The operation is also available on a server that runs no kubelet.
   isAlwaysAvailable: true,
   request: NodeRequest,
   result: NodeStatus,

@@ -71,8 +71,8 @@ export async function planUpgrade(
     }
     const [from, architecture] = [status.version, architectureOf(status)];
     if (from === version) {
-      // The node already runs the new version. If an earlier attempt at this upgrade installed that version, carry over
-      // the version that the node ran before that attempt, so that the node can still be rolled back.
+      // The node already runs the new version, perhaps because an earlier attempt at this upgrade installed it. In that
+      // case, keep the `origin` from that attempt, so that the node can still be rolled back.
       const origin = lastUpgrade?.version === version ? versionBeforeUpgrade(lastUpgrade, node.name, status) : null;
       nodes.push({ ...node, from, to: from, state: "unchanged", architecture, origin });
       continue;
@@ -135,7 +135,8 @@ function versionBeforeUpgrade(lastUpgrade: Upgrade, name: string, status: NodeSt
   // Earlier releases do not record the original version (`origin`). In that case, use the previous version that the
   // node reports.
   if (node.state === "unchanged") return node.origin === undefined ? (status?.previous ?? null) : node.origin;
-  // An upgrade without an archive is a rollback.
+  // If `lastUpgrade` has no archive, it was a rollback, and `to` is the node's original version. A node that finished
+  // the rollback already runs that version.
   if (lastUpgrade.archive === undefined) return node.state === "done" ? null : node.to;
   return node.state === "pending" || node.state === "staged" ? null : node.from;
 }

@@ -71,8 +71,8 @@ export function upgradeService(cluster: UpgradeCluster, random: Random): Upgrade
 }
 
 /**
- * A node can roll itself back after the upgrade has finished, and the stored state does not record that. This function
- * queries the nodes, and returns the upgrade with such nodes marked as failed.
+ * Returns the upgrade, with every node that has since rolled itself back marked as failed. A node can do that after the
+ * upgrade has finished. The stored state does not record such a rollback, so this function queries the nodes.
  */
 async function withLaterRollbacks(cluster: UpgradeCluster, upgrade: Upgrade): Promise<Upgrade> {
   if (isUpgradeRunning(upgrade) || upgrade.archive === undefined) return upgrade;

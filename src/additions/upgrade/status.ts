@@ -26,8 +26,8 @@ export const ArchiveChunk = ArchiveInfo.extend({
    */
   node: z.string().optional(),
   /**
-   * The checksums of the archives that were already uploaded for this upgrade. When the node receives the first chunk,
-   * it deletes the stored archives that are not listed here.
+   * The checksums of the other archives that were already uploaded for this upgrade. When the node receives the first
+   * chunk of an archive, it deletes all stored archives except these.
    */
   keep: z.array(Sha256).max(8).optional(),
 });
@@ -39,8 +39,8 @@ const UploadedArchive = ArchiveInfo.extend({ node: z.string() });
 export const defaultSoakSeconds = 20;
 
 /**
- * Returns the soak time for an upgrade that an older Wherry release started. Older releases do not add the soak time to
- * a node's timeout, so the node must both become ready and finish its soak within `timeoutMs`.
+ * Returns the soak time for an upgrade that an older Wherry release started. In such an upgrade, `timeoutMs` has to
+ * cover both becoming ready and the soak, so the soak is limited to a third of it.
  */
 export const legacySoakTimeMs = (timeoutMs: number): number => Math.min(defaultSoakSeconds * 1000, timeoutMs / 3);
 

@@ -34,8 +34,9 @@ export interface AdmissionRequest {
   /** The stored object before this request. Absent for CREATE and CONNECT. */
   readonly old: StoredObject | undefined;
   /**
-   * A plugin whose decision depends on stored data adds preconditions for that data here. They become the compares of
-   * the write's etcd-style transaction. If a precondition fails, admission runs again, so plugins must be idempotent.
+   * Preconditions for the write's transaction, like etcd's compares. A plugin that bases its decision on stored data
+   * adds a check here that the data has not changed. If a check fails, admission runs again, so plugins must be
+   * idempotent.
    */
   readonly storeComparisons: Compare[];
   /** Warnings for the client. Duplicates are removed later. */

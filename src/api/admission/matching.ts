@@ -20,10 +20,11 @@ type Rule = DeepReadonly<RuleWithOperations & Pick<NamedRuleWithOperations, "res
 type Selector = DeepReadonly<LabelSelector> | undefined;
 
 /**
- * The identity that Wherry uses to prepare a cluster after restoring it from a backup. It bypasses webhooks, because
- * they could block the restore forever: the API does not accept connections yet, so webhook pods cannot run and no user
- * can delete a webhook. The identity is compared by object reference, so a client cannot obtain it through credentials
- * or impersonation.
+ * The identity that Wherry uses to prepare a cluster after restoring it from a backup. Its requests bypass webhooks. At
+ * that stage the API does not accept connections, so webhook pods cannot run and no user can delete a webhook. A
+ * webhook could therefore block the restore forever.
+ *
+ * The identity is compared by object reference, so a client cannot obtain it through credentials or impersonation.
  */
 export const restoreIdentity: Identity = { name: "system:wherry", groups: ["system:masters", "system:authenticated"] };
 

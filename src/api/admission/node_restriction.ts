@@ -146,8 +146,8 @@ function nodeWriteProblem(
 ): string | undefined {
   if (operation === "DELETE" || object === undefined) return undefined;
   const [node, oldNode] = [object as Node, old as DeepReadonly<Node> | undefined];
-  // A kubelet may not change taints. A Wherry agent reapplies its --node-taint flags at every start, so it may change
-  // the taints that come from those flags.
+  // A standard kubelet may not change its taints. A Wherry agent may change those that come from its --node-taint
+  // flags, because it reapplies the flags at every start.
   const isTaintChangeAllowed = (previousNode: DeepReadonly<Node>) =>
     agentNameOf(identity) === undefined
       ? equalJson(node.spec?.taints ?? [], previousNode.spec?.taints ?? [])

@@ -18,9 +18,9 @@ export interface AuthenticationOptions {
   /** Verifiers for tokens from external issuers. */
   readonly verifiers?: readonly TokenVerifier[];
   /**
-   * Whether the named control-plane server still runs an older Wherry release. Servers on older releases authenticate
-   * to each other with tokens. A server's token is accepted only while this function returns true for that server. If
-   * the option is absent, these tokens are rejected.
+   * Returns whether the named server still runs an older Wherry release. Older servers authenticate to each other with
+   * tokens, and such a token is accepted only while its server runs an older release. If this option is absent, all
+   * such tokens are rejected.
    */
   readonly runsEarlierRelease?: (name: string) => Promise<boolean>;
 }

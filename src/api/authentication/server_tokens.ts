@@ -7,9 +7,9 @@ const issuer = "wherry/server";
 const leewayMs = 60_000;
 
 /**
- * Verifies legacy server-to-server tokens, which only older Wherry releases send. Such a token grants the ClusterRole
- * wherry:servers. It is accepted only while the server named in its `sub` claim still runs an older release, so none is
- * valid once all servers are upgraded.
+ * Verifies legacy server-to-server tokens, which only earlier Wherry releases send. Such a token grants the ClusterRole
+ * wherry:servers. A token is accepted only while the server in its `sub` claim still runs an earlier release. Once all
+ * servers are upgraded, all of these tokens are rejected.
  */
 export class LegacyServerTokenVerifier implements TokenVerifier {
   readonly #keys: SigningKeys;

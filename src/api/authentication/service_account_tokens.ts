@@ -15,10 +15,10 @@ const clockSkewLeewayMs = 10_000;
 const deletionLeewayMs = 60_000;
 
 /**
- * The expirationSeconds that the ServiceAccount admission plugin sets in a pod's token volume. A pod's token that is
- * requested with exactly this value is actually valid for a year, because some clients read their token file only once.
- * The kubelet still renews the token as if it were valid for an hour. This matches Kubernetes'
- * --service-account-extend-token-expiration.
+ * The expirationSeconds that the ServiceAccount admission plugin sets in a pod's token volume. The odd value serves as
+ * a marker: if a pod's token is requested with exactly this value, the API server makes it valid for a year. This
+ * protects clients that read their token file only once. The kubelet still renews the token as if it were valid for an
+ * hour. Kubernetes does the same with --service-account-extend-token-expiration.
  */
 export const podTokenExpirationSeconds = 3607;
 
@@ -153,7 +153,7 @@ export class ServiceAccountTokens implements TokenVerifier {
     await this.#requireBoundObject("serviceaccounts", namespace, account);
     if (secret) await this.#requireBoundObject("secrets", namespace, secret);
     if (pod) await this.#requireBoundObject("pods", namespace, pod);
-    // A pod-bound token depends only on the pod, so its node is not checked.
+    // Check the node only if the token is not bound to a pod. In a pod-bound token, the node is only informational.
     else if (node) await this.#requireBoundObject("nodes", undefined, node);
     const extra = Object.entries({
       "credential-id": jti === undefined ? undefined : `JTI=${jti}`,

@@ -44,9 +44,9 @@ export function createTokenRequestHandler({
     const addError = (detail: string) => errors.push(invalidValue("spec.expirationSeconds", expirationSeconds, detail));
     if (expirationSeconds < minSeconds) addError("may not specify a duration less than 10 minutes");
     if (expirationSeconds > maxSeconds) addError("may not specify a duration larger than 2^32 seconds");
-    // Attestations need a token that is bound to a webhook configuration, which is checked here. The feature gate for
-    // such bindings is off in Wherry, so `resolveBoundObjects` rejects them later. A request with attestations
-    // therefore always fails.
+    // A request with attestations always fails in Wherry. Unless the token is bound to a webhook configuration, the
+    // request fails here. If the token has such a binding, `resolveBoundObjects` rejects it later, because the feature
+    // gate for those bindings is off.
     const { attestations } = tokenRequest.spec;
     const detail = "attestations may only be specified with a webhook bound object reference";
     if (attestations && !boundObjectRef?.kind?.endsWith("WebhookConfiguration"))

@@ -147,8 +147,8 @@ test("a legacy token is valid only while its Secret contains it", async () => {
 });
 
 /**
- * Signs a server-to-server token, as older Wherry releases do. `sub` is the sending server's name. In these tests, only
- * the server "boat" runs an older release.
+ * Signs a token of the kind that servers on older Wherry releases use to call each other. `serverName` is the calling
+ * server. In these tests, only the server "boat" runs an older release.
  */
 async function serverToken({ core, clock }: Awaited<ReturnType<typeof startCluster>>, sub: string): Promise<string> {
   await core.authentication.keys.load();

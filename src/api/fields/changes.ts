@@ -53,8 +53,9 @@ class ChangeCollector {
   /** Records the nested changes of a child that exists both before and after the write. */
   recordChild(step: string, changes: Changes | undefined): void {
     if (changes === undefined) return;
-    // If both sets are `emptySet`, the child is a leaf whose value changed, so record it as changed. Such a leaf has
-    // `changed: leafMember`, and `leafMember` is the same object as `emptySet`.
+    // `changed === emptySet` is ambiguous, because `leafMember` is the same object as `emptySet`. If the child has
+    // removals, it means that nothing else changed. If it has none, the child is a leaf whose value changed, which must
+    // be recorded.
     if (changes.changed !== emptySet || changes.removed === emptySet) this.recordChanged(step, changes.changed);
     if (changes.removed !== emptySet) this.recordRemoved(step, changes.removed);
   }

@@ -1,9 +1,9 @@
 import { parseJson, stringifyJson } from "../../lib/json/text.ts";
 
 /**
- * A set of fields in the metav1.FieldsV1 format of metadata.managedFields. Each key is a path "step": `f:NAME` for a
- * field, `k:{...}` for a list item by its keys, and `v:...` for a value in a set. A path is a "member" of the set if
- * its last step has no children, or if those children include ".".
+ * A set of fields in the metav1.FieldsV1 format of metadata.managedFields. The set is a tree, and each key is one
+ * "step" of a path: `f:NAME` selects a field, `k:{...}` selects a list item by its keys, and `v:...` selects a list
+ * item by its value. A path is a "member" of the set if it leads to an empty node, or to a node that has the key ".".
  *
  * Sets are immutable. Results share structure with their arguments, and an operation that changes nothing returns the
  * same instance. Successive revisions of an object therefore share their sets, and changes can be detected by comparing

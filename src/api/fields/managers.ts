@@ -199,8 +199,9 @@ export function entriesAfterUpdate(
     if (set === entry.set) result.push(entry);
     else if (!isEmptySet(set)) result.push({ ...entry, set });
   }
-  // The loop above skips the updater's own entry, because subtracting `changed` and adding it back would always copy
-  // the FieldSet. This way, the FieldSet is reused if the updater already owns all changed fields.
+  // The updater's own entry is handled here instead of in the loop, to avoid a copy. The loop would subtract `changed`
+  // from the set, only for this line to add it back. Without that subtraction, `union` returns the same set if the
+  // updater already owns all changed fields.
   const set = union(updaterEntry ? difference(updaterEntry.set, removed) : emptySet, changed);
   if (!isEmptySet(set)) result.push({ ...updater, set, time: isEmptySet(changed) ? updaterEntry?.time : time });
   return limitUpdateEntries(result);

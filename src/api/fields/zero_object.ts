@@ -4,8 +4,8 @@ import { deepFreeze, type Fields } from "../registry/object.ts";
 
 /**
  * The optional fields that Kubernetes' Go types declare as plain structs instead of pointers. Such a struct exists even
- * in an empty object, so creating an object does not count as adding the struct. In managedFields, the creator
- * therefore owns only the fields inside it.
+ * in an empty object, so the client that creates an object does not add it. In managedFields, that client therefore
+ * owns the fields inside the struct, but not the struct itself.
  *
  * This list omits structs that are nested in a list or under a pointer, because an empty object never contains them.
  */

@@ -56,8 +56,8 @@ export class FairQueue {
       this.#flows.set(flowName, flow);
     }
     const { maxQueuedPerFlow, maxQueued } = this.limits;
-    // Taking a free seat here does not jump the queue. If a seat is free while requests are queued, those requests
-    // cannot use it, because their flows have reached the per-flow seat limit.
+    // Taking a free seat here does not jump the queue. A seat can be free while requests are queued only if all of
+    // their flows are at the per-flow seat limit, so none of those requests could take it.
     if (this.#hasSeatFor(flow)) {
       flow.occupiedSeats++;
       this.#occupiedSeats++;

@@ -81,7 +81,8 @@ export class FlowControl {
   ): AdmissionTicket | Promise<AdmissionTicket> {
     this.#schemas ??= this.#loadSchemas();
     const schema = this.#schemas.find(({ object }) => matchesFlowSchema(object, attributes));
-    // This happens only if the catch-all FlowSchema was changed.
+    // The catch-all FlowSchema matches every request, unless a user has changed it. If nothing matches, admit the
+    // request.
     if (schema === undefined) return { flowSchemaUid: "", priorityLevelUid: "", release: () => undefined };
     const { object, level } = schema;
     const uids = { flowSchemaUid: object.metadata?.uid ?? "", priorityLevelUid: level.uid };

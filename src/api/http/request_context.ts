@@ -23,8 +23,8 @@ export interface RequestContext {
   /** The parsed path, if it has the form of a resource path. */
   readonly parsedPath: ResourcePath | undefined;
   /**
-   * A copy of `parsedPath`, set only once the resource type is known to exist. Metrics use it, so that clients cannot
-   * create arbitrary label values.
+   * The same as `parsedPath`, but set only once the resource type is known to exist. Metric labels come from this
+   * field, so that a client cannot create arbitrary label values by requesting made-up paths.
    */
   servedPath?: ResourcePath;
   /** True for a long-running request, such as a watch, a log or a proxied request. It has no timeout. */

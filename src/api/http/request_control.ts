@@ -146,6 +146,8 @@ export class RequestControl {
       if (ctx.isTimedOut) throw timeoutError();
       if (isStream || auditRecord) {
         auditRecord?.recordResponse(response.status, isStream);
+        // Release the ticket only after the response is written. Clearing `ticket` stops the `finally` block from
+        // releasing it early.
         const { release } = ticket ?? {};
         ticket = undefined;
         whenWritten(response, () => {

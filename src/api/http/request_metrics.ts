@@ -9,6 +9,7 @@ const knownMethods: ReadonlySet<string> = new Set(["GET", "HEAD", "POST", "PUT",
 /** Histogram buckets in seconds, based on kube-apiserver's. */
 const buckets = [0.005, 0.025, 0.05, 0.1, 0.2, 0.4, 0.6, 0.8, 1, 1.25, 1.5, 2, 3, 4, 5, 6, 8, 10, 15, 20, 30, 45, 60];
 
+/** The status codes of requests that the server terminated to protect itself: throttled (429) or timed out (504). */
 const terminationCodes: ReadonlySet<number> = new Set([429, 504]);
 
 interface RequestCounters {

@@ -117,8 +117,8 @@ export async function serveResource(options: HttpContext, resource: ResourceRequ
 }
 
 /**
- * Request bodies larger than this are decoded one at a time, because parsing blocks the event loop. At this size, it
- * takes milliseconds for JSON, and tens of milliseconds for YAML.
+ * Request bodies larger than this are decoded one at a time, because parsing blocks the event loop. Parsing a body of
+ * this size takes a few milliseconds for JSON, and tens of milliseconds for YAML.
  */
 const throttledBodyBytes = 64 * 1024;
 

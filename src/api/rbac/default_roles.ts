@@ -251,8 +251,8 @@ const clusterRules: Readonly<Record<string, readonly RuleFactory[]>> = {
 };
 
 /**
- * The aggregated ClusterRoles, which collect the rules of all roles with a matching label. They also include each other
- * through `aggregatedInto`: `view` is part of `edit`, and `edit` is part of `admin`.
+ * The aggregated ClusterRoles, which collect the rules of all roles with a matching label. `aggregatedInto` names the
+ * role that collects this role's rules in turn: `edit` includes `view`, and `admin` includes `edit`.
  */
 const aggregatedRoles: readonly {
   readonly name: string;

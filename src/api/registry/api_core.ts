@@ -85,7 +85,7 @@ export interface ApiCoreOptions {
   readonly kubelets?: KubeletLookup;
   /** Encrypts some resources in the store. */
   readonly cipher?: ValueCipher;
-  /** CustomResourceDefinitions that are served unless the store has a definition with the same name. */
+  /** Loads the built-in CustomResourceDefinitions. A CRD in the store overrides a built-in CRD with the same name. */
   readonly builtInDefinitions?: CrdTrackerOptions["loadBuiltIn"];
   /** Called after each update that is stored. */
   readonly onUpdated?: Registry["onUpdated"];
@@ -357,8 +357,9 @@ class StatusErrorWatch implements AsyncIterableIterator<CoreEvent> {
   }
 
   /**
-   * Returns the next event. After the initial events, the wrapped watch rejects only with StatusError, so its promise
-   * is returned without conversion. That saves one promise allocation per event and client.
+   * Returns the next event. Errors need converting only until the initial events are sent, because the wrapped watch
+   * rejects only with StatusError after that. Its promise is then returned directly, which saves one promise allocation
+   * per event and client.
    */
   next(): Promise<IteratorResult<CoreEvent, undefined>> {
     const watch = this.#watch;

@@ -73,7 +73,10 @@ export const silentLog: Log = {
 
 type RequestOptions = Partial<Omit<CoreRequest, "verb" | "body">>;
 
-/** An API core on an in-memory store, with helpers for requests. A resource's group is looked up by its plural. */
+/**
+ * The API server's core on an in-memory store, with helpers that send requests. The helpers take a plural resource
+ * name, such as "pods", and look up its API group and version.
+ */
 export class TestCluster {
   readonly store = new MemoryStore();
   readonly clock = new ManualClock();

@@ -90,8 +90,8 @@ export class QuotaLedger {
     commit: (change: ObjectChange) => Promise<CommitResult>,
   ): Promise<CommitResult> {
     // Read the quotas from the store, because stale usage in the cache could wrongly reject the write. If the cache
-    // shows no quotas in the namespace, skip the read. If a quota has just been created, the transaction's comparison
-    // fails, and the next attempt includes that quota.
+    // shows no quotas in the namespace, skip the read. Skipping is safe even if a quota has just been created: the
+    // transaction's comparison then fails, and the next attempt includes that quota.
     let quotas = cachedQuotas.length === 0 ? cachedQuotas : await this.#readQuotas(namespace);
     for (let attempt = 1; ; attempt++) {
       const puts = this.#planUsageUpdates(kind, quotas, quotaChange);
@@ -144,8 +144,8 @@ export class QuotaLedger {
       const draft = draftOf(storedQuota);
       const newUsage = Object.entries(used).map(([name, text]) => [name, addToUsage(text, delta.get(name))] as const);
       // Write the quota even if it has no `status.used` yet. The quota controller may be computing the initial usage
-      // right now, without this change. This write makes the controller's update fail with a conflict, so the
-      // controller counts again.
+      // right now, and may have missed this object. Writing the quota makes the controller's update fail with a
+      // conflict, so the controller counts again.
       draft.status = { ...quota.status, ...(newUsage.length > 0 ? { used: Object.fromEntries(newUsage) } : {}) };
       quotaWrites.push({ type: "put", key: keyBytes(quotaKey), value: encodeStored(draft) });
     }

@@ -63,7 +63,7 @@ const formats: Readonly<Record<string, NameCheck>> = {
 
 const formatValues = new Map(Object.entries(formats).map(([name, check]) => [name, new FormatValue(name, check)]));
 
-/** The cost of matching a format's regex. It assumes 128 characters, an upper bound on the regex's length. */
+/** The cost of matching a format's regex. Every regex is assumed to be 128 characters long, which is an upper bound. */
 const patternCost = 128 * costs.perPatternCharacter;
 const validateCost: CostRule = {
   estimate: ([, textSize = unknownSize]) => ({

@@ -150,9 +150,7 @@ async function withSizes<Pending extends PendingVolume | PendingPath>(
 const totalBytes = (items: readonly (PendingVolume | PendingPath)[]) =>
   items.reduce((sum, { bytes = 0 }) => sum + bytes, 0);
 
-/**
- * Whether the data of `node` is restored on this host. This is the default, unless --map-node sends the data elsewhere.
- */
+/** Whether the data of `node` is restored on this host. That is true unless --map-node maps the node to another one. */
 const isRestoredHere = ({ nodeMap }: ClusterPlan, node: string | undefined) =>
   mappedNode(nodeMap, node ?? "") === undefined;
 
@@ -165,7 +163,8 @@ async function hasData({ env }: Cli, path: string): Promise<boolean> {
 }
 
 /**
- * Throws if this host has too little free space for the restored data. Each node repeats the check before it writes.
+ * Throws if this host has too little free space for the restored data. This is only an early check: later, each node
+ * checks its own free space before it writes the data.
  */
 async function checkSpace(cli: Cli, plan: ClusterPlan, dataDir: string): Promise<void> {
   const { files } = requireRestoreTools(cli);
@@ -236,8 +235,9 @@ async function warnAboutHostPaths(cli: Cli, plan: ClusterPlan, unsavedPaths: rea
     await cli.warn(
       `WARNING: workloads mount these host paths, which are NOT IN BACKUPS and may be missing: ${[...missingPaths].join(", ")}. Put them in place. Until then, a pod waits for a missing file, and gets an empty directory for a missing directory`,
     );
-  // A new host replaces all unmapped nodes, so their host paths can collide. A host that was already a node (it has a
-  // kubelet directory) does not replace other nodes, so it needs no such warning.
+  // A new host takes over the data of every node that --map-node does not name. If two of those nodes used the same
+  // host path, their data collides. Skip this warning if the host was already a node (it has a kubelet directory),
+  // because such a host does not take over other nodes' data.
   if (await exists(`${dataDir}/kubelet`)) return;
   for (const { path, oldNode } of findConflictingPaths(plan.paths, (node) => mappedNode(plan.nodeMap, node) ?? ""))
     await cli.warn(

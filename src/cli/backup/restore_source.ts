@@ -29,7 +29,7 @@ export function parsePointInTime(text: string, nowMs: number): number {
   const [, day, time = "23:59:59", zone = "Z"] =
     /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d(?::\d\d(?:\.\d+)?)?)(Z|[+-]\d\d:\d\d)?)?$/.exec(text) ?? [];
   const atMs = Date.parse(`${day}T${time}${zone}`);
-  // Date.parse turns 30 February into a day in March.
+  // Also check that the day exists, because Date.parse accepts 30 February and turns it into a day in March.
   if (day !== undefined && !Number.isNaN(atMs) && new Date(day).toISOString().startsWith(day)) return atMs;
   if (/^\d+d$/.test(text)) return nowMs - Number.parseInt(text, 10) * 86_400_000;
   if (/^(\d+[hms])+$/.test(text)) return nowMs - parseDurationMs(text);
@@ -82,7 +82,8 @@ class Archives implements ArchiveReader {
   readonly #flags: SourceFlags;
   #decryption: Decryption | undefined;
   /**
-   * Holds the first archive that was read and the latest one, because the chosen archive is usually one of these two.
+   * Caches two archives: the one that was read first and the one that was read most recently. The archive that is
+   * finally chosen is usually one of them.
    */
   readonly #cache: { readonly name: string; readonly backup: Backup }[] = [];
 
@@ -101,8 +102,9 @@ class Archives implements ArchiveReader {
     return this.#read(name).then(
       ({ backup }) => backup.manifest.clusterUid,
       (error: unknown) => {
-        // Skip an archive that the key does not decrypt. Skip a damaged archive only if a newer archive was readable.
-        // Archives are read newest first, so a non-empty cache shows that.
+        // Returning undefined skips the archive. An archive is always skipped if the key does not decrypt it. A damaged
+        // archive is skipped only if a newer archive was readable. Archives are read newest first, so any archive in
+        // the cache is a newer, readable one.
         if (error instanceof WrongKeyError || (error instanceof BackupError && this.#cache.length > 0))
           return undefined;
         throw error;
@@ -111,16 +113,17 @@ class Archives implements ArchiveReader {
   }
 
   /**
-   * Throws if any of `undecryptableArchives` is from the same cluster as the `chosen` archive. Each archive has a
-   * separate manifest file, which is encrypted with its cluster's restic password. So two archives are from the same
-   * cluster if the password from one decrypts the manifest of the other.
+   * Throws if any of `undecryptableArchives` is from the same cluster as the `chosen` archive. This can be checked
+   * without decrypting them: each archive has a separate manifest file, which is encrypted with the cluster's restic
+   * password. If the restic password stored in `chosen` decrypts that manifest, the cluster is the same.
    */
   async rejectUndecryptableFromSameCluster(undecryptableArchives: readonly string[], chosen: string): Promise<void> {
     if (undecryptableArchives.length === 0) return;
     const password = resticPasswordIn((await this.#read(chosen)).backup, this.#cli.env.random);
     for (const name of undecryptableArchives) {
       const manifest = password && (await tryReadManifest(this.#destination, name, password));
-      // If the archive is from the same cluster, read it in order to throw its WrongKeyError.
+      // The manifest is readable only if the archive is from the same cluster. In that case, try to read the archive
+      // again, which throws the error for the user.
       if (manifest && !(manifest instanceof BackupError)) await this.#read(name);
     }
   }

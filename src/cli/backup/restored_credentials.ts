@@ -15,7 +15,10 @@ import type { Env } from "../../env/env.ts";
 
 const TokenSecret = z.object({ type: z.literal(bootstrapTokenType), data: z.record(z.string(), z.string()) });
 
-/** Returns the lines about the backup's valid join tokens, its agents and its admin token. */
+/**
+ * Returns the lines that tell the user which credentials the restored cluster accepts: unexpired join tokens, agents
+ * (worker nodes) and the admin token.
+ */
 export function describeCredentials(
   backup: Backup,
   revision: number | undefined,

@@ -86,8 +86,8 @@ export async function verifyVolumes(
     if (!(error instanceof ResticError && error.code === "NotInstalled")) throw error;
     await cli.warn(`WARNING: the volume data was NOT verified, because ${error.message}`);
     return {
-      // Without restic, no snapshot can be confirmed as intact. Report only the items that the manifest already lists
-      // as having no good snapshot. Their `gap` field gives the reason.
+      // Without restic, the snapshots cannot be checked, so report no item as intact. Report only the items with a
+      // `gap`, the manifest's note that an item was not saved properly.
       ...checkManifestItems(volumeManifest?.items.filter(({ gap }) => gap !== undefined) ?? [], undefined),
       wasSkipped: true,
     };

@@ -105,7 +105,7 @@ class ProgressOutput {
   show(progress: BackupProgress): void {
     const { terminal, clock } = this.#cli.env;
     if ("finished" in progress) {
-      // Print only the items that were saved. An item with a `gap` has no good snapshot, and is reported at the end.
+      // Print an item now only if it was saved. `gap` is set if it was not, and those items are reported at the end.
       if (progress.finished.gap === undefined) void this.printLine(describeOutcome(progress.finished));
     } else if (terminal.outputIsTerminal)
       void this.#write(printable(describeProgress(progress)).slice(0, (terminal.size()?.columns || 80) - 1));

@@ -46,7 +46,10 @@ export async function buildRequestFromFlags(cli: Cli, contextPath: string, flags
   }
 }
 
-/** As in Docker, an argument without a value comes from the environment, and is omitted if it is not set there. */
+/**
+ * Parses the `--build-arg` flags. As in Docker, a plain NAME takes its value from the environment variable NAME, and is
+ * omitted if that variable is not set.
+ */
 export function buildArguments(
   pairs: readonly string[] | undefined,
   environment: Readonly<Record<string, string | undefined>>,

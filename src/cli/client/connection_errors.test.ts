@@ -12,7 +12,7 @@ const deno = join(root, "node_modules", "@deno", `linux-${process.arch}-glibc`, 
  * The expected message for each scenario in connection_outcomes.ts. "reached" means that the request got through to the
  * server. The first three scenarios differ in the TLS server name that the client sets:
  * - `serverName`: a name that is in the certificate.
- * - `wrongName`: no name, so the certificate is checked against the IP address.
+ * - `noServerName`: no name, so the certificate is checked against the IP address.
  * - `wrongServerName`: a name that is not in the certificate.
  */
 const expected = {

@@ -33,8 +33,9 @@ export async function planAnonymousVolumeRenewal(
   const affected: string[] = [];
   for (const name of names) {
     const preview = await withAllowFlagHints(checkRemoval(cli, requestFor([name])));
-    // The removal is supposed to keep named and external volumes. If it would keep a PVC for any other reason, that PVC
-    // is an anonymous volume, and -V cannot replace it.
+    // Fail if an anonymous volume cannot be removed. `preview.kept` lists the objects that would survive the removal.
+    // Named and external volumes are expected there, and are recognized by their `reason`. Any other PVC in the list is
+    // an anonymous volume.
     const keptClaim = preview.kept.find(
       ({ object, reason }) => isClaim(object) && !/Compose file|external/.test(reason),
     );

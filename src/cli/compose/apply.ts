@@ -52,9 +52,10 @@ export async function applyProject(
   for (const note of composed.notes) await cli.warn(`note: ${note}`);
   const check = async () => {
     const result = await preview(context, bundle, { only: isSelected, allow });
-    // This preview runs before the non-Compose files are applied, so it may report problems that those files will fix.
-    // If there are such files, fail only if there is an unconfirmed hazard (a risky change that needs --allow). If the
-    // files define PVCs, ignore data-loss hazards too, because a PVC may supply the volume that seems to be missing.
+    // The non-Compose files have not been applied yet, and may fix problems that this preview reports. So if there are
+    // such files, only an unconfirmed hazard (a risky change that needs --allow) stops the command here. Even a
+    // data-loss hazard is tolerated if the files define a PVC, because that PVC may supply the volume that seems to be
+    // missing.
     const hasClaims = plainManifests.some(({ kind }) => kind.kind === "PersistentVolumeClaim");
     const hasBlockingHazard = unconfirmedHazards(result.hazards, allow).some(
       ({ kind }) => kind !== "data" || !hasClaims,
@@ -109,8 +110,8 @@ export async function applyProject(
     appliedByKey.set(keyOf(refOf(manifest)), applied);
     return applied;
   };
-  // Print an object's result on its deploy event, rather than in `write`. Only the event's action reflects the steps
-  // after the write, such as resuming a stopped service.
+  // Print an object's result when its deploy event arrives, not in `write`. Later steps, such as resuming a stopped
+  // service, can still change the result, and only the event includes them.
   const report = (event: DeployEvent) => {
     if (event.type !== "object") return context.report(event);
     const applied = appliedByKey.get(keyOf(event.object));

@@ -15,7 +15,8 @@ import type { ProjectFlags } from "./project_flags.ts";
 export interface ProjectDefinition {
   readonly name: string;
   /**
-   * The project name before Compose's normalisation, such as My.App. `wherry apply` uses this name for a new project.
+   * The project name before Compose normalises it, such as "My.App" instead of "myapp". `wherry apply` uses this name
+   * for a new project.
    */
   readonly givenName: string;
   /** The `name` in the Compose file. Set only if COMPOSE_PROJECT_NAME in .env overrides it. */
@@ -35,8 +36,8 @@ export interface ProjectDefinition {
   /** The flags that an earlier `wherry deploy` saved. They were applied when the files were read. */
   readonly settings?: SavedSettings | undefined;
   /**
-   * Returns the project for the given built images. Set only for an app with just a Dockerfile, because such an app
-   * gets its port from the image.
+   * Returns the project after its images have been built. Set only for an app that has a Dockerfile and no Compose
+   * file, because such an app gets its port from the built image.
    */
   readonly projectForImages?: (images: BuiltImages) => Project;
 }
@@ -104,8 +105,9 @@ export async function findSources(cli: Cli, flags: ProjectFlags): Promise<Projec
 }
 
 /**
- * Reads enough of the project to find it in the cluster. A missing required variable is not an error yet, because its
- * value may be saved in the cluster. In that case, the result has the project's name but no services.
+ * Reads enough of the project to find it in the cluster. If the files cannot be fully read, for example because a
+ * required variable is not set, the result has the project's name but no services. This is not an error yet, because
+ * the variable's value may be saved in the cluster.
  */
 export async function readForLookup(cli: Cli, { sources, options, name }: ProjectSources): Promise<ProjectDefinition> {
   try {

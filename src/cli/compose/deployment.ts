@@ -107,7 +107,8 @@ export async function planDeployment(
 }
 
 /**
- * Returns the domain that `wherry deploy` saved. Returns no domain if the service behind it is in a disabled profile.
+ * Returns the domain settings that `wherry deploy` saved. The result is empty if the service that the domain routes to
+ * belongs to a disabled profile.
  */
 function savedDomain({ settings, fullProject }: TargetWithFiles["definition"], project: Project): DomainOptions {
   if (!settings?.host) return {};

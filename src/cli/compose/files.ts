@@ -65,7 +65,8 @@ export async function localNodeName(cli: Cli): Promise<string | undefined> {
     ({ api }) => readList(api, nodeKind, undefined).catch(() => []),
     () => [],
   );
-  // Find the node by this host's boot ID. If several nodes share the host, fall back to the node name.
+  // Identify this host's node by its boot ID. If that does not single out one node, use the configured node name or the
+  // hostname.
   const bootId = await disk.readFile("/proc/sys/kernel/random/boot_id").then(
     (bytes) => new TextDecoder().decode(bytes).trim(),
     () => "",

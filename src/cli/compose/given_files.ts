@@ -14,8 +14,8 @@ export interface ComposeOptions {
   /** The name of a flag on the command line that works only with manifests. If set, Compose files are rejected. */
   readonly manifestOnlyFlag?: string | undefined;
   /**
-   * If true, Compose settings are accepted even if Wherry would handle them differently from Docker Compose. Commands
-   * that do not apply the objects set this.
+   * If true, Compose settings are accepted even if Wherry would handle them differently from Docker Compose. This is
+   * for commands that do not apply the objects.
    */
   readonly isLenient?: boolean;
   /** Only convert the project, without looking it up in the cluster. */

@@ -49,8 +49,8 @@ export async function withAllowFlagHints<T>(work: Promise<T>, hazardExitCode: 1 
 }
 
 /**
- * Prints the hazard that each --allow flag matched, or a note if it matched none. This reveals outdated flags in
- * scripts.
+ * Prints the hazard that each --allow flag accepted. If a flag matches no hazard, prints a note, so that users notice
+ * outdated flags in their scripts.
  */
 export async function reportAllowedHazards(
   cli: Cli,

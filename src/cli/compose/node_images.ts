@@ -25,8 +25,8 @@ function withTimeout<T>(cli: Cli, result: Promise<T>, action: string, timeoutMs 
 }
 
 /**
- * Returns the nodes' Docker daemons, each named after its node. If they cannot be reached, returns an empty list
- * instead of throwing, because most commands need only the API.
+ * Returns the nodes' Docker daemons, each named after its node. If any daemon is unreachable, returns an empty list
+ * instead of throwing, because most commands need only the Kubernetes API.
  */
 export async function dockerHostsIfAllReachable(cli: Cli): Promise<DockerHost[]> {
   try {
@@ -100,8 +100,8 @@ export async function pullImages(
       await report("Pulling");
       try {
         await readOutput(host.docker(["image", "pull", "--quiet", "--", image]), `pull ${image} on ${host.name}`);
-        // Ignore a failure to record the pull. The node then treats the image as locally built, which only means that
-        // the image is kept and backed up.
+        // A failure to record the pull is harmless. The node then assumes that the image was built locally, so it backs
+        // the image up and does not prune it.
         await recordPulledImage(cli, host, image).catch(() => {});
         await report("Pulled");
       } catch (error) {

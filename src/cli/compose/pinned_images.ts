@@ -19,8 +19,8 @@ export async function findImagesToPin(cli: Cli, target: TargetProject, workloads
   const [containers, hosts] = [await listContainers(cli, target), await dockerHostsIfAllReachable(cli)];
   const context = await deployContext(cli);
   const inspect: InspectImage = async (node, reference) => {
-    // Prefer the Wherry API to querying Docker directly. If the image was copied from another node, Docker does not
-    // know its registry digest.
+    // Query the Wherry API first, and Docker only as a fallback. If the image was copied from another node, only Wherry
+    // knows its registry digest.
     const imageFromApi = await inspectThroughApi(context)(node, reference);
     if (imageFromApi !== "unknown") return imageFromApi;
     const host = hosts.find(({ name }) => name === node);

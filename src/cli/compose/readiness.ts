@@ -117,8 +117,8 @@ export async function awaitWorkloads(
       return verdict === "pending";
     });
     if (pending[0] === undefined) return;
-    // Check rolling updates for a crashed new pod. The old pod keeps running in that case, so the workload would
-    // otherwise stay pending until the timeout.
+    // Fail early if the new pod of a rolling update has crashed. The old pod keeps running, so `verdictOf` would report
+    // "pending" until the timeout.
     for (const workload of workloads.filter((one) => pending.includes(one.name) && usesRollingUpdate(one))) {
       const exit = await describeCrashLoopOrExit(await deployContext(cli), {
         ...workload,

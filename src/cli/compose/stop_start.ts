@@ -73,7 +73,8 @@ export async function stopOrStartServices(
     },
   };
   await withAllowFlagHints(changeRunState({ ...context, report, signal }, toRunRequest(target, request), options));
-  // Report lost volumes only after starting services. For "resume", `compose up` reports them itself.
+  // Warn if a started service has lost the data of its image's VOLUME paths. Skip this for "stop", which starts
+  // nothing, and for "resume", because `compose up` prints the warning itself.
   if (request.action === "stop" || request.action === "resume") return;
   const { namespace } = target;
   await reportLostVolumes(

@@ -156,8 +156,9 @@ export async function findTarget(cli: Cli, flags: ProjectFlags): Promise<TargetP
   if (files !== undefined) return resolveTargetWithSettings(cli, files);
   const name = flags.projectName ?? cli.env.environment.COMPOSE_PROJECT_NAME;
   if (name === undefined) throw noFileError();
-  // -p accepts only normalised names, so the user cannot type the exact name of a project such as My.App. For such a
-  // project, a matching project label is enough. Any other project must have exactly the given name.
+  // Normally the project must have exactly the given name. The exception is a project whose name is not normalised,
+  // such as My.App. The user cannot pass that name, because -p accepts only normalised names, so a matching project
+  // label is enough.
   const matchesName = (exactName: string) => exactName === name || exactName !== normalisedProjectName(exactName);
   const [found] = await findProjectLocations(cli, checkedProjectName(name), cli.flags.namespace, matchesName);
   const exactName = found?.name ?? name;
@@ -200,9 +201,9 @@ export async function resolveTarget(
 ): Promise<TargetWithFiles> {
   rejectEmptyNamespace(cli.flags);
   const chosenNamespace = cli.flags.namespace ?? (fallbackNamespace === "default" ? undefined : fallbackNamespace);
-  // Looks for the project under an alternative name, because `wherry apply` may have deployed it under a name that
-  // Compose would not choose. A match is ignored if `compose up` created it. `up` would have named this project
-  // `localDefinition.name`, so that match is a different project.
+  // Looks for the project under another name, because `wherry apply` may have chosen a different name than Compose
+  // would. If `compose up` created the project with that name, it is an unrelated project and is ignored: `compose up`
+  // would have deployed these files as `localDefinition.name`.
   const findUnderAlternativeName = async (name: string | undefined) => {
     if (name === undefined || name === localDefinition.name) return [];
     const namespaceObject = await readNamespace(cli, projectNamespace(name));

@@ -25,8 +25,10 @@ export const pullOption = new Option("--pull <policy>", "When to pull images (de
 
 export interface ImageFlags extends BuilderFlags {
   /**
-   * True builds all images, false builds none, and undefined builds those that are missing or have `pull_policy:
-   * build`.
+   * Which images to build:
+   * - true: all images.
+   * - false: none.
+   * - undefined: images that are missing or have `pull_policy: build`.
    */
   readonly build?: boolean | undefined;
   readonly pull?: string | undefined;
@@ -94,7 +96,10 @@ export async function planImages(
 const isOnAllHosts = async (hosts: readonly DockerHost[], image: string) =>
   (await Promise.all(hosts.map((host) => inspectImage(host, image)))).every((found) => found !== undefined);
 
-/** Returns false if a node cannot be queried, because that node may have the image. */
+/**
+ * Whether every node confirms that it lacks the image. Returns false if a node cannot be queried, because that node may
+ * have the image.
+ */
 async function isMissingOnAllNodes(cli: Cli, image: string): Promise<boolean> {
   const context = await deployContext(cli);
   const nodes = (await readList(context.api, nodeKind, undefined).catch(ignoreForbiddenOrNotFound)) ?? [];

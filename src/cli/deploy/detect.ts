@@ -15,7 +15,10 @@ export interface DetectedFiles extends Selection {
 export interface DetectionHints {
   /** Files or directories, relative to the deployed directory. */
   readonly files?: readonly string[] | undefined;
-  /** True to expect a lone Dockerfile, false to expect a Compose file, and undefined to accept any kind of app. */
+  /**
+   * The expected kind of app. True means a Dockerfile without a Compose file, and false means a Compose file. If
+   * undefined, any kind is accepted, including manifests.
+   */
   readonly isDockerfileApp?: boolean | undefined;
 }
 
@@ -32,7 +35,8 @@ export async function detectAppType(
   { files = [], isDockerfileApp }: DetectionHints,
 ): Promise<DetectedFiles> {
   const paths = files.length > 0 ? files : [""];
-  // A Dockerfile app is deployed as a Compose project with one service, so both kinds have the type "compose".
+  // Either value of the hint implies the type "compose", because a Dockerfile app is deployed as a Compose project with
+  // one service.
   const type = isDockerfileApp === undefined ? undefined : "compose";
   const select = (tree: FileTree) => ({ ...selectInput({ files: tree, paths: files, type, isDockerfileApp }), tree });
   const projectFiles = await readCandidates(cli, directory, paths, /* isRecursive */ false);

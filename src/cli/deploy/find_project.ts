@@ -78,9 +78,9 @@ async function readWithoutSettings(
 }
 
 /**
- * Throws if this directory was already deployed as another app, or if an app with this name was deployed from
- * elsewhere. By default an app is named after its directory, and unrelated directories often have the same name, such
- * as "app".
+ * Throws if this directory was already deployed under another name, or if an app with this name was deployed from
+ * elsewhere. The second case happens easily, because an app is named after its directory by default, and unrelated
+ * projects often use the same directory name, such as "app".
  */
 async function checkNameIsUnambiguous(
   cli: Cli,

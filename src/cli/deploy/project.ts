@@ -29,8 +29,9 @@ export async function deployProject(
   request: DeployRequest,
 ): Promise<AppliedApp | undefined> {
   const options = { allow: request.allow, prunes: request.prunes };
-  // Plan once before building. A dry run passes `undefined`, which selects the currently deployed images. A real deploy
-  // passes `{}` to ignore those images, because the new builds may expose different ports.
+  // Plan once before building. The last argument gives the images of the services that must be built. A dry run passes
+  // `undefined`, which means "use the images that are deployed now". A real deploy passes `{}` (no images), because the
+  // new builds may expose different ports than the deployed images.
   const preBuildPlan = await planWithImages(cli, target, request.isDryRun ? undefined : {});
   await checkDataNotInUseOnHost(cli, preBuildPlan);
   const preview = await checkDeployment(cli, preBuildPlan, options);

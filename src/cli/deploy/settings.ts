@@ -24,7 +24,7 @@ export interface DeployRequest {
   readonly isDryRun?: boolean | undefined;
 }
 
-/** The settings record the directories from which the app was deployed, up to this many. */
+/** The maximum number of entries in `directories`, the saved list of directories from which the app was deployed. */
 const maxDirectories = 20;
 
 export function mergeSettings(saved: SavedSettings | undefined, request: DeployRequest): SavedSettings {
@@ -39,9 +39,9 @@ export function mergeSettings(saved: SavedSettings | undefined, request: DeployR
     ignoresDotEnv: request.hasEnvFile || saved?.ignoresDotEnv,
     files: request.files ?? saved?.files,
     profiles: request.profiles ?? saved?.profiles,
-    // Remember whether the app is deployed from a Dockerfile or from a Compose file, unless --file is given. Without
-    // this, a missing Compose file would make Wherry deploy the Dockerfile instead, and that single service would
-    // replace the whole project.
+    // Remember whether the app is deployed from a Dockerfile or from a Compose file. Otherwise, if a project's Compose
+    // file went missing, Wherry would deploy the Dockerfile instead, and replace the whole project with that single
+    // service. Passing --file resets this setting.
     isDockerfileApp: request.files === undefined ? saved?.isDockerfileApp : undefined,
     directories: [...new Set([...(saved?.directories ?? []), request.directory])].slice(-maxDirectories),
   };

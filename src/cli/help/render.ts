@@ -53,7 +53,10 @@ function paragraph(text: string, width: number): string[] {
   return text === "" ? [] : text.split("\n").flatMap((line) => wrapText(line, width));
 }
 
-/** Formats a section. All sections that list flags share one column width, and all other sections share another. */
+/**
+ * Formats a section. Its columns are aligned with those of similar sections: flag sections with each other, and the
+ * remaining sections with each other.
+ */
 function sectionLines({ title, items }: HelpSection, allSections: readonly HelpSection[], width: number): string[] {
   const hasFlags = (list: readonly HelpItem[]) => list.some(({ term }) => term.startsWith("-"));
   const similarSections = allSections.filter((section) => hasFlags(section.items) === hasFlags(items));

@@ -27,9 +27,9 @@ export interface DockerHost {
 const Endpoint = z.object({ dockerHost: z.string(), nodeName: z.string().optional() });
 
 /**
- * Returns a node's Docker daemon, reached over SSH. The node is asked for its Docker endpoint. If it runs an older
- * Wherry release or `wherry` is not on its PATH, the root user's default daemon is used instead. In the remote
- * commands, `$S` expands to sudo unless the SSH user is root.
+ * Returns a node's Docker daemon, reached over SSH. It runs `wherry images endpoint` on the node to find the daemon's
+ * address. If that fails, because Wherry is too old or not on the PATH, the root user's default daemon is used. In the
+ * remote commands, `$S` expands to sudo unless the SSH user is root.
  */
 async function remoteDockerHost(cli: Cli, target: string, node?: string): Promise<DockerHost> {
   const name = node ?? target;

@@ -52,8 +52,8 @@ export async function pushImage(cli: Cli, name: string, hosts: readonly DockerHo
     yield* saveProcess.output;
     await waitForSuccess(saveProcess, `save ${name}`);
   }
-  // Read the whole archive once before sending it. Its manifest tells which layers can be omitted, but comes at the
-  // end.
+  // Read the whole archive once before sending it. The manifest is needed to decide which layers to omit, and `docker
+  // save` writes it at the end of the archive.
   const contents = await scanArchive(save());
   let isNew = false;
   for (const destination of await destinationsOf(
@@ -92,9 +92,11 @@ interface Transfer {
 }
 
 /**
- * Sends an image to a node, omitting the layers that the node already has. With the containerd image store, the node's
- * copy of an omitted layer may be compressed differently. The loaded image then runs, but `docker save` cannot export
- * it for another node. In that case, the image is sent again with all layers.
+ * Sends an image to a node, omitting the layers that the node already has.
+ *
+ * Omitting layers can go wrong with the containerd image store, if the node's copy of a layer is compressed differently
+ * from the local one. The loaded image then runs, but the node cannot export it to other nodes with `docker save`. This
+ * function detects that case, and sends the image again with all layers.
  */
 async function send(cli: Cli, destination: Destination, { image, contents, save }: Transfer): Promise<void> {
   const { host, architecture, usesContainerdStore } = destination;
@@ -117,8 +119,9 @@ async function send(cli: Cli, destination: Destination, { image, contents, save 
   };
   let commonLayerCount = countCommonLayers(diffIds, await presentLayers(host));
   if (!usesContainerdStore || commonLayerCount === 0) await load(commonLayerCount);
-  // Send all layers if the partial load fails verification, or if the archive is from Docker 24 or older. Those
-  // archives do not name layers by digest (under blobs/), so the containerd store cannot match them to its own layers.
+  // Send all layers if the partial load fails verification, or if the archive is from Docker 24 or older. Such an old
+  // archive does not name its layers by digest (under blobs/), so the containerd store cannot match them to its own
+  // layers.
   else if (
     !layers.every((layer) => layer.startsWith("blobs/")) ||
     !(await loadAndVerify(commonLayerCount).catch(() => false))

@@ -9,7 +9,10 @@ export interface CordonFlags {
   readonly dryRun?: DryRun | undefined;
 }
 
-/** Converts "node1 node2" or "node/node1" into TYPE and NAME arguments. With -l, no names are required. */
+/**
+ * Converts node names into resource arguments. For example, "n1 n2" becomes "nodes n1 n2", and "node/n1" is unchanged.
+ * The names may be omitted if there is a label selector.
+ */
 export function nodeTargets(names: readonly string[], { selector }: CordonFlags, verb: string): string[] {
   if (names.length === 0 && selector === undefined) throw new UsageError(`USAGE: ${verb} NODE [flags]`);
   return names.some((name) => name.includes("/")) ? [...names] : ["nodes", ...names];

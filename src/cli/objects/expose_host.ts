@@ -127,6 +127,8 @@ export async function exposeHost(cli: Cli, service: AnyObject, host: string, fla
     flags,
     { operation: "exposed", fieldManager: "kubectl-expose" },
   );
+  // If the Ingress already exists, add TLS to it instead. `isNewEvent` is a predicate that skips the events from before
+  // this command. It is undefined if the Ingress was left unchanged.
   const { ingress, isNewEvent } = await creation.then(
     (object) => ({ ingress: object, isNewEvent: anyEvent }),
     (error: unknown) => {
@@ -136,8 +138,7 @@ export async function exposeHost(cli: Cli, service: AnyObject, host: string, fla
   );
   if ((flags.dryRun ?? "none") !== "none") return;
   await waitUntilServed(cli, name);
-  // `isNewEvent` is a filter that skips the events from before this command. It is undefined if the Ingress was not
-  // changed, because no certificate event will follow then.
+  // Wait for a certificate only if this command requested one. An unchanged Ingress gets no new certificate event.
   if (flags.tls === undefined || isNewEvent === undefined) return;
   const eventText = await firstCertificateEvent(cli, ingress, isNewEvent);
   await cli.warn(eventText ?? `The certificate has not been issued yet: see wherry describe ingress ${name}`);

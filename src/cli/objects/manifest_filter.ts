@@ -5,7 +5,7 @@ import { describeError } from "../../env/log.ts";
 import { matchesLabels, parseLabelSelector } from "../../kinds/meta/label_selector.ts";
 import { isRecord } from "../../lib/record.ts";
 
-/** The -l option. A selector without requirements is normalized to "". */
+/** The -l option. A blank selector, which matches every object, is normalized to "". */
 export const manifestSelectorOption = new Option(
   "-l, --selector <query>",
   "Use only the objects with these labels, such as app=web,tier!=test",

@@ -169,8 +169,8 @@ async function splitSources({ env }: Cli, sources: readonly string[]): Promise<s
   const exists = (source: string) =>
     env.disk.list(absolutePath(env.workingDirectory, source)).then(
       () => true,
-      // Treat an error as "does not exist". A long comma-separated list causes an error if it exceeds the maximum
-      // length of a path.
+      // Listing fails if the source is not a directory, so check for a file next. If that check fails too, treat the
+      // source as missing. For example, a long comma-separated list can exceed the maximum length of a path.
       () => env.disk.exists(absolutePath(env.workingDirectory, source)).catch(() => false),
     );
   // Reject an empty name, because it would resolve to the working directory.

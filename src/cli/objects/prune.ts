@@ -64,8 +64,10 @@ export async function kindsToPrune(cli: Cli, allowlist: readonly string[] = defa
 
 /**
  * Yields the objects to prune. An object is pruned if an earlier apply wrote it, it matches `selector`, and it is not
- * in `applied`. The search covers the -n namespace, the namespaces of `applied`, and then the cluster-scoped kinds.
- * Objects that Wherry's own deploy features manage, and namespaces that are still in use, are skipped with a warning.
+ * in `applied`. The search covers the -n namespace, the namespaces of `applied`, and then the cluster-scoped kinds. The
+ * following are skipped with a warning:
+ * - Objects of a Compose project, a Git source or a web console deployment.
+ * - Namespaces that are still in use.
  */
 export async function* objectsToPrune(
   cli: Cli,

@@ -5,7 +5,7 @@ import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { Cli } from "../cli.ts";
 import { printableLines } from "./source_details.ts";
 
-/** Whether the request may succeed after a new leader is elected. */
+/** Whether a leader failover could explain the error. If so, a retry may succeed once a new leader is elected. */
 export const mayBeCausedByFailover = (error: unknown): boolean =>
   error instanceof ConnectionFailed || (error instanceof StatusError && error.code >= 500);
 

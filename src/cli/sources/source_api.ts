@@ -52,7 +52,7 @@ interface SyncOptions {
   readonly allowsPendingApproval?: boolean;
 }
 
-/** Whether a failed build is tried again within seconds, for example after a failover. */
+/** Whether the build has failed, but the leader will retry it within seconds, for example after a failover. */
 const willRetryBuildSoon = ({ state, status: { build, error } }: Source) =>
   state === "Failed" && error?.reason === "BuildFailed" && build?.retryAt !== undefined && build.attempt < 3;
 
@@ -117,8 +117,8 @@ export async function waitAndReportSync(
     throw new Error(`timed out, but the server continues the deploy. To check it, run: wherry source show ${name}`);
   }
   const { applied, error, notes, removed } = source.status;
-  // Print the notes only if they are for this revision. If an error prevented the apply, they describe an earlier
-  // revision.
+  // Print the notes only if the source's current revision was applied. Otherwise the notes are left over from an
+  // earlier revision.
   for (const note of applied?.revision === source.revision ? notes : [])
     await cli.warn(printableLines(`note: ${note}`));
   if (removed.length > 0)

@@ -5,8 +5,8 @@
 import { ageOf } from "../../lib/duration.ts";
 
 /**
- * A rejected clone is reported as a problem for this long, and as a warning afterwards. The period is fixed because
- * Wherry cannot check whether the cloned host still exists: its process exits after the rejection.
+ * A rejected clone is reported as a problem for this long, and as a warning afterwards. Wherry goes by time because it
+ * cannot tell when the clone is gone: the Wherry process on the clone exits as soon as it is rejected.
  */
 const problemPeriodMs = 5 * 60_000;
 const warningPeriodMs = 24 * 3_600_000;

@@ -35,8 +35,8 @@ export function otherDataReport(input: ProtectionInput & { readonly nowMs: numbe
 }
 
 /**
- * Formats the "Other data" lines. Two kinds of item are omitted, because there can be many of them: images with a good
- * backup, and host paths that are not selected for backup. A separate note gives the number of those host paths.
+ * Formats the "Other data" lines. Images with a good backup are omitted, and so are host paths that are not selected
+ * for backup, because there can be many of both. A separate note gives the number of omitted host paths.
  */
 export function otherDataLines({ otherData }: OtherDataReport): string[] {
   const shown = otherData.filter(({ kind, backup: { result } }) =>

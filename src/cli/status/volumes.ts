@@ -80,8 +80,8 @@ function volumeStatus(row: VolumeProtection, copyAgeMs: number | undefined, nowM
 }
 
 /**
- * Returns one line per volume, then `nonVolumeDataLines`, which describe data stored outside volumes, and finally the
- * problems.
+ * Returns the section's lines in this order: one line per volume, `nonVolumeDataLines` (for data such as bind mounts),
+ * and the problems.
  */
 export function volumeLines(
   { volumes, volumeProblems }: VolumesReport,

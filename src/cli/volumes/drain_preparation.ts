@@ -161,8 +161,8 @@ async function prepareGroup(
 
 /**
  * Waits for the volumes to reach the Protected state, in which the standby has a complete copy. Returns the reason if
- * they do not. It is not enough that the last transfer to the standby succeeded, because a transfer can omit files,
- * such as those in a nested Btrfs subvolume.
+ * they do not. Even a successful transfer can leave the copy incomplete, for example by omitting the files in a nested
+ * btrfs subvolume.
  */
 async function whyNotProtected(
   { client, clock }: VolumeCluster,

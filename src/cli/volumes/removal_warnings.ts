@@ -9,10 +9,7 @@ export interface RemainingCopy {
   readonly node: string;
   readonly volume: string;
   readonly ageMs: number;
-  /**
-   * True if the node's copies of the workload's volumes were taken at different times, and so may be inconsistent with
-   * each other.
-   */
+  /** True if the workload has several volumes, and this node copied them at different times. */
   readonly isMixed?: boolean;
 }
 

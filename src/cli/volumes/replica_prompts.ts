@@ -31,8 +31,9 @@ export async function volumeNameOf(cli: Cli, client: Client, argument: string): 
   const volume = await client.get(persistentVolumeKind, { name: volumeName }).catch((error) => {
     if (!isNotFound(error)) throw error;
   });
-  // Check that the claim was really bound to this volume. The PersistentVolume may be deleted while copies of its data
-  // remain. In that case, rely on the claim's phase, which only the volume binder can set.
+  // A user can set `volumeName` to any volume, so check that the claim was really bound to this one. If the
+  // PersistentVolume has been deleted (copies of its data may remain), check the claim's phase instead, which only the
+  // volume binder can set.
   if (volume === undefined ? claim.status.phase === "Pending" : !volumeOfClaim(claim, [volume]))
     throw new Error(
       `claim "${namespace}/${name}" is not bound to the volume ${volumeName}; see "wherry describe pvc ${name}"`,

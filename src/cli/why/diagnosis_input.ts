@@ -205,8 +205,8 @@ async function readConfigTimestamps(
   }
   const read = async ([path, kind]: readonly [string, ConfigObject["kind"]]): Promise<ConfigObject[]> => {
     const name = path.slice(path.indexOf("/") + 1);
-    // Skip "." and "..", which are not valid in a request path. A pod can contain such names, because the API does not
-    // validate its references.
+    // Skip the names "." and "..", which are not valid in a request path. A pod can refer to a Secret or ConfigMap by
+    // such a name, because the API does not validate these references.
     if (name === "." || name === "..") return [];
     const resource = resourcePath(kind === "Secret" ? secretKind : configMapKind, namespace, name);
     const response = await api

@@ -5,8 +5,8 @@ import { portProtocols } from "../streams/port_stream.ts";
 
 /**
  * The probe timeout. It is long because a busy node can take seconds to report a closed port: after a refused
- * connection, the node tries again from a helper process inside the pod. A probe of an open port rarely waits this
- * long, because the probe half-closes the connection and most servers then disconnect.
+ * connection, the node tries again from a helper process inside the pod. The long timeout rarely slows down the probe
+ * of an open port, because most servers disconnect as soon as the probe half-closes the connection.
  */
 const timeoutMs = 3000;
 const [v5Protocol] = portProtocols;

@@ -98,9 +98,9 @@ export function runAutoscalerController(
 
     const { conditions, replicas = currentReplicas, reason } = plan;
     const shouldRescale = replicas !== currentReplicas;
-    // If a user has scaled the target up from zero, set the ScaledToZero condition to False. A user pauses autoscaling
-    // by setting the replicas to zero. If the condition were still True at that point, the autoscaler would assume that
-    // it had scaled to zero itself, and would not pause.
+    // If a user has scaled the target up from zero, set the ScaledToZero condition to False. This matters if the user
+    // later pauses autoscaling by setting the replicas to zero. With a stale True condition, the autoscaler would
+    // mistake that pause for its own scale-down, and would keep autoscaling.
     if (currentReplicas > 0 && replicas > 0 && isScaledToZero(conditions))
       updateScaledToZeroCondition(conditions, currentReplicas, nowMs);
     if (shouldRescale && replicas === 0) {
@@ -153,7 +153,10 @@ export function runAutoscalerController(
     return found;
   };
 
-  /** Finds the target's pods. Reports a problem if the selector is invalid or another autoscaler selects them too. */
+  /**
+   * Finds the target's pods. Returns a problem if the selector is invalid, or if another autoscaler also selects any of
+   * those pods.
+   */
   const findPods = (
     namespace: string,
     selector: string,

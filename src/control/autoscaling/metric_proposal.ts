@@ -14,9 +14,9 @@ export interface WorkloadState {
   /** The label selector from the target's scale subresource. */
   readonly selector: string;
   readonly pods: readonly ObservedPod[];
-  /** The desired replica count. */
+  /** `spec.replicas` of the target's scale subresource. */
   readonly desiredReplicas: number;
-  /** The actual replica count. */
+  /** `status.replicas` of the target's scale subresource. */
   readonly actualReplicas: number;
   readonly tolerance: Tolerance;
   readonly nowMs: number;
@@ -106,8 +106,8 @@ export async function proposeByMetric(
         type: "Object",
         object: { metric: mutableCopy(metric), current, describedObject: mutableCopy(describedObject) },
       };
-      // `errorDetail` is non-empty only if the target type is AverageValue. Kubernetes calls such an Object metric an
-      // "external metric" in its messages, so use the same wording.
+      // If an Object metric has an AverageValue target (`errorDetail` is then set), Kubernetes' messages call it an
+      // "external metric". Use the same wording.
       const displayName = errorDetail === "" ? `${kind} metric ${metric.name}` : externalMetricName(metric);
       return { replicas, name: displayName, status };
     } catch (error) {

@@ -12,9 +12,11 @@ export interface DisruptionCause {
 }
 
 /**
- * Deletes the pod. If `cause` is given, it is first recorded in the pod's DisruptionTarget condition. Does nothing if
- * the pod is gone or has been replaced by another of the same name. Pass `markFailed` if no kubelet will report the
- * pod's final status. The phase is then set to Failed before the deletion.
+ * Deletes the pod, after recording `cause` (if given) in the pod's DisruptionTarget condition. Does nothing if the pod
+ * is gone or has been replaced by another of the same name.
+ *
+ * `markFailed` also sets the pod's phase to Failed before the deletion. Use it if no kubelet will report the pod's
+ * final status.
  */
 export async function disruptPod(
   { client, clock }: Pick<ControlContext, "client" | "clock">,

@@ -51,8 +51,8 @@ const priorities: Readonly<Record<string, number>> = {
 export function localApiServices(kinds: readonly AnyKind[]): ReadonlyMap<string, APIService> {
   const byName = new Map<string, APIService>();
   for (const { group, version, isFallback } of kinds) {
-    // A fallback kind is served by Wherry only until an add-on takes it over. Create no APIService for it, because the
-    // add-on creates its own APIService with the same name.
+    // Wherry serves a fallback kind only until an add-on provides that API. Create no APIService for the kind, because
+    // its name would conflict with the add-on's APIService.
     if (isFallback) continue;
     // The apiregistration group gets no APIService. It defines how the other groups are routed, so it can never be
     // routed to an extension API server itself.

@@ -81,8 +81,8 @@ export const directoryAnnotation = "wherry.io/acme-directory";
 
 const dayMs = 86_400_000;
 /**
- * Wherry replaces a user-provided certificate this long before it expires. `wherry doctor` would start to warn about
- * the expiry one day later.
+ * Wherry replaces a user-provided certificate this long before it expires. This is one day before `wherry doctor` would
+ * start to warn about the expiry.
  */
 const takeOverBeforeMs = 22 * dayMs;
 
@@ -173,10 +173,10 @@ export interface HostProblem {
 /**
  * Returns the hosts to order a certificate for now, or an empty list if nothing should be ordered yet.
  *
- * Hosts with a problem are omitted, so that they do not block the others. But if the current certificate covers an
- * omitted host, that host would lose its certificate over a problem that may be temporary. The order is then postponed
- * until only a quarter of the current certificate's lifetime remains. A host without DNS records never postpones the
- * order.
+ * Hosts with a problem are left out, so that they do not block the others. If the current certificate covers such a
+ * host, replacing the certificate would break HTTPS for that host, although the problem may be temporary. So the order
+ * is postponed until only a quarter of the current certificate's lifetime remains. It is not postponed for a host
+ * without DNS records, which clients cannot reach anyway.
  */
 export function hostsToOrder(
   hosts: readonly string[],
@@ -200,9 +200,8 @@ const isPrivate = (address: string) =>
   /^(10\.|127\.|169\.254\.|192\.168\.|172\.(1[6-9]|2\d|3[01])\.|100\.(6[4-9]|[7-9]\d|1[01]\d|12[0-7])\.)/.test(address);
 
 /**
- * Returns an error message if the host's DNS records do not point to a node.
- * Nodes do not report their IPv6 addresses, so AAAA records are checked with an HTTP request instead
- * (acme/http_challenges.ts).
+ * Returns an error message if the host's DNS records do not point to a node. Only A records are compared, because nodes
+ * do not report their IPv6 addresses. acme/http_challenges.ts checks AAAA records with an HTTP request.
  */
 export function dnsProblem(
   host: string,

@@ -15,7 +15,7 @@ setDefaultTimeout(60_000);
 const [host, otherHost] = ["shop.example.com", "www.example.com"];
 const managedMetadata = { labels: { "wherry.io/tls": "auto" } };
 
-/** Starts a cluster and a test CA. Add a host to the returned `failing` set to make its validation fail. */
+/** Starts a cluster and a test CA. Add a host to the returned `failingHosts` set to make its validation fail. */
 async function setUp({ hasNode = true } = {}) {
   const cluster = new CertificateCluster();
   const failing = new Set<string>();

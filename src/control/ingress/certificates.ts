@@ -53,8 +53,8 @@ export async function runCertificates(
       hostOwnership.owners(),
     );
     for (const [key, { mode, namespace, secretName }] of specs) {
-      // `get` is called only to start a watch on the Secret. If the Secret is deleted, a new certificate is then issued
-      // immediately.
+      // The result of `get` is not needed. The call starts a watch on the Secret, so that a new certificate is issued
+      // as soon as the Secret is deleted.
       secrets.get(namespace, secretName);
       queues[mode].add(key);
     }
@@ -76,6 +76,8 @@ export async function runCertificates(
   const sync = async (spec: CertificateSpec): Promise<number> => {
     const secret = await readSecret(client, { namespace: spec.namespace, name: spec.secretName });
     const state = secretState(secret, spec, acmeOptions.directoryUrl);
+    // "other" means that Wherry must not write the Secret. "user" (below) means that the Secret was created by hand,
+    // and that Wherry takes it over when it needs renewal.
     if (state.owner === "other") {
       const message = `Secret ${spec.secretName} ${state.reason}, so Wherry does not renew it. Delete the Secret or use another secretName to have a certificate issued`;
       events.reportState(spec, "Warning", "CertificateNotManaged", message);

@@ -8,8 +8,9 @@ import type { IngressFinding } from "../../ingress/ingress_routes.ts";
 const settleMs = 5_000;
 
 /**
- * Debounces the findings (problems) of Ingresses. Most findings are reported only once. The rejection of an Ingress or
- * host is reported periodically, because `wherry why` reads the rejection from an Event, and Events expire.
+ * Decides when to report each finding (a problem with an Ingress) as an Event. Most findings are reported once. A
+ * rejected Ingress or host is reported repeatedly, because Events expire and `wherry why` needs the Event to explain
+ * the rejection.
  */
 export class FindingDebouncer {
   /** When each finding is reported next. */

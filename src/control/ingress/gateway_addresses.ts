@@ -171,9 +171,9 @@ export function unusedPortServices(
 }
 
 /**
- * Returns the Services that were created for `gateways` while the cluster had an address pool. Once the pool is gone,
- * these Services must be deleted, or they would be assigned the nodes' addresses. That would expose private Gateways,
- * and let one Gateway monopolize a shared port.
+ * Returns the Services that give `gateways` an address from the address pool. The caller must delete these Services if
+ * the pool is removed, because they would otherwise be assigned the nodes' addresses. That would expose private
+ * Gateways, and let one Gateway monopolize a shared port.
  */
 export function addressPoolServices(
   services: readonly Observed<Service>[],

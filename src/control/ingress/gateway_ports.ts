@@ -165,8 +165,9 @@ export class GatewayPorts {
    * ingress proxy. Returns a description of that owner, or undefined.
    */
   #describeConflictingOwner({ gateway }: GatewayPort, port: string): string | undefined {
-    // Ignore the Wherry server's reservation of port 80 or 443. If the API server listens on one of these ports, the
-    // ingress proxy can still use the port on worker nodes. The control plane nodes report their own conflict.
+    // The port is taken if the Wherry server has reserved it. Ports 80 and 443 are exceptions: even if the API server
+    // listens on one of them, the ingress proxy can still use that port on worker nodes. On a control plane node, the
+    // conflict is reported in that node's status instead.
     if (this.#reservedPorts?.has(port) && port !== "443/TCP" && port !== "80/TCP") return "the Wherry server";
     const conflictingPortEntries = [
       port,

@@ -158,8 +158,9 @@ export function gatewayStatus(
     addresses: addresses.slice(0, 16).map((value) => ({ type: "IPAddress", value })),
     conditions: mergeConditions(finalConditions, status?.conditions?.filter(stillApplies) ?? [], generation, nowMs),
     listeners: listenerStatuses(listeners, status?.listeners, generation, nowMs),
-    // Omit attachedListenerSets if the Gateway does not use ListenerSets. If an older CRD is installed, the API server
-    // prunes the field. The stored status would then never match, and the controller would rewrite it forever.
+    // Write attachedListenerSets only if the Gateway uses ListenerSets. Older CRDs lack this field, so the API server
+    // would prune it. The stored status would then never match the desired status, and the controller would rewrite it
+    // forever.
     ...((listenerSets.length > 0 || gateway.spec.allowedListeners || status?.attachedListenerSets) && {
       attachedListenerSets: listenerSets.filter((set) => hasTrueCondition(set, "Accepted")).length,
     }),

@@ -12,9 +12,9 @@ import type { Observed } from "../../kinds/kind.ts";
 import { ErrorCollector } from "../error_collector.ts";
 
 /**
- * A hostname belongs to one namespace, and is released some time after that namespace stops using it. This class tracks
- * those delays. A new leader restarts the timers. That is safe, because it can postpone a release but never bring one
- * forward.
+ * Tracks when to release each unused hostname. A namespace keeps a hostname for some time after it stops using it. The
+ * timers are only in memory, so they start over on a new leader. That is safe, because the hostname only stays reserved
+ * for longer.
  */
 export class HostReleaseTimers {
   #releaseAtMsByHost = new Map<string, number>();
@@ -31,11 +31,11 @@ export class HostReleaseTimers {
 
 /**
  * Writes each namespace's host record, an annotation that lists the hostnames it owns. Tries every namespace, and then
- * throws if any write failed. The order of the writes matters, because nodes observe them one by one:
- * 1. Namespaces that gain no hostname, so that a hostname is released before it gets a new owner.
+ * throws if any write failed. Nodes see the writes one by one, so the namespaces are written in this order:
+ * 1. Namespaces that only keep or lose hostnames, so that a hostname is released before it gets a new owner.
  * 2. Namespaces that gain a hostname.
- * 3. `markerNamespace` (kube-system), if it has no record yet. After an upgrade from a Wherry version without host
- *    records, this write tells the nodes that all other records are complete.
+ * 3. `markerNamespace` (kube-system), if it has no record yet, as after an upgrade from a Wherry version without host
+ *    records. Its first record tells the nodes that all other records have been written.
  */
 export async function writeHostRecords(
   client: Client,

@@ -1,6 +1,6 @@
 /**
  * The host ports that Ingresses and Gateways currently use. If a new LoadBalancer Service requests one of these ports,
- * it is given no address. Otherwise its forwarding rules would divert the traffic from the ingress proxy.
+ * it is given no address, because its forwarding rules would divert traffic from the ingress proxy.
  */
 export class HttpPorts {
   /** Resolves when the ports have been set for the first time. */

@@ -39,8 +39,8 @@ const coalesceMs = 100;
 /** A periodic resync is needed because certificates expire without a watch event. */
 const resyncMs = 3_600_000;
 /**
- * The delay before a reconcile after an EndpointSlice changes. It is long because endpoints change often and rarely
- * matter here. They affect only the warning that a route is too large for the ingress proxy's configuration.
+ * The delay before a reconcile after an EndpointSlice changes. The delay is long because endpoints change often, and
+ * this controller needs them only to warn about routes that are too large for the ingress proxy's configuration.
  */
 const endpointsDelayMs = 30_000;
 

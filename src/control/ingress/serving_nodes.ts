@@ -28,8 +28,8 @@ export function servingAddresses(nodes: readonly Observed<Node>[]): string[] {
 /**
  * Returns the sorted names of the ingress nodes whose Wherry version is too old for TCP, UDP and TLS listeners, client
  * certificates and BackendTLSPolicies. Wherry added those features when it moved to Kubernetes 1.37, so a node is
- * outdated if it reports an older kubelet version. Unlike Wherry's own version, the kubelet version also works for
- * development builds.
+ * outdated if it reports an older kubelet version. The check uses the kubelet version because Wherry's own version does
+ * not show whether a development build has the features.
  */
 export function outdatedNodes(nodes: readonly Observed<Node>[]): string[] {
   const isOutdated = ({ status: { nodeInfo, conditions } }: Observed<Node>) =>
@@ -39,8 +39,8 @@ export function outdatedNodes(nodes: readonly Observed<Node>[]): string[] {
 }
 
 /**
- * Returns a message for each Ingress port (80 or 443) whose traffic goes to a LoadBalancer Service instead, because the
- * Service claimed the port first.
+ * Returns a message for each of the ports 80 and 443 that a LoadBalancer Service claimed first. Traffic to such a port
+ * goes to that Service instead of the ingress proxy.
  */
 export function shadowedPortMessages(services: readonly Observed<Service>[], addresses: readonly string[]): string[] {
   return services.flatMap((service) => {

@@ -21,8 +21,8 @@ const leaseGraceMs = 50_000;
  */
 const serverGraceMs = 7_000;
 /**
- * The grace period for an agent (a worker node) that is not connected to any server. It leaves enough time for the
- * agent, or a cluster's only server, to restart.
+ * The grace period for an agent (a worker node) that is not connected to any server. It is long enough for the agent to
+ * restart, or for the server of a single-server cluster to restart.
  */
 const agentGraceMs = 20_000;
 const agentPollMs = 5000;
@@ -112,7 +112,10 @@ export function runNodeLifecycleController(
      * checks.
      */
     readonly leaderName?: string | undefined;
-    /** Whether connections to this address time out. A refused connection shows that the host is still up. */
+    /**
+     * Whether connections to this address time out. Returns false if a connection is refused, because that shows that
+     * the host is still up.
+     */
     readonly isHostUnresponsive?: ((address: string) => Promise<boolean>) | undefined;
   },
   signal: AbortSignal,
@@ -166,7 +169,8 @@ export function runNodeLifecycleController(
     if (agentConnected ?? serverReachable) recordHeartbeat(name);
     else if (agentConnected === undefined) await pollLease(name);
     const hasControlPlaneLabel = node.metadata.labels?.[controlPlaneLabel] !== undefined;
-    // A node is a removed server if it still has the label, but is no longer known as a server or an agent.
+    // Detect a server that was removed from the cluster: its Node still has the control plane label, but it is no
+    // longer known as a server or an agent. The first branch handles all other nodes.
     if (
       !hasControlPlaneLabel ||
       context.isServer?.(name) !== false ||

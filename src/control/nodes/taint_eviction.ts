@@ -11,8 +11,8 @@ import { disruptPod } from "../disruption/disrupt_pod.ts";
 import { isPodActive, isPodTerminal, type ObservedPod } from "../pod_state.ts";
 
 /**
- * The taints that mark a node as lost. They do not evict pods while every node is unready, because that points to a
- * control plane or network failure.
+ * The taints that mark a node as lost. If no node is ready, these taints do not evict pods, because the likely cause is
+ * a control plane or network failure.
  */
 const nodeLostTaintKeys: ReadonlySet<string> = new Set([
   "node.kubernetes.io/unreachable",

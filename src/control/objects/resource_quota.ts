@@ -22,10 +22,12 @@ const recountIntervalMs = 300_000;
 const recountDelayMs = 1000;
 
 /**
- * Recounts a quota's usage when the quota is created or changed. Between recounts, the API server updates `status.used`
- * whenever it writes an object that counts against the quota. If that happens during a recount, this controller's
- * status update gets a conflict, and the controller counts again. It also recounts when a terminating pod's grace
- * period expires, because the pod then stops counting against the quota.
+ * Recounts a quota's usage when the quota is created or changed, and periodically. Also recounts when a terminating
+ * pod's grace period expires, because the pod then stops counting against the quota.
+ *
+ * Between recounts, the API server updates `status.used` whenever it writes an object that counts against the quota. If
+ * the API server does so during a recount, this controller's status update fails with a conflict, and the controller
+ * counts again.
  */
 export function runResourceQuotaController(
   context: ControlContext & { readonly kinds: KindRegistry },
@@ -48,8 +50,8 @@ export function runResourceQuotaController(
       if (pod.metadata.deletionTimestamp !== old.metadata.deletionTimestamp)
         recountAfter(pod, quotaReleaseTimeMs(pod) - clock.now());
     },
-    // If a pod is deleted after its grace period has expired, the API server does not subtract its usage, because this
-    // controller may have done so already. Recount to make sure that the usage is released.
+    // The API server does not subtract the usage of a pod that is deleted after its grace period has expired, because a
+    // recount may already have excluded that pod. Recount now, in case none has.
     delete: (pod) => recountAfter(pod, recountDelayMs),
   });
 

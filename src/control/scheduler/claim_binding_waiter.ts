@@ -48,8 +48,9 @@ export class ClaimBindingWaiter {
           if (claim?.metadata.uid !== uid) return fail(`persistentvolumeclaim "${name}" not found`);
           if (hasAnnotation(claim, volumeAnnotations.bindCompleted)) continue;
           isDone = false;
-          // A missing selected-node annotation means failure only if the cached claim is newer than the scheduler's
-          // write. An older version never had the annotation.
+          // The provisioner reports a failure by removing the selected-node annotation. The annotation is also missing
+          // if the informer has not seen the scheduler's write yet, so check only claims that are newer than that
+          // write.
           const shouldHaveSelectedNode =
             hasAnnotation(writtenClaim, volumeAnnotations.selectedNode) && isNewer(claim, writtenClaim);
           if (shouldHaveSelectedNode && !hasAnnotation(claim, volumeAnnotations.selectedNode))

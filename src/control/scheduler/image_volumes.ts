@@ -34,8 +34,9 @@ export function composeImageVolumes(host: PluginHost): SchedulerPlugin {
         const belongsToService = record !== undefined && isSameService(record, service) && isClaimed(volume);
         return belongsToService ? [{ ...record, claim: volume.spec.claimRef?.name }] : [];
       });
-      // Find the volumes on nodes where a replica's data is waiting for a pod. All image volumes of one replica share
-      // an ID, the slot. A node therefore has such data if it has more slots than running replicas.
+      // Find the nodes that have a replica's data but no pod that uses it, and collect their volumes. All image volumes
+      // of one replica have the same `slot` ID, so a node has unused data if it has more distinct slots than running
+      // replicas.
       const unusedVolumes = serviceVolumes.filter(({ node }) => {
         const slots = new Set(serviceVolumes.filter((other) => other.node === node).map(({ slot }) => slot));
         const runningReplicas = nodes

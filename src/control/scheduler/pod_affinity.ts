@@ -63,8 +63,8 @@ export function createPodAffinityPlugin(labelsOf: NamespaceLabels): SchedulerPlu
         antiAffinityTerms(other).filter((term) => matches(term, other, pod)),
       );
       if (affinity.length === 0 && antiAffinityDomains.isEmpty && existingAntiAffinityDomains.isEmpty) return undefined;
-      // If no existing pod matches the affinity but this pod matches it, allow any domain. Otherwise the first pod of a
-      // co-located group could never be scheduled.
+      // The first pod of a co-located group has no existing pod to match, so it could never be scheduled. As an
+      // exception, a pod that matches its own affinity terms may go to any domain while no existing pod matches them.
       const isFirstOfGroup = affinityDomains.isEmpty && affinity.every((term) => matches(term, pod, pod));
       return (view) => {
         if (affinity.some(({ topologyKey }) => domainOf(view, topologyKey) === undefined)) return affinityFailure;
@@ -125,10 +125,13 @@ interface PodGroup {
   readonly counts: number[];
 }
 
-/** The results of `groupsOn`, cached because one scheduling attempt scans the same node list several times. */
+/** The results of `podGroupsOn`, cached because one scheduling attempt scans the same node list several times. */
 const groupCache = new WeakMap<readonly NodeView[], ReadonlyMap<string, PodGroup>>();
 
-/** Groups of equivalent pods, with the nodes that they are on. */
+/**
+ * Groups the pods on `nodes`, and lists the nodes of each group. The pods in a group are equivalent for affinity: they
+ * have the same namespace, labels and affinity terms.
+ */
 function groupsOn(nodes: readonly NodeView[]): ReadonlyMap<string, PodGroup> {
   const cached = groupCache.get(nodes);
   if (cached !== undefined) return cached;

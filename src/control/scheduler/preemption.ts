@@ -8,7 +8,7 @@ import type { SchedulerPlugin } from "./plugin.ts";
 
 export interface Preemption {
   readonly nodeName: string;
-  /** The pods to preempt so that the pod fits, highest priority first. */
+  /** The pods to preempt in order to make room for the unschedulable pod, highest priority first. */
   readonly victims: readonly ObservedPod[];
 }
 
@@ -88,7 +88,8 @@ function isTerminatingVictimOf(pod: ObservedPod): (other: ObservedPod) => boolea
 /**
  * Selects the victims on one node. It simulates removing all lower-priority pods, and then tries to add them back one
  * at a time. A pod becomes a victim if adding it back leaves no room for the preemptor. Pods that a disruption budget
- * protects are added back first. Within each of the two groups, higher priorities come first.
+ * protects are added back first, and then the unprotected pods. Both groups are ordered from highest to lowest
+ * priority.
  */
 function selectVictimsOnNode(
   view: NodeView,

@@ -44,7 +44,8 @@ export async function startScheduler(options: SchedulerOptions, signal: AbortSig
 
 /**
  * Schedules pending pods one at a time until `signal` is aborted. The filters are in plugins.ts, scoring in score.ts,
- * and preemption in preemption.ts. An unschedulable pod is retried after a change that the plugins consider relevant.
+ * and preemption in preemption.ts. An unschedulable pod is retried when a plugin that rejected it finds that a cluster
+ * change may have made it schedulable.
  */
 export async function runScheduler(context: ControlContext, signal: AbortSignal): Promise<void> {
   const { informers, clock } = context;
@@ -76,7 +77,7 @@ export async function runScheduler(context: ControlContext, signal: AbortSignal)
     queue.wake((key, rejectedBy) => {
       const pod = pods.byKey(key);
       if (pod === undefined) return false;
-      // An empty `rejectedBy` means that the cluster had no nodes.
+      // If no plugin rejected the pod, it was unschedulable because the cluster had no nodes.
       if (rejectedBy.size === 0) return change.kind === "node";
       return plugins.some((plugin) => rejectedBy.has(plugin.name) && mayMakeSchedulable(plugin, pod, change));
     }, /* skipBackoff */ change.kind === "node");

@@ -101,7 +101,8 @@ function countPodsByDomain(
     if (nodeAffinityPolicy === "Honor" && !matchesNodeSelection(pod.spec, view.node)) continue;
     if (nodeTaintsPolicy === "Honor" && !toleratesTaints(pod, view.node)) continue;
     let count = counts.get(domain) ?? 0;
-    // `equivalentPods` groups the node's pods that match the same selectors, so only one sample per group is tested.
+    // `equivalentPods` groups the node's pods so that a selector matches either all pods in a group or none. Testing
+    // one sample per group is therefore enough.
     for (const [key, podGroup] of view.equivalentPods) {
       let isMatch = isMatchByGroupKey.get(key);
       if (isMatch === undefined) {

@@ -68,9 +68,9 @@ export function volumeBinding(host: PluginHost): SchedulerPlugin {
       if (isRelocating(old) && !isRelocating(volume)) host.retry(usesClaims);
       const replicationStateOf = ({ metadata }: StoredVolume) => metadata.annotations?.[replicaAnnotation];
       if (volume.status.phase === old.status.phase && replicationStateOf(volume) === replicationStateOf(old)) return;
-      // Skip the scheduling back-off when a replicated volume becomes usable after a failover to another node. Pods
-      // that use the volume failed to schedule at each step of the failover, so their back-off has grown and would
-      // prolong the outage.
+      // If a replicated volume has just become usable after a failover, retry the pods without back-off. They failed to
+      // schedule at each step of the failover, so their back-off has grown, and waiting for it would prolong the
+      // outage.
       host.retry(usesClaims, { skipBackoff: isMountableOnHolder(volume) && !isMountableOnHolder(old) });
     },
   });

@@ -179,7 +179,10 @@ export async function runAddressLeases(
   await Promise.all([leases.run(signal), runController(controller, signal)]);
 }
 
-/** Ignores errors caused by a stale cache. The pending watch event triggers another reconcile. */
+/**
+ * Ignores errors caused by a stale cache. No retry is needed, because the watch event that updates the cache triggers
+ * another reconcile.
+ */
 async function ignoreStaleCacheErrors(write: Promise<unknown>): Promise<void> {
   try {
     await write;

@@ -116,8 +116,8 @@ test("a Service cannot switch to a port that the host already uses", () =>
     );
     const { client, clock, informers } = cluster;
     const services = informers.of(serviceKind);
-    // Sets the Service's port and the ports that host processes use. Returns the Service's failure reason, or else its
-    // address.
+    // Sets the Service's port to `port`, and reports `hostPorts` as in use on the node. Returns the reason of the
+    // Service's False condition if there is one, and otherwise the Service's address.
     const setPortsAndGetResult = async (port: number, hostPorts: string[]) => {
       const annotations = hostReportAnnotations({ ports: hostPorts, networks: [] });
       await client.patch(nodeKind, { name: "a" }, mergePatch, { metadata: { annotations } });

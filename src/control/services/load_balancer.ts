@@ -30,8 +30,7 @@ export interface LoadBalancerOptions {
   /** Returns "HOST:PORT" of every Raft peer: the servers, and the witnesses that only vote. */
   readonly peerAddresses?: () => readonly string[];
   /**
-   * True if Wherry's address assignment is disabled, because another controller assigns the addresses. This controller
-   * then only records which ports each Service holds.
+   * True if another controller assigns the addresses. This controller then only records which ports each Service holds.
    */
   readonly isDisabled?: boolean;
 }
@@ -137,8 +136,9 @@ export function runLoadBalancerController(context: LoadBalancerContext, signal: 
     let isCacheStale = false;
     for (const plan of plans) {
       const status = desiredStatus(plan, clock.now());
-      // The PortsHeld condition of default/kubernetes tells the nodes that the conditions of all other Services have
-      // been written. That Service therefore comes last in `plans`, and is skipped if an earlier write failed.
+      // The Service default/kubernetes acts as a marker: once it has a PortsHeld condition, the nodes assume that the
+      // conditions of all other Services have been written. It therefore comes last in `plans`, and is skipped if an
+      // earlier write failed.
       if (status === undefined || (isKubernetesService(plan.service) && (isCacheStale || !failures.isEmpty))) continue;
       await failures.attempt(async () => {
         try {

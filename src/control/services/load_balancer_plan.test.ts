@@ -74,7 +74,7 @@ describe("without a pool", () => {
       node("d", "192.0.2.14", true, { "node.kubernetes.io/exclude-from-external-load-balancers": "" }),
     ];
     expect(plan([service("web")], { nodes: [...nodes, ...others] })).toEqual(["web 192.0.2.11 192.0.2.12"]);
-    // If no usable node is ready, the unready nodes are used.
+    // If none of the eligible nodes is ready, they are used anyway. Node "d" is ready, but its label excludes it.
     expect(plan([service("web")], { nodes: others })).toEqual(["web 192.0.2.13"]);
   });
 

@@ -1,6 +1,7 @@
 /**
  * Pure functions that assign addresses to LoadBalancer Services. A Service never loses its address to a newer Service.
- * A Service "holds" a port if it has the exclusive right to the port's traffic. DESIGN.md has the rules.
+ * A Service "holds" a port if it has the exclusive right to the port's traffic. `PortOwners` tracks who holds each
+ * port, and DESIGN.md has the rules.
  */
 
 import { hostReportOf, isTunnelPort } from "../../additions/wherry_api/node/host_report.ts";
@@ -33,8 +34,8 @@ export interface LoadBalancerView {
   /** The TCP ports on which every server listens. */
   readonly serverPorts: readonly number[];
   /**
-   * The TCP ports on which nodes serve Ingresses and Gateways. A Service can use such a port only if it already holds
-   * it.
+   * The TCP ports on which nodes serve Ingresses and Gateways. A Service that already holds such a port keeps it, but
+   * no other Service can acquire it.
    */
   readonly httpPorts?: readonly number[];
 }
@@ -71,8 +72,9 @@ export function planAddresses(
     loadBalancerIpsOf(service).some((address) =>
       portsOf(service).every((port) => owners.holds(service, address, port)),
     );
-  // Plan the Services that already hold all of their ports first. If two Services share a pool address and one of them
-  // adds a conflicting port, the unchanged Service then keeps the address.
+  // Plan in this order: Services that already hold all of their ports, other Services that have an address, and then
+  // the rest. The order matters if two Services share a pool address and one of them adds a conflicting port. The
+  // unchanged Service is planned first, so it keeps the address.
   const ranks = new Map(
     managedServices.map((service) => [service, Number(hasAddress(service)) + Number(holdsAllPorts(service))]),
   );
@@ -100,8 +102,8 @@ function planNodeAddresses(
       if (holder !== undefined)
         return rejectionResult(service, "PortTaken", `port ${port} of the nodes is taken by ${holder}`);
     }
-    // Check `httpPorts` last, because it also includes ports that a Gateway requested but did not get. If something
-    // else holds such a port, the error should name that holder instead of the Gateway.
+    // `httpPorts` also lists ports that a Gateway requested but did not get. Check it after the holders above, so that
+    // the error names the port's real holder instead of that Gateway.
     const httpPortConflict = view.httpPorts?.find((port) => newPorts.includes(`${port}/TCP`));
     if (httpPortConflict !== undefined) {
       const isUsedOnEveryHost = nodes.length > 0 && nodes.every((node) => unavailablePorts(node).has(httpPortConflict));
@@ -115,20 +117,22 @@ function planNodeAddresses(
       const { name } = node.metadata;
       const pods = view.hostPods.filter(({ spec }) => spec.nodeName === name);
       const hasNodeAddress = currentAddresses.includes(nodeAddress(node) ?? "");
-      // If the Service already uses this node, a pod in another namespace can block only the Service's new ports.
+      // If the Service already uses this node, a pod from another namespace cannot take the ports that the Service
+      // holds. Such a pod can conflict only with newly added ports.
       const contestedPorts = ({ metadata }: ObservedPod) =>
         hasNodeAddress && metadata.namespace !== service.metadata.namespace ? newPorts : ports;
       const pod = pods.find((entry) => hasPortConflict(entry, service, contestedPorts(entry)));
       if (pod !== undefined) conflicts.push(`${describeHolder("pod", pod.metadata, service)} on ${name}`);
-      // If the Service already uses this node, a host process can block only its new ports. The exception is the port
-      // of the pod network's tunnel, which always takes precedence over a Service.
+      // Likewise, if the Service already uses this node, a host process can conflict only with newly added ports. The
+      // port of the pod network's tunnel is always checked, because the tunnel takes precedence over any Service.
       const portsToCheck = hasNodeAddress
         ? ports.filter((entry) => newPorts.includes(entry) || isTunnelPort(node, entry))
         : ports;
       if (pod !== undefined || (hasNodeAddress && portsToCheck.length === 0)) return pod === undefined;
       const report = hostReportOf(node);
       const port = portsToCheck.find((entry) => report?.ports.includes(entry));
-      // The process that uses the port may be one of the Service's own host-network pods.
+      // If one of the Service's own pods uses this node's host network, that pod may be the process on the port. The
+      // port then does not count as taken.
       const isTaken = port !== undefined && !pods.some((entry) => entry.spec.hostNetwork && selectsPod(service, entry));
       if (isTaken) conflicts.push(`a process on ${name} (${port})`);
       return report !== undefined && !isTaken;
@@ -199,8 +203,8 @@ export function hostPortsOf({ spec }: ObservedPod): string[] {
 }
 
 /**
- * Assigns addresses from `--load-balancer-pool`. If a requested address is unavailable, the Service keeps its current
- * one.
+ * Assigns addresses from `--load-balancer-pool`. If a Service requests an unavailable address, it keeps its current
+ * address.
  */
 function planPool(
   managedServices: readonly ObservedService[],

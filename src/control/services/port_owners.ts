@@ -17,7 +17,7 @@ import type { ObservedService } from "./service_pods.ts";
 export interface PortView {
   readonly services: readonly ObservedService[];
   readonly nodes: readonly Observed<Node>[];
-  /** The TCP ports on which the servers listen. */
+  /** The TCP ports on which Wherry's own server process listens. */
   readonly serverPorts: readonly number[];
   /** Whether the Service's load balancer uses the addresses of the nodes. */
   usesNodeAddresses(service: ObservedService): boolean;

@@ -49,8 +49,9 @@ const externalIpSpec = (address: string, port: number): Spec => ({ externalIPs: 
 const nodePortSpec = (port: number): Spec => ({ type: "NodePort", ports: [{ port: 1, nodePort: port }] });
 
 /**
- * A fake cluster with one Service per namespace. Each `plan` call knows earlier results only through the Services'
- * statuses, as a new leader would. A Service "holds" a port if it has the exclusive right to the port's traffic.
+ * A fake cluster with one Service per namespace. The Services' statuses are the only state that is kept between `plan`
+ * calls, so each call acts like a newly elected leader. A Service "holds" a port if it has the exclusive right to the
+ * port's traffic.
  */
 class Cluster {
   readonly #services = new Map<string, Observed<Service>>();
@@ -63,7 +64,7 @@ class Cluster {
 
   /**
    * Creates or updates the namespace's Service. Tests use the namespace "thief" for a Service that tries to take a
-   * port. That Service is always the oldest, so it would win if age decided.
+   * port. That Service gets the oldest creation time, to show that being older does not win a port.
    */
   put(namespace: string, spec: Spec, annotations: Record<string, string> = {}): this {
     const name = namespace === "default" ? "kubernetes" : "web";

@@ -157,8 +157,8 @@ class ExternalIpPlanner {
    */
   #describeReservation(service: ObservedService, address: string, port: string): string | undefined {
     if (loadBalancerIpsOf(service).includes(address) && this.#owners.holds(service, address, port)) return undefined;
-    // Reserve the server ports on every address, because they are also used on addresses that no Node object lists:
-    // witnesses, joining nodes and the floating API address.
+    // Reserve the servers' ports on every address, because the Node objects do not list all addresses that use them.
+    // Missing are those of witnesses and joining nodes, and the floating API address.
     if (this.#owners.isServerPort(port)) return "the Wherry server";
     const isPeer = this.#view.peerAddresses?.some((peer) => {
       const [, host = "", peerPort] = /^(.*):(\d+)$/.exec(peer) ?? [];
@@ -179,8 +179,8 @@ class ExternalIpPlanner {
   #describeHolder(service: ObservedService, address: string, port: string): string | undefined {
     const { nodes, hostPods, httpPorts = [], pool } = this.#view;
     const holder = this.#owners.describeOtherHolder(service, address, port);
-    // Skip the remaining checks right after an upgrade, while no PortsHeld conditions exist. This lets a Service keep
-    // the ports that the earlier release forwarded to it.
+    // Right after an upgrade from a release without PortsHeld conditions, nothing records which ports a Service already
+    // uses. Skip the remaining checks in that case, so that the Service keeps those ports.
     if (holder !== undefined || !this.#hasPortsHeldConditions || this.#owners.holds(service, address, port))
       return holder;
     if (pool?.has(address)) return "the load balancer pool";
@@ -188,8 +188,8 @@ class ExternalIpPlanner {
       nodes.find(({ status }) => status.addresses?.some((entry) => entry.address === address)) ??
       nodes.find((entry) => hostReportOf(entry)?.otherAddresses?.includes(address));
     if (node === undefined || this.#owners.holds(service, undefined, port)) return undefined;
-    // The address may be a secondary address of the host. A load balancer also uses such addresses if it has the
-    // wherry.io/all-addresses annotation, so check whether such a load balancer holds the port.
+    // `address` may be a secondary address of the node. A LoadBalancer Service with the wherry.io/all-addresses
+    // annotation listens on those too, so it conflicts if it holds the port.
     const balancer = this.#servicesOnAllAddresses.find((entry) => this.#owners.holds(entry, undefined, port));
     if (balancer !== undefined) return describeHolder("Service", balancer.metadata, service);
     if (httpPorts.some((entry) => formatPort({ port: entry }) === port)) return "Ingresses or Gateways";

@@ -12,7 +12,8 @@ const finalizer = "networking.k8s.io/service-cidr-finalizer";
 /** The default ServiceCIDR, which mirrors --service-cidr. The API server maintains it, so this controller skips it. */
 const defaultName = "kubernetes";
 /**
- * How often to check whether a terminating range is still in use. Polling avoids a permanent cache of all IPAddresses.
+ * How often to check whether a terminating range is still in use. The controller polls, because a watch would keep all
+ * IPAddresses in memory permanently.
  */
 const recheckMs = 5000;
 const serviceAddressSelector = "ipaddress.kubernetes.io/managed-by=ipallocator.k8s.io";

@@ -53,8 +53,9 @@ export function planAttachments(observed: NodeAttachmentState): AttachmentPlan {
   const byName = new Map(attachments.map((attachment) => [attachment.metadata.name, attachment]));
   const wantedNames = new Set<string>();
   /**
-   * Maps each VolumeAttachment's name to the name under which the Node status lists the volume. The names of attached
-   * volumes are read from that status, because their PersistentVolumes may no longer exist.
+   * Maps each VolumeAttachment's name to the volume's name in the Node status. For volumes that are already attached,
+   * the name is taken from that status. It cannot always be computed, because the PersistentVolume may have been
+   * deleted.
    */
   const volumeNamesByAttachment = new Map<string, string>();
   const inUseAttachmentNames = new Set<string>();

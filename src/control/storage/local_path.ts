@@ -131,8 +131,8 @@ export function runLocalPathController(context: ControlContext, signal: AbortSig
 }
 
 /**
- * Returns the node that stores the data of a local or replicated volume, and the data's location there. That node must
- * delete the data.
+ * Returns the node that stores the data of a local or replicated volume, and that is therefore responsible for deleting
+ * the data. `path` tells the user where the data is. For a replicated volume, it is a phrase rather than a file path.
  */
 function locationOf(volume: StoredVolume): { readonly nodeName: string; readonly path: string } | undefined {
   // A replicated volume's holder is the node that serves it. The data is in that node's storage pool.

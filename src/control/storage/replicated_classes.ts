@@ -9,8 +9,8 @@ import { type Claim, storageClassNameOf } from "./volume_match.ts";
 
 /**
  * The delay before creating a built-in class. A manifest may contain a claim, followed by the user's own StorageClass
- * with a built-in name. The delay lets the user's class be created first. Otherwise, applying it would fail, because an
- * existing class is immutable.
+ * with the same name as a built-in class. If this controller created its class first, applying the user's class would
+ * fail, because a StorageClass is immutable.
  */
 const graceMs = 3000;
 

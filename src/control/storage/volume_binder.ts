@@ -136,7 +136,9 @@ export function runVolumeBinder(context: ControlContext, signal: AbortSignal): P
         ...controllerAnnotation,
         [volumeAnnotations.bindCompleted]: "yes",
       };
-      // An undeleted claim skips provisioning, but deploys recognise built-in storage by the claim's annotation.
+      // If a built-in provisioner created the volume, record that on the claim. Deploys read this annotation to
+      // recognise built-in storage. Provisioning normally sets it, but a claim that `wherry undelete` re-creates skips
+      // provisioning.
       const provisioner = volume.metadata.annotations?.[volumeAnnotations.provisionedBy];
       if (provisioner === localPathProvisioner || provisioner === replicatedDriver)
         copy.metadata.annotations[volumeAnnotations.provisioner] = provisioner;

@@ -50,8 +50,8 @@ export function whyVolumeMismatches(volume: StoredVolume, claim: Claim): string 
 
 export interface VolumeSearch {
   /**
-   * If true, only a volume that is pre-bound to the claim can match. Used with WaitForFirstConsumer, where the
-   * scheduler chooses among the other volumes.
+   * If true, only a volume that is pre-bound to the claim can match. The binder sets this for a WaitForFirstConsumer
+   * claim, because choosing an unbound volume for such a claim is up to the scheduler.
    */
   readonly onlyPreBound?: boolean;
   /** Whether the volume is accessible from the node. */

@@ -18,8 +18,8 @@ const includeDirectory = (architecture: Architecture) =>
 
 /**
  * Evaluates each key of `expected` as a C expression against the system headers, and returns the keys whose values
- * differ. The host's compiler can check the other architecture's headers, because both architectures have the same
- * sizes and alignments of integers and pointers.
+ * differ. No cross-compiler is needed, because integers and pointers have the same sizes and alignments on amd64 and
+ * arm64.
  */
 function mismatches(architecture: Architecture, expected: Readonly<Record<string, number>>): string[] {
   const source = [

@@ -29,7 +29,7 @@ export function realTerminal(): Terminal {
     },
     size() {
       const { isTTY, columns, rows } = process.stdout;
-      // A serial line reports 0 by 0.
+      // A serial console reports 0 columns and 0 rows.
       return isTTY === true && columns > 0 && rows > 0 ? { columns, rows } : undefined;
     },
     onResize(callback) {

@@ -16,8 +16,8 @@ const secrets = [
 ];
 
 /**
- * Translates an Ingress with these annotations into routes. `response` is "web" if a request reaches the Service of
- * that name, and otherwise the HTTP status.
+ * Translates an Ingress with these annotations into routes. `response` shows what happens to a request: it is the
+ * Service's name ("web") if the request is forwarded, or the HTTP status if the proxy responds itself.
  */
 function translate(annotations: AnnotationValues) {
   const ingress = ingressOf("web", { annotations: nginxAnnotations(annotations), paths: [{ to: "web" }] });

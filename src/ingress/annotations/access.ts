@@ -77,8 +77,8 @@ function effectiveSpelling(annotations: Annotations, allowlistName: string, whit
 }
 
 /**
- * Reads the allowlist. Invalid entries are skipped, and the valid entries still apply. This is safe, because a shorter
- * allowlist only admits fewer clients.
+ * Reads the allowlist. Invalid entries are skipped, and the valid entries still apply. This is safe, because skipping
+ * an entry never admits additional clients.
  */
 function allowedRanges(annotations: Annotations): string[] | undefined {
   const name = effectiveSpelling(annotations, "allowlist-source-range", "whitelist-source-range");

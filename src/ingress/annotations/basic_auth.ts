@@ -27,9 +27,9 @@ export function basicAuthOf(annotations: Annotations, context: AnnotationContext
   if (secretName === undefined) return blockIngress("auth-type", "auth-secret is missing");
   const reference = parseReference(secretName, context);
   if ("problem" in reference) return blockIngress("auth-secret", reference.problem);
-  // Reject an auth-map Secret from another namespace. An auth-map treats every key as a user name and every value as a
-  // password hash, so it works with any Secret. An Ingress could therefore be used to test guesses of another
-  // namespace's secret values. For compatibility, an auth-file Secret from another namespace is still accepted.
+  // Reject an auth-map Secret from another namespace. Any Secret can serve as an auth-map, because its keys are read as
+  // user names and its values as password hashes. The Ingress's author could then guess another namespace's secret
+  // values by trying to sign in. For compatibility, an auth-file Secret from another namespace is still accepted.
   if (reference.isCrossNamespace && secretType === "auth-map")
     return blockIngress("auth-secret", crossNamespaceProblem("Secret", reference));
   const secretUse = secretType === "auth-map" ? "auth-map" : "auth-file";

@@ -23,13 +23,13 @@ export interface Classification {
    */
   readonly noopValues?: RegExp;
   /**
-   * Overrides `restrictsAccess` for each value. Returns why ignoring the value would be unsafe, or undefined if it is
-   * safe.
+   * Decides per value whether the annotation restricts access, overriding `restrictsAccess`. Returns why ignoring the
+   * value would be unsafe, or undefined if it is safe.
    */
   readonly risk?: (value: string) => string | undefined;
   /**
-   * The name of an ingress-nginx annotation that must also be set. On an Ingress that lacks the named annotation, this
-   * annotation has no effect and so does not restrict access.
+   * The name of an ingress-nginx annotation that this one depends on. For example, `auth-method` requires `auth-url`.
+   * If the required annotation is missing, this one has no effect, and so does not restrict access.
    */
   readonly requiredAnnotation?: string;
   /** "host": the annotation affects all Ingresses of the host. "paths": it changes which paths the Ingress matches. */

@@ -1,7 +1,8 @@
 /**
  * Applies client certificate requirements per host. As in ingress-nginx, if one Ingress requires client certificates,
- * all routes of its host require them. Several namespaces may share a host, but only one namespace owns it. The owner's
- * requirement applies to every namespace's routes. Any other namespace's requirement applies only to its own routes.
+ * the other routes of its host require them too. If several namespaces share a host, one of them is the host's owner:
+ * - A requirement from the owner applies to all routes of the host.
+ * - A requirement from another namespace applies only to that namespace's routes.
  */
 
 import { isDeepStrictEqual } from "node:util";
@@ -28,7 +29,7 @@ interface Requirement {
 
 /**
  * Returns a function that adds the client certificate filters to a listener's routing table. Also reports an event on
- * an Ingress if another Ingress sets a conflicting or unenforceable requirement for the same host.
+ * each Ingress that is affected by another Ingress's conflicting or unenforceable requirement.
  */
 export function createClientCertificateEnforcer(
   servedIngresses: readonly Observed<Ingress>[],
@@ -38,8 +39,8 @@ export function createClientCertificateEnforcer(
 ): (hosts: readonly HttpHost[], isSecure: boolean) => readonly HttpHost[] {
   const requirements = new Map<string, Requirement>();
   const filters = new Map(servedIngresses.map((ingress) => [ingress, filterOf(ingress, objects)]));
-  // The oldest Ingress's requirement wins. However, if any Ingress's requirement cannot be enforced, the host returns
-  // 503.
+  // Keep one requirement per namespace and host, normally that of the oldest Ingress. A requirement that cannot be
+  // enforced takes precedence, so that the affected routes return 503.
   for (const [source, filter] of filters)
     if (filter !== undefined)
       for (const key of hostsOf(source).map((host) => `${source.metadata.namespace} ${host}`))
@@ -96,8 +97,8 @@ function applyRequirements(
   requirementsOf: RequirementLookup,
   isSecure: boolean,
 ): HttpHost[] {
-  // Routes of wildcard hosts and of the default host ("") are copied into the tables of more specific hosts. Record
-  // their requirements by route key, so that the copies inherit them.
+  // The routes of a wildcard host or of the default host ("") also appear as copies under more specific hosts. A copy
+  // must inherit the original route's requirements, so index the requirements by route key.
   const defaultHostRouteKeys = new Set(hosts.find(({ name }) => name === "")?.routes.map(({ key }) => key));
   const inheritedRequirements = new Map<string, Requirement[]>();
   for (const { name, routes } of hosts) {
@@ -134,8 +135,8 @@ function isOpenOverHttp({ key, path, backends }: HttpRoute): boolean {
 }
 
 /**
- * Adds the host's filter to a route. The host's filter runs first, so that the route's own filter is the last to set
- * the ssl-client-* headers.
+ * Adds the host's client certificate filter to a route. It goes before the route's own filters, so that they can
+ * overwrite the ssl-client-* headers that it sets.
  */
 function withFilter(route: HttpRoute, filter: HttpFilter): HttpRoute {
   if (filter === closedRouteFilter)

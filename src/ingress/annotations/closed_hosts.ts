@@ -75,9 +75,10 @@ function closeRoutes(
   ingresses: readonly Observed<Ingress>[],
   restrictionAppliesTo: (namespace: string, host: string) => boolean,
 ): HttpHost[] {
-  // A host that stays open can have routes from an affected Ingress too, because wildcard rules, hostless rules and
-  // default backends are copied to other hosts. Close such a copy, unless one of the Ingress's own open hosts
-  // (`openHosts`) matches the host that has the copy.
+  // Routes can also need closing on a host that stays open, because an Ingress's wildcard rules, hostless rules and
+  // default backend are copied to other hosts. For example, if *.example.com is closed, the copies of its routes on
+  // shop.example.com are closed too. A copy stays open only if its Ingress also has an open host (`openHosts`) that
+  // matches shop.example.com.
   const affected = ingresses.map((ingress) => ({
     keyPrefix: `ingress/${ingress.metadata.namespace}/${ingress.metadata.name}/`,
     openHosts: hostsOf(ingress).filter((host) => !closedHostnames.has(host)),
@@ -112,8 +113,9 @@ function hostWideRestrictions({ metadata: { annotations = {} } }: Observed<Ingre
   return restrictions.flatMap(({ key }) => {
     const { scope, implemented } = classify(key) ?? {};
     // An unsupported annotation with scope "paths" changes which paths the Ingress matches, so Wherry does not know
-    // those paths. Such an annotation is itself one entry in `restrictions`. A second entry means that the unknown
-    // paths need protection. Any route of the host might serve them, so the whole host is closed.
+    // those paths. If the Ingress also has another restriction that cannot be enforced, the unknown paths must not be
+    // served. Any route of the host might match them, so the whole host is closed. (The test is `> 1` because
+    // `restrictions` includes this annotation.)
     const hasUnknownRestrictedPaths = scope === "paths" && restrictions.length > 1;
     return scope === "host" || hasUnknownRestrictedPaths || (isMaster && !implemented) ? [key] : [];
   });

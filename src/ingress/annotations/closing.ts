@@ -3,8 +3,8 @@ import type { AnnotationContext } from "./context.ts";
 import { type Annotations, waiverAnnotation } from "./reader.ts";
 
 /**
- * The filter of a closed route, which responds with 503 to every request. A route is closed if its access control
- * cannot be enforced.
+ * A filter that responds with 503 to every request. It makes a route fail closed if the route's access control cannot
+ * be enforced. Such a route is called "closed".
  */
 export const closedRouteFilter: HttpFilter = {
   type: "answer",

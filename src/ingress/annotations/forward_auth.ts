@@ -33,8 +33,9 @@ const annotationsRequiringAuthUrl = [
 export function authServiceOf(annotations: Annotations, context: AnnotationContext): AuthService | undefined {
   const enableGlobalAuth = annotations.take("enable-global-auth");
   if (!annotations.has("auth-url")) {
-    // If auth-url is not set, ingress-nginx applies enable-global-auth and auth-signin to the global-auth-url from its
-    // ConfigMap. Wherry has no such global setting, so it cannot enforce these two annotations.
+    // Without auth-url, ingress-nginx falls back to a cluster-wide authentication service (global-auth-url). The
+    // enable-global-auth and auth-signin annotations then refer to that service. Wherry has no such service, so it
+    // cannot enforce them.
     const reason = "there is no global authentication service; set auth-url";
     if (enableGlobalAuth !== undefined && !/^(false|f|0|off)$/i.test(enableGlobalAuth))
       annotations.markUnenforceable("enable-global-auth", reason);

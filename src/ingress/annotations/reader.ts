@@ -2,8 +2,8 @@ import { nginxPrefix } from "../ingress_classes.ts";
 import { canonicalName, classify, legacyPrefix } from "./catalog.ts";
 
 /**
- * The waiver annotation. It lists access-control annotations that may be skipped if they cannot be enforced, so that
- * the Ingress is served instead of returning 503.
+ * An Ingress with an access-control annotation that Wherry cannot enforce normally returns 503. If the user lists that
+ * annotation in this "waiver" annotation, the Ingress is served without the check.
  */
 export const waiverAnnotation = "wherry.io/serve-without";
 
@@ -16,7 +16,7 @@ export interface UnappliedSummary {
   readonly ignored: readonly string[];
   /** Annotations that restrict access and cannot be enforced. */
   readonly unenforcedAccessRules: readonly string[];
-  /** Like `unenforcedAccessRules`, but listed in the waiver. */
+  /** Annotations that restrict access and cannot be enforced, but that the user has listed in `waiverAnnotation`. */
   readonly waived: readonly string[];
 }
 
@@ -55,7 +55,8 @@ export class Annotations {
     const nginxFirst = (a: string, b: string) => Number(b.startsWith(nginxPrefix)) - Number(a.startsWith(nginxPrefix));
     for (const key of Object.keys(annotations).sort().sort(nginxFirst)) {
       const classification = classify(key);
-      // Many charts repeat an annotation of ingress-nginx under the old prefix.
+      // Many charts set each ingress-nginx annotation twice, under the current and the legacy prefix. Skip the legacy
+      // copy.
       const isRepeated = key.startsWith(legacyPrefix) && annotations[`nginx.${key}`] === annotations[key];
       if (classification === undefined || isRepeated) continue;
       const name = classification.sameAs ?? canonicalName(key).replace(nginxPrefix, "");
@@ -90,9 +91,7 @@ export class Annotations {
     return value;
   }
 
-  /**
-   * Takes the annotation and parses its value. If `reader` returns undefined, the annotation is recorded as ignored.
-   */
+  /** Takes the annotation and parses its value. If `parse` returns undefined, the annotation is recorded as ignored. */
   read<T>(name: string, reader: (text: string) => T | undefined): T | undefined {
     const text = this.take(name);
     if (text === undefined) return undefined;

@@ -84,8 +84,8 @@ export function isSecurityHeader(name: string, value: string): boolean {
 }
 
 function isSafeToIgnore({ name, args, block }: Directive): boolean {
-  // Only an `if` block can be safe to ignore. Even an empty `location` block stops requests for its path from reaching
-  // the backend.
+  // `if` is the only kind of block that may be ignored. A `location` block is unsafe even if it is empty, because it
+  // keeps requests for its path away from the backend.
   if (block !== undefined) return name === "if" && block.every(isSafeToIgnore);
   const [first = "", second = ""] = args;
   if (name === "proxy_set_header" || name === "grpc_set_header") return !isSecurityHeader(first, second);

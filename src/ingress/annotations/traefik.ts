@@ -31,9 +31,9 @@ const redirectAnnotations = annotationNamesFor("redirect-entry-point", "traefik.
 const tlsAnnotation = `${traefikPrefix}router.tls`;
 
 /**
- * Returns the schemes on which the Ingress is served. At least one scheme is always enabled, even if the annotations
- * cannot be enforced and the Ingress only responds with 503. Without any scheme, the Ingress would have no routes, and
- * its requests would fall through to other Ingresses.
+ * Returns the schemes on which the Ingress is served. At least one scheme is always enabled, because an Ingress without
+ * a scheme has no routes, and its requests would go to other Ingresses. An Ingress whose annotations cannot be enforced
+ * also needs its routes, so that it can respond with 503.
  */
 export function servedSchemes(annotations: Annotations): Schemes {
   let schemes = { http: !requiresTls(annotations), https: true };

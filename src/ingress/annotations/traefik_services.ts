@@ -16,8 +16,9 @@ const sameSiteValues = ["None", "Lax", "Strict"] as const;
 const stickyAnnotation = `${traefikPrefix}service.sticky.cookie`;
 
 /**
- * Returns the backend settings that Traefik would derive from the Service. The Ingress's `backend-protocol` takes
- * precedence. If the Service has access control that cannot be enforced, the backend is "closed": it responds with 503.
+ * Returns the backend settings that Traefik would derive from the Service. A `backend-protocol` annotation on the
+ * Ingress overrides the derived protocol. If the Service has an access-control annotation that Wherry cannot enforce,
+ * the backend is "closed": it responds with 503.
  */
 export function traefikBackend({ service, port }: ResolvedServicePort, context: AnnotationContext): Overrides {
   const { ingress } = context;
@@ -35,6 +36,7 @@ export function traefikBackend({ service, port }: ResolvedServicePort, context: 
   return {
     ...optionalProperty("protocol", protocol),
     ...optionalProperty("affinityCookie", affinityCookie),
+    // The call returns true if the annotations request access control that cannot be enforced.
     ...(reportUnappliedAndCheckClosed(reader, context, name) ? { filters: [closedRouteFilter] } : {}),
   };
 }

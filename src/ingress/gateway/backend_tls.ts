@@ -52,8 +52,8 @@ export class BackendTlsPolicies {
   >;
   readonly #resolved = new Map<Policy, ResolvedPolicy>();
   /**
-   * For each policy and Gateway, the `isApplied` values that were passed to `recordUse`. A set with both true and false
-   * means that the policy applies to only some of the Gateway's routes.
+   * For each policy and Gateway, whether the policy takes effect on the Gateway's routes. The set contains true if it
+   * takes effect on some route, and false if it has no effect on some route. The set can contain both.
    */
   readonly #uses = new Map<Policy, Map<Observed<Gateway>, Set<boolean>>>();
 

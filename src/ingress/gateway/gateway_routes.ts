@@ -47,8 +47,8 @@ export interface GatewayRoutes {
   readonly classes: readonly Observed<GatewayClass>[];
   readonly gateways: readonly GatewayReport[];
   /**
-   * A report for every route. Routes without a served parent are included, so that stale parents can be removed from
-   * their status.
+   * A report for every route, including routes that are not attached to any Gateway that Wherry serves. Those routes
+   * need a report so that outdated entries are removed from their `status.parents`.
    */
   readonly routes: readonly RouteReport[];
   readonly policies: readonly PolicyReport[];
@@ -60,8 +60,10 @@ export interface GatewayRoutes {
 
 /**
  * Translates Gateways and their routes to the proxy's listeners and to status reports. The order of the input does not
- * matter. `owners` determines which namespace owns each hostname. By default, it is computed from `objects` alone and
- * ignores the ownership recorded on Namespaces. `ingressHosts` are the hostnames that Ingresses use.
+ * matter.
+ * - `owners` determines which namespace owns each hostname. Its default value considers only `objects`, and not the
+ *   ownership that is recorded on Namespaces.
+ * - `ingressHosts` lists the hostnames that Ingresses use.
  */
 export function gatewayRoutes(
   objects: GatewayObjects,

@@ -117,9 +117,9 @@ export function listenersOf(
       kinds,
       certificates,
       clientValidation: filter,
-      // A missing CA makes the Accepted condition false, but must not affect `isAccepted`. The code that assigns
-      // hostnames to namespaces relies on `isAccepted` and does not load the CA ConfigMaps, so it would see every CA as
-      // missing.
+      // `isAccepted` deliberately ignores a missing CA, although the Accepted condition reports it. The code that
+      // assigns hostnames to namespaces reads `isAccepted`, but does not load the CA ConfigMaps. To that code every CA
+      // looks missing, so valid listeners would lose their hostnames.
       isAccepted: (unsupportedProblem ?? conflict) === undefined,
       isProgrammed,
       conditions: [

@@ -4,7 +4,10 @@ import { type HostOwners, namespaceOfRoute } from "../owners/host_owners.ts";
 import { coversHost } from "./attachment.ts";
 import type { ResolvedListener } from "./listeners.ts";
 
-/** Assigns a route to a listener for one host. The host matches both the route's and the listener's hostnames. */
+/**
+ * Assigns a route to a listener. `host` is the intersection of one of the route's hostnames with the listener's
+ * hostname. For example, "*.example.com" and "a.example.com" give "a.example.com".
+ */
 export interface RouteAssignment {
   readonly listener: ResolvedListener;
   readonly host: string;
@@ -71,9 +74,9 @@ export function gatewayHosts(
     assignments.filter((assignment) => !isWildcard(assignment)),
     ({ host }) => host,
   );
-  // Include every host that a namespace owns, even if the host has no routes on this port. Otherwise, its requests
-  // could reach a wildcard route of another namespace. Such a host gets a table only if a wildcard route must be
-  // excluded.
+  // Also consider the hosts that a namespace owns but that have no listener or route on this port. If a wildcard route
+  // that is not allowed to serve such a host would match it, the host gets a separate table without that route.
+  // Otherwise it needs no table.
   return [...new Set([...names, ...owners.hosts()])].sort().flatMap((name) => {
     const applicableListeners = bestListeners(httpListeners, name, owners);
     const matchingRoutes = [...(exactRoutesByHost.get(name) ?? []), ...wildcardRoutes].filter(
@@ -96,9 +99,10 @@ const byPrecedence = (a: RouteAssignment, b: RouteAssignment) =>
   bySpecificity(a.host, b.host) || bySpecificity(a.declaredHost, b.declaredHost);
 
 /**
- * Builds the SNI table for one port's TLSRoutes. `assignments` must be sorted oldest first. A wildcard TLSRoute must
- * not capture hosts that belong to other listeners or namespaces, so those hosts get entries with the mode "https",
- * which sends them to the HTTP routes instead.
+ * Builds the SNI table for one port's TLSRoutes. `assignments` must be sorted oldest first.
+ *
+ * A wildcard TLSRoute must not capture a host that belongs to another listener or namespace. Such a host gets an entry
+ * with the mode "https", so the proxy handles its connections as ordinary HTTPS.
  */
 export function tlsRoutesOf(
   listeners: readonly ResolvedListener[],

@@ -139,9 +139,9 @@ export class RouteAssignments {
   }
 
   /**
-   * Returns the claim on another namespace's path that this hostless rule could match, if there is one. All hostless
-   * rules on a port share one URL space, in which a path belongs to the first namespace that claims it (see
-   * owners/hostless_paths.ts).
+   * Checks whether a rule without a host could match a path that belongs to another namespace. If so, returns the
+   * pseudo-host under which that path is claimed. All hostless rules on a port share one URL space, in which a path
+   * belongs to the first namespace that claims it (see owners/hostless_paths.ts).
    */
   #conflictingPathClaim(
     namespace: string,

@@ -66,8 +66,8 @@ function translate(objects: Partial<GatewayObjects>, ingressHosts: string[] = []
     configMap: (_namespace, name) => (name === "ca" ? ca : undefined),
     ...objects,
   };
-  // Turn on host ownership, which restricts each hostname to one namespace. It is enforced only once the marker
-  // namespace (kube-system) has an ownership record.
+  // Turn on host ownership, which restricts each hostname to one namespace. Ownership is enforced only after the leader
+  // has annotated kube-system (`markerNamespace`), so add that annotation.
   const annotations = { [hostRecordAnnotation]: formatHostRecord("uid", new Map()) };
   const marker = stored<Namespace>({ metadata: { name: markerNamespace, uid: "uid", annotations } });
   return gatewayRoutes(all, new HostOwners(gatewayClaims(all), [marker]), ingressHosts);
@@ -276,11 +276,11 @@ test("statuses list the nodes that run a release too old for a feature", () => {
 test.each([true, false])(
   "a node port that two Gateways could use serves only one of them (address pool: %p)",
   (hasAddressPool) => {
-    // Two Gateways compete for port 31000. Gateway "team" listens on it directly. It is also the node port of a Service
-    // whose name matches the Service that Wherry would create for Gateway "shop".
-    // - With an address pool, Gateways have their own Services. That Service then belongs to "shop", which gets the
-    //   port. "team" has no Service yet.
-    // - Without a pool, that Service is treated as an unrelated Service of a user, so "team" gets the port.
+    // Two Gateways compete for port 31000. Gateway "team" has a listener on it. It is also the node port of `service`,
+    // which has the name that Wherry would give to the Service of Gateway "shop".
+    // - With a load balancer address pool, each Gateway is served through its own Service. "shop" gets the port through
+    //   `service`, and "team" is not served because it has no Service yet.
+    // - Without a pool, Gateways have no Services. `service` is then unrelated to "shop", so "team" gets the port.
     const [shop, team] = [gatewayOf("shop", [{}]), gatewayOf("team", [{ port: 31000 }, { port: 8088 }])];
     const service = stored<Service>({ metadata: { name: "any" }, spec: { ports: [{ port: 80, nodePort: 31000 }] } });
     const cluster = clusterOf([]);

@@ -8,8 +8,8 @@ export interface AllowedIngress {
   /** The Ingress without the rules for rejected hosts. Undefined if no rule is left. */
   readonly allowed: Observed<Ingress> | undefined;
   /**
-   * The hosts whose rules were rejected. If a rule has no host, each of its rejected paths is listed as a
-   * pseudo-hostname, called a "path claim". For example, /app is listed as "app.no-host.(path)".
+   * The hosts whose rules were rejected. A rule without a host is checked path by path. For such a rule, the list
+   * contains a pseudo-hostname for each conflicting path, such as "app.no-host.(path)" for /app.
    */
   readonly rejectedRuleHosts: readonly string[];
   /** The rejected hosts that appear only under `tls`. */
@@ -33,6 +33,8 @@ export function allowedIngress(ingress: Observed<Ingress>, owners: HostOwners): 
     /\/(use-regex|rewrite-target)$/.test(key),
   );
   const allowPathOrRecordConflict = ({ path = "" }: { readonly path?: string | undefined }) => {
+    // A regex that does not start with a literal segment could match any path. Such a regex is rejected if another
+    // namespace owns any path without a host.
     const mayMatchOtherPaths = hasRegexes && path !== "/" && !hasLiteralFirstSegment(path);
     const mayUsePath = isChallengePath(path) || owners.allows(namespace, pseudoHostForPath(path));
     const conflictingClaim = mayUsePath

@@ -89,9 +89,9 @@ export function gatewayClaims(objects: Omit<GatewayObjects, "service" | "slices"
       for (const host of hosts) {
         const kind = host === listener.hostname ? "secondary" : "route";
         claims.push({ ...createClaim(host, kind), isMultiLabel: true, listener: listener.id });
-        // A route without a hostname claims its paths instead. These claims have the Gateway's UID in `listener`, so
-        // that all of the Gateway's listeners share them. Otherwise, an HTTPS redirect on one listener would block the
-        // same path on the other listeners.
+        // A route without a hostname claims its paths instead. A path claim applies to the whole Gateway, so its
+        // `listener` field holds the Gateway's UID. If the claim applied to one listener, an HTTPS redirect on that
+        // listener would block the same path on the other listeners.
         for (const path of host === "" && !objects.hasAddressPool ? pathsOf(attachedRoute, objectsWithoutBackends) : [])
           claims.push({
             ...createClaim(pseudoHostForPath(path, listener.port), "route"),

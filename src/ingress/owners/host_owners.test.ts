@@ -375,6 +375,7 @@ test("a rejected listener and a rejected route report the owner in their status"
 test("the route limit drops a namespace's largest Ingresses without exposing their protected paths", () => {
   const generate = (count: number, text: (at: number) => string) => Array.from({ length: count }, (_, at) => text(at));
   const cluster = new Cluster().putIngress("shop", [`${host}/`]).putIngress("thief", ["thief.test/"]);
+  // Each rule without a host is added to every host, so these 201 rules expand to more routes than the limit allows.
   cluster.putIngress(
     "thief",
     [...generate(101, (at) => `h${at}.test/`), ...generate(100, (at) => `/p${at}`)],

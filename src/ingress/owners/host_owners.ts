@@ -46,9 +46,9 @@ const claimKinds = ["console", "route", "secondary", "certificate"] as const;
 export const defaultBackendPseudoHost = "(default backend)";
 
 /**
- * Older releases had no ownership records, and let namespaces share any host. After an upgrade, that sharing continues
- * until the leader has written all records. The leader writes this namespace's record last, so its presence marks that
- * point.
+ * The namespace whose ownership record shows that host ownership is in effect. Older Wherry releases had no such
+ * records, and let namespaces share any host. After an upgrade, the leader writes this namespace's record last. Until
+ * that record exists, hosts are shared as before.
  */
 export const markerNamespace = "kube-system";
 
@@ -69,8 +69,8 @@ interface Ownership {
    */
   readonly inheritedRoles: Map<string, HostRole>;
   /**
-   * Set if the recorded owner no longer uses the host, and names that namespace. If a guest still uses the host,
-   * `owner` is that guest in the meantime.
+   * The namespace that is recorded as the owner, if it no longer uses the host. While it is absent, a guest that still
+   * uses the host acts as `owner`.
    */
   readonly absentOwner: string | undefined;
 }
@@ -123,9 +123,9 @@ export class HostOwners {
   }
 
   /**
-   * Finds a host-less path on `port` that `namespace` may not serve, and returns the pseudo-hostname that represents
-   * the path (see hostless_paths.ts). If there is such a path, callers reject the namespace's host-less regex rules,
-   * because a regex could match the path.
+   * Finds a path on `port` that another namespace has reserved with a host-less rule, and that `namespace` may not
+   * serve. Returns the path's pseudo-hostname (see hostless_paths.ts). Callers then reject the host-less regex rules of
+   * `namespace`, because a regex could match the reserved path.
    */
   findOtherNamespacePath(namespace: string, port = 80, listener?: string): string | undefined {
     return [...this.#byHost.keys()].find(
@@ -154,7 +154,10 @@ export class HostOwners {
     return sharedWith !== undefined && (sharedWith.has(namespace) || sharedWith.has("*"));
   }
 
-  /** Whether the wildcards, the rules without a host and the default backend of `namespace` apply to `host`. */
+  /**
+   * Whether the fallback routes of `namespace` may serve `host`. Fallback routes are wildcard rules, host-less rules
+   * and the default backend.
+   */
   allowsFallbackRoutes(namespace: string, host: string, listener?: string): boolean {
     return (
       this.allows(namespace, host, listener) || this.#ownership(host)?.inheritedRoles.get(namespace) === "fallback"

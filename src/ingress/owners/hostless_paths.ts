@@ -1,6 +1,6 @@
 /**
- * Defines which namespace owns a path if the Ingress or Gateway rule has no host. Such a rule claims the first segment
- * of its path, such as "/app", for the rule's namespace.
+ * Handles path ownership for Ingress and Gateway rules that have no host. Such a rule claims the first segment of its
+ * path, such as "/app", for the rule's namespace.
  *
  * A claim is encoded as a pseudo-hostname, so that the ownership logic for hostnames also works for paths. "/app"
  * becomes "app.no-host.(path)", and "/" becomes the wildcard "*.no-host.(path)". Ports 80 and 443 share their claims.

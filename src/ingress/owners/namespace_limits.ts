@@ -74,8 +74,8 @@ export function ingressesOverRouteLimit(candidates: readonly Observed<Ingress>[]
     const costs = ingresses.map(costOf).sort((a, b) => a.total - b.total || (a.ageSortKey < b.ageSortKey ? -1 : 1));
     const dropped = costs.filter(({ rules }) => !counter.tryAdd(rules));
     for (const { ingress } of dropped) overLimit.add(ingress);
-    // If a dropped Ingress had access control, also drop the others that match its hosts. Otherwise, requests for the
-    // protected paths could fall through to an unprotected route.
+    // If a dropped Ingress had access control, also drop the namespace's other Ingresses that match its hosts.
+    // Otherwise, requests for the protected paths could fall through to an unprotected route.
     const protectedHosts = new Set(
       dropped.flatMap(({ rules, hasAccessControl }) => (hasAccessControl ? rules.map(({ host }) => host) : [])),
     );

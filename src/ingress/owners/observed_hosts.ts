@@ -46,9 +46,10 @@ export class ObservedHosts {
   }
 
   /**
-   * Returns which namespace owns each hostname. For rules without a hostname, each path has an owner instead.
-   * `hasAddressPool` means that a load balancer pool gives each Gateway its own address. Gateway routes then claim no
-   * paths, because they cannot collide with the routes of other Gateways.
+   * Returns which namespace owns each hostname. Rules without a hostname are owned per path instead.
+   *
+   * `hasAddressPool` is true if a load balancer pool gives each Gateway its own address. Routes of different Gateways
+   * then cannot collide, so Gateway routes do not take ownership of paths.
    */
   owners(hasAddressPool = false): HostOwners {
     if (hasAddressPool !== this.#hadAddressPool) this.#owners = undefined;

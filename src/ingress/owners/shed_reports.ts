@@ -45,8 +45,8 @@ export function withShedReports(
   const routes = gateways.routes.map((report) => {
     const source = sourceKeyOf(report.kind, report.route);
     const message = messageFor(source);
-    // A route on another namespace's hostname counts against that namespace's share. If the route was shed only because
-    // that other namespace exceeded its share, the route stays Accepted.
+    // If a route in namespace A uses a hostname of namespace B, the route counts against B's share. If the route was
+    // shed only because B exceeded its share, the route gets a warning but keeps its Accepted condition.
     if (message === undefined || namespaceByShedSource.get(source) !== report.route.metadata.namespace) return report;
     const rejection = falseCondition("Accepted", tooLargeReason, message);
     const parents = report.parents.map(({ parentRef, conditions }) => ({

@@ -47,8 +47,8 @@ const base64 = (text: string) => Buffer.from(text).toString("base64");
 const keyPair = certificateSecret("pair", "*.example.com").data ?? {};
 const pem = Buffer.from(keyPair["tls.crt"] ?? "", "base64").toString();
 /**
- * Builds the TLS Secret "s<index>" with a certificate chain of about `bytes` bytes. Chains over 10 kB differ from
- * Secret to Secret, so that the proxy's state cannot deduplicate them.
+ * Builds the TLS Secret "s<index>" with a certificate chain of about `bytes` bytes. If `bytes` is over 10 kB, each
+ * Secret gets a different chain, because identical chains could be deduplicated in the proxy's state.
  */
 function secretOf(index: number, bytes: number): Observed<Secret> {
   const chain = base64(pem.repeat(Math.ceil(bytes / pem.length) + (bytes > 10_000 ? index : 0)));

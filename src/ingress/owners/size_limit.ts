@@ -19,8 +19,9 @@ import { gatewayObjectsBySource } from "./shed_reports.ts";
 import { StateSizes } from "./state_sizes.ts";
 
 /**
- * The unit that is served or shed as a whole. It consists of one API object's routes and certificates, and is charged
- * to one namespace. An object that is charged to several namespaces has an item for each.
+ * The routes and certificates of one API object, which are served or shed together. An item is "charged" to one
+ * namespace: its size counts against that namespace's share of the limit. If an object is charged to several
+ * namespaces, it has one item per namespace.
  */
 interface Item {
   readonly source: string;
@@ -92,12 +93,13 @@ class Budget {
   readonly #sizes: StateSizes;
   readonly #items = new Map<string, Item>();
   /**
-   * Maps each host to an array of items, parallel to `host.routes`. The entry for an ACME challenge route is undefined.
+   * For each host, the item that each of its routes belongs to, in the order of `host.routes`. An ACME challenge route
+   * has no item.
    */
   readonly #routeItems = new Map<HttpHost, readonly (Item | undefined)[]>();
   readonly #tlsRouteItems = new Map<TlsRoute, Item>();
   readonly #certificateItems = new Map<HttpCertificate, Item>();
-  /** Maps each table to the item that pays for the table's overhead (its size without routes). */
+  /** Maps each table to the item that is charged for the table's overhead (its size without routes). */
   readonly #tableItems = new Map<HttpHost | TlsRoute, Item>();
   readonly #shed = new Set<Item>();
   /** The namespaces that exceed their share even if all their routes return 503. Their routes are removed. */

@@ -3,8 +3,8 @@ import type { HttpBackend, HttpFilter, HttpRoute, HttpState } from "../http_stat
 import { isTooLargeToInline } from "../shared_cas.ts";
 
 /**
- * The size of a digest in JSON, including the quotes. A large client CA is sent only once, and filters refer to it by
- * its digest.
+ * The size of a PEM text's digest in JSON, including the quotes. The state contains a large client CA only once, and
+ * each route filter that uses the CA contains this digest instead.
  */
 const digestBytes = 73;
 /** The size of a string is cached if the string is longer than this. */
@@ -60,8 +60,8 @@ export class StateSizes {
   }
 
   /**
-   * Lists the shared values that a route refers to. These are large PEM texts, and backend client certificates (listed
-   * by ID). The state holds one copy of each, outside the routes.
+   * Lists the values that a route refers to but does not contain, because the state stores them once for all routes.
+   * Each entry is either a large PEM text, or the ID of a client certificate for a backend.
    */
   sharedValuesOf({ filters = [], backends }: Routing): string[] {
     const sharedValuesOfBackend = ({ tls, filters = [] }: HttpBackend): string[] => [

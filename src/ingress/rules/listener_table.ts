@@ -74,8 +74,8 @@ function describeWinner(winner: ParsedIngress, { namespace }: ParsedIngress): st
 class ListenerTable {
   readonly rules: HostRoute[] = [];
   /**
-   * On a host that uses regular expressions, each Exact path also gets a regex route. These routes have lower
-   * precedence than other rules with the same path.
+   * The additional regex routes that Exact paths get on a host that uses regular expressions. They are kept apart from
+   * `rules`, because a route in `rules` with the same path must take precedence.
    */
   readonly exactAsRegexRules: HostRoute[] = [];
   readonly defaults: HostRoute[] = [];
@@ -219,10 +219,12 @@ class ListenerTable {
 }
 
 /**
- * Finds an Ingress whose access control could be bypassed through the default backend of `parsed`. Such an Ingress
- * protects the same Service on one of `parsed.hosts`. If the default backend also served unknown hosts, a client could
- * reach that Service by sending a different Host header. ingress-nginx does not have this problem: if an Ingress has
- * rules, its default backend serves only the hosts of those rules.
+ * Finds another Ingress whose access control could be bypassed through the default backend of `parsed`.
+ *
+ * For example, the other Ingress requires a password for a Service on one of `parsed.hosts`, and the default backend is
+ * that same Service. If the default backend also served unknown hosts, a client could avoid the password by sending a
+ * different Host header. ingress-nginx does not have this problem: if an Ingress has rules, its default backend serves
+ * only the hosts of those rules.
  */
 function findBypassedIngress(parsed: ParsedIngress, { variables }: Rule, allIngresses: readonly ParsedIngress[]) {
   const isSameService = ({ host, variables: { namespace, service_name } }: Rule) =>

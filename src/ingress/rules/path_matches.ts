@@ -8,12 +8,12 @@ import { type ParsedIngress, type Rule, withoutTrailingSlash } from "./parsed_in
 export type IsRegexHost = (namespace: string, host: string) => boolean;
 
 /**
- * Returns a function that tells whether the paths that a namespace defines for a host are treated as regular
- * expressions.
+ * Returns a predicate for a namespace and a host. It is true if that namespace's paths on that host are treated as
+ * regular expressions.
  *
  * In ingress-nginx, if one path has use-regex or a rewrite, all paths of that host become regular expressions. Wherry
- * limits this effect to the paths in the same namespace, unless that namespace owns the host. In that case, the host's
- * paths in all namespaces are affected.
+ * does the same if the path is in the namespace that owns the host. A path in any other namespace affects only that
+ * namespace's paths on the host.
  */
 export function regexHostPredicate(ingresses: readonly ParsedIngress[], owners: HostOwners): IsRegexHost {
   const regexHostKeys = new Set(
@@ -39,8 +39,8 @@ export function buildPathMatches(parsed: ParsedIngress, rule: Rule, isRegexHost:
   const regex = (value: string): HttpPathMatch => ({ type: "regex", value, ignoreCase: true });
   const plan = planRegex(path, "start", true);
   if ("problem" in plan) {
-    // The path is not a usable regular expression. If it is treated as one only because of another Ingress on the same
-    // host, its author meant literal text, so match it literally.
+    // The path is not a usable regular expression. If the rule itself does not enable regular expressions (another rule
+    // on the same host does), its author meant literal text. In that case, match the path literally.
     if (!enablesRegex) return [literalMatch];
     const hasAccessControl = parsed.rejectsAllRequests || parsed.accessControlFilters.length > 0;
     const effect = hasAccessControl ? "Requests that it might match get 503" : "It matches no request";
@@ -58,9 +58,9 @@ function literalPathMatch(
   { path, type }: Rule,
 ): HttpPathMatch {
   if (type === "Exact") return { type: "exact", value: path };
-  // Traefik and F5 match a Prefix by characters ("textPrefix"), not by segments, so access control on "/wp-login" also
-  // covers "/wp-login.php". Match by characters too if an Ingress was written for one of them and has access control,
-  // so that "/wp-login.php" stays protected.
+  // Kubernetes matches a Prefix by whole path segments, but Traefik and F5 match it by characters. With those
+  // controllers, access control on "/wp-login" therefore also covers "/wp-login.php". To keep that protection, match by
+  // characters ("textPrefix") if the Ingress has access control and was written for Traefik or F5.
   const needsTextPrefix =
     (isWrittenForTraefik(ingress) || isWrittenForF5(ingress)) &&
     (rejectsAllRequests || accessControlFilters.length > 0) &&

@@ -59,10 +59,12 @@ export function ruleAction(parsed: ParsedIngress, rule: Rule, listener: Listener
 }
 
 /**
- * Builds the action for a route that redirects. The route has no backend, but it still needs its access-control
- * filters, because of ambiguous paths. For example, suppose that this route is "/admin". A request for "/admin/../x"
- * matches another route, but that route's backend may treat the path as being under "/admin". The proxy therefore
- * applies this route's access control to that request too.
+ * Builds the action for a route that redirects. The route has no backend to protect, but it keeps its access-control
+ * filters, because the proxy also applies them to ambiguous paths that match other routes.
+ *
+ * For example, suppose that this route is "/admin". A request for "/admin/../x" is normalized to "/x" and goes to
+ * another route. That route's backend may still treat the path as being under "/admin", so the request must pass the
+ * access control of both routes.
  */
 export function redirectAction(parsed: ParsedIngress, filters: HttpFilter[], listener: ListenerContext): RouteAction {
   if (parsed.rejectsAllRequests) return rejectAllAction;

@@ -80,8 +80,8 @@ export function validateClientConfig({ url, service }: DeepReadonly<WebhookClien
 function validateUrl(text: string, path: string): Errors {
   const formatHint = "; desired format: https://host[/path]";
   const url = URL.parse(text);
-  // If the URL cannot be parsed, report a wrong scheme. A URL without a scheme then gets the same error as in
-  // Kubernetes. (Go parses such a URL, but JavaScript does not.)
+  // Report an unparsable URL as having the wrong scheme. This is for URLs without a scheme: JavaScript cannot parse
+  // them, whereas Kubernetes parses them and then reports the wrong scheme.
   if (url === null || url.protocol !== "https:") {
     const scheme = url?.protocol.slice(0, -1) ?? "";
     return [invalidValue(path, scheme, `'https' is the only allowed URL scheme${formatHint}`)];

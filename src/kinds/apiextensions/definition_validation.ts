@@ -122,7 +122,8 @@ function validateVersions(
     const hasStatus = version.subresources?.status !== undefined;
     const oldSchema = old.find(({ name }) => name === version.name)?.schema;
     if (schema === undefined) errors.push(requiredValue(`${at}.schema.openAPIV3Schema`, "schemas are required"));
-    // An unchanged schema is not validated again, because the rules or cost estimates may have become stricter.
+    // Skip an unchanged schema. The rules or cost estimates may have become stricter since it was accepted, and that
+    // must not block other updates.
     else if (oldSchema === undefined || !sameValue(oldSchema, version.schema))
       checkOncePerPath(`${errorPaths.schema(index)}.openAPIV3Schema`, () =>
         schemaProblems(schema, `${errorPaths.schema(index)}.openAPIV3Schema`, {
@@ -290,8 +291,9 @@ function validateConversion(conversion: DeepReadonly<CustomResourceConversion> |
 }
 
 /**
- * Validates a change to the CA bundle of an established CRD. A valid or empty bundle cannot be replaced with an invalid
- * one. This rule does not apply before the CRD is established, because installers may start with a placeholder bundle.
+ * Validates a change to the CA bundle of an established CRD. The new bundle may be invalid only if the old bundle was
+ * invalid too. An empty bundle counts as valid. CRDs that are not established yet are not checked, because installers
+ * may start with a placeholder bundle.
  */
 function validateCaBundle(
   conversion: DeepReadonly<CustomResourceConversion> | undefined,

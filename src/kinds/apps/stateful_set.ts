@@ -106,7 +106,8 @@ function defaultStatefulSet({ spec }: StatefulSet): void {
   spec.podManagementPolicy ||= "OrderedReady";
   spec.revisionHistoryLimit ??= 10;
   spec.updateStrategy ??= {};
-  // As in Kubernetes, an explicit type without `rollingUpdate` gets no default partition.
+  // As in Kubernetes, `rollingUpdate` is defaulted only if `type` is omitted. So a user who sets only `type:
+  // RollingUpdate` gets no default partition.
   if (!spec.updateStrategy.type) {
     spec.updateStrategy.type = "RollingUpdate";
     spec.updateStrategy.rollingUpdate ??= {};

@@ -24,8 +24,8 @@ export function validateSelectorAndTemplate(
 }
 
 /**
- * Checks that the selector is valid and matches the template's labels. For a ReplicaSet, `kindInMessages` is
- * "deployment", as in Kubernetes.
+ * Checks that the selector is valid and matches the template's labels. For a ReplicaSet, pass "deployment" as
+ * `kindInMessages`, because Kubernetes' ReplicaSet errors also say "deployment".
  */
 export function validateWorkloadSelector(
   selector: DeepReadonly<LabelSelector> | undefined,

@@ -49,8 +49,8 @@ export const CronJob = message("io.k8s.api.batch.v1.CronJob", {
 export type CronJob = Infer<typeof CronJob>;
 
 /**
- * The maximum length of a CronJob's name. Job names are limited to 63 characters, and the controller appends an
- * 11-character suffix to form them.
+ * The maximum length of a CronJob's name. Each Job is named after its CronJob plus an 11-character suffix, and a Job's
+ * name is limited to 63 characters.
  */
 const maxNameLength = 63 - 11;
 

@@ -34,8 +34,9 @@ export interface CalendarSchedule {
   /** Sunday is 0. */
   readonly weekdays: ReadonlySet<number>;
   /**
-   * Whether the day-of-month or day-of-week field is "*". If true, a date must match both `days` and `weekdays`. If
-   * false, matching one of the two is enough.
+   * Whether the day-of-month or day-of-week field is "*". As in cron, this decides how the two fields combine. With a
+   * wildcard, a date must match both, so only the other field restricts it. Without one, a date must match either
+   * `days` or `weekdays`.
    */
   readonly hasWildcardDay: boolean;
 }

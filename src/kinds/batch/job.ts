@@ -70,7 +70,8 @@ function isConditionTrue(conditions: readonly DeepReadonly<JobCondition>[] | und
 }
 
 /**
- * Whether the Job is suspended and has no active pods. A Job that has started must also have the Suspended condition.
+ * Whether the Job is suspended and has no active pods. If the Job has already started, the controller must also have
+ * confirmed the suspension by setting the Suspended condition.
  */
 function isFullySuspended({ spec, status: { startTime, conditions, active = 0 } }: Observed<Job>): boolean {
   return spec.suspend === true && active === 0 && (startTime === undefined || isConditionTrue(conditions, "Suspended"));

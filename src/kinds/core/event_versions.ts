@@ -97,8 +97,8 @@ export const eventConversion: Conversion<EventsV1Event, Event> = {
     return {
       ...commonFields,
       apiVersion: "events.k8s.io/v1",
-      // The schema requires these two timestamps, so the casts are needed. In fact they are undefined in Events of the
-      // older format, which corresponds to Go's zero time.
+      // The schema declares `eventTime` and `lastObservedTime` as required, but Events in the older format lack them
+      // (in Go, they hold the zero time). The casts let them stay undefined.
       eventTime: object.eventTime as string,
       series: series && { count: series.count ?? 0, lastObservedTime: series.lastObservedTime as string },
       regarding: involvedObject,

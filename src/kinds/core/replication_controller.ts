@@ -113,8 +113,8 @@ export const replicationControllerKind = defineKind<typeof ReplicationController
   schema: ReplicationController,
   status: true,
   generation: true,
-  // Setting this field makes a DELETE orphan the pods by default, as in Kubernetes. Its value is the warning for the
-  // client, and "" means no warning.
+  // As in Kubernetes, a DELETE orphans the pods by default. The presence of this field enables that, and the empty text
+  // means that the client gets no warning.
   orphanByDefaultWarning: "",
   scale: {
     replicas: (object) => object.spec.replicas ?? 1,

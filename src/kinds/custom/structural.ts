@@ -168,8 +168,9 @@ function nestedValidationErrors(schema: JsonSchema, level: Level, path: string):
 }
 
 /**
- * Checks that every field used inside a logical keyword of `nested` is also declared in `schema`. As in Kubernetes,
- * this check starts only from the root schema's logical keywords.
+ * Checks that each field that appears under `allOf`, `anyOf`, `oneOf` or `not` in `nested` is also declared outside
+ * those keywords, in `schema`. As in Kubernetes, only the root schema's logical keywords and their subschemas are
+ * checked.
  */
 function completenessErrors(
   nested: JsonSchema,

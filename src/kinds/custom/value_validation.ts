@@ -122,8 +122,9 @@ class ValueValidator {
   #checkString(schema: JsonSchema, value: string, path: string): void {
     const { minLength = 0, maxLength, pattern, format } = schema;
     if (minLength > 0 || maxLength !== undefined) {
-      // Measure the length in code points, as Go does. A string has at least `value.length / 2` code points. If that
-      // estimate is already above both `minLength` and `maxLength`, skip the expensive exact count.
+      // Measure the length in code points, as Go does. Counting them is expensive, but a string has at least
+      // `value.length / 2` code points. If that lower bound exceeds both `minLength` and `maxLength`, it gives the same
+      // result as the exact count.
       const length = value.length > 2 * Math.max(minLength, maxLength ?? 0) ? value.length / 2 : [...value].length;
       if (maxLength !== undefined && length > maxLength) this.#addError(tooLongValue(path, maxLength));
       if (length < minLength) this.#addInvalid(path, value, `should be at least ${minLength} chars long`);

@@ -350,8 +350,8 @@ function createIntegerCheck(minimum: number, maximum: number): Check {
 
 const checkInt32 = createIntegerCheck(-(2 ** 31), 2 ** 31 - 1);
 /**
- * Checks an int64 that arrives as a JavaScript number. (The JSON parser returns valid integers beyond 2^53 as bigints,
- * which skip this check.) The upper bound is the largest double below 2^63.
+ * Checks an int64 that was parsed as a JavaScript number. The upper bound is the largest double below 2^63. Valid
+ * integers beyond 2^53 never get here, because the JSON parser returns them as bigints.
  */
 const checkInt64Number = createIntegerCheck(-(2 ** 63), 2 ** 63 - 2 ** 10);
 const checkInt64: Check = (value, state, goType) =>

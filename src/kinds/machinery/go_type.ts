@@ -1,8 +1,8 @@
 import type { Field, Message, Type } from "../schema.ts";
 
 /**
- * The fields that have a named type in Go, such as v1.RestartPolicy, with that type. Kubernetes' error messages include
- * these type names, and users search for them. For all other fields, the Go type is derived from the schema.
+ * Maps fields to their named Go types, such as v1.RestartPolicy. Kubernetes' error messages contain these type names,
+ * and users search for those messages. The Go type of any other field is derived from the schema.
  */
 const namedTypes: Readonly<Record<string, string>> = {
   "ObjectMeta.uid": "types.UID",
@@ -117,8 +117,8 @@ export function goFieldType(owner: Message, name: string, type: Type): string {
 }
 
 /**
- * Required fields that are pointers in Go. If one is missing, it does not get a zero value. Validation then reports
- * "Required value" instead of an error about an empty object.
+ * Required fields that are pointers in Go. Unlike other required fields, they are not filled with a zero value if they
+ * are missing. Validation then reports "Required value" instead of an error about an empty object.
  */
 const requiredPointerFields: ReadonlySet<string> = new Set([
   "DeploymentSpec.selector",

@@ -8,7 +8,7 @@
  * with k8s.io/api.
  */
 
-/** Optional numbers and booleans that are not pointers. */
+/** Optional numbers and booleans whose zero value is dropped, because they are not pointers. */
 const nonPointerScalars: Readonly<Record<string, string>> = {
   "io.k8s.api.admissionregistration.v1.ValidatingAdmissionPolicyStatus": "observedGeneration",
   "io.k8s.api.admissionregistration.v1beta1.ValidatingAdmissionPolicyStatus": "observedGeneration",
@@ -92,7 +92,7 @@ const nonPointerScalars: Readonly<Record<string, string>> = {
   "io.k8s.kube-aggregator.pkg.apis.apiregistration.v1.APIServiceSpec": "insecureSkipTLSVerify",
 };
 
-/** Optional strings that are pointers, or that are always serialized. */
+/** Optional strings that are kept even if empty, because they are pointers or are always serialized. */
 const keptStrings: Readonly<Record<string, string>> = {
   "io.k8s.api.admissionregistration.v1.MatchResources": "matchPolicy",
   "io.k8s.api.admissionregistration.v1.MutatingAdmissionPolicySpec": "failurePolicy",

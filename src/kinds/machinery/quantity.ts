@@ -148,8 +148,8 @@ export function formatQuantity({ nanos, format }: Quantity): string {
 const canonicalPattern = /^(0|[1-9]\d{0,2}(n|u|m|k|M|G|T|P|E|Ki|Mi|Gi|Ti|Pi)?)$/;
 
 /**
- * Returns the canonical form of a quantity, or the same string if Kubernetes would keep its spelling. Throws
- * QuantityError if it is invalid.
+ * Returns the quantity as Kubernetes would store it. That is usually the canonical form, but some spellings are left
+ * unchanged (see `keepsOriginalSpelling`). Throws QuantityError if `text` is invalid.
  */
 export function canonicalQuantity(text: string): string {
   if (canonicalPattern.test(text)) return text;

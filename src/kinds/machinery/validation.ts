@@ -42,8 +42,8 @@ export const checkDnsSubdomain = (value: string, path: string) => checkName(dnsS
 export const checkQualifiedName = (value: string, path: string) => checkName(qualifiedNameProblems, value, path);
 
 /**
- * Validates an IP address. Ambiguous forms, such as IPv4-mapped IPv6, are rejected with ratcheting: an update may keep
- * such a value if the object already had it.
+ * Validates an IP address. Ambiguous forms, such as IPv4-mapped IPv6, are rejected. However, an update may keep an
+ * ambiguous value that the object already has (validation ratcheting).
  */
 export function checkIp(value: string, path: string): Errors {
   return [...checkName(ipProblems, value, path), ...ratcheted(checkName(ambiguousIpProblems, value, path))];

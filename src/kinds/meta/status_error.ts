@@ -87,8 +87,8 @@ export function validateWithErrorLimit(validate: () => readonly FieldError[]): r
 }
 
 /**
- * Runs a function without counting its errors towards the limit, for example while trying anyOf alternatives. The
- * function must limit its own errors.
+ * Runs `attempt` without counting the field errors that it creates towards `maxErrors`. Use this if the errors may be
+ * discarded, for example while trying anyOf alternatives. `attempt` itself must limit how many errors it creates.
  */
 export function withoutErrorLimit<T>(attempt: () => T): T {
   const outerErrors = currentErrors;
@@ -218,9 +218,8 @@ export interface ResourceName {
   readonly group: string;
   readonly plural: string;
   /**
-   * The canonical group and plural of a resource that is served in several API versions. If this is set, errors use it
-   * instead of `group` and `plural`, so that all versions are reported under the same name. The canonical group may
-   * differ from `group`.
+   * Set only if the resource is served in several API versions. It holds the one group and plural that errors report
+   * for all of those versions, in place of `group` and `plural` above.
    */
   readonly versions?: ResourceName;
 }

@@ -32,8 +32,8 @@ type Spec = DeepReadonly<ResourceSliceSpec>;
 
 const maxDevices = 128;
 /**
- * A lower limit that replaces `maxDevices` if any device in the slice has taints or consumes counters. Such devices
- * take more space to store.
+ * Replaces `maxDevices` if any device in the slice has taints or consumes counters. The limit is lower, because such
+ * devices take more space to store.
  */
 const maxLargeDevices = 64;
 const maxCounterSets = 8;

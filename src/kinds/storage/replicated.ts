@@ -27,8 +27,9 @@ export const replicaAnnotation = "wherry.io/replica";
 /** How often a changed volume is copied to its standby. */
 export const copyIntervalMs = 10_000;
 /**
- * How long the holder waits for the standby to confirm a copy. After this time, copying counts as stalled. The holder
- * then sets `copiedAt` in the replica record, even if the state is still Protected.
+ * How long the holder waits for the standby to confirm a copy before it considers copying stalled. The holder then
+ * records the time of the last confirmed copy in `copiedAt`, even if the lag is still small enough for the state
+ * Protected.
  */
 export const copyStallTimeoutMs = 25_000;
 /**
@@ -111,9 +112,9 @@ const ReplicaRecord = z.object({
   /** A human-readable reason for the state. */
   reason: z.optional(z.string()),
   /**
-   * The standby has every write that was made before this time. The field is set only if a copy exists and copying has
-   * stalled, for example because the holder has failed. While copies arrive on time, the field is absent, so that the
-   * record is not rewritten for each copy.
+   * The time of the standby's newest copy: the standby has every write made before this time. It is set only if a copy
+   * exists and copying has stalled, for example because the holder has failed. While copies arrive on time, the field
+   * is absent, so that the record is not rewritten for each copy.
    */
   copiedAt: z.optional(z.string()),
   /**
@@ -131,13 +132,13 @@ const ReplicaRecord = z.object({
    */
   group: z.optional(z.array(z.string())),
   /**
-   * True once the holder has sent the standby a snapshot of all the group's volumes from a single point in time. Set
-   * only if the standby retains such group snapshots.
+   * True once the standby has copies of all the group's volumes that were taken at the same instant. It is never set if
+   * the standby runs an older Wherry version that does not keep such copies together.
    */
   copiedTogether: z.optional(z.boolean()),
   /**
-   * The name of a copied snapshot after which the holder has written nothing. A failover to that snapshot loses no
-   * data, however old the snapshot is. Set only while the volume is idle, and only if `failoverAfter` is configured.
+   * The name of the last copied snapshot, if the holder has written nothing since that snapshot. A failover to it loses
+   * no data, however old it is. Set only if `failoverAfter` is configured.
    */
   idleCopy: z.optional(z.string()),
   /** The standbys that ran out of space for the copy since the volume was last Protected. */
@@ -169,8 +170,8 @@ const ReplicaRecord = z.object({
       /** The snapshot that the new holder resumes from (default: its existing volume data, or else its newest copy). */
       snapshot: z.optional(z.string()),
       /**
-       * The group's other volumes, and the snapshot that each resumes from. A single write to one volume's record
-       * commits the promotion of the whole group, so only that record has this field.
+       * The group's other volumes, each with the snapshot that it resumes from. The promotion of a whole group is
+       * committed by writing the record of just one of its volumes. Only that volume's record has this field.
        */
       followers: z.optional(z.array(z.object({ volume: z.string(), snapshot: z.optional(z.string()) }))),
     }),
@@ -231,8 +232,9 @@ export function grantsLease(record: ReplicaRecord | undefined, nodeName: string)
 }
 
 /**
- * Returns the record with `armed` updated, or undefined if the node may not change that field now. The holder must
- * enable self-fencing before it sets `armed`. It may disable self-fencing only after `armed: false` is committed.
+ * Returns the record with `armed` updated, or undefined if the node may not change that field now. The record must
+ * never say `armed` while self-fencing is off. So the holder enables self-fencing before it sets `armed`, and disables
+ * self-fencing only after `armed: false` is committed.
  */
 export function withArmed(record: ReplicaRecord, nodeName: string, armed: boolean): ReplicaRecord | undefined {
   return grantsLease(record, nodeName) ? { ...record, armed } : undefined;

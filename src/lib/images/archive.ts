@@ -1,6 +1,7 @@
 /**
- * Verifies the archives that `docker save` writes and `docker load` reads. With the containerd image store, both
- * commands succeed even if blobs are missing. Neither image store checks the architecture.
+ * Verifies the archives that `docker save` writes and `docker load` reads. Docker has two image stores, classic and
+ * containerd, and neither checks an image's architecture. With the containerd store, both commands even succeed if
+ * blobs are missing.
  *
  * An archive can describe its images in two files. The classic store reads `manifest.json`, which lists one platform
  * per image. The containerd store prefers the OCI layout's `index.json`, which can list several.
@@ -187,8 +188,8 @@ function selectVariant({ sizes, links }: ArchiveContents, image: DescribedImage,
   }
   const missingLayerCount = ({ layers, diffIds }: (typeof variants)[number]) =>
     diffIds.filter((_, at) => !sizes.has(links.get(layers[at] ?? "") ?? layers[at] ?? "")).length;
-  // If the architecture is known, check only the preferred variant. Docker always picks the native variant, even an
-  // incomplete one, so a complete 32-bit variant would not help.
+  // If the node's architecture is known, check only the variant that Docker will pick. For example, Docker on amd64
+  // picks an incomplete amd64 variant even if the archive has a complete 386 variant.
   const completeVariant = (architecture === undefined ? runnableVariants : runnableVariants.slice(0, 1)).find(
     (entry) => missingLayerCount(entry) === 0,
   );

@@ -1,4 +1,7 @@
-/** Reads an image's identity and origin from `docker image inspect`, in the same way for both image stores. */
+/**
+ * Reads an image's identity and origin from `docker image inspect`. Works with both of Docker's image stores: the
+ * classic store and the containerd store.
+ */
 import { createHash } from "node:crypto";
 import { z } from "zod";
 import { isRecord } from "../record.ts";

@@ -39,8 +39,8 @@ export function equalJson(a: unknown, b: unknown): boolean {
     if (!Array.isArray(b) || a.length !== b.length) return false;
     return a.every((item, at) => equalJson(item, b[at]));
   }
-  // A number and a bigint can represent the same value, because a JSON round trip turns a whole number above 2^53 into
-  // a bigint. Compare their JSON text, so that the two count as equal.
+  // Compare the JSON text, so that a number equals a bigint with the same value. Both forms occur, because a JSON round
+  // trip turns an integer above 2^53 into a bigint.
   if (typeof a === "bigint" || typeof b === "bigint") return stringifyJson(a) === stringifyJson(b);
   if (!isRecord(a) || !isRecord(b)) return false;
   for (const key of Object.keys(a)) if (!equalJson(a[key], ownField(b, key))) return false;

@@ -55,8 +55,8 @@ export function stringifyJson(value: unknown, indent?: string): string {
 }
 
 /**
- * Converts a bigint to a number if no precision is lost. A value outside the int64 range is also converted, because Go
- * reads it as a float. Any other value stays a bigint.
+ * Returns the integer as a number, unless it is beyond 2^53 and still fits in an int64. A value outside the int64 range
+ * becomes a number even though that loses precision, because Go also reads it as a float.
  */
 export function narrowInteger(integer: bigint): bigint | number {
   const number = Number(integer);

@@ -256,9 +256,9 @@ function naturalOrder(a: string, b: string): number {
     const [xIsLetter, yIsLetter] = [isLetter(x), isLetter(y)];
     if (xIsLetter && yIsLetter) return x < y ? -1 : 1;
     if (xIsLetter || yIsLetter) return yIsLetter ? -1 : 1;
-    // The strings may first differ in the middle of a number, as "100" and "12" do. The remaining digits "00" must then
-    // not be read as leading zeros. So if the shared part of the number has a non-zero digit, prepend a "1" to both
-    // remainders.
+    // The comparison reads each number only from the first digit that differs. For "100" and "12", it would compare 00
+    // with 2, and wrongly sort "100" first. So if the shared digits are not all zeros, a "1" is prepended to both
+    // numbers, which makes the zeros count.
     let before = at - 1;
     while (isDigit(aChars[before]) && aChars[before] === "0") before--;
     const leadingDigit = (x === "0" || y === "0") && isDigit(aChars[before]) ? "1" : "";

@@ -2,8 +2,9 @@ import type { ScalarTag, Tags } from "yaml";
 import { narrowInteger } from "../json/text.ts";
 
 /**
- * Adjusts the yaml package's tags so that it reads YAML 1.1 scalars (`yes`, `0755`) as Kubernetes does. The timestamp
- * and number tags are replaced, because Kubernetes reads dates, times, `1:30`, `.` and `e5` as strings.
+ * Adjusts the yaml package's tags so that it reads YAML 1.1 scalars (`yes`, `0755`) as Kubernetes does. The package
+ * would read dates and times as timestamps, and `1:30`, `.` and `e5` as numbers. Kubernetes reads all of these as
+ * strings. The timestamp tag is therefore removed, and the number tags are replaced.
  */
 export function kubernetesTags(tags: Tags): Tags {
   const kept = tags.filter((tag) => typeof tag === "string" || !replacedTags.has(tag.tag) || isInfinityTag(tag));

@@ -17,7 +17,7 @@ export class BackOff {
     this.#maxMs = maxMs;
   }
 
-  /** Returns how much longer to wait before retrying, or 0 to retry now. `failedMs` is the time of the failure. */
+  /** Returns how much longer to wait before retrying, or 0 to retry now. */
   remainingDelayMs(key: string, failedMs: number, nowMs: number): number {
     const entry = this.#entries.get(key);
     if (entry === undefined || failedMs - entry.updatedMs > this.#resetMs) return 0;

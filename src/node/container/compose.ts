@@ -49,8 +49,8 @@ export interface ComposeInput {
 export function withComposeSettings(config: ContainerConfig, input: ComposeInput): ContainerConfig {
   const { pod, container, image } = input;
   const settings = containerSettings(pod, container);
-  // Set both labels to "", because a container otherwise inherits them from its image. The kubelet builds probes from
-  // these labels, so an image could use them to add a probe to the pod.
+  // Set both labels to "", so that the container cannot inherit them from its image. The kubelet builds probes from
+  // these labels, and an image must not be able to inject a probe that way.
   const labels = { ...config.labels, [healthCheckLabel]: "", [imagePortsLabel]: "" };
   if (settings === undefined) return { ...config, labels };
   if (needsHostAccess(settings) && !pod.spec.volumes?.some(({ hostPath }) => hostPath !== undefined))

@@ -245,9 +245,9 @@ function rejectUnenforceable({ container, hasAppArmor }: ContainerConfigInput): 
 }
 
 /**
- * Enforces runAsNonRoot. If the user comes from the image, returns the verified user ID, which must be passed to Docker
- * explicitly. Otherwise Docker would read USER again when it creates the container, and by then the tag may point to a
- * different image.
+ * Enforces runAsNonRoot. If the spec sets no runAsUser, this function checks the image's USER and returns it as
+ * `runAsUser`. The caller must pass that ID to Docker. Otherwise Docker would read USER again when it creates the
+ * container, and by then the tag may point to an image that runs as root.
  */
 function enforceRunAsNonRoot(pod: Observed<Pod>, container: AnyContainer, imageUser: string): { runAsUser?: number } {
   if (!(container.securityContext?.runAsNonRoot ?? pod.spec.securityContext?.runAsNonRoot)) return {};

@@ -54,7 +54,8 @@ export class ContainerResizer {
         if (!(error instanceof RuntimeError) || error.code === "Unavailable") throw error;
         errorMessage = error.message;
       }
-    // Update the error only after all resizes were attempted, so that the pod's status does not flap with each retry.
+    // Keep the previous error until all resizes have been attempted. If it were cleared at the start, it would briefly
+    // disappear from the pod's status during every retry.
     this.#errorMessage = errorMessage;
     return errorMessage === undefined ? undefined : retryMs;
   }

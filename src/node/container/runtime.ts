@@ -58,8 +58,8 @@ export interface ContainerRuntime {
 
   imageStatus(image: string): Promise<ObservedImage | undefined>;
   /**
-   * Returns the repositories that an image was pulled from. Call it only if `imageStatus` did not report `sources`,
-   * because the first call for an image reads the entire image.
+   * Returns the repositories that an image was pulled from. The first call for an image is slow, because it reads the
+   * entire image. Prefer the `sources` field from `imageStatus`, and call this only if that field is absent.
    */
   imageSources(imageId: string): Promise<readonly string[] | undefined>;
   /** Reads the user and group files of a local image. */
@@ -110,8 +110,8 @@ export interface RuntimeVersion {
 }
 
 /**
- * The directory of a container's writable layer. If the directory is unknown, the layer's current size is given
- * instead. A layer's directory never changes.
+ * The directory of a container's writable layer, which never changes. If the runtime cannot locate the directory, it
+ * reports the layer's current size instead.
  */
 export type WritableLayer = { readonly directory: string } | { readonly bytes: number };
 

@@ -54,8 +54,8 @@ export class ContainerStarter {
 
   /**
    * Creates the container without starting it. On failure, returns a retry delay, or undefined if a retry cannot
-   * succeed until the pod changes. If the sandbox fails to start, throws the sandbox's error, because it is the root
-   * cause.
+   * succeed until the pod changes. If the sandbox has failed too, throws the sandbox's error instead, because that is
+   * the root cause.
    */
   async prepare(
     pod: Observed<Pod>,
@@ -148,8 +148,8 @@ export class ContainerStarter {
     // The container must start with current ConfigMaps and Secrets, even after a restart, an init container or a slow
     // pull. These objects are therefore reloaded below, unless they were just read.
     const areSourcesFresh = readAtMs >= startedMs && clock.monotonicMs() - readAtMs < sourcesMaxAgeMs;
-    // Also check again for holds. A hold is an annotation that blocks pods from starting on a volume while its data is
-    // being replaced or moved.
+    // Before reloading, check whether a volume has been put on hold in the meantime. A hold is an annotation that
+    // blocks pods from starting on a volume while its data is being replaced or moved.
     if (!areSourcesFresh) await this.#directory.checkHolds(pod);
     const sources = areSourcesFresh ? preparedSources : await this.#directory.reload(pod, podIp);
     const env = environmentOf(container, sources, await readFileKeyValues(context.files, container, volumeStorage));
@@ -173,8 +173,9 @@ export class ContainerStarter {
       seccompProfileRoot,
       seccompDefault: settings.seccompDefault,
       imageUser: composeSettings?.user ?? pullResult.image.user,
-      // Omit the digest for Docker Compose services, so that the status reports Docker's image ID as `imageID`. In
-      // earlier releases, `wherry compose up` replaces any container that reports a different `imageID`.
+      // Omit the digest for Docker Compose services, so that the status reports Docker's image ID as `imageID`. An
+      // older CLI's `wherry compose up` compares `imageID` with Docker's image ID, so a digest would make it replace
+      // the container needlessly.
       imageDigest: composeSettings ? undefined : await puller.digestOf(container.image ?? "", pullResult.image),
       overrides: composeSettings,
       accounts,

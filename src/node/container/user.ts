@@ -10,7 +10,7 @@ import type { ContainerSecurity, ImageAccounts } from "./runtime.ts";
 export interface ContainerUser {
   readonly uid: number;
   readonly gid: number;
-  /** Includes `gid`. */
+  /** All groups of the process, including the primary group `gid`. */
   readonly supplementalGroups: readonly number[];
 }
 

@@ -1,9 +1,11 @@
 /**
- * The kubelet's half of the attach/detach protocol for CSI volumes. The kubelet adds a volume to the Node's
- * `status.volumesInUse` before it touches the volume. The attach/detach controller removes a volume from
- * `status.volumesAttached` before it detaches the volume. Both fields are in the same Node object. If the kubelet marks
- * a volume as in use just before the controller's update, that update conflicts, and the controller retries and sees
- * the mark. A volume is therefore never detached while it is being set up for a pod.
+ * The kubelet's half of the attach/detach protocol for CSI volumes. The protocol ensures that a volume is never
+ * detached while it is being set up for a pod:
+ * - The kubelet adds a volume to the Node's `status.volumesInUse` before it touches the volume.
+ * - The attach/detach controller removes a volume from `status.volumesAttached` before it detaches the volume.
+ *
+ * Both fields are in the same Node object. If the two writes race and the kubelet's comes first, the controller's write
+ * fails with a conflict. The controller then retries, and sees that the volume is in use.
  */
 import type { Client } from "../../client/client.ts";
 import { type Clock, sleep } from "../../env/clock.ts";

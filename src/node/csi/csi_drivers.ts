@@ -76,7 +76,7 @@ export class CsiDrivers {
     return undefined;
   }
 
-  /** Runs until `signal` is aborted, and leaves volumes mounted. Never throws. */
+  /** Runs until `signal` is aborted. Stopping does not unmount any volume. Never throws. */
   async run(signal: AbortSignal): Promise<void> {
     const { clock, plugins, kubeletRoot } = this.#options;
     const stopWatching = plugins.watch(kubeletRoot.pluginRegistryDir, () => this.#wake());

@@ -106,7 +106,7 @@ export class CsiStorage implements StoragePlugin {
     const mountContext = { request, volume, driverSpec, publishContext };
 
     const driver = this.#driverFor(volume);
-    // The staging path, or "" if the volume needs no staging.
+    // This is "" if the volume needs no staging.
     const staging = await withVolumeError("MountVolume.MountDevice failed", volume, async () => {
       if (volume.isInline || !(await driver.supports("stageUnstageVolume"))) return "";
       const path = stagingPath(kubeletRoot, volume);

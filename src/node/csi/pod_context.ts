@@ -11,7 +11,9 @@ import type { CsiVolume, SecretRef } from "./csi_volume.ts";
 const tokensKey = "csi.storage.k8s.io/serviceAccount.tokens";
 const defaultTokenSeconds = 3600;
 
-/** Reads and decodes a Secret. Returns an empty map if `name` is undefined. Throws if the Secret does not exist. */
+/**
+ * Reads and decodes a Secret. Returns an empty map if `secretRef` is undefined. Throws if the Secret does not exist.
+ */
 export async function readSecret(client: Client, name: SecretRef | undefined): Promise<StringMap> {
   if (name === undefined) return {};
   const { data = {} } = await client.get(secretKind, name);

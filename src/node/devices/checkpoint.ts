@@ -5,7 +5,7 @@ import type { PodFiles } from "../host.ts";
 
 const paths = { hostPath: z.string(), containerPath: z.string() };
 
-/** The devices of one resource that are assigned to one container, and the plugin's Allocate response for them. */
+/** Records which devices of one resource a container was given, together with the plugin's Allocate response. */
 const Assignment = z.object({
   podUid: z.string(),
   container: z.string(),

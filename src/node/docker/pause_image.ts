@@ -12,8 +12,8 @@ import { imageArchive } from "./image_archive.ts";
 export const pauseImage = "wherry/pause:1";
 
 /**
- * Each line of a listing has the machine code in hex, the instruction, and an optional note. Only the hex bytes are
- * used.
+ * The pause binary's assembly listing for x86-64. The arm64 listing follows. Each line has the machine code in hex, the
+ * instruction, and an optional note. Only the hex bytes are used.
  */
 const x86 = `
 68 02 40 01 00   push $0x14002        the set {SIGINT, SIGTERM, SIGCHLD}

@@ -38,8 +38,8 @@ export interface HostRestrictions {
    */
   readonly detectsMissingCapabilities?: boolean;
   /**
-   * The host's devices. They are passed to a privileged container individually if a missing capability rules out
-   * Docker's privileged mode.
+   * The host's device paths. Docker's privileged mode does not work on a host that lacks a capability, so there, a
+   * privileged container is given each of these devices explicitly.
    */
   readonly devices?: readonly string[];
   /** True if the kernel supports IPv6. Otherwise, the IPv6 sysctls do not exist. */
@@ -63,8 +63,9 @@ export function sandboxBody(
     Image: pauseImage,
     // The pod's containers inherit this hostname.
     //
-    // With `NetworkDisabled`, Docker still creates the network namespace, and the kubelet configures it. Without
-    // `NetworkDisabled`, Docker would start a helper process per namespace, which takes a third of a pod's start time.
+    // `NetworkDisabled` does not leave the pod without a network: Docker still creates the network namespace, and the
+    // kubelet configures it. The option only keeps Docker from starting a helper process for the namespace, which would
+    // take a third of the pod's start time.
     ...(config.network === "pod" ? { Hostname: config.hostname, NetworkDisabled: true } : {}),
     Labels: {
       ...config.labels,

@@ -4,11 +4,11 @@
 const unconfinedTypes = new Set(["type:spc_t", "type:unconfined_t"]);
 
 /**
- * True if an SELinux label (such as "level:s0:c1,c2") requests confinement. Docker without SELinux would silently
- * ignore such a request.
+ * Whether an SELinux label (such as "level:s0:c1,c2") requests confinement. If Docker runs without SELinux, it silently
+ * ignores such a request.
  *
- * Returns false for a label that only disables confinement. Node agents and storage drivers often set such a label, and
- * it needs no SELinux support.
+ * Returns false for a label that only disables confinement, because that needs no SELinux support. Node agents and
+ * storage drivers often set such labels.
  */
 export function requestsConfinement(label: readonly string[]): boolean {
   if (label.some((part) => unconfinedTypes.has(part))) return false;

@@ -48,11 +48,14 @@ export interface EvictionOptions {
   readonly nodeName: string;
   readonly dataDir: string;
   /**
-   * Permanently removes volumes from the trash, where Wherry keeps deleted volumes. Stops once the free space is above
-   * the threshold. Never throws.
+   * Frees disk space by purging the trash, where Wherry keeps deleted volumes. Stops once the free space is above the
+   * threshold. Never throws.
    */
   readonly emptyTrash?: ((threshold: Threshold) => Promise<void>) | undefined;
-  /** Stops the running image build, or else deletes the build caches. Returns false if there was nothing to free. */
+  /**
+   * Frees the resources that image builds use. Stops the running build if there is one; otherwise deletes the build
+   * caches. Returns false if there was nothing to free.
+   */
   readonly reclaimBuilds?: ((resource: "memory" | "disk") => Promise<boolean>) | undefined;
   pods(): readonly Observed<Pod>[];
   /** Terminates the pod permanently. */

@@ -103,8 +103,8 @@ export class ImageGc {
     const kept = new Set(references.flatMap((reference) => [reference, normalizedName(reference)]));
     const keptIds = new Set<string>();
     for (const image of await runtime.listImages()) {
-      // Also match the digests in Wherry's record of pulls, because Docker has no digest for an image that was copied
-      // from another node.
+      // Docker knows no digest for an image that was copied from another node. Wherry records the digest in `origins`,
+      // so check that digest too.
       const recordedDigests = await Promise.all(
         image.tags.map(async (tag) => (await origins.policy(image, tag)).digest ?? tag),
       );

@@ -4,7 +4,7 @@ import { parseThresholds, type Threshold, type ThresholdFlags } from "./threshol
 
 export interface EvictionSettings {
   readonly thresholds: readonly Threshold[];
-  /** How long a pressure condition stays set after it was last true. */
+  /** How long a condition such as MemoryPressure stays True after the pressure has ended. */
   readonly transitionMs: number;
   /** The maximum grace period of a pod that is evicted at a soft threshold. */
   readonly maxGraceSeconds: number;

@@ -1,5 +1,6 @@
 /**
- * Eviction thresholds, with the kubelet's signals and flag syntax: "memory.available<100Mi,nodefs.available<10%". Pure.
+ * Parses eviction thresholds. The signals and the flag syntax are the kubelet's, as in
+ * "memory.available<100Mi,nodefs.available<10%". This module does no I/O.
  */
 import { integerValue, tryParseQuantity } from "../../kinds/machinery/quantity.ts";
 import { durationMs } from "../../kinds/meta/timestamp.ts";

@@ -71,8 +71,8 @@ export class ImageVolumes {
   readonly #options: ImageVolumesOptions;
   readonly #events: EventRecorder;
   /**
-   * The IDs of the containers that already mounted image volumes at startup. These containers must be removed without
-   * Docker's volume cleanup, which would delete any anonymous volumes and their data.
+   * The IDs of the containers that already mounted image volumes at startup. Those volumes may be anonymous, and a
+   * normal removal would delete them together with the container.
    */
   readonly #containerIdsWithVolumesToKeep = new Set<string>();
   /** One lock per service, so that two replicas never choose the same volumes. */
@@ -166,9 +166,9 @@ export class ImageVolumes {
   /**
    * Returns the volumes of each pod's newest container.
    *
-   * Also fills `#containerIdsWithVolumesToKeep` with every container that mounts one of these volumes, or a volume that
-   * already has a PersistentVolume. A pod's older containers are included, because Docker deletes an anonymous volume
-   * together with the container that created it.
+   * Also fills `#containerIdsWithVolumesToKeep`. The volumes to keep are the returned ones and those that already have
+   * a PersistentVolume. Every container that mounts such a volume is added, not only the newest one. An older container
+   * may have created the volume, and Docker deletes an anonymous volume together with the container that created it.
    */
   async #scan(pods: readonly Observed<Pod>[]): Promise<ExistingVolumes[]> {
     const { client, docker, nodeName } = this.#options;
@@ -251,8 +251,9 @@ export class ImageVolumes {
     const rejection = this.#rejections.get(uid);
     if (rejection !== undefined && clock.monotonicMs() < rejection.untilMs) throw rejection.error;
     // A slot can be temporarily unavailable, for example while a backup is being restored into it. Read the unavailable
-    // slots before the volume records. In the opposite order, a volume whose restore finishes between the two reads
-    // could be missing from both results.
+    // slots before the volume records, in case a restore finishes between the two reads. In the opposite order, the
+    // restored volume might have no record yet in the first read, and no longer be unavailable in the second. The pod
+    // would then get a new, empty volume.
     const unavailable = await unavailableSlots(client, service);
     const records = (await listRecordedVolumes(client, service, nodeName)).filter(
       ({ hasActiveClaim }) => hasActiveClaim,
@@ -283,8 +284,8 @@ export class ImageVolumes {
   }
 
   /**
-   * Returns the pod's own slot, or else the most recently used free slot. Throws if a terminating pod is still running
-   * with the volumes of that free slot.
+   * Returns the pod's own slot, or else the most recently used slot that no active pod has. Returns undefined if there
+   * is neither. Throws if the slot's previous pod is terminating but still has a running container.
    */
   async #chooseSlot(records: readonly RecordedVolume[], podUid: string): Promise<string | undefined> {
     const { pods, docker } = this.#options;

@@ -58,9 +58,9 @@ export async function listRecordedVolumes(
     const record = imageVolumeOf(volume);
     if (record?.node !== node || !isSameService(record, service)) return [];
     const uid = volume.spec.claimRef?.uid;
-    // A `claimRef` without a UID means that the volume is not bound yet. Assume that its claim exists or is about to be
-    // created, unless the namespace was deleted and re-created after the volume was created. In that case, require an
-    // existing claim with the expected name. Restoring a backup creates such a claim.
+    // If `claimRef` has no UID, the volume is not bound yet, and its claim is assumed to be on its way. The exception
+    // is a volume left over from a deleted namespace of the same name. Such a volume has a claim only if a PVC with the
+    // expected name exists, for example after a backup was restored.
     const hasClaim = uid
       ? claims.items.some(({ metadata }) => metadata.uid === uid && !metadata.deletionTimestamp)
       : !isFromDeletedNamespace(volume, namespace) ||

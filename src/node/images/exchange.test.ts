@@ -110,6 +110,7 @@ test("the pull policies Always and Never do not fetch from other nodes", async (
 test("an image is fetched even if its ID differs between the nodes' image stores", async () => {
   const peerNodes = [createNode("n1"), createNode("n2")];
   for (const { docker } of peerNodes) docker.addImage("shop:1");
+  // Each peer reports a different image ID, but the same digest of the image's content.
   const third = createNode("n3", peerNodes, (offer) => ({ ...offer, id: offer.node, content: "same" }));
   expect(await third.tryPull("shop:1")).toBe(true);
 });

@@ -62,8 +62,8 @@ export class ImageExchange {
   }
 
   /**
-   * Streams an offered image as a `docker save` archive. Returns undefined if the name `image` no longer refers to
-   * `id`.
+   * Streams an offered image as a `docker save` archive. `image` is its name, and `id` is the image ID from the offer.
+   * Returns undefined if the name no longer refers to that ID.
    */
   async archive(image: string, id: string, signal: AbortSignal): Promise<AsyncIterable<Uint8Array> | undefined> {
     const currentOffer = await this.offer(image);

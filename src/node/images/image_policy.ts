@@ -1,6 +1,6 @@
 /**
  * Decides whether an image may be garbage-collected, shared with other nodes or left out of backups, based on the
- * node's record of pulls. The rules are in DESIGN.md. Pure.
+ * node's record of pulls. The rules are in DESIGN.md. This module does no I/O.
  */
 import type { ObservedImage } from "../container/runtime.ts";
 import { repositoryOf } from "./pull_secrets.ts";
@@ -30,6 +30,7 @@ export interface PullRecord {
 
 export type ImageForPolicy = Pick<ObservedImage, "id" | "content" | "tags" | "digests" | "sources">;
 
+/** What may be done with an image. Below, "this name" is the reference by which a pod uses the image. */
 export interface ImagePolicy {
   /** True if the image can be pulled again under this name, so backups omit it. */
   readonly isPullable: boolean;
@@ -56,8 +57,8 @@ export const digestsInRepositoryOf = (name: string, { digests = [] }: ImageForPo
   digests.filter((one) => repositoryOf(one) === repositoryOf(name)).map(normalizedName);
 
 /**
- * Returns true if `source` is the repository of `name`. Also matches without the registry's port, which the containerd
- * image store omits.
+ * Returns true if `source` is the repository of `name`. `source` may lack the registry's port, because the containerd
+ * image store omits it.
  */
 function isSourceOf(source: string, name: string): boolean {
   const repository = repositoryOf(name);
@@ -74,8 +75,8 @@ export function imagePolicy(pulls: readonly PullRecord[], image: ImageForPolicy,
   };
   const pull = pullOf(name);
   const { sources, tags } = image;
-  // `sources` lists the repositories that Docker pulled the image from, and is empty for a locally built image. The
-  // list does not record tags, so it cannot prove that a particular tag came from the registry.
+  // `sources` lists the repositories that Docker pulled the image from, and is empty for a locally built image. It does
+  // not record tags. So without a pull record, only a name with a digest is known to be pullable.
   const isFromRepository = sources?.some((source) => isSourceOf(source, name)) === true;
   const isInRegistry = imagePulls.length > 0 || (sources ?? []).length > 0;
   return {

@@ -18,6 +18,7 @@ const PulledImagesFile = z.object({
     .array(
       z.object({
         id: z.string(),
+        // A digest of the image's layers and config. Unlike `id`, it is the same in both of Docker's image stores.
         content: optionalString,
         name: optionalString,
         digest: optionalString,

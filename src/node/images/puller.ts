@@ -68,8 +68,8 @@ export class ImagePuller {
     }
     const policy = container.imagePullPolicy ?? "IfNotPresent";
     const localImage = await this.#runtime.imageStatus(image);
-    // The policy Always does not apply to a local image that was not pulled from the repository in its name. For
-    // example, a locally built image is used without a pull.
+    // Even with the policy Always, use the local image if it did not come from the registry that its name refers to.
+    // For example, a locally built image is not pulled.
     if (
       localImage &&
       (policy !== "Always" || !(await this.#origins.policyWithSourceLookup(localImage, image)).followsRegistry)
@@ -103,8 +103,8 @@ export class ImagePuller {
   }
 
   /**
-   * Returns the image's reference as REPOSITORY@DIGEST, or undefined if the image did not come from a registry. `image`
-   * must be the result of `ensure` for the image name `name`.
+   * Returns the image's reference as REPOSITORY@DIGEST, or undefined if the image did not come from a registry. Pass
+   * the image name from the container's spec, and the image that `ensure` returned for it.
    */
   async digestOf(name: string, image: ObservedImage): Promise<string | undefined> {
     return (await this.#origins.policy(image, name)).digest;
@@ -219,7 +219,7 @@ export class ImagePuller {
         return await this.#runtime.pullImage(image, signal, candidate);
       } catch (error) {
         const code = error instanceof RuntimeError ? error.code : "Unknown";
-        // Rate limits are per account, so other credentials may succeed.
+        // A rate limit does not count as an outage. It applies to one account, so other credentials may succeed.
         const isRegistryDown = code === "RegistryUnavailable" && !isRateLimited(describeError(error));
         if (at + 1 === candidates.length || code === "Unavailable" || isRegistryDown) throw error;
       }

@@ -138,8 +138,8 @@ class AddressReconciler {
   async sync(assignedLeases: readonly AddressLease[]): Promise<void> {
     const { clock, nodeName, addressManager } = this.#options;
     const leasesWithStandby = assignedLeases.filter(({ standby }) => standby !== undefined);
-    // Quorum checks run only while an assigned IP has a standby. When the first such Lease arrives, no recent check
-    // exists, so treat the Lease's arrival as proof of a quorum.
+    // Quorum checks run only while an assigned IP has a standby, so there is no recent result when they begin. Assume a
+    // quorum at that point, because the cluster has just delivered the Lease.
     if (leasesWithStandby.length > 0 && !this.#hasAddressWithStandby) this.#lastQuorumMs = clock.monotonicMs();
     this.#hasAddressWithStandby = leasesWithStandby.length > 0;
     if (this.#hasAddressWithStandby) this.#checkQuorum();

@@ -16,7 +16,7 @@ export interface HostAddressManager {
   /**
    * Returns the ARP traffic seen since the last call, then sends an ARP probe for each IP in `addressesToProbe`. To
    * check that this host is still on the network, pass other hosts' IPs as `neighbours`. Those hosts and the routers
-   * are then probed too, and any reply proves the connection.
+   * are then probed too, and a reply from any of them shows that this host is connected.
    */
   poll(addressesToProbe: readonly string[], neighbours?: readonly string[]): Promise<ArpObservations>;
   /** Stops listening for ARP. The IPs stay configured. */

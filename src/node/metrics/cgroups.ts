@@ -9,8 +9,8 @@ const root = "/sys/fs/cgroup";
 const maxDepth = 8;
 const containerIdPattern = /[0-9a-f]{64}/;
 /**
- * The minimum time between scans of the cgroup tree. Scans are rate-limited because a missing cgroup usually belongs to
- * an exited container, and no scan would find it.
+ * The minimum time between scans of the cgroup tree. A scan starts when a container's cgroup is not found. Usually the
+ * container has simply exited, so frequent scans would be wasted.
  */
 const rescanMs = 5000;
 
@@ -109,8 +109,8 @@ export class Cgroups {
     let path = this.#paths.get(id) ?? this.#findByLayout(id);
     if (path === undefined && this.#monotonicMs() - this.#lastScanMs >= rescanMs) {
       this.#lastScanMs = this.#monotonicMs();
-      // Reset the layouts before the scan. Each pod cgroup adds a layout, so the layouts of deleted pods would
-      // otherwise accumulate.
+      // Forget the layouts from earlier scans. A layout's prefix includes the pod's cgroup, so the list would otherwise
+      // keep an entry for every deleted pod.
       this.#layouts = [...defaultLayouts];
       this.#scan("", 0);
       path = this.#findByLayout(id);

@@ -19,8 +19,8 @@ export class MinuteSamples {
   #memoryKib = new Uint32Array(16);
 
   /**
-   * `minute` is the first minute to record. All minutes are values of the caller's counter, which increases once a
-   * minute.
+   * `minute` is the first minute to record. In this class, a "minute" is not a wall-clock time, but a counter that the
+   * caller increments once a minute.
    */
   constructor(minute: number) {
     this.#endMinute = minute;

@@ -47,8 +47,8 @@ interface MeasureTarget {
   readonly category: UsageCategory;
   readonly name: string;
   /**
-   * True for a running container, whose directories must exist. An exited container's directories may have just been
-   * removed.
+   * Whether a failed measurement is reported as a problem. True only for a running container, because an exited
+   * container's directories may just have been removed.
    */
   readonly mustExist: boolean;
   /** The directory to measure, a size that is already known, or the reason why neither is available. */

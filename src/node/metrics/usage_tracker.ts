@@ -166,7 +166,8 @@ export class UsageTracker {
     const samples = this.#cpuSamples.get(id) ?? [];
     const latest = samples.at(-1);
     if (latest !== undefined && atMs - latest.atMs < minSampleGapMs) return;
-    // Drop the samples that are older than `preferredWindowMs`, but keep the newest of them as the baseline.
+    // A CPU rate needs only one sample that is at least `preferredWindowMs` old. Keep the newest such sample, and drop
+    // all samples before it.
     const baselineIndex = samples.findLastIndex((point) => atMs - point.atMs >= preferredWindowMs);
     this.#cpuSamples.set(id, [...samples.slice(Math.max(0, baselineIndex)), { atMs, cpuMicros }]);
   }

@@ -73,9 +73,11 @@ function wantedMatches({ family, hook }: FirewallChain, foreignRules: string, co
 }
 
 export interface ChainChange {
-  /** The rules to insert. Empty if the chain cannot drop packets. */
+  /** The accept rules that the chain needs but does not have yet. A chain that cannot drop packets needs none. */
   readonly missing: readonly string[];
-  /** The handles of the Wherry rules to delete. For example, earlier versions added rules that accepted any source. */
+  /**
+   * The nft handles of Wherry's rules that are no longer wanted, such as the broader rules of earlier Wherry versions.
+   */
   readonly outdatedHandles: readonly string[];
 }
 

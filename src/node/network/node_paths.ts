@@ -51,8 +51,8 @@ export function nodePathOf(route: NodeRoute, { isOnLink, mtu, linkMtu }: Underla
 const tunnelAddress = ({ podCidr }: NodeRoute) => podCidr.replace(/\/.*/, "");
 
 /**
- * Builds the arguments for `ip route replace`. On a tunnel, the node's own connections use the bridge's IP as their
- * source, so that replies also go through the tunnel.
+ * Builds the arguments for `ip route replace`. A tunnel route sets its source address to the IP of this node's pod
+ * bridge. That IP is inside the pod CIDR, so replies to connections from the host come back through the tunnel too.
  */
 export function ipRouteArguments(nodePath: NodePath, ownPodCidr: string): string {
   const { kind, podCidr, via, mtu, linkMtu } = nodePath;
@@ -62,7 +62,7 @@ export function ipRouteArguments(nodePath: NodePath, ownPodCidr: string): string
     vxlan: `via ${tunnelAddress(nodePath)} dev ${vxlan.device} onlink ${source}`,
     wireguard: `dev ${wireguard.device} ${source}`,
   };
-  // Tunnel routes always have an MTU, because one device serves nodes with different path MTUs.
+  // A tunnel route always sets its own MTU, because all peers share one tunnel device but may have different path MTUs.
   const mtuOption = kind !== "direct" || mtu < linkMtu ? ` mtu ${mtu}` : "";
   return `${podCidr} ${nextHops[kind]} proto ${routeProtocol}${mtuOption}`;
 }
@@ -109,7 +109,7 @@ export function peersWithHandshake(output: string): Set<string> {
 }
 
 /**
- * Builds the configuration for `wg syncconf`. `mayRoam` means that a node may be behind NAT.
+ * Builds the configuration for `wg syncconf`.
  * - If this node may be behind NAT, it sends keepalives.
  * - If a peer may be behind NAT and has completed a handshake, its endpoint is omitted. The kernel then keeps the
  *   endpoint that it learned from the peer's packets.

@@ -66,7 +66,7 @@ export async function runNodeRoutes(options: NodeRoutesOptions, signal: AbortSig
   signal.addEventListener("abort", onChange, { once: true });
   const informerRun = nodes.run(signal);
   await Promise.race([Promise.all([nodes.synced, networkReady()]), informerRun]);
-  // The routes that were last applied, as JSON. To force an update, this is set to a placeholder that matches no JSON.
+  // The routes that were last applied, as JSON. Setting this to any other text forces the routes to be applied again.
   let appliedRoutesJson = "none yet";
   let resyncTimer: Timer | undefined;
   let lastError = "";

@@ -16,10 +16,10 @@ const nodePorts = "30000-32767";
  * masqueraded, because a pod behind `externalTrafficPolicy: Local` must see the source IP. Connections to their other
  * ports are masqueraded, because a host's firewall may allow only node IPs.
  *
- * The `to_neighbours` chain handles traffic to a neighbour's pods that comes from this host or is marked for
- * masquerading (0x4000). The kernel would give that traffic the interface's primary address as its source, but
- * neighbours recognize this node only by `nodeIp`. So the chain sets the source to `nodeIp`, just before the proxy's
- * masquerade rule would run.
+ * The `to_neighbours` chain handles two kinds of traffic to a neighbour's pods: traffic from the host itself, and
+ * traffic that is marked for masquerading (0x4000). The kernel would give that traffic the interface's primary address
+ * as its source, but neighbours recognize this node only by `nodeIp`. So the chain sets the source to `nodeIp`, just
+ * before the proxy's masquerade rule would run.
  */
 export function natRules(
   { podCidr, clusterCidr }: NodeNetworkConfig,

@@ -5,9 +5,9 @@ import type { NetworkRepairResult } from "./pod_network_link.ts";
 /** The kubelet's interface to NetworkPolicy enforcement. */
 export interface PolicyGate {
   /**
-   * Waits until the pod's NetworkPolicies are enforced for `address` (such as "10.42.0.7"). The pod must not be
-   * attached to the network before then. Returns immediately if it is already known that there are no policies. Never
-   * throws.
+   * Waits until the pod's NetworkPolicies are enforced for `address` (such as "10.42.0.7"). The caller must wait for
+   * this before it attaches the pod to the network. Returns immediately if the node already knows that there are no
+   * policies. Never throws.
    */
   waitUntilEnforced(pod: Observed<Pod>, address: string): Promise<void>;
   /** Called when the pod no longer has an IP. */

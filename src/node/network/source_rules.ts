@@ -1,7 +1,7 @@
 /**
- * Builds the nftables rules that mark connections from outside the cluster. Wherry's accept rules in the host's
- * firewalls skip marked connections, so they accept only the cluster's own traffic. This module does no I/O:
- * pod_firewall.ts loads the rules. See ../DESIGN.md.
+ * Builds the nftables rules that mark connections from outside the cluster. Wherry adds accept rules to the host's
+ * firewalls, and those rules match only unmarked connections. As a result, the firewall is opened only for the
+ * cluster's own traffic. This module does no I/O: pod_firewall.ts loads the rules. See ../DESIGN.md.
  */
 import { createHash } from "node:crypto";
 import { vxlan, wireguard } from "./node_paths.ts";
@@ -76,8 +76,9 @@ export function sourceRules(config: SourceFilterConfig): { readonly script: stri
     ]),
     // Drop external packets that have a pod's source address, because they are spoofed.
     chain("input", "filter - 6", [...skipInternalRules, `ip saddr ${clusterCidr} drop`, ...dropDnatRules]),
-    // When forwarding, drop such packets only if they are addressed to a pod or a Service. With br_netfilter, this hook
-    // also sees traffic between bridged virtual machines, which may use the same address range and must not be dropped.
+    // When forwarding, drop packets with a pod's source address only if they are addressed to a pod or a Service. With
+    // br_netfilter, this hook also sees traffic between bridged virtual machines, which may use the same address range
+    // and must not be dropped.
     chain("forward", "filter - 6", [
       ...skipInternalRules,
       `ip saddr ${clusterCidr} oifname ${deviceSet(podDevices)} drop`,

@@ -279,8 +279,8 @@ function asKilled(container: ObservedContainer): ObservedContainer {
 }
 
 /**
- * Whether this main container would stay stopped if its sandbox were gone. If all main containers would, the pod needs
- * no new sandbox.
+ * Whether this main container will not be restarted after its sandbox has died. A container that is still running is
+ * treated as killed. If no main container will be restarted, the pod needs no new sandbox.
  */
 function willNotRestart(pod: Observed<Pod>, container: AnyContainer, observed: PodObservation): boolean {
   const [latest] = instancesOf(observed, container.name);

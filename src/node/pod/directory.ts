@@ -123,7 +123,8 @@ export class PodDirectory {
     // Wait until no terminating pod still uses this pod's data.
     await waitForPredecessors(this.#podContext, pod);
     // Check for holds before setting up the volumes, because setup would create a missing host path as an empty
-    // directory. The first check waits for the API. Later checks give up after a timeout.
+    // directory. A pod's first setup requires a response from the API. Later setups use `checkHolds`, which passes if
+    // the API is slow or unreachable.
     await (this.#hasCheckedPathHolds ? this.checkHolds(pod) : throwIfPathsHeld(context.client, files, pod));
     this.#hasCheckedPathHolds = true;
     const certificates = await this.#certificates.prepare(pod);

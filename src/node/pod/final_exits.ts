@@ -9,9 +9,11 @@ import type { Observed } from "../../kinds/kind.ts";
 import type { PodObservation } from "./actions.ts";
 
 /**
- * Marks exited containers that must not be restarted. An exit counts as final only if the container's sandbox is still
- * running, which shows that the container exited by itself. The exit code cannot show this: a container may also exit
- * with 0 because Docker or the host is shutting down, and it must then be restarted.
+ * Marks exited containers that must not be restarted.
+ *
+ * Only a container that exited by itself may stay stopped. One that was stopped by a shutdown of Docker or the host
+ * must be restarted. The exit code can be 0 in both cases, so this class checks the pod's sandbox instead: if the
+ * sandbox is still running, there was no shutdown.
  */
 export class FinalExits {
   /**

@@ -2,9 +2,9 @@
  * Pure functions for the in-place resize of CPU and memory (KEP-1287). They decide whether a resize fits on the node,
  * and whether it needs a restart.
  *
- * In this file, "applied" resources are the values that the kubelet last requested from Docker, not the values that
- * Docker reports. Docker drops a memory limit that the kernel cannot enforce. The reported values would then never
- * match the spec, so comparing them would make the kubelet retry the resize forever.
+ * In this file, "applied" resources are the values that the kubelet last requested from Docker. The values that Docker
+ * reports are not used, because Docker drops a memory limit that the kernel cannot enforce. Docker's values would then
+ * never match the spec, and the kubelet would retry the resize forever.
  */
 
 import { ResourceRequirements } from "../../kinds/core/pod/container.ts";

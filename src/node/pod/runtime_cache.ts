@@ -55,7 +55,7 @@ export class RuntimeCache {
    */
   readonly #refreshTimers = new Map<string, Timer>();
   #reachable: boolean | undefined;
-  /** The time of the last list call. Set only if that call covered all pods and found no change. */
+  /** The time of the last list call, if that call covered all pods and found no change. Otherwise undefined. */
   #lastUnchangedListMs: number | undefined;
 
   constructor(options: RuntimeCacheOptions) {

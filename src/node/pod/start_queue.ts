@@ -1,17 +1,19 @@
 /**
  * Limits how many pods Docker starts concurrently. Each start costs Docker about 100 ms of CPU time. Without a limit,
- * the starts would share the CPU, and all pods would become ready at the very end. With a queue, the first pods are
- * ready immediately, and the total time is no longer.
+ * all starts would share the CPU, and no pod would be ready until nearly all were. With a queue, the first pods are
+ * ready immediately, and the last pod is ready just as soon as without one.
  *
  * A start consists of several steps, such as creating the sandbox. Each running step occupies one slot. If a step
- * hangs, for example on an NFS mount, it loses its slot after a timeout, so that it does not block other pods. The
- * timeout scales with the duration of recent steps. A fixed timeout would mistake the slow steps of an overloaded host
- * for hung steps. The queue would then admit more and more steps, until no pod started at all.
+ * hangs, for example on an NFS mount, it loses its slot after a timeout, so that it does not block other pods.
+ *
+ * The timeout scales with the duration of recent steps. A fixed timeout would mistake the slow steps of an overloaded
+ * host for hung steps. The queue would then admit more and more steps, and slow the host down until no pod started at
+ * all.
  */
 import type { Clock, Timer } from "../../env/clock.ts";
 
 const minHangTimeoutMs = 10_000;
-/** A step counts as hung once it has run for this multiple of the slowest recent step's duration. */
+/** A step counts as hung once it has run this many times as long as the slowest recent step. */
 const hungFactor = 4;
 /** The number of recent steps whose duration is tracked. Starting two pods takes about this many steps. */
 const recentStepCount = 8;

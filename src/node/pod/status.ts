@@ -171,8 +171,9 @@ function containerStatus(input: StatusInput, container: AnyContainer, isInit: bo
         message: `back-off ${delay} restarting failed container=${containerRef}`,
       });
     }
-    // The kubelet can kill a container in order to restart it, even if the restart policy forbids restarts. Report such
-    // a container as waiting. If it were reported as terminated, the API server would reject its later restart.
+    // The kubelet sometimes kills a container in order to restart it, even though the restart policy forbids restarts.
+    // Report that container as waiting instead of terminated. Under such a policy, the API server rejects a status
+    // update in which a terminated container runs again.
     const isFinalByPolicy = !shouldRestart(pod, container, isInit, { ...latest, killedForRestart: false });
     if (willRestart && isFinalByPolicy) return waitingStatus({ reason: "ContainerCreating" });
     return { ...base, ready: isCompletedInit, started: false, state: terminatedState, ...lastStateOf(previous) };

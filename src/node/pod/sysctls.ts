@@ -21,9 +21,11 @@ const safeSysctls: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * Patterns that match all namespaced sysctls. Pods of Docker Compose services may set these sysctls, because Docker
- * allows them. This does not weaken Pod Security. A namespace that enforces the baseline level still rejects unsafe
- * sysctls, and a namespace that enforces no level already allows privileged pods.
+ * Patterns that match every sysctl that is scoped to a Linux namespace. Pods of Docker Compose services may set these
+ * sysctls, because Docker allows them.
+ *
+ * This does not weaken Pod Security. If the baseline level is enforced, admission still rejects unsafe sysctls. If no
+ * level is enforced, users can already run privileged pods.
  */
 export const dockerSysctls = ["net.*", "kernel.shm*", "kernel.msg*", "kernel.sem", "fs.mqueue.*"];
 

@@ -39,8 +39,9 @@ import { containerSpec, PodContext, type WorkerContext } from "./worker_context.
 const firstRetryMs = 1000;
 const maxRetryMs = 30_000;
 /**
- * The grace period for a running pod that is force-deleted, as in Kubernetes. It cannot be read from the pod object: a
- * force-deleted pod simply disappears from the API, so the kubelet's last copy still has the earlier grace period.
+ * The grace period for a running pod that is force-deleted, as in Kubernetes. The pod object cannot supply this value,
+ * because a force-deleted pod disappears from the API at once. The kubelet's last copy of the pod still has the normal
+ * grace period.
  */
 const forcedGraceSeconds = 2;
 

@@ -91,8 +91,8 @@ export class PodWorkers {
     await rootDirectoryReady;
     await this.#context.devices.loaded;
     const synced = Promise.race([this.#informer.synced.then(() => true), aborted(signal).then(() => false)]);
-    // Wait for the pod list, because static pods restore their status from their mirror pods. The wait is short,
-    // because static pods must start even if the API is down.
+    // Wait for the pod list, because static pods restore their status from their mirror pods. Limit the wait, because
+    // static pods must start even if the API is down.
     await Promise.race([synced, sleep(this.#context.clock, mirrorPodTimeoutMs, signal)]);
     const staticPodsLoop = this.#staticPods.run(signal);
     this.#runningLoops.add(staticPodsLoop);

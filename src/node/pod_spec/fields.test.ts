@@ -71,8 +71,8 @@ function sourceText(source: string): string {
 
 /**
  * Returns true if the path can be skipped to save time. Init and ephemeral containers use the same code as regular
- * containers. So for each of their fields, such as `securityContext`, only the first subfield is tested. `seen`
- * collects the fields that were tested. Set `ALL_POD_FIELDS=1` to test all subfields.
+ * containers, so they are only spot-checked: a field such as `securityContext` is tested with its first subfield only.
+ * This function adds the path's field to `seen`. Set `ALL_POD_FIELDS=1` to test all subfields.
  */
 function canSkipPath(path: string, seen: Set<string>): boolean {
   const field = /^(init|ephemeral)Containers\.\w+/.exec(path)?.[0];

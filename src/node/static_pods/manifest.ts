@@ -75,7 +75,8 @@ function staticPod(value: unknown, origin: string, nodeName: string, nowMs: numb
     ...validateMetadata(podKind, { ...metadata, name, namespace }),
     ...(podKind.validate?.({ ...pod, spec }, { nowMs }) ?? []),
   ];
-  // Ignore errors from "ratcheted" (recently added) validation rules, so that an upgrade does not stop a running pod.
+  // Ignore the errors from "ratcheted" validation rules, which earlier releases did not enforce. Otherwise an upgrade
+  // could make an existing manifest invalid and stop its pod.
   const [error] = withoutRatcheted(errors);
   if (error !== undefined) throw new Error(`${error.field}: ${error.message}`);
   const { secrets, configMaps, claims } = podReferences(spec, name);

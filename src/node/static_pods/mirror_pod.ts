@@ -45,8 +45,8 @@ export class MirrorPod implements PodStatusReporter {
   readonly #options: MirrorOptions;
   #pod: Observed<Pod>;
   /**
-   * The last known mirror pod. It is cached because a GET cannot show that the pod is missing: if a node requests a pod
-   * that does not exist, the API responds with Forbidden instead of NotFound.
+   * The last known mirror pod, or undefined if there is none. A GET is not used to check whether the pod exists,
+   * because a node that requests a missing pod gets Forbidden instead of NotFound.
    */
   #mirror: Observed<Pod> | undefined;
   #needsSync = false;
@@ -65,7 +65,9 @@ export class MirrorPod implements PodStatusReporter {
     return this.#pod;
   }
 
-  /** Replaces the static pod, but keeps its local status. This is used to set the pod's deletionTimestamp. */
+  /**
+   * Updates the static pod's metadata and spec, but keeps its status. The caller uses this to set deletionTimestamp.
+   */
   observe(pod: Observed<Pod>): void {
     this.#pod = { ...pod, status: this.#pod.status };
   }

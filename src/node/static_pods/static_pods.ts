@@ -69,7 +69,7 @@ export class StaticPods {
   #files = new Map<string, ManifestFile>();
   #desiredPods = new Map<string, Observed<Pod>>();
   readonly #running = new Map<string, RunningPod>();
-  /** This node's mirror pods, by their own UID. */
+  /** This node's mirror pods, keyed by the mirror pod's UID (not the static pod's UID). */
   readonly #mirrors = new Map<string, Observed<Pod>>();
   /** Manifest errors that have yet to be reported as events. */
   readonly #unreportedErrors: string[] = [];

@@ -10,8 +10,9 @@ const noFlags = { labels: {}, taints: [] };
 const nodeWithAdminMetadata: Node = { metadata: { labels: { rack: "1" } }, spec: { taints: [adminTaint] } };
 
 /**
- * Returns the Node after its "declared" labels and taints are applied, which are those from --node-label and
- * --node-taint. The last argument is true for a server (control-plane node), and false for an agent (worker node).
+ * Applies the labels and taints from --node-label and --node-taint, and returns the resulting Node. Such labels and
+ * taints are called "declared". The last argument is true for a server (control-plane node), and false for an agent
+ * (worker node).
  */
 function applyDeclared(...args: Parameters<typeof declaredMetadata>): Node {
   const { labels, annotations, taints } = declaredMetadata(...args);

@@ -50,7 +50,8 @@ test("the Node reports the host's reachable ports, and is updated only when they
     ports = usualPorts;
     await clock.advance(60_000);
     expect(patchCount()).toBe(before);
-    // A user removes ports 22 and 80 from the report. Only port 22 is reported again, because it still has a listener.
+    // A user removes ports 22 and 80 from the report. Port 22 comes back because it still has a listener, but port 80
+    // does not.
     ports = usualPorts.filter(({ port }) => port !== 80);
     const releasePatch = { metadata: { annotations: { "wherry.io/taken-ports": "53/UDP" } } };
     await client.patch(nodeKind, { name: "a" }, "application/merge-patch+json", releasePatch);

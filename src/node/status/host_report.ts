@@ -32,11 +32,11 @@ export interface HostReportOptions {
 const pollIntervalMs = 30_000;
 /** The delay after a failure, for example because the Node does not exist yet. */
 const retryMs = 1000;
-/** How long a closed port stays in the report, so that it is still reserved when a restarting service listens again. */
+/** How long a port stays in the report after it is closed. This keeps the port reserved while its service restarts. */
 const retentionMs = 60_000;
 /**
- * How long to keep the ports from the previous run's report. After a reboot, a service such as sshd may start later
- * than this process.
+ * How long the ports that were reported before this process started stay in the report, even if they are closed. After
+ * a reboot, a service such as sshd may start listening later than this process.
  */
 const startupRetentionMs = 300_000;
 

@@ -52,7 +52,7 @@ export interface RegistrationOptions {
 const checkIntervalMs = 10_000;
 const forcedReportIntervalMs = 300_000;
 const retryMs = 1000;
-/** How long after startup the first status report may be delayed while the runtime or network is still starting. */
+/** If the runtime or the network is not ready at startup, the first status report waits for up to this long. */
 const startupGraceMs = 1000;
 /**
  * How long to wait for the not-ready taint to be removed from a Ready node. The wait is bounded because the node
@@ -77,8 +77,8 @@ export class NodeRegistration {
   #wake: () => void = () => undefined;
   #dirty = false;
   /**
-   * The Node's UID when --node-label and --node-taint were last applied. A re-created Node has a new UID, so the flags
-   * are applied again.
+   * The UID of the Node to which --node-label and --node-taint were last applied. A re-created Node has a new UID, so
+   * the flags are applied again.
    */
   #flagsAppliedToNodeUid: string | undefined;
   /** The message of the last ImageStoreChanged event, so that the event is not repeated. */

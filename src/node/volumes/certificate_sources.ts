@@ -36,8 +36,8 @@ export class CertificateSources {
   #savedText = "";
   #syncing: Promise<AllCertificateFiles> | undefined;
   /**
-   * For each certificate, the `reason` field of the last warning event about an overdue renewal or an expiry. It
-   * prevents the same event from being recorded again.
+   * The reason of each certificate's last warning event (an overdue renewal or an expiry). Used to avoid recording the
+   * same event twice.
    */
   readonly #reportedReasons = new Map<string, string | undefined>();
 

@@ -8,7 +8,10 @@ import { fsGroupOf } from "./pod_volumes.ts";
 import type { StoragePlugin, VolumeRequest } from "./storage_plugin.ts";
 import { VolumeError } from "./volume_error.ts";
 
-/** The directory of in-use markers: one empty subdirectory for each volume that the pod's containers may be using. */
+/**
+ * The directory of in-use markers. A marker is an empty subdirectory, named after a volume that the pod's containers
+ * may be using.
+ */
 export const markersDir = (podDirectory: string) => `${podDirectory}/local-volumes`;
 /**
  * The directory in which local volumes are bind-mounted. Backup agents look for the volumes here. Older Wherry versions

@@ -47,8 +47,8 @@ export async function readPathHolds(client: Client, nodeName: string): Promise<P
   try {
     return [...parsePathHolds((await client.get(configMapKind, pathHoldsConfigMapRef(nodeName))).data).values()];
   } catch (error) {
-    // Treat 403 as "no holds". An agent (a worker node) gets that status from a server of an earlier release. Such a
-    // server cannot restore a backup onto an agent, so the agent has no holds.
+    // Treat 403 as "no holds" too. A server that runs an earlier Wherry release does not let agents (worker nodes) read
+    // the ConfigMap. That release also cannot restore a backup onto an agent, so there cannot be any holds.
     if (error instanceof StatusError && (error.code === 404 || error.code === 403)) return [];
     throw error;
   }

@@ -3,7 +3,7 @@ export class VolumeError extends Error {
   override readonly name = "VolumeError";
   /** The reason of the event. */
   readonly reason: string = "FailedMount";
-  /** The message without the step and the volume's name. */
+  /** The description of the failure alone, without the `STEP for volume "NAME"` prefix of `message`. */
   readonly problem: string;
 
   /**

@@ -60,6 +60,8 @@ abstract class BaseCall implements Call, StreamOwner {
   headers(headers: HeaderList, isEnd: boolean): void {
     if (this.isEnded || this.connection === undefined) return;
     if (isEnd) {
+      // The HTTP/2 layer reuses the same array for repeated headers, so an array that was already validated is not
+      // checked again.
       if (headers === this.connection.lastOkTrailers) this.#onServerEnd(undefined);
       else this.#onTrailers(headers);
     } else if (this.#hasHeaders) this.#failMalformed("it has duplicate headers");

@@ -207,9 +207,9 @@ export interface OpenChannelOptions {
 /** A connection to one of several servers. It connects on demand and reconnects after a failure. */
 export interface GrpcChannel {
   /**
-   * Makes a unary call. Throws a GrpcError with `unavailable` if the server is unreachable or the connection closes,
-   * and with `deadlineExceeded` after `timeoutMs`. The error's `sent` field shows whether the server may have seen the
-   * request.
+   * Makes a unary call. Throws a GrpcCallError with `unavailable` if the server is unreachable or the connection
+   * closes, and with `deadlineExceeded` after `timeoutMs`. The error's `sent` field is true if the server may have
+   * processed the request.
    */
   unary(path: string, request: Uint8Array, options?: { readonly timeoutMs?: number }): Promise<Uint8Array>;
   /** Opens a stream. The receiver's `ended` is called exactly once, even if the server is unreachable. */

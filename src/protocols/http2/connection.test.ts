@@ -208,7 +208,7 @@ describe("a connection error causes GOAWAY", () => {
     expect(connection.isClosed).toBe(true);
     expect(owner.closeReasons).toHaveLength(1);
     expect(owner.closeReasons[0]).toStartWith("fault: ");
-    // The last word of a "closed" event is whether the request may have been processed.
+    // A "closed" event has the form "STREAM_ID closed ERROR_CODE MAY_BE_PROCESSED".
     for (const { id } of owner.streams) expect(owner.events.at(-1)).toBe(`${id} closed ${code} true`);
     // Later frames are ignored, and nothing more is sent.
     const written = wire.bytesWritten;

@@ -78,9 +78,9 @@ export interface Http2Options {
   /** The maximum size of a request's or response's headers. Applies to both the encoded and the decoded size. */
   readonly maxHeaderListBytes?: number;
   /**
-   * Server only: used if a response ends while the client is still uploading. If a clock is given, the server discards
-   * the incoming data for `discardMs`, and then resets the stream. Otherwise, the server resets the stream immediately,
-   * as gRPC clients expect.
+   * Server only: determines what happens if a response ends while the client is still uploading. With a clock, the
+   * server discards the incoming data for `discardMs`, and then resets the stream. Without a clock, the server resets
+   * the stream immediately, as gRPC clients expect.
    */
   readonly clock?: Pick<Clock, "schedule">;
 }
@@ -108,7 +108,10 @@ export interface StreamOwner {
   headers(headers: HeaderList, isEnd: boolean): void;
   /** Delivers received data: the range `from` to `to` of `bytes`. It may be only part of a message. */
   data(bytes: Uint8Array, from: number, to: number, isEnd: boolean): void;
-  /** The stream was aborted. `mayBeProcessed` is true if the peer may have processed it. No further events follow. */
+  /**
+   * The stream was aborted, and no further events follow. `mayHaveBeenProcessed` is false only if the peer certainly
+   * did not process the request.
+   */
   closed(code: number, reason: string, mayBeProcessed: boolean): void;
   /** Backpressure has ended, so the owner may send again. */
   writable(): void;
@@ -155,7 +158,7 @@ const maxSettings = 100;
 /**
  * If a response ends while the client is still uploading, the server discards the upload for this long, and then resets
  * the stream. The delay is needed because curl 7.88 drops a response that arrives together with RST_STREAM. The delay
- * is short because browsers show such a response only after the reset.
+ * must stay short, because browsers do not show the response until the stream is reset.
  */
 export const discardMs = 2000;
 
@@ -944,9 +947,8 @@ export class Http2Connection implements FrameSink, HeaderSink {
     if (!this.#enforceContentLength(stream, end - start, isEnd)) return;
     if (isEnd) stream.remoteEnded = true;
     else this.#refillStreamWindow(stream);
-    // Copy a small payload if the owner already has unread data, and so will probably buffer this payload too. Without
-    // the copy, the buffered payload would keep the entire network chunk in memory, which is far more than flow control
-    // accounts for.
+    // If the owner already has unread data, it will probably buffer this payload too. Give it a copy if the payload is
+    // small, because a view would keep the entire network chunk in memory, while flow control counts only the payload.
     if (stream.unreadBytes > end - start && (end - start) * 8 < bytes.length)
       stream.owner.data(copyOf(bytes, start, end), 0, end - start, isEnd);
     else stream.owner.data(bytes, start, end, isEnd);
@@ -979,7 +981,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     this.#countControlFrame();
   }
 
-  /** Refills the connection's window if it has shrunk by more than `threshold` bytes. */
+  /** Sends WINDOW_UPDATE for the connection if more than `threshold` bytes have been read since the last update. */
   #refillConnectionWindow(threshold = this.#connectionWindow / 2): void {
     const bytes = this.#connectionWindow - this.#receiveWindow - this.#unreadBytes;
     if (bytes <= threshold || this.#isClosed) return;

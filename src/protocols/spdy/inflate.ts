@@ -130,7 +130,8 @@ export class Inflate {
         const { literals, distances } = readDynamicCodes(bits);
         this.#readCompressedBlock(bits, literals, distances, outputStart);
       } else throw new InflateError("invalid block type");
-      // A flush ends with an empty stored block, which leaves the reader on a byte boundary.
+      // `bits.done` becomes true exactly at the end of the chunk, because a flush ends with an empty stored block,
+      // which is byte-aligned.
     }
     const output = Uint8Array.from(this.#window.slice(outputStart));
     if (this.#window.length > windowSize) this.#window = this.#window.slice(-windowSize);

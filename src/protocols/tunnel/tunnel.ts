@@ -27,8 +27,8 @@ const frameHeaderBytes = 10;
 const maxStreams = 2048;
 const pingIntervalMs = 2500;
 /**
- * How many ping intervals the peer may stay silent before the tunnel closes. Silence is counted in pings rather than in
- * time, so that a pause of this process is not mistaken for a dead peer.
+ * The tunnel closes after this side has sent this many pings without receiving anything. Counting pings is safer than
+ * measuring time: if this process is paused, no pings are sent, so the pause is not mistaken for a dead peer.
  */
 const maxSilentPings = 4;
 

@@ -76,7 +76,10 @@ interface PrivateSocket {
   /** The listener's key. */
   readonly key: string;
   readonly relay: LiveRelay;
-  /** True if the socket gets all of its Service's traffic. False if it gets only what the kernel cannot forward. */
+  /**
+   * True if the socket gets all of its Service's traffic. False if it gets only the traffic that the kernel cannot
+   * forward.
+   */
   readonly takesAllTraffic: boolean;
 }
 
@@ -250,7 +253,7 @@ export class Dataplane {
       if (this.#listeners.get(key)?.listener !== listener) await runStep(`listener ${key}`, () => this.#open(listener));
     await runStep("DNS", () => this.#serveDns(state));
     await runStep("health checks", () => this.#health.serve(state.healthChecks ?? []));
-    // The kernel keeps forwarding to removed endpoints until `#programKernel` succeeds.
+    // If an endpoint was removed, the kernel keeps forwarding to it until `#programKernel` succeeds.
     this.#isKernelStale ||= removedKernelEndpoint;
     const wasKernelCurrent = !this.#isKernelStale;
     await runStep("kernel rules", async () => {
@@ -269,6 +272,7 @@ export class Dataplane {
     );
     this.#generation = state.generation;
     if (problems.length > 0) throw new Error(`Cannot apply part of the state: ${problems.join("; ")}`);
+    // If the kernel still had a removed endpoint, it may have picked that endpoint until just now.
     return wasKernelCurrent ? lastPickMs : this.#options.clock.monotonicMs();
   }
 
@@ -339,8 +343,9 @@ export class Dataplane {
   }
 
   #buildTableSpec(state: ProxyState): TableSpec {
-    // `keptPorts` belong to host processes and are not forwarded. `ownEndpoints` are the endpoint IPs on this node.
-    // `names` holds the DNS records.
+    // - `keptPorts` belong to host processes, and are not forwarded.
+    // - `ownEndpoints` are the endpoint IPs on this node.
+    // - `names` holds the DNS records.
     const { serviceCidr, otherClusterIps = [], clusterCidr, keptPorts = [], ownEndpoints = [], names, http } = state;
     const elementGroups = new Map<string, readonly Element[]>();
     const servedFrontends = new Set<string>();

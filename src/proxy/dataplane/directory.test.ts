@@ -36,8 +36,8 @@ test("reads back the last state and its changes, ignoring partial lines and stal
     for (const name of readdirSync(path).filter((file) => file.startsWith("changes")))
       appendFileSync(join(path, name), '{"from":3,"to"');
     expect(read()).toEqual(last);
-    // A restarted control plane numbers its states from 1 again. The old change log also starts at state 1, but must
-    // not be applied to the new state.
+    // A restarted control plane counts generations from 1 again. The old change log also starts at generation 1, but it
+    // must not be applied to the new state.
     directory = new ProxyDirectory(path);
     directory.readState(silentLog);
     directory.writeState(state(1, 7));

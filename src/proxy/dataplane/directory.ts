@@ -187,9 +187,9 @@ export class ProxyDirectory {
   }
 
   /**
-   * If this directory is a copy, returns the proxy that runs in the original directory, because its forwarding rules
-   * would conflict with those of a new proxy. A proxy in another network namespace cannot conflict, and is not
-   * returned.
+   * If this directory is a copy, returns the proxy that runs in the original directory. That proxy's forwarding rules
+   * would conflict with those of a proxy started here. Returns undefined if that proxy runs in another network
+   * namespace, where its rules cannot conflict.
    */
   proxyOfOriginalDirectory(): { readonly pid: number; readonly directory: ProxyDirectory } | undefined {
     const pid = this.lockHolderPid();

@@ -61,8 +61,8 @@ describeEachForwardingPath(
     let generation = 0;
 
     /**
-     * Starts net_tool.ts in a namespace and waits for its first line of output. Its commands "keep" and "keep-udp" run
-     * a client that keeps one socket open.
+     * Starts net_tool.ts in a namespace and waits for its first line of output. The tool's "keep" (TCP) and "keep-udp"
+     * commands run a client that keeps one socket open, which the test uses through `send`.
      */
     async function startNetTool(namespace: string, ...args: string[]): Promise<RunningProcess> {
       const running = new RunningProcess(
@@ -198,7 +198,8 @@ describeEachForwardingPath(
         expect(request(from, "tcp", "10.43.0.9", 80)).toBe("web hello");
         expect(request(from, "udp", "10.43.0.10", 53)).toBe("echo hello");
         expect(request(from, "tcp", "127.0.0.1", 80)).toBe(`wildcard-${from} hello`);
-        // The virtual IP of another Service, on the wildcard listener's port.
+        // These Services do not expose the wildcard listeners' ports, and the requests must not reach those listeners
+        // instead.
         expect(request(from, "tcp", "10.43.0.10", 80)).toBe("ECONNREFUSED");
         expect(request(from, "udp", "10.43.0.9", 53)).toBe(udpRejectionCode(from));
       }
@@ -522,8 +523,8 @@ describeEachForwardingPath(
         proxy.close();
         const control = await connectControl(join(directory, "control.sock"), realClock);
         await control.request({ type: "retire" });
-        // Wait longer than the 5 s handover period, to show that this period begins only once the successor has
-        // started.
+        // A retired proxy keeps accepting connections for 5 s after its successor has started. Wait longer than that
+        // without a successor, to check that the 5 s are not counted from the "retire" request.
         await sleep(realClock, 5500);
         expect(request(pod, "tcp", "10.43.0.9", 80)).toBe("web hello");
         proxy = await connect();
@@ -595,8 +596,10 @@ describeEachForwardingPath(
 
     /**
      * Waits until the proxy has added its two accept rules to the INPUT chain: one for the userspace proxy's sockets,
-     * and one for endpoints on the host. Then checks that another update does not duplicate them. A successful request
-     * would not prove that the rules exist, because traffic that the kernel forwards to a pod skips INPUT.
+     * and one for endpoints on the host. Then checks that another update does not duplicate them.
+     *
+     * The rules are inspected directly, because a request can succeed without them: traffic that the kernel forwards to
+     * a pod does not pass through INPUT.
      */
     async function untilAcceptRulesExist(rules: () => string): Promise<void> {
       const ruleCount = () => rules().match(/wherry-proxy/g)?.length ?? 0;

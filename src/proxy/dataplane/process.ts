@@ -227,8 +227,9 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
 }
 
 /**
- * Derives the connection and UDP flow limits from the file descriptor limit. Connections get 70% of the available
- * descriptors, at two each. Flows get 15%, at one each. The rest are reserved for listeners, files and child processes.
+ * Derives the limits for connections and UDP flows from the file descriptor limit. Connections may use 70% of the
+ * available descriptors, and each connection needs two. UDP flows may use 15%, and each flow needs one. The rest are
+ * reserved for listeners, files and child processes.
  */
 function connectionLimits(): { maxConnections: number; maxFlows: number } {
   let descriptors = 1024;

@@ -8,11 +8,11 @@ const handoverTimeoutMs = 3000;
 const pollMs = 20;
 
 /**
- * Handles the case that Wherry starts from a copy of its data directory while the original directory's proxy is still
- * running. Does nothing in any other case.
+ * Replaces the proxy of the original data directory, if Wherry was started from a copy of that directory and the old
+ * proxy is still running. Otherwise, does nothing.
  *
  * The old proxy is first asked to retire, as in an upgrade: it makes way for the new proxy, but keeps serving its open
- * connections. If it does not respond, for example because its directory was deleted, it is killed.
+ * connections. If the old proxy does not respond, for example because its directory was deleted, it is killed.
  */
 export async function takeOver(
   proxyDirectory: ProxyDirectory,

@@ -20,8 +20,8 @@ export interface TrafficNetworks {
 export const retentionMs = 120_000;
 
 /**
- * A pair of source and destination. Connections are counted per pair, and each pair becomes one entry in the report's
- * `calls` field.
+ * The source and destination of a connection. Connections are counted per path, and each path becomes one entry in the
+ * report's `calls` field.
  */
 type TrafficPath = Omit<NodeTraffic["calls"][number], "connections" | "bytes">;
 

@@ -163,8 +163,8 @@ function createNodeAccess(pool: ServerPool, cache: OfflineCache, settings: Agent
 }
 
 /**
- * Calls another node through a server. If a server forbids the call, the next server is tried. During a volume move,
- * only the server that runs the move permits the call.
+ * Calls another node through a server. If a server responds with Forbidden, the next server is tried, because calls for
+ * a volume move are permitted only by the server that runs the move.
  */
 async function callThroughServer(
   pool: ServerPool,
@@ -224,8 +224,8 @@ async function syncWithCluster(
 
 /**
  * Returns an ID for this host. The servers use it to detect a clone: another host with a copy of this agent's data
- * directory. The ID includes the data directory's path, so two agents on one host also get different IDs. They cannot
- * share a data directory, because each agent locks its own.
+ * directory. The ID includes the directory's path, so that a copy on the same host is detected too. Two agents on one
+ * host cannot use the same path, because an agent locks its data directory.
  */
 function hostIdOf({ dataDir, nodeIp }: Config, bootId: string): string {
   return createHash("sha256").update(`${bootId} ${nodeIp} ${dataDir}`).digest("hex").slice(0, 32);

@@ -1,6 +1,6 @@
 /**
- * Stores the agent's key, certificate and cluster settings in its data directory. Joins a cluster to obtain the
- * certificate and the settings, which together are called the "grant".
+ * Joins an agent to a cluster, and stores the agent's identity in its data directory. The identity consists of a
+ * private key and a "grant": the certificates and cluster settings that the server returns for the join.
  */
 
 import { z } from "zod";
@@ -21,8 +21,8 @@ type IdentityEnv = Pick<Env, "disk" | "pki" | "clock" | "log" | "httpClient">;
 
 const AgentState = z.object({ version: z.literal(1), nodeName: z.string(), settings: AgentSettings });
 /**
- * The timeout for joining the cluster again to regain the permission to serve Ingresses. An agent loses that permission
- * when it runs with ingress disabled. If the join times out, the agent starts without the permission.
+ * An agent that runs with ingress disabled loses its permission to serve Ingresses. If ingress is enabled later, the
+ * agent joins again to regain the permission. If that takes longer than this timeout, the agent starts without it.
  */
 const ingressRejoinTimeoutMs = 10_000;
 const probeTimeoutMs = 3000;

@@ -14,8 +14,10 @@ export interface ImagePeersOptions extends Pick<Env, "clock"> {
 }
 
 /**
- * A server's description of an image that it can provide. `content` is the image's content digest, and `isPublic` means
- * that the image was pulled without credentials.
+ * A server's description of an image that it can provide:
+ * - `isPublic`: the image was pulled without credentials.
+ * - `content`: a digest of the image's layers and config.
+ * - `digest`: the registry reference REPOSITORY@DIGEST of a public image.
  */
 const Offer = z.object({
   id: z.string(),

@@ -124,8 +124,8 @@ export class OfflineCache implements Transport {
     if (call.resource.plural !== "pods") return yield* this.#transport.watch(call, signal);
     if (this.#isPodListFromCache) {
       // The cached pod list has no resourceVersion to resume from, so the kubelet must list its pods again once a
-      // server is reachable. This watch only detects that moment: its first event is turned into a 410, which triggers
-      // the relist.
+      // server is reachable. Start a watch only to find out when that is. As soon as an event arrives, throw a 410,
+      // which makes the kubelet relist.
       const query = {
         ...call.query,
         resourceVersion: "",
@@ -157,9 +157,8 @@ export class OfflineCache implements Transport {
     } catch (error) {
       const items = isUnavailable(error) ? await this.#runExclusive(() => this.#cachedPods()) : undefined;
       if (!isUnavailable(error)) throw error;
-      // If no pods are cached, repeat the request, and this time wait for a server. The transport (pool_transport.ts)
-      // waits for a connection only if the request has a `limit` parameter, so pass limit=0, which still returns all
-      // pods.
+      // If the cache has no pod list either, repeat the request and wait until a server is reachable. Setting `limit`
+      // is what makes the transport wait (see pool_transport.ts). A limit of 0 still returns all pods.
       if (items === undefined)
         return this.#recordPods(await this.#transport.send({ ...call, query: { ...query, limit: "0" } }, signal));
       this.#isPodListFromCache = true;
@@ -190,8 +189,9 @@ export class OfflineCache implements Transport {
     const subject = podRef(pod);
     const file = fileOf(subject);
     if (!this.#index.has(file)) {
-      // This pod is new, so evict its PVCs and PersistentVolumes from the cache. One of the volumes may have been
-      // blocked for new pods since it was cached, and a stale copy would let the pod start anyway.
+      // Evict a new pod's PVCs and PersistentVolumes from the cache, so that the kubelet must read them from a server.
+      // These objects determine whether the pod may mount a volume, so a stale copy could let it mount a volume that is
+      // now blocked.
       const { claims } = podReferences(pod.spec, pod.metadata.name);
       for (const name of claims) {
         const claimFile = fileOf({ plural: "persistentvolumeclaims", namespace: subject.namespace, name });

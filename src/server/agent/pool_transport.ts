@@ -33,8 +33,8 @@ export function poolTransport(pool: ServerPool, userAgent: string, rewritePath?:
     httpTransport({ http: tunnelClient(server, rewritePath), server: server.url, userAgent });
   return {
     async send(call, signal) {
-      // A request with a `limit` is assumed to be an informer's list request. It waits for a connection, because a
-      // failure would make the informer back off.
+      // Wait for a connection before sending an informer's list request, because a failure would make the informer back
+      // off. Any request with a `limit` is assumed to come from an informer.
       if (call.query?.limit !== undefined) await pool.untilConnected(signal ?? new AbortController().signal);
       const server = await pool.preferredServer();
       try {

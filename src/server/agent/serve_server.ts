@@ -14,7 +14,7 @@ export function serveStreamFromServer(
 ) {
   const httpHeader = HttpStreamHeader.safeParse(header).data;
   if (httpHeader === undefined) return serveKubeletStream(KubeletStreamHeader.parse(header), stream, kubelet);
-  // Despite its name, the type "volumes" is used for all node RPC operations.
+  // The header type "volumes" marks every node RPC operation, not only those for volumes.
   return serveHttpStream(httpHeader, stream, "http://agent", (request) =>
     httpHeader.type === "volumes"
       ? serveOperation(handlers, request)

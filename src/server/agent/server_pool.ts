@@ -55,7 +55,8 @@ export class ServerPool {
   readonly #connectionWaiters = new Set<() => void>();
 
   /**
-   * Once `signal` is aborted, the methods stop waiting for a connection. The tunnels stay open until `close` is called.
+   * Aborting `signal` makes `preferredServer` and `untilConnected` stop waiting for a connection. It does not close the
+   * tunnels; `close` does that.
    */
   constructor(options: ServerPoolOptions, signal: AbortSignal) {
     this.#options = options;
@@ -191,8 +192,8 @@ export class ServerPool {
 
   async #dial(url: string, signal: AbortSignal): Promise<RawConnection> {
     const { httpRelay, clock, tls, hostId } = this.#options;
-    // Do not pass `signal` to the request directly, because aborting the request after the HTTP upgrade would close the
-    // tunnel's connection. This controller is aborted only while the dial is in progress.
+    // Use a separate controller that follows `signal` only while the dial is in progress. If the request used `signal`
+    // itself, an abort after the HTTP upgrade would cut the established tunnel's connection.
     const attempt = new AbortController();
     const cancel = () => attempt.abort();
     const timeout = clock.schedule(dialTimeoutMs, cancel);

@@ -77,8 +77,8 @@ export async function openAgentHub(
     return admin;
   };
   const records = new NodeRecords(datastore, registry);
-  // With an external etcd, `records` omits servers that are down. `isReachable` still recognizes them: it returns false
-  // for such a server, and undefined for an unknown name.
+  // With an external etcd, `records` omits servers that are down, so also ask `isReachable`. It returns true or false
+  // for any known server, and undefined for other names.
   const isServer = (name: string) =>
     name === nodeName || records.get(name)?.role === "server" || datastore.servers.isReachable(name) !== undefined;
   const podCidrs = new PodCidrs({ registry, client, clusterCidr: config.clusterCidr, isServer });
@@ -127,8 +127,8 @@ export async function openAgentHub(
         config,
       });
       const hostGate = new HostGate({ ...env, registry, tunnels });
-      // Resolves to true if an agent was removed. For a server or a witness (a Raft voter without data),
-      // `enrollment.remove` is not called, because that call needs a quorum and the cluster may not have one.
+      // Resolves to true if an agent was removed. Skips `enrollment.remove` if the name is known to be a server or a
+      // witness, because that call would fail while the cluster has no quorum.
       const removeIfAgent = async (name: string) =>
         (records.get(name)?.role ?? "agent") === "agent" && enrollment.remove(name);
       const routeSecrets = new RouteSecrets({

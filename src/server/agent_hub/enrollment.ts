@@ -71,8 +71,8 @@ export class Enrollment {
       claimName(datastore, { name, role: "agent", publicKey }, () => this.#register(request)),
     );
     const { podCidr } = record;
-    // Create the Node right away, because a server of an earlier release treats a pod CIDR as free unless a Node uses
-    // it.
+    // Create the Node right away to reserve its pod CIDR. A server of an earlier release may reassign any CIDR that no
+    // Node uses.
     await client
       .create(nodeKind, { metadata: { name }, spec: { podCIDR: podCidr, podCIDRs: [podCidr] } })
       .catch((error: unknown) => {
@@ -88,8 +88,8 @@ export class Enrollment {
     const stored = await registry.read(name);
     if (stored !== undefined) {
       const record = { ...stored.record, ingress };
-      // If the keys differ, another agent has just taken this name. `claimName` normally prevents that with a lock, but
-      // the other agent may have joined through a server of an earlier release, which does not take the lock.
+      // If the keys differ, another agent has just taken this name. This is possible only if that agent joined through
+      // a server of an earlier release, because such a server ignores the lock that `claimName` holds.
       if (record.publicKeyPem !== publicKeyPem) throw busyError();
       if (ingress !== stored.record.ingress && !(await registry.replace(stored, record))) throw busyError();
       return record;

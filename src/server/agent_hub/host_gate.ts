@@ -18,20 +18,20 @@ export interface HostGateOptions extends Pick<Env, "clock" | "log"> {
 }
 
 /**
- * The longest time that data is assumed to take from an agent to this server. A probe checks whether a host is alive by
- * waiting for data from it. The probe ignores data for this long at first, because the host may have sent that data
- * just before it died.
+ * The longest time that data is assumed to need from an agent to this server. `#probeOtherHosts` considers a host alive
+ * if data arrives from it. Data that arrives in the first `maxTransitMs` of a probe is ignored, because the host may
+ * have sent it just before it died.
  */
 const inTransitMs = 1000;
 /**
- * How long a probe waits for data. This must leave time for a ping to arrive after the initial `inTransitMs`. It must
+ * How long a probe waits for data. This must leave time for a ping to arrive after the initial `maxTransitMs`. It must
  * also be well below the agent's dial timeout, because the connecting host waits for the probe.
  */
 const probeMs = 4500;
 const probeStepMs = 100;
 /**
  * How long the recorded host has to connect before another host may replace it. The period begins when this server
- * starts, or when that host is admitted.
+ * starts, or when the recorded host is admitted, whichever is later.
  */
 const connectGraceMs = 5000;
 /**
@@ -119,8 +119,8 @@ export class HostGate {
 
   /** Throws 503 if it is too early for `host` to replace the recorded host, which may still reconnect. */
   #requireGracePeriodOver({ name, clone }: AgentRecord, recordedHost: AgentHost, host: AgentHost): void {
-    // Update the states first, because they may be stale. They are normally updated when the registry changes, but a
-    // server that fails loses its tunnels without any change to the registry.
+    // Refresh `#hostStates`, which is otherwise updated only when the registry changes. If another server fails, its
+    // agents are disconnected without any change to the registry.
     this.#updateHostStates();
     const nowMs = this.#options.clock.monotonicMs();
     const { sinceMs = this.#startedMs, disconnectedAtMs = nowMs } = this.#hostStates.get(name) ?? {};

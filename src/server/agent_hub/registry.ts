@@ -19,9 +19,9 @@ const tunnelsPrefix = `${prefix}tunnels/`;
  */
 const agentClaimsPrefix = `${prefix}cidrs/`;
 /**
- * The key prefix for the pod CIDR claims of nodes that are not agents. These claims need a separate prefix because of
- * older releases, which free a CIDR under `agentClaimsPrefix` only when they remove its agent. A claim there without an
- * agent would never be freed.
+ * The key prefix for the pod CIDR claims of nodes that are not agents. These claims cannot go under
+ * `agentClaimsPrefix`, because an older release would never free them there: it deletes such a key only when it removes
+ * the agent that owns it.
  */
 const nonAgentClaimsPrefix = `${prefix}claims/`;
 const retryMs = 1000;
@@ -42,7 +42,10 @@ const AgentRecord = z.looseObject({
   joinedAt: z.string(),
   /** The only host that may open tunnels as this agent. */
   host: AgentHost.optional(),
-  /** The last host that tried to connect as this agent while `host` was still connected, and was therefore rejected. */
+  /**
+   * The most recently rejected clone. A clone is a second host that tries to connect as this agent while `host` is
+   * still connected.
+   */
   clone: AgentHost.extend({ refusedAt: z.string() }).optional(),
 });
 export type AgentRecord = z.infer<typeof AgentRecord>;
@@ -56,8 +59,8 @@ export interface PodCidrClaim {
   readonly podCidr: string;
   readonly name: string;
   /**
-   * Whether the node is an agent. An agent's claim is deleted with the agent's record. Any other claim stays until its
-   * node is gone and another node claims the CIDR.
+   * Whether the node is an agent. An agent's claim is deleted with the agent's record. Any other claim outlives its
+   * node, and is replaced when another node claims the CIDR.
    */
   readonly isAgent: boolean;
   readonly modRevision: number;
@@ -109,7 +112,7 @@ export class AgentRegistry {
   readonly #agents = new Map<string, AgentRecord>();
   /** The connected agents, by server name. */
   readonly #tunnels = new Map<string, ConnectedAgents>();
-  /** The names of the nodes other than agents, by pod CIDR. */
+  /** Maps each pod CIDR that a non-agent node has claimed to that node's name. */
   readonly #nonAgentClaims = new Map<string, string>();
   readonly #listeners = new Set<() => void>();
   #revision = 0;

@@ -73,9 +73,9 @@ export class AgentRestriction implements AdmissionPlugin {
   }
 
   /**
-   * The declared-taints annotation lists the taints that the agent may remove. If a write removes one of those taints,
-   * this method removes it from the annotation too. It runs for Node writes by any user, so that the annotation never
-   * lags behind the taints.
+   * Keeps the declared-taints annotation, which lists the taints that the agent may remove, in sync with the Node's
+   * taints. If a write removes a listed taint from the spec, this method removes that taint from the annotation. This
+   * applies to writes by all users, not only by agents.
    */
   mutate(request: AdmissionRequest): void {
     const { kind, object, identity } = request;
@@ -142,8 +142,8 @@ export class AgentRestriction implements AdmissionPlugin {
       return `can only use the pod CIDR ${podCidr}`;
     const problem = await this.#addressesProblem(agent, node, old);
     if (problem !== undefined || old !== undefined) return problem;
-    // The Node is being created. While it did not exist, a server running an earlier release may have taken this
-    // agent's pod CIDR.
+    // The Node is being created, so check that its pod CIDR is still free. A server that runs an earlier Wherry release
+    // may have taken the CIDR while the Node did not exist.
     const { items } = await this.#options.client().list(nodeKind);
     const conflictingNode = items.find(({ metadata, spec }) => metadata.name !== agent && spec.podCIDR === podCidr)
       ?.metadata.name;
@@ -193,7 +193,7 @@ export class AgentRestriction implements AdmissionPlugin {
 
   async #newVolumeProblem(agent: string, volume: Volume): Promise<Problem> {
     const { csi, claimRef: { namespace = "", name = "", uid } = {} } = volume.spec;
-    // A reference to a Secret would let the agent read it.
+    // Reject Secret references, because an agent is allowed to read the Secrets that its volumes refer to.
     const hasSecret = Object.keys(csi ?? {}).some((field) => field.endsWith("SecretRef"));
     const hasHoldAnnotation = volume.metadata.annotations?.[holdAnnotation] !== undefined;
     if (!isStoredOn(agent, volume) || hasHoldAnnotation || hasSecret || namespace === "" || name === "")
@@ -203,8 +203,8 @@ export class AgentRestriction implements AdmissionPlugin {
       return "can only create a replicated volume without a standby, a group or a promotion";
     const claim = await this.#find(persistentVolumeClaimKind, { namespace, name });
     if (claim !== undefined && claim.metadata.uid === uid && selectedNodeOf(claim) === agent) return undefined;
-    // The claim may be missing only if the volume backs a Dockerfile VOLUME path of a Compose service that runs on this
-    // agent.
+    // There is one case in which a volume may be created before its claim: a Compose service runs on this agent, and
+    // the volume stores a path that the service's image declares with VOLUME.
     const service = imageVolumeOf(volume)?.service ?? "";
     const isForImageVolumePath =
       name.startsWith(`${service}.`) && this.#options.index.runsComposeService(agent, namespace, service);
@@ -287,7 +287,7 @@ function volumeProblem(agent: string, volume: Volume | undefined, old: Volume): 
   const [before, after] = [replicaRecordOf(old), replicaRecordOf(volume)];
   if (!isStoredOn(agent, old) && !isConflictReport(agent, before, after))
     return "can only change the volumes on its own disk";
-  // Agents must not request a promotion or a move (`requested`), because the leader executes the request without
+  // Agents must not set `requested`, which asks for a promotion or a move. The leader acts on that field without
   // checking who wrote it.
   if (after?.requested !== undefined && !equalJson(after.requested, before?.requested))
     return "cannot request a promotion or a move";

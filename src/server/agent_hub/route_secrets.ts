@@ -66,8 +66,9 @@ export class RouteSecrets {
   }
 
   /**
-   * Whether a pod on the agent uses the Secret, and so needs all of its data. Falls back to listing the pods, because
-   * the cache may lag, and a new pod must not start with a filtered Secret.
+   * Whether a pod on the agent uses the Secret, in which case the agent needs the unfiltered Secret. If the cache has
+   * no such pod, the pods are listed from the API, because a new pod may not be cached yet and must not start with a
+   * filtered Secret.
    */
   async #isUsedByPod({ agent, namespace, name }: Target): Promise<boolean> {
     const { client, isUsedByCachedPod } = this.#options;

@@ -89,8 +89,8 @@ export function withAgentRoutes(api: HttpHandler, options: AgentRoutesOptions): 
   };
 
   /**
-   * Calls `revoke` when another host takes this agent's identity over from the host `hostId`. Returns a function that
-   * unsubscribes.
+   * Calls `revoke` when the agent's record switches to a host other than `hostId`, which means that another host now
+   * uses this agent's identity. Returns a function that unsubscribes.
    */
   const onHostReplaced = ({ name, host: initialHost }: AgentRecord, hostId: string, revoke: () => void) => {
     let lastHostId = initialHost?.id;

@@ -66,7 +66,7 @@ export class AgentTunnels {
     return this.#tunnels.get(agent) ?? [];
   }
 
-  /** Whether a host other than `hostId` is connected as this agent, to any reachable server. */
+  /** Whether another host (not `hostId`) is using this agent's identity in a tunnel to any reachable server. */
   hasOtherHost(agent: string, hostId: string): boolean {
     const { registry, nodeName } = this.#options;
     const otherServers = this.serversOf(agent).filter((server) => server !== nodeName);
@@ -91,8 +91,8 @@ export class AgentTunnels {
   /** The URL of another server that can reach the agent. */
   forwardingUrlFor(agent: string): string | undefined {
     const { registry, servers, nodeName } = this.#options;
-    // Just after a tunnel closes, the store may still list this server as connected to the agent. Other servers keep
-    // forwarding their requests here during that time, so do not forward to them, which could create a loop.
+    // Just after a tunnel closes, the store may still list this server as connected to the agent. Do not forward during
+    // that time, because the other server could forward the request back here in a loop.
     if (registry.agentsConnectedTo(nodeName).has(agent)) return undefined;
     const server = this.serversOf(agent).find((name) => name !== nodeName);
     return server === undefined ? undefined : servers.urlOf(server);

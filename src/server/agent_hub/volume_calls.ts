@@ -85,6 +85,7 @@ export class AgentVolumeCallAuthorizer {
     }
     if (operation === "replica-sync" || operation === "replica-stream") {
       const record = await this.#replicaRecord(ReplicaRequest.safeParse(body).data?.volume);
+      // The holder calls "replica-sync" on the standby, and the standby calls "replica-stream" on the holder.
       const [holder, standby] = operation === "replica-sync" ? [agent, nodeName] : [nodeName, agent];
       if (record?.holder === holder && record.standby === standby) return;
     }

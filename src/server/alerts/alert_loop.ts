@@ -185,8 +185,8 @@ class AlertLoop {
   }
 
   /**
-   * Saves the report in the ConfigMap if it has changed. Alerts that were not sent yet are left out, because the next
-   * leader detects them again.
+   * Saves the report in the ConfigMap if it has changed. Only alerts that have been sent are saved, so that a new
+   * leader does not send them again. Unsent alerts need not be saved, because a new leader detects them itself.
    */
   async #saveReport(): Promise<void> {
     const { client } = this.#options;

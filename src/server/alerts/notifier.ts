@@ -42,8 +42,8 @@ export class Notifier {
   }
 
   /**
-   * Returns a target's ID. It is a hash of the address, because the address may be secret and the ID is stored in a
-   * ConfigMap.
+   * Returns a target's ID, which is a hash of its address. The address itself cannot be the ID, because it may be
+   * secret and IDs are stored in a ConfigMap.
    */
   idOf(target: Target): string {
     return createHash("sha256").update(addressOf(target)).digest("hex").slice(0, 12);

@@ -1,6 +1,7 @@
 /**
  * The extra names (SANs) that `wherry connect` has added to the API server's certificate. They are stored in a
- * ConfigMap and cached in a file, because the certificate is needed before the store is available.
+ * ConfigMap. They are also cached in a file, because a starting server needs its certificate before it can read the
+ * ConfigMap.
  */
 
 import { isValidSan, tlsSanConfigMap } from "../../additions/wherry_api/cluster/tls_san.ts";

@@ -19,8 +19,8 @@ export interface ApiFailoverOptions extends Pick<Env, "clock" | "log"> {
 }
 
 /**
- * The timeout of a request to another server. It exceeds the time for which that server waits for a quorum. If quorum
- * is lost, the client therefore gets the server's quorum error instead of a timeout.
+ * The timeout of a request to another server. It is longer than that server's own quorum timeout, so that a lost quorum
+ * is reported to the client as a quorum error, not as a timeout.
  */
 const requestTimeoutMs = 15_000;
 const checkEveryMs = 1000;

@@ -206,8 +206,8 @@ function firstAddress(cidr: string): string {
 }
 
 /**
- * Writes the kubeconfig, unless the existing file already matches `kubeconfigOptions`. Needless writes are avoided
- * because users edit the file, and because the disk may be full.
+ * Writes the kubeconfig, unless the existing file already matches `kubeconfigOptions`. Rewriting the file would discard
+ * the user's edits, and could fail if the disk is full.
  */
 async function writeKubeconfig(disk: Disk, path: string, kubeconfigOptions: KubeconfigOptions): Promise<void> {
   if (
@@ -245,8 +245,9 @@ export async function loadCertificate(
 }
 
 /**
- * Renews the certificate periodically, until `signal` is aborted. If `options.admin` is set, also watches the names
- * that `wherry connect` adds to the certificate, and applies changes immediately.
+ * Renews the certificate periodically, until `signal` is aborted. If `options.admin` (an API client) is given, this
+ * function also watches the subject alternative names (SANs) that `wherry connect` adds, and reissues the certificate
+ * as soon as they change.
  */
 export async function runCertificateRenewal(
   listening: HttpListener,

@@ -30,8 +30,8 @@ export async function serveKubelet(
   const handler = createKubeletHandler({
     nodeName: config.nodeName,
     authenticate(request, peer) {
-      // Reject agents (worker nodes), because this port does not check whether an agent has been removed from the
-      // cluster. Agents do not need this port anyway.
+      // Reject all agents (worker nodes), which do not need this port. Otherwise an agent that was removed from the
+      // cluster would still have access, because this port does not check for removal.
       if (isAgent(peer)) throw unauthorizedError();
       return authenticate(request, peer);
     },

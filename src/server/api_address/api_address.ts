@@ -119,9 +119,9 @@ export async function startApiAddress(
         const atMs = clock.monotonicMs();
         if (mac !== holderCheck.mac) holderCheck = { mac, atMs: Number.NEGATIVE_INFINITY, failures: 0 };
         const current = holderCheck;
-        // Verify that the host that holds the address serves this cluster's API. The first failure may only mean that
-        // the host is a server that is shutting down, so check again soon, and log an error only from the second
-        // failure on.
+        // Verify that the holder of the address serves this cluster's API. A single failure may only mean that the
+        // holder is shutting down. After the first failure, check again soon, and log an error only if that check fails
+        // too.
         if (atMs - current.atMs < (current.failures === 1 ? 2 * requestTimeoutMs : verifyHolderEveryMs)) return;
         current.atMs = atMs;
         checkUrlResponds(`https://${address}:${config.httpsListenPort}/cacerts`).then(

@@ -51,7 +51,10 @@ interface ElectionState {
   readonly sinceQuorumMs: number;
   /** How long no other host has been seen with the address. */
   readonly unclaimedMs: number;
-  /** Whether the quorum or a neighbour responded during `unclaimedMs`, which shows that this host's network works. */
+  /**
+   * Whether this host's network is known to work, because the quorum or a neighbour responded within the last
+   * `unclaimedMs`. If not, this host may simply be unable to see the holder.
+   */
   readonly isOnNetwork: boolean;
   /** The number of consecutive polls in which another host had the address too. */
   readonly conflicts: number;
@@ -61,9 +64,9 @@ function shouldHold(state: ElectionState): boolean {
   const { rank, serverCount, sinceQuorumMs, conflicts } = state;
   if (!state.isEligible || sinceQuorumMs > quorumTimeoutMs) return false;
   if (!state.isHolding) return state.isOnNetwork && state.unclaimedMs >= takeoverDelayMs + rank * tickMs;
-  // If two servers hold the address, they must not both release it. Each server therefore waits for a different number
-  // of conflicting polls before it gives up. A server that has recently reached a quorum waits longer than a server
-  // that has not. If both have, or neither has, the server with the lower rank waits longer.
+  // Resolve a conflict between two holders so that only one of them releases the address. Each server tolerates a
+  // different number of consecutive conflicts, and the server that tolerates more keeps the address. A server that has
+  // recently reached a quorum wins over one that has not. Otherwise, the lower rank wins.
   const conflictsAllowedByRank = 2 * (serverCount - 1 - rank);
   return (
     conflicts <= (sinceQuorumMs < staleQuorumMs ? conflictsAllowedByRank + 2 * serverCount - 1 : conflictsAllowedByRank)
@@ -117,7 +120,7 @@ export async function runElection(options: ElectionOptions, signal: AbortSignal)
     if (holderMac !== undefined) options.onHolderDetected(holderMac);
     const wantsAddress = shouldHold({
       isHolding: floatingAddress.isHeld,
-      // This server is also ineligible if it has lost contact with the quorum while another server has not.
+      // This server is ineligible if it cannot reach a quorum but another server can.
       isEligible: isEligible && otherQuorumCheck.lastSuccessMs - ownQuorumCheck.lastSuccessMs < staleQuorumMs,
       rank: otherAddresses.filter((other) => other < ownAddress).length,
       serverCount: otherAddresses.length + 1,

@@ -74,8 +74,8 @@ export async function serveContextUpload(options: BuildRouteOptions, request: Re
   const { searchParams } = new URL(request.url);
   const [id, node] = [searchParams.get("id"), searchParams.get("node")];
   if (!id || !node) throw badRequest('the parameters "id" and "node" of the upload event are required');
-  // Large transfers trigger a JavaScript garbage collection every so many bytes, so report the forwarded bytes. If the
-  // build runs on this node, its RPC handler reports them instead.
+  // `collectTransferGarbage` counts transferred bytes, and runs the JavaScript garbage collector once enough have
+  // accumulated. Skip it if the build runs on this node, because the node's RPC handler counts the same bytes.
   if (node !== options.nodeName) options.collectTransferGarbage?.(piece.data.length);
   const body = { id, user: identity.name, namespace, piece };
   return jsonResponse(200, await options.nodeRpc.call(node, writeContext, body, { signal: request.signal }));

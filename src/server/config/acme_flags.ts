@@ -27,7 +27,7 @@ export const acmeFlagShapes = {
   "acme-ca-file": absolutePathSchema.optional(),
   "acme-email": z.email({ error: "must be an address such as ops@example.com" }).optional(),
   "acme-eab-kid": z.string().min(1).optional(),
-  // The key is validated in acmeSettingsOf, because a schema error would print its secret value.
+  // The key's format is checked in `acmeSettingsOf` instead of here, because a schema error would print the secret key.
   "acme-eab-hmac-key": z.string().optional(),
 };
 

@@ -43,8 +43,8 @@ export function checkAgentSettings(
   const serverGroupSettings = groups
     .filter(({ title }) => serverOnlyGroupTitles.includes(title))
     .flatMap(({ settings }) => settings)
-    // --watchdog-device is in a server-only group, but agents need it too: their watchdog resets the host if its pods
-    // cannot be stopped before a volume fails over.
+    // Allow --watchdog-device, although it is in a server-only group. Before a volume fails over to another node, the
+    // agent must stop the pods that use it. If the agent cannot, the watchdog reboots the host.
     .filter(({ name }) => name !== "watchdog-device");
   for (const name of givenSettingNames) {
     if (clusterWideSettings.includes(name))

@@ -62,7 +62,7 @@ const Settings = z.strictObject({
 });
 
 export interface WitnessConfig {
-  /** The URL of a server of the cluster to join. It is required at the first start. */
+  /** The URL of any server in the cluster that the witness joins. It is required at the first start. */
   readonly server: string | undefined;
   readonly token: string | undefined;
   readonly dataDir: string;

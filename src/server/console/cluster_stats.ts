@@ -68,7 +68,7 @@ export function clusterStats(options: ClusterStatsOptions): StatsService {
       const endMs = options.clock.now();
       /**
        * Returns how far a node's clock is ahead of this server's clock (negative if it is behind). The node read its
-       * clock at some point during the request, so any time in that interval counts as 0.
+       * clock at an unknown moment during the request, so the result is 0 if its time is between `startMs` and `endMs`.
        */
       const aheadMs = (nodeTimeMs: number) => nodeTimeMs - Math.min(endMs, Math.max(startMs, nodeTimeMs));
       const nodes = reports.map(({ name, report }) => ({ name, ...report, clockAheadMs: aheadMs(report.nowMs) }));

@@ -21,8 +21,9 @@ export interface BackupSource {
 }
 
 /**
- * Streams a backup archive of the cluster's state and credentials. The initial read of the kube-system namespace is a
- * consistent read, so this server's copy of the store is up to date before it is archived.
+ * Streams a backup archive of the cluster's state and credentials. The function starts by reading the kube-system
+ * Namespace. This consistent read also ensures that this server's copy of the store has caught up before it is
+ * archived.
  */
 export async function* streamBackupArchive(source: BackupSource, hasVolumeData?: boolean): AsyncGenerator<Uint8Array> {
   const { store, clock, client, config, ca, adminToken, encryption, version } = source;

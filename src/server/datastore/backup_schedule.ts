@@ -1,6 +1,6 @@
 /**
  * The backup scheduler: decides when a backup is due, supervises the attempt and records the result in a state
- * ConfigMap. `to` is the backup destination.
+ * ConfigMap. A schedule's `to` field is the backup destination.
  */
 import { BackupError } from "../../additions/backup/backup_error.ts";
 import { lostBackupsPhrase } from "../../additions/backup/backup_problem.ts";
@@ -43,8 +43,8 @@ const retryMs = 10 * 60_000;
  */
 const lostBackupsRetryMs = 60_000;
 /**
- * The state ConfigMap lists the backups that are kept beyond the retention policy. Limiting that list to this length
- * keeps the ConfigMap far below its size limit.
+ * The maximum length of the state ConfigMap's list of backups that are kept beyond the retention policy. The limit
+ * prevents the ConfigMap from growing too large.
  */
 const maxListedKeptBackups = 500;
 /** An attempt fails if it transfers no data for this long. S3 requests also have separate, shorter timeouts. */
@@ -58,8 +58,8 @@ const heartbeatIntervalMs = 10 * 60_000;
 /**
  * Returns when the next backup is due, or undefined if none will ever be due.
  *
- * `state.set` holds the `configuredAt` time of the schedule that the state was written for. If it differs from
- * `schedule.configuredAt`, the state belongs to an earlier schedule and is ignored.
+ * A schedule is identified by its `configuredAt` time, which the state stores as `state.set`. If the two differ, the
+ * state is left over from an earlier schedule and is ignored.
  */
 export function dueAt(schedule: BackupSchedule, state: BackupState | undefined, timeZone: string): number | undefined {
   if (state?.set !== schedule.configuredAt) return Date.parse(schedule.configuredAt);
@@ -128,8 +128,8 @@ class Scheduler {
   }
 
   /**
-   * Reads the schedule again. Returns undefined if it was turned off or changed. A change to `adopted` (the older
-   * backups that this schedule may prune) does not count.
+   * Reads the schedule again. Returns undefined if it was turned off or changed. The comparison ignores `adopted`,
+   * which lists the older backups that this schedule may prune.
    */
   async #rereadSchedule(schedule: BackupSchedule): Promise<BackupSchedule | undefined> {
     const current = await findSchedule(this.#options.client);

@@ -61,8 +61,8 @@ export async function openEmbeddedDatastore(
   if (joinGrant?.encryptionKeys) await saveEncryptionKeys(credentials, joinGrant.encryptionKeys);
   else await rejectMissingStore(disk, config.dataDir, directory);
   let nameSources: NameSources | undefined;
-  // Lets a member change its name only if no other node has that name. A witness is a member that votes but stores no
-  // data.
+  // Lets a member change its name only if no other node has that name. This applies to both servers and witnesses
+  // (members that vote but store no data).
   const guardRename: RenameGuard = async ({ name, role, publicKey }, write) => {
     if (nameSources === undefined) throw new StoreError("Unavailable", "This server is starting");
     return claimName(nameSources, { name, role: role === "witness" ? role : "server", publicKey }, write);
@@ -82,7 +82,8 @@ export async function openEmbeddedDatastore(
       self: ownMemberDetails(config),
       guardRename,
     },
-    // `slot` holds the IDs and member list for joining. Without it, an empty store bootstraps a new cluster.
+    // `slot` is the membership that the cluster assigned to this server: its IDs and the member list. Without it, an
+    // empty store bootstraps a new cluster.
     ...(joinGrant === undefined ? {} : { slot: membershipOf(joinGrant) }),
     recover: config.recover === "snapshot" ? "snapshot" : undefined,
     onFailure: env.onFatalError,
@@ -142,9 +143,9 @@ async function rejectTakenName(sources: NameSources, name: string, publicKey: st
   const problem = await readNameProblem(sources, { name, role: "server", publicKey });
   if (problem === undefined) return;
   const message = recordedName ? `Cannot rename the server "${recordedName}": ${problem}` : problem;
-  // `problem` suggests running `wherry member remove`, which needs a running server. If this is the only server, also
-  // tell the user how to start it. This happens if a backup is restored on a host that has the same name as an agent
-  // (worker node) in the backup.
+  // This server may be the only one, if a backup was restored on a host that has the same name as an agent in the
+  // backup. `problem` suggests `wherry member remove`, which needs a running server, so also tell the user how to start
+  // this one.
   const isOnlyServer = sources.cluster?.members().length === 1;
   const advice = ". That command needs a running server, so start this server with another --node-name first";
   throw new ConfigError(isOnlyServer ? message + advice : message);

@@ -23,8 +23,8 @@ export interface EtcdEnv extends CredentialEnv, Pick<Env, "log"> {
 
 const commonNamePrefix = "wherry-etcd-client:";
 /**
- * How often to check for removed servers, in order to close their existing connections. New connections from a removed
- * server are rejected without this delay.
+ * How often to check whether a server was removed from the cluster, so that its open connections can be closed. A
+ * removed server's new connections are rejected immediately.
  */
 const removalCheckIntervalMs = 500;
 /** The check interval while the cluster has only one server. */
@@ -111,8 +111,9 @@ export async function loadEtcdCredentials(
   const issuer = await loadStoredCa(store, pki, etcdCaOptions);
   const caPath = `${dataDir}/pki/etcd/ca.crt`;
   const ca = new TextEncoder().encode(issuer.certificatePem);
-  // If ca.crt is missing or differs, delete the server and client certificates, because another CA may have signed
-  // them. ca.crt is written only after both certificates, so if it matches, both were signed by the current CA.
+  // If ca.crt is missing or does not match the stored CA, another CA may have signed the server and client
+  // certificates, so delete them. A matching ca.crt proves that the stored CA signed them, because ca.crt is written
+  // last.
   const isSameCa = (await disk.exists(caPath)) && Buffer.compare(await disk.readFile(caPath), ca) === 0;
   if (!isSameCa) for (const name of ["server", "client"]) await disk.remove(`${dataDir}/pki/etcd/${name}.crt`);
   const options = { disk, random, dataDir, nowMs: clock.now() };

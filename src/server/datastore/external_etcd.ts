@@ -123,8 +123,8 @@ async function shareCredentials(
   credentials: CredentialOptions,
 ): Promise<void> {
   const key = bytes(credentialsKey);
-  // apiserver.crt is the last credential that a first start creates. If it is missing, no client trusts the local CA
-  // yet, so that CA can be replaced.
+  // A server creates apiserver.crt after all its other credentials. Until that file exists, no client trusts this
+  // server's local CA, so it is safe to replace that CA with the one from etcd.
   const isFirstStart = !(await disk.exists(`${config.dataDir}/pki/apiserver.crt`));
   let storedCredentials = (await store.range({ key })).kvs[0];
   if (storedCredentials === undefined) {
@@ -172,7 +172,9 @@ function parseCredentials({ value }: KeyValue): SharedCredentials {
 const ServerRecordSchema = z.object({ name: z.string(), url: z.url(), publicKey: z.string() });
 type ServerRecord = z.infer<typeof ServerRecordSchema>;
 
-/** A server that exits without revoking its lease is considered down after this time. */
+/**
+ * The TTL of each server's lease. If a server exits without revoking its lease, it is considered down after this time.
+ */
 const ttlSeconds = 15;
 const retryMs = 1000;
 

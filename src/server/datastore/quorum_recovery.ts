@@ -66,8 +66,8 @@ function logRecovery(
   log: EmbeddedStoreOptions["log"],
   { oldStorePath, formerMembers, newest }: ForcedClusterResult,
 ): void {
-  // `newest` is the last write in this server's store. Estimate its time from the latest timestamp inside the written
-  // object. If the object is encrypted, no timestamp is found and the time is logged as unknown.
+  // Estimate the time of the newest write from the latest timestamp inside the written object. If the object is
+  // encrypted, no timestamp is found and the time is logged as unknown.
   const times = new TextDecoder().decode(newest?.value).match(/\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d/g) ?? [];
   const names = formerMembers.map(({ id, name }) => name || id.toString(16)).join(", ");
   log.warn(

@@ -108,8 +108,8 @@ describe.each(["directory", "bucket"])("pruning a %s", (destinationType) => {
     const { backUpAndGetName, files } = await setUp(destinationType);
     const other = await backUpAndGetName(1, { clusterSeed: 2, storeClusterId: "other" });
     await backUpAndGetName(1);
-    // A schedule may also prune backups that it did not write, if it has "adopted" them. `adopted` selects these
-    // backups: the ones named in `files`, and this cluster's scheduled backups up to the time `until`.
+    // A schedule may also prune backups that it did not write, if it has "adopted" them. It adopts the backups named in
+    // `files`, and the scheduled backups that this cluster took up to the time `until`.
     const ownBackup = await backUpAndGetName(2, {
       adopted: { clusterId: "first", until: rfc3339(backupTimeOnDay(2)), files: [] },
     });

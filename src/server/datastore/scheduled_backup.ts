@@ -66,8 +66,9 @@ export async function runScheduledBackup(
   const destination = destinationAt(to, s3, dependencies, signal);
   const encryption =
     "passphrase" in encryptionKey ? { ...encryptionKey, workFactor: lowScryptWorkFactor } : encryptionKey;
-  // Reports progress every minute while `work` runs, so that the attempt is not treated as stalled. Use it to wait for
-  // other nodes or for restic. They can go a long time without reporting progress, and they enforce their own timeouts.
+  // Reports progress every minute while `work` runs, so that the attempt is not treated as stalled. This is for work
+  // done by other nodes or by restic, which can be silent for a long time. Such work cannot hang forever, because it
+  // has its own timeouts.
   const withKeepAlive = async <T>(work: Promise<T>): Promise<T> => {
     const done = new AbortController();
     void (async () => {
@@ -100,7 +101,8 @@ export async function runScheduledBackup(
   const current = await attempt.rereadSchedule();
   if (current === undefined) return { name };
   const { maintainDestination } = await import("../../additions/volumes/backup/maintenance.ts");
-  // The results of the last integrity check of the volume data.
+  // The state of the last integrity check of the volume data. Passing it as `previousCheck` enables further checks,
+  // which are needed only if volumes are backed up or the last check failed.
   const { checked, checkedPart, checkProblem } = attempt.previousState ?? {};
   const maintenance = {
     destination,

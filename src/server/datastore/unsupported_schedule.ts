@@ -19,7 +19,7 @@ const pollMs = 60_000;
 /**
  * An admission plugin that rejects two kinds of writes:
  * - Creating or changing the schedule in the backup schedule's Secret.
- * - Writing the backup state ConfigMap without a `problem`, because backups would then appear healthy.
+ * - Writing the backup state ConfigMap without its `problem` field, because backups would then appear healthy.
  *
  * Both objects can still be deleted.
  */

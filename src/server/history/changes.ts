@@ -38,7 +38,7 @@ export function recordChanges(store: Store, { clock, log }: Pick<Env, "clock" | 
       lastMs: clock.now(),
       uid: `${uid}/${generation}`,
       count: 1,
-      // `before` counts earlier occurrences of the event. A change is always a new event.
+      // The number of earlier occurrences. It is 0, because each change is a separate event.
       before: 0,
     };
     storeHistoryRecord(store, leases, event).catch((error: unknown) =>

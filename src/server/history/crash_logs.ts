@@ -52,8 +52,8 @@ export function recordCrashLogs(options: CrashLogOptions, signal: AbortSignal): 
 }
 
 /**
- * Returns the statuses of the containers that have failed since the pod's previous version. Ignores failures that
- * happened before `sinceMs`, and pods that are being deleted.
+ * Returns the statuses of the containers that show a failure in `pod` that `previousPod` did not show. Ignores failures
+ * that happened before `sinceMs`, and pods that are being deleted.
  */
 function newCrashes(
   pod: Observed<Pod>,
@@ -102,7 +102,7 @@ async function recordCrash(
     lastMs: finishedMs,
     uid: `${uid}/${status.name}`,
     count: Math.max(1, status.restartCount + (status.state?.terminated === undefined ? 0 : 1)),
-    // `before` counts the earlier events that were merged into this entry. A crash record has none.
+    // `before` counts the occurrences from earlier Event objects. It is 0 because `count` already covers all crashes.
     before: 0,
     lastLines: await readLastLines(options, { namespace, name, uid }, status, signal).catch(() => []),
   };

@@ -99,7 +99,7 @@ test(
       await allow("logs", "get", "pods/log");
       expect((await fetchHistory(sim, node, token, "?namespace=default")).lines).toBe("no database");
       expect((await fetchHistory(sim, node, undefined, "?since=yesterday")).status).toBe(400);
-      // The history must reach the disk before the events expire from the store.
+      // The history is not written to disk immediately, but it must be written before the events expire from the store.
       expect(await complete(node.disk.exists("/var/lib/wherry/history"))).toBe(false);
       await clock.advance(40 * 60_000);
       expect(await complete(node.disk.list("/var/lib/wherry/history"))).toHaveLength(1);
@@ -134,8 +134,8 @@ test(
       await createNamespaceWithCrash("print", "first");
       expect((await read()).lines).toBe("first");
       await deleteNamespace();
-      // Do not query the history between this crash and the namespace's deletion. The server then first sees the crash
-      // when the namespace is already gone.
+      // This time, delete the namespace without querying the history first. The server then discovers the crash only
+      // after the namespace is gone.
       await createNamespaceWithCrash("print", "second");
       await deleteNamespace();
       expect((await read()).lines).toBe("second");

@@ -43,8 +43,8 @@ export async function readNamespaces(client: Client): Promise<ReadonlyMap<string
 }
 
 /**
- * Parses the records, and adds the UID of each record's namespace. The UID is "" if that namespace has been deleted,
- * even if a new namespace with the same name has been created since.
+ * Parses the records, and adds the UID of the namespace in which each record was written. If that namespace has been
+ * deleted, the UID is "". A newer namespace with the same name does not count.
  */
 async function withNamespaceUids(client: Client, store: Store, records: readonly KeyValue[]): Promise<HistoryEvent[]> {
   if (records.length === 0) return [];

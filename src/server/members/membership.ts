@@ -187,10 +187,10 @@ export interface Servers {
   /** The API URL of a node; undefined if the node is not a server. */
   urlOf(nodeName: string): string | undefined;
   /**
-   * Returns true for this server and for servers that are connected to it, and false for disconnected servers. Returns
-   * undefined if the caller must judge the node's health by its Lease instead. This happens in two cases:
+   * Returns true if the node is this server or is connected to it, and false if the node is a disconnected server.
+   * Returns undefined if the caller must judge the node's health by its Lease instead. This happens in two cases:
    * - The node is not a server.
-   * - The server's disk is full, so its kubelet may be unable to report although the server is connected.
+   * - The node is a server with a full disk. It may then be connected even though its kubelet cannot report.
    */
   isReachable(nodeName: string): boolean | undefined;
   /** The API URLs of all other servers, including those that are down. */
@@ -233,9 +233,9 @@ export function memberServers(store: ClusterStore, ownAddress: string): Servers 
       const { memberId } = store.status();
       if (member.id === memberId) return true;
       const fullDisks = store.fullDisks();
-      // A member with a full disk can still renew its Lease through the leader, so return undefined to make the caller
-      // check that Lease. If the leader's disk is full too, the renewal cannot work, so the connection state is used
-      // instead. (`memberId` is the leader's ID here, because only the leader checks node health.)
+      // Only the leader checks node health, so this server (`memberId`) is the leader. If the other member's disk is
+      // full, that member renews its Lease through the leader, so return undefined to make the caller check the Lease.
+      // If both disks are full, the Lease cannot be renewed, so fall back to the connection state.
       if (fullDisks.has(member.id) && !fullDisks.has(memberId)) return undefined;
       return store.connections().some(({ id, connected }) => id === member.id && connected);
     },

@@ -20,8 +20,8 @@ const singleMemberCheckEveryMs = 5000;
  */
 const requiredChecks = 10;
 /**
- * Replaces `requiredChecks` once this member has applied its own removal from the Raft log. The removal is then
- * certain, and the checks only give this server time to respond to the removal request before it exits.
+ * The number of checks to wait instead if this member has applied its own removal from the Raft log. The removal is
+ * certain in that case. The short wait only lets this server respond to the removal request before it exits.
  */
 const requiredChecksOnceApplied = 2;
 
@@ -45,8 +45,8 @@ export async function untilRemoved(
 }
 
 /**
- * Returns the error to exit with if this host is a clone, and undefined otherwise. A peer reports `hasOurKey` if it is
- * already connected to another host with this member's key.
+ * Returns the error to exit with if this host is a clone, and undefined otherwise. A peer rejects this host as a clone
+ * if it is already connected to another host with this member's key.
  */
 export function errorIfHostIsClone(
   member: Pick<ClusterStore, "connections">,

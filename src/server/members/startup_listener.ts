@@ -96,7 +96,7 @@ async function respond(
       "This server is waiting for the other servers of its cluster. Run wherry status on it to see which are unreachable",
     );
   if (pathname === "/wherry/v1/members") return Response.json(listMembers(store, clock));
-  // Set only if this server's own disk is full.
+  // If this server's own disk is full, the directory that has run out of space.
   const fullDisk = store.fullDisks().get(store.status().memberId);
   const reason =
     fullDisk === undefined || store.status().leaderId === 0n

@@ -1,6 +1,6 @@
 /**
- * Interprets `--token` as a join token or as the admin token. The token's format decides, so the result is the same at
- * every start.
+ * Interprets `--token` as a join token or as the admin token. The choice depends on the token's format rather than on
+ * the node's state, so the flag means the same at every start.
  */
 
 import {

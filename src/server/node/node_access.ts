@@ -15,8 +15,8 @@ export interface NodeAccess {
   /** The local-path provisioner's client. */
   readonly storageClient: Client;
   /**
-   * The client for NetworkPolicy enforcement. For pods on other nodes, it may see only their labels, addresses and
-   * ports.
+   * The client for NetworkPolicy enforcement. Pods on other nodes might be returned with only their labels, addresses
+   * and ports.
    */
   readonly policyClient: Client;
   /**

@@ -35,8 +35,8 @@ export function serverAccess(
     localServer: { apiPort, ports: serverPortsOf(config, apiPort) },
     podCidr: () => podCidrs.allocate(config.nodeName),
     // A server may keep its load balancer addresses only while it can reach a quorum. Check that with a linearizable
-    // read, which fails without a quorum. If this server's disk is full, its store rejects reads and `failoverUrl`
-    // names another server. In that case, read through `api.admin`, which sends the request there.
+    // read, which fails without a quorum. The read normally goes to the local store. If the local disk is full, that
+    // store rejects reads, so use `api.admin`, which then sends requests to the server at `failoverUrl`.
     confirmQuorum: () =>
       servers.failoverUrl() === undefined
         ? store.range({ key: new Uint8Array([0]), countOnly: true })

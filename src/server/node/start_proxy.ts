@@ -104,8 +104,8 @@ export function announceAddresses(access: NodeAccess, config: Config, env: Serve
 }
 
 /**
- * Watches the Namespaces, Nodes and ConfigMaps from which DNS records are built. The proxy needs them, besides
- * Services, because it is also the cluster's DNS server.
+ * Watches the Namespaces, Nodes and ConfigMaps from which DNS records are built. The proxy needs these objects because
+ * it is also the cluster's DNS server.
  */
 function watchDnsSources(
   access: NodeAccess,

@@ -75,7 +75,8 @@ export async function waitForAddressChange(
       family === "IPv4" && isValidEndpointAddress(address) ? address : [],
     );
     misses = ipv4Addresses.includes(current) ? 0 : misses + 1;
-    // Wait for a second check, because the interface may briefly have a temporary address.
+    // Report a change only if `current` is missing in two consecutive checks, because the interface may briefly have a
+    // temporary address.
     if (misses > 1 && ipv4Addresses[0] !== undefined) return ipv4Addresses[0];
     await nextAlignedTick(clock, addressChangePollMs);
   }
@@ -197,9 +198,9 @@ export async function lockNetwork(dataDir: string, name = networkLockSocket): Pr
 }
 
 /**
- * Returns the data directory of the node that runs in this network namespace, or undefined if there is none. A node is
- * ignored unless it belongs to root or to the current user, because another user could otherwise redirect the current
- * user's commands and Secrets to a different cluster.
+ * Returns the data directory of the node that runs in this network namespace, or undefined if there is none. Only a
+ * node that belongs to root or to the current user counts. Otherwise, another user could pose as the node, and the CLI
+ * would send its requests and Secrets to that user's cluster.
  */
 export async function runningNodeDataDir(name = networkLockSocket): Promise<string | undefined> {
   // Use a long timeout, because a busy node may be slow to respond. After a timeout, the CLI would wrongly act as if

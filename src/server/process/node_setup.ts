@@ -58,8 +58,8 @@ const without = (settings: Settings, isExcluded: (name: string) => boolean): Set
   Object.fromEntries(Object.entries(settings).filter(([name]) => !isExcluded(name)));
 
 function inheritedFrom(service: SystemdService, dataDir: string, ownSettings: Settings): Settings {
-  // Transient settings apply to one start only, and depend on each other, as --server and --token do. If the command
-  // line has any of them, inherit none of them from the service.
+  // Transient settings, such as --server and --token, apply to a single start. They belong together, so they must all
+  // come from one source: if the command sets any of them, it inherits none from the service.
   const replacesTransient = Object.keys(ownSettings).some(isTransientSetting);
   return {
     ...without(service.explicitSettings, (name) => replacesTransient && isTransientSetting(name)),
@@ -81,8 +81,8 @@ export async function readNodeSetup(options: SetupOptions): Promise<NodeSetup> {
   const dataDir = commandSettings["data-dir"] ?? serviceDir;
   const usesServiceDir = service !== undefined && isSamePath(dataDir, serviceDir);
   const hasNode = (directory: string) => containsNode(disk, directory).catch(() => true);
-  // A failed first start leaves a directory whose setup is pending. That directory counts as unused, so that the next
-  // start still sets up the service.
+  // Treat a directory as unused if an earlier first start failed there and left `isSetupPending` set. This start can
+  // then finish setting up the service.
   const isUnused = async (directory: string) =>
     !(await hasNode(directory)) ||
     (await readInstallationRecord(disk, directory).catch(() => undefined))?.isSetupPending === true;

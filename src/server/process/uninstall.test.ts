@@ -122,8 +122,8 @@ test("uninstall keeps mounted volumes and storage disks when the data directory 
   writeFileSync(join(disk, "file"), "kept");
   expect(spawnSync("mount", ["--bind", disk, mounted]).status).toBe(0);
   try {
-    // For a witness, uninstall skips the unmount step. The volume is therefore still mounted, and deleting its
-    // directory must fail.
+    // Uninstalling a witness skips the unmount step, so the volume is still mounted during the first attempt. That
+    // attempt must fail instead of deleting the volume's files.
     const uninstall = () => removeNode({ dataDir, dockerHost: undefined }, async () => {});
     await expect(uninstall()).rejects.toThrow("something is mounted at");
     mkdirSync(join(dataDir, "witness"), { recursive: true });

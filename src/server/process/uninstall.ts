@@ -53,8 +53,8 @@ import { clearServiceSettings, servicesOf } from "./uninstall_services.ts";
 const containerGraceSeconds = 2;
 
 /**
- * Returns the data directories to remove. If the binary is removed too, the list also includes the directory of this
- * host's witness (a member that only votes).
+ * Returns the data directories to remove. A host can also run a witness (a Raft member that only votes), which has a
+ * separate directory. That directory is included only if the Wherry binary is being removed.
  */
 export async function dataDirsToRemove(
   { dataDir, removesBinary }: LocalNode,
@@ -195,9 +195,9 @@ async function removeFromHost(
       `${dataDir} was not removed, because the running node in ${otherNodeDataDir} belongs to the same cluster, and its pods may use files there. ` +
         "Stop that node, repeat this command, and start the node again. Its pods are restarted",
     );
-  // The network needs cleaning up only if a node has really run from this directory, which is not the case after a
-  // failed join. The cluster-uid file normally shows that a node has run. A restore may have removed that file, so also
-  // check for the kubelet and proxy directories.
+  // Clean up the network only if a node has actually run from this directory. After a failed join, for example, the
+  // directory exists but no node has run. A node that has run leaves a cluster-uid file. A restore can remove that
+  // file, so the kubelet and proxy directories also count as evidence.
   const hasRun = clusterUid !== undefined || ["kubelet", "proxy"].some((entry) => existsSync(join(dataDir, entry)));
   // The guard is a helper process that freezes containers while the node is cut off from its cluster. Remove it first,
   // because Docker cannot stop a frozen container.
@@ -299,8 +299,8 @@ function clusterUidOf(dataDir: string): string | undefined {
 }
 
 /**
- * Removes the node's containers and sandboxes, and returns their number. Anonymous volumes are kept, because they hold
- * the data of Compose services that an earlier release started.
+ * Removes the node's containers and sandboxes, and returns their number. Anonymous volumes are kept, because earlier
+ * Wherry releases stored the data of Compose services in them.
  */
 async function removeContainers(runtime: ContainerRuntime, docker: DockerVolumes): Promise<number> {
   const { sandboxes, containers } = await runtime.list();

@@ -12,7 +12,7 @@ beforeEach(async () => {
 });
 afterEach(() => rm(directory, { recursive: true, force: true }));
 
-/** Starts a node without a kubelet or a proxy, which changes nothing outside its data directory. */
+/** Starts a node without a kubelet or a proxy. Such a node changes nothing outside its data directory. */
 function start(port: number, ...extraFlags: string[]) {
   const main = join(import.meta.dir, "../../main.ts");
   const flags = ["--data-dir", directory, "--https-listen-port", String(port), "--bind-address", "127.0.0.1"];

@@ -109,8 +109,8 @@ export async function up(argv: readonly string[], version: string): Promise<numb
   const startProblem = await setup.findStartProblem(config);
   if (startProblem !== undefined) {
     print(`error: ${startProblem}`);
-    // Exit with 1 instead of 2, so that systemd tries again. The cause may be that the data directory's disk is not
-    // mounted yet.
+    // Exit with 1 so that systemd tries again, which it does not after exit code 2. The problem may be temporary, such
+    // as a data disk that is not mounted yet.
     return 1;
   }
 

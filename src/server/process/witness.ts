@@ -61,7 +61,6 @@ export async function runWitness(argv: readonly string[], version: string): Prom
     print(`error: ${error.message}`);
     return 2;
   }
-  // Manages in-place upgrades of this witness's executable.
   const installation = installationOfProcess({
     dataDir: config.dataDir,
     version,

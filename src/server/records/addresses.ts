@@ -51,8 +51,8 @@ export function addressProblem({ type, address = "" }: NodeAddress, inUse: Addre
   const cidr = inUse.clusterCidrs.find((candidate) => isInAnyCidr(address, [candidate]));
   if (cidr !== undefined) return `the cluster uses ${cidr} for pods or Services`;
   const isSame = (other = "") => canonical(other) === canonical(address);
-  // Always allow the address that the agent connects from. DHCP may have given the agent an address that another Node
-  // still lists.
+  // Always allow the address that the agent connects from, even if another Node lists it. That Node's entry may be
+  // outdated, because DHCP can reassign addresses.
   if (inUse.tunnelSourceAddresses.some(isSame)) return undefined;
   const isAgentOnServerHost = inUse.tunnelSourceAddresses.some((candidate) =>
     isInAnyCidr(canonical(candidate), loopbackCidrs),

@@ -11,7 +11,10 @@ const data = Object.fromEntries(Object.entries(tokenSecret.stringData ?? {}).map
 
 /**
  * Tries to join with the key of the existing member "two" (ID 2), which stays connected for `connectedMs`. Returns the
- * join's error message. If the join gets past the check for a copied key, the fake store makes it fail with "passed".
+ * join's error message.
+ *
+ * The join always fails, because the fake store cannot complete it. The message "passed" means that the check for a
+ * copied key accepted the join.
  */
 async function tryJoin(
   nodeName: string,

@@ -30,7 +30,8 @@ export async function rejectCopiedKey(
       `wherry uninstall on it, and join again under another name. Otherwise, ${alternativeAdvice}`;
     return new StatusError(409, "Conflict", message, {});
   };
-  // A learner's name may differ, because the learner may be left over from an interrupted join of this same host.
+  // Allow a different name if the member is a Raft learner. The learner may be left over from an earlier, interrupted
+  // attempt by this same host to join under another name.
   if (member.name !== name && member.role !== "learner")
     throw conflictError(
       "but another name",

@@ -1,6 +1,6 @@
 /**
- * A uniform view of the identity and addresses of every server, witness and agent. Servers and witnesses take part in
- * Raft, so they are called members. See DESIGN.md.
+ * Provides the identity and addresses of any node in one format, whether it is a server, a witness or an agent. Servers
+ * and witnesses take part in Raft, and are also called members. See DESIGN.md.
  */
 
 import type { JoinRole } from "../../additions/wherry_api/cluster/bootstrap_token.ts";

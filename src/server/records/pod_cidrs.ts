@@ -17,9 +17,7 @@ export interface PodCidrsOptions {
   isServer(name: string): boolean;
 }
 
-/**
- * Writes a claim, replacing the `stale` claim if there is one. Returns false if another node claimed the CIDR first.
- */
+/** Writes a claim, replacing `staleClaim` if there is one. Returns false if another node claimed the CIDR first. */
 export type WriteClaim = (podCidr: string, stale: PodCidrClaim | undefined) => Promise<boolean>;
 
 const maxAttempts = 50;
@@ -48,8 +46,8 @@ export class PodCidrs {
     const { registry, client, clusterCidr, isServer } = this.#options;
     const writeClaim: WriteClaim = writeAgentClaim ?? ((podCidr, stale) => registry.claimPodCidr(name, podCidr, stale));
     for (let attempt = 0; attempt < maxAttempts; attempt++) {
-      // Read the claims first, and then the Nodes. A Node is created before its claim, so the Node of a new claim is
-      // sure to be listed. In the opposite order, the Node could be missed and its claim would look stale.
+      // Read the claims before the Nodes. A Node is created before its claim, so this order never finds a new claim
+      // without its Node. The opposite order could, and the claim would then look stale.
       const claims = await registry.readPodCidrClaims();
       const { items } = await client().list(nodeKind);
       const cidrsByNodeName = new Map(items.map(({ metadata, spec }) => [metadata.name, spec.podCIDR]));

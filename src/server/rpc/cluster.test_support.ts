@@ -149,8 +149,8 @@ export class TestNodes {
   }
 
   /**
-   * Returns a server's HTTP handler. While the server runs an earlier release, it serves only the API, without the RPC
-   * route.
+   * Returns a server's HTTP handler. If the server is in `serversOnEarlierRelease`, the handler serves only the API,
+   * without the RPC route.
    */
   #handlerOf(name: string, rpc: Rpc): HttpHandler {
     const { handler: api } = testServer({

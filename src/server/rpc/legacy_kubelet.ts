@@ -35,8 +35,8 @@ const protocol = "v5.channel.k8s.io";
 const channel = { stdin: 0, stdout: 1, stderr: 2, error: 3, resize: 4, close: 255 } as const;
 
 /**
- * Returns a client for another node's kubelet. The client goes through the Kubernetes API of another server, because
- * that server runs an earlier release without the RPC route. StatusErrors from that API are rethrown unchanged.
+ * Returns a client for a kubelet that is reached through a server of an earlier release. Such a server has no RPC
+ * route, so the client calls that server's Kubernetes API instead. StatusErrors from that API are rethrown unchanged.
  */
 export function legacyKubeletClient(options: LegacyKubeletOptions): KubeletLink {
   const { server, tls } = options;

@@ -1,7 +1,7 @@
 /**
  * Calls servers that run an earlier release. Such servers lack the RPC route, so each call is translated to one of
- * their older HTTP routes. This server authenticates with a short-lived client certificate instead of a token, so that
- * the receiver cannot reuse the credential.
+ * their older HTTP routes. Requests are authenticated with a short-lived client certificate, because the receiving
+ * server could reuse a bearer token.
  */
 
 import { NodeRpcServer } from "../../additions/rpc/handlers.ts";
@@ -45,7 +45,10 @@ export interface LegacyServerOptions extends Pick<Env, "clock" | "httpClient"> {
   readonly stopSignal: AbortSignal;
 }
 
-/** The user to impersonate. At most one group is supported, because fetch joins repeated headers with commas. */
+/**
+ * The user to impersonate. At most one group is supported: each group needs a separate Impersonate-Group header, but
+ * fetch would join them into one.
+ */
 export interface ApiUser {
   readonly name: string;
   readonly group: string | undefined;

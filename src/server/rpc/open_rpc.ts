@@ -31,7 +31,10 @@ export interface RpcOptions {
   readonly nodeName: string;
   readonly ca: KeyPair;
   readonly servers: Pick<Servers, "urlOf" | "otherNames">;
-  /** Undefined with an external etcd, which has no witnesses. */
+  /**
+   * The Raft cluster through which witnesses (vote-only members) are reached. Undefined with an external etcd, which
+   * has no witnesses.
+   */
   readonly cluster: Parameters<typeof witnessLink>[0] | undefined;
   readonly tunnels: Pick<AgentTunnels, "newestTunnelTo" | "forwardingUrlFor">;
   /** Lets an agent call other nodes while it runs a volume operation for this server. */
@@ -46,7 +49,7 @@ export interface Rpc {
   readonly handlers: NodeRpcServer;
   /** Calls any node with the permissions of a server. */
   readonly nodeRpc: NodeRpcClient;
-  /** Sends a call to every other server. Servers that are down are not skipped. */
+  /** Sends a call to every other server, even to those that appear to be down. */
   readonly callServers: GroupCall;
   /** Delivers an already authorized request to its target node. */
   readonly route: RunNodeOperation;

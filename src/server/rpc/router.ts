@@ -35,8 +35,8 @@ export class NodeRouter {
    */
   async open(request: NodeOperationRequest): Promise<AsyncIterable<Uint8Array>> {
     const { nodeName, operation, isForwarded = false } = request;
-    // Look for a witness (a member that only votes) only if the operation is an upgrade, because witnesses support
-    // nothing else. If a witness and a Node have the same name, all other calls therefore go to the Node.
+    // A witness is a cluster member that only votes, and upgrading is the only operation that it supports. Every other
+    // operation goes to the Node with this name, even if a witness has the same name.
     const witness = operation === upgradeOperation.name ? this.#options.witnessLink(nodeName) : undefined;
     const link = witness ?? this.#linkTo(nodeName, isForwarded);
     if (link !== undefined) return link.open(request);

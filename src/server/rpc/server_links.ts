@@ -35,8 +35,8 @@ const noBody = new Uint8Array();
 export class ServerLinks {
   readonly #options: ServerLinksOptions;
   /**
-   * The URLs of servers that are known to serve the RPC route. A URL is removed after a failure, because its server may
-   * have been rolled back to an earlier release.
+   * The URLs of servers that are known to serve the RPC route. If a call to a server fails, its URL is removed, because
+   * the server may have been rolled back to a release without that route.
    */
   readonly #urlsWithRpcRoute = new Set<string>();
 
@@ -128,8 +128,8 @@ export class ServerLinks {
         if (code === undefined) throw nodeUnreachableError(node, this.#describeFailure(error));
         if (code !== 401) throw error;
         // Retry once after a 401. This is safe, because the call was not executed. If the retry gets a 401 too, throw a
-        // 503 instead. Passing the 401 on would suggest that the end user's credentials are invalid, although it is
-        // this server that was rejected.
+        // 503. The other server rejected this server's credentials, but end users would take a 401 to mean that their
+        // own credentials are invalid.
         if (isRetry) throw nodeUnreachableError(node, `${server.url} rejected this server: ${describeError(error)}`);
       }
   }

@@ -29,8 +29,8 @@ export interface ServerRoutesOptions {
 }
 
 /**
- * The maximum body size of an RPC call. It is higher than the API's own limit, so that a forwarded API request that
- * exceeds the API's limit still reaches the API and gets its usual error.
+ * The maximum body size of an RPC call. It is higher than the API's own limit, so that an oversized forwarded request
+ * is rejected by the API, with the usual error, and not by this route.
  */
 const maxBodyBytes = 4 * 1024 * 1024;
 /**

@@ -23,8 +23,8 @@ const encode = (value: unknown) => new TextEncoder().encode(JSON.stringify(value
 const decode = (bytes: Uint8Array): unknown => JSON.parse(new TextDecoder().decode(bytes));
 
 /**
- * The call to the witness runs inside an RPC that has its own timeout. The call times out this much earlier, so that
- * the caller gets an error about the witness instead of a generic RPC timeout.
+ * The call to the witness is nested in an RPC from a client. This margin makes the inner call time out before the outer
+ * RPC does, so that the client gets an error about the witness instead of a generic timeout.
  */
 const timeoutMarginMs = 1000;
 

@@ -44,7 +44,8 @@ export function openSources(
   const log = env.log.with({ area: "sources" });
   const identity = componentIdentity("system:wherry", "system:masters");
   let serverClientAs: IdentityClientFactory | undefined;
-  // Marks the source's apps as manually managed, and deletes the release history of its plain manifests.
+  // Runs when a source is removed. Marks the source's apps as manually managed. If the source deployed plain Kubernetes
+  // manifests, also deletes their release history.
   const disownDeployments = async (sourceName: string) => {
     const store = await import("../../additions/deploy/record/store.ts");
     const { deleteSourceReleases } = await import("../../additions/deploy/releases/content.ts");

@@ -182,8 +182,8 @@ try {
     ["10.42.1.5", 8080],
   ]);
 
-  // Count the spoofed packets that arrive. A connection test would not detect them, because the replies go to another
-  // address.
+  // Use nft counters to check that no spoofed packet arrives. A failed connection does not prove that, because replies
+  // to a spoofed address never reach the sender anyway.
   const addCounterCommands = [
     "nft add table ip seen; nft 'add chain ip seen in { type filter hook input priority 200; }'",
     `nft 'add rule ip seen in ip saddr { ${spoofedAddresses.join(", ")} } counter'`,

@@ -6,7 +6,10 @@ import { z } from "zod";
 import { dnsNameSchema } from "../config/settings.ts";
 
 export const agentPaths = {
-  /** Joins the cluster, with a POST request and a join token. All other paths require an agent's certificate. */
+  /**
+   * An agent joins the cluster by sending a POST request with a join token to this path. All other paths require an
+   * agent's certificate.
+   */
   join: "/wherry/v1/agent/join",
   tunnel: "/wherry/v1/agent/tunnel",
   sync: "/wherry/v1/agent/sync",

@@ -223,7 +223,8 @@ function servePort(stream: TunnelStream, socket: ByteStream): Promise<unknown> {
 async function serveProcess(stream: TunnelStream, process: ContainerStream): Promise<void> {
   const forwardInput = async () => {
     for await (const { channel, bytes } of stream.chunks()) {
-      // Ignore errors: a process that has closed its stdin, or has no terminal, still has output to deliver.
+      // Ignore errors from writing and resizing. They occur if the process has closed its stdin or has no terminal, and
+      // its output must still be delivered.
       if (channel === channels.stdin) await process.writeStdin(bytes).catch(() => undefined);
       else if (channel === channels.endOfStdin) process.endStdin();
       else await process.resize(...TerminalSize.parse(decode(bytes))).catch(() => undefined);

@@ -98,7 +98,8 @@ function createClusterAdapter(
     async load() {
       const [stored] = (await store.range({ key: upgradeKey })).kvs;
       const upgrade = stored && Upgrade.parse(JSON.parse(new TextDecoder().decode(stored.value)));
-      // Ignore an upgrade with another cluster ID, because its record came from a restored backup.
+      // A record with another cluster ID was restored from a backup, and does not describe an upgrade of this cluster.
+      // Ignore it.
       return { upgrade: upgrade?.clusterId === clusterId() ? upgrade : undefined, revision: stored?.modRevision ?? 0 };
     },
     async save(upgrade, revision) {

@@ -28,8 +28,8 @@ export async function startFencing(
   const events = new EventRecorder({ client, clock, log, component: "volume-fencing", host: nodeName });
   const fencedPods = new FencedPods(runtime, guard);
   const fence = new Fence({ client, events, guard, pods: fencedPods, runtime, nodeName, clock, log });
-  // Keep automatic failover disarmed until replication starts. Replication replaces this callback with a check that the
-  // volume's standby copy is up to date.
+  // Automatic failover must not be enabled ("armed") before replication starts. The replication code later replaces
+  // this callback with one that checks whether the volume's standby copy is up to date.
   fence.armOnlyIf(() => false);
   await fence.recover();
   const volumes = new Informer(persistentVolumeKind, { client, clock, random, log });

@@ -37,9 +37,9 @@ export function startPool({ client, nodeRpc, handlers, config, env, runtime, lif
     claims: informers.of(persistentVolumeClaimKind),
     volumes: informers.of(persistentVolumeKind),
     events: new EventRecorder({ client, clock, log, component: `${replicatedDriver}_${nodeName}` }),
-    // `checkClusterVersion` verifies that all servers are new enough for replicated volumes. An agent skips the check,
-    // because it has no permission to read the servers' versions. That is safe, because every release that supports
-    // agents also supports replicated volumes.
+    // `markFormatInUse` throws if any node is too old for replicated volumes. An agent skips this check, because it has
+    // no permission to read the servers' versions. That is safe, because every release that supports agents also
+    // supports replicated volumes.
     checkClusterVersion: config.agent ? undefined : () => markFormatInUse(client, "replicated-volumes"),
     isInUse: (volumeName: string) => isLocalVolumeInUse(files, podsDir, volumeName),
   };
@@ -66,8 +66,9 @@ export function startPool({ client, nodeRpc, handlers, config, env, runtime, lif
 }
 
 /**
- * Returns a function that looks up and caches Docker's root directory. The pool calls this function before it grows.
- * The lookup therefore gives up after a second, so that a hung Docker daemon cannot block that growth.
+ * Returns a function that looks up and caches Docker's root directory. The function waits at most one second for
+ * Docker. The pool calls it before growing its file system, and a hung Docker daemon must not keep the pool from
+ * growing.
  */
 function createDockerRootDirLookup(runtime: VolumeContext["runtime"], clock: Clock): () => Promise<string | undefined> {
   let cachedRootDir: string | undefined;

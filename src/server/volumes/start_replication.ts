@@ -55,9 +55,9 @@ export function startReplication(
   };
   const replicas = new NodeReplicas(context, volumes, handlers);
   mountChecks.push((volume) => replicas.beforeMount(volume));
-  // This node holds a lease on each replicated volume with automatic failover. If the lease expires, `fence` freezes
-  // the volume's pods. Let replication decide when the lease may be renewed, and when automatic failover may be enabled
-  // ("armed").
+  // This node holds a lease on each of its replicated volumes that has automatic failover. If a lease expires, `fence`
+  // freezes the volume's pods. Make `fence` ask `replicas` before it renews a lease, and before it enables ("arms")
+  // automatic failover.
   fence.renewOnlyIf((name) => replicas.mayRenewLease(name));
   fence.armOnlyIf((name) => replicas.mayEnableFailover(name));
   lifecycle.run("replication", replicas.run(lifecycle.stopSignal));

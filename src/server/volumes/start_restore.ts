@@ -74,7 +74,7 @@ const maxBackupDelayMs = 3_600_000;
  * still lacks its data gets a hold, which keeps pods from using it. The data is then restored in the background. Await
  * this function before starting the controllers and the kubelet.
  *
- * The returned `backupsMayStart` resolves when the restore ends, or after `maxBackupDelayMs`. Without this delay, an
+ * The returned `backupsUnblocked` resolves when the restore ends, or after `maxBackupDelayMs`. Without this delay, an
  * overdue scheduled backup would start at once and find every volume on hold.
  */
 export async function resumeClusterRestore(
@@ -106,8 +106,8 @@ export async function resumeClusterRestore(
       return restoreClient.updateStatus(nodeKind, copy);
     };
     await applyTakeover({ client: restoreClient, clock, log, markUnreachable }, plan, takeover);
-    // Empty the plan's to-do lists, because `applyTakeover` has processed them. (`repins` listed the workloads that
-    // selected a replaced node by name.)
+    // Clear the `pods` and `repins` lists, because `applyTakeover` has processed them. `repins` lists the workloads
+    // that are pinned by name to a node that was replaced.
     takeover = { ...takeover, pods: [], repins: [], isApplied: true };
     await save({ ...plan, takeover });
   }

@@ -26,6 +26,10 @@ export interface VolumeContext {
   readonly env: ServerEnv;
   readonly runtime: ContainerRuntime;
   readonly imageOrigins: ImageOrigins;
+  /**
+   * Self-fencing for replicated volumes. If a volume is "armed", this node stops writes to it when the node's lease on
+   * it expires.
+   */
   readonly fence: Pick<Fence, "renewOnlyIf" | "armOnlyIf" | "isFrozen">;
   /** This node's pods. The informer may not have synced yet. */
   readonly pods: Informer<Pod>;

@@ -32,6 +32,7 @@ test("a lagging replicated volume without a backup reports the expected metrics"
   const labels = 'namespace="shop",persistentvolumeclaim="data",persistentvolume="pv1"';
   expect(lines).toContain(`wherry_volume_backup_last_success_timestamp_seconds{${labels}} 0`);
   expect(lines).toContain(`wherry_volume_replica_lag_seconds{${labels}} 90`);
+  // The metric is 0 although `armed` is true, because a volume does not fail over while its standby is behind.
   expect(lines).toContain(`wherry_volume_failover_armed{${labels}} 0`);
   expect(lines).toContain(`wherry_volume_replica_state{${labels},state="Behind"} 1`);
   expect(lines).toContain(`wherry_volume_replica_state{${labels},state="Protected"} 0`);

@@ -3,8 +3,8 @@
  * instruction must be on one line, and a multi-stage Dockerfile is treated as a single stage.
  *
  * - `FROM` fails if the image's name contains "missing".
- * - `RUN` knows `echo TEXT`, `cat /run/secrets/ID`, `sleep SECONDS`, `exit CODE`, `hang`, `allocate` (runs out of
- *   memory) and `crash` (the builder dies). Other commands succeed.
+ * - `RUN` supports `echo TEXT`, `cat /run/secrets/ID`, `sleep SECONDS`, `exit CODE`, `hang`, `allocate` (runs out of
+ *   memory) and `crash` (the builder dies). Other commands succeed without doing anything.
  * - `CMD` is a script for the simulated Docker daemon, such as `sim print oops exit 1`.
  * - `ARG`, `ENV`, `COPY`, `EXPOSE` and `VOLUME` work as in Docker, without quoting or patterns.
  */

@@ -5,7 +5,10 @@ import type { LogChunk } from "../../node/container/runtime.ts";
 const encoder = new TextEncoder();
 
 export class SimProcess {
-  /** Resolves to the exit code. SIGKILL gives 137. SIGTERM gives 143, or 0 if the script has run `exit-on-sigterm`. */
+  /**
+   * Resolves when the process exits. The code is 137 after SIGKILL. After SIGTERM it is 143, or 0 if the script has run
+   * `exit-on-sigterm`.
+   */
   readonly ended: Promise<number>;
   readonly #clock: Clock;
   readonly #onOutput: (chunk: LogChunk) => void;

@@ -80,13 +80,16 @@ export class SimulatedDisk implements Disk {
   #down = false;
   #remainingSyncFailures = 0;
   capacityBytes: number;
-  /** The number of mutating calls so far. `cutPowerAt` refers to this count. */
+  /** The number of mutating calls so far. `cutPowerAtOperation` refers to this count. */
   operationCount = 0;
   /** Called before each mutating call, after all earlier ones have completed. */
   beforeOperation: (() => void) | undefined;
   /** Cuts the power during the operation with this number. */
   cutPowerAt: number | undefined;
-  /** Called when `cutPowerAt` triggers. The host uses this callback to lose power together with its disk. */
+  /**
+   * Called when the power is cut by `cutPowerAtOperation`. The simulated host uses this callback to lose power together
+   * with its disk.
+   */
   onPowerCut: (() => void) | undefined;
   /** If true, every sync reports success and does nothing. Tests use this to verify that data loss is detected. */
   ignoresSyncs = false;
@@ -154,8 +157,8 @@ export class SimulatedDisk implements Disk {
   }
 
   /**
-   * Returns a copy of this disk as it would be after a power cut. `survives` selects the unsynced items to keep, by
-   * their index from 0 to `unsyncedItemCount` - 1.
+   * Returns a copy of this disk as it would be after a power cut. `survives` is called with the index of each unsynced
+   * item (see `unsyncedItemCount`), and returns whether that item is kept.
    */
   imageAfterPowerCut(survives: (item: number) => boolean, random: Random): SimulatedDisk {
     const image = new SimulatedDisk({ random, capacityBytes: this.capacityBytes });

@@ -45,8 +45,8 @@ export class SimDocker implements SimDaemon {
   readonly sandboxes = new Map<string, SimSandbox>();
   readonly containers = new Map<string, SimContainer>();
   /**
-   * The pods that were frozen to fence them off from a volume. Their containers are listed as running, but cannot
-   * write.
+   * The pods that fencing has frozen, so that they cannot write to their volumes. Their containers are still listed as
+   * running.
    */
   readonly frozenPods = new Set<string>();
   /**

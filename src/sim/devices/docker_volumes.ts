@@ -15,8 +15,8 @@ export class SimDockerVolumes implements DockerVolumes {
   readonly #volumePathOf: (image: string) => string | undefined;
 
   /**
-   * `volumePathOf` returns the path that an image declares as a VOLUME. For an image from a simulated build, the first
-   * VOLUME of its Dockerfile takes precedence.
+   * `volumePathOf` returns the path that an image declares as a VOLUME. It is not called if the image was built in the
+   * simulation from a Dockerfile with a VOLUME instruction: the first such path is used instead.
    */
   constructor(docker: SimDocker, files: SimPodFiles, volumePathOf: (image: string) => string | undefined) {
     this.#docker = docker;

@@ -1,14 +1,14 @@
 /**
- * The fencing guard and the watchdog of a simulated host. The guard is a helper process. The node gives it an "order"
- * for each protected pod: freeze the pod when its volume lease expires, or kill it now. The watchdog resets the host if
- * the guard dies. The guard and the watchdog keep running if the node's process exits.
+ * The fencing guard and the watchdog of a simulated host. The guard is a helper process. The node gives it an
+ * instruction for each protected pod: freeze the pod when its volume lease expires, or kill it now. The watchdog resets
+ * the host if the guard dies. The guard and the watchdog keep running if the node's process exits.
  */
 
 import { type Guard, type GuardOrder, watchdogSeconds } from "../../additions/volumes/fencing/guard.ts";
 import { type Clock, sleep, type Timer } from "../../env/clock.ts";
 import type { SimDocker } from "./docker.ts";
 
-/** How often the real guard checks its orders. */
+/** How often the real guard checks its instructions. */
 const tickMs = 250;
 
 export class SimGuard implements Guard {
@@ -36,7 +36,7 @@ export class SimGuard implements Guard {
     return this.#clock.monotonicMs();
   }
 
-  /** Returns the orders that an earlier node process left with the guard. */
+  /** Returns the instructions that an earlier node process left with the guard. */
   async readInheritedOrders(): Promise<readonly GuardOrder[] | undefined> {
     return this.#orders;
   }
@@ -72,7 +72,7 @@ export class SimGuard implements Guard {
   }
 
   /**
-   * Simulates a reboot, which removes the guard and its orders. It does not stop the containers: use
+   * Simulates a reboot, which removes the guard and its instructions. It does not stop the containers: use
    * `SimDocker.restart` for that.
    */
   reboot(): void {

@@ -28,7 +28,7 @@ export class SimKernelFiles implements KernelFiles {
     this.#docker = docker;
   }
 
-  /** Other files in /proc and /sys, by path. */
+  /** The contents of any files in /proc and /sys that a test needs besides the cgroup statistics. */
   readonly texts = new Map<string, string>();
 
   /** Sets the usage of each of the pod's containers from now on. The default is zero. */

@@ -142,7 +142,7 @@ export class SimulatedHost implements PeerHost {
   /** The PeerLink for processes on this host. */
   readonly link: PeerLink;
   readonly #listeners = new Map<number, SimulatedPeerNetwork>();
-  /** The processes' open endpoints on this host. A `SimulatedPeerNetwork` holds all Raft connections of one process. */
+  /** One entry for each process that has opened `link`. Each entry holds all of that process's Raft connections. */
   readonly #openNetworks = new Set<SimulatedPeerNetwork>();
   readonly #random: SeededRandom;
   #nextPort = 50_000;

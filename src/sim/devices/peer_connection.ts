@@ -141,7 +141,10 @@ export class ConnectionEnd {
     }
   }
 
-  /** Called when reachability changes. Delivers delayed frames, or starts the heartbeat timeout. */
+  /**
+   * Called when reachability changes. If the peer is reachable again, delivers the frames that were held up. Otherwise,
+   * starts the heartbeat timeout, unless this host is paused.
+   */
   onReachabilityChanged(): void {
     if (!this.#isOpen) return;
     const { clock, random } = this.#fabric;

@@ -35,8 +35,8 @@ async function startThreeHosts(seed: number) {
   const hosts = new Map(names.map((name) => [name, network.addHost(name, address(name))]));
   const running = new Map<Name, PeerNetwork>();
   /**
-   * The events of each direction, such as "n1>n2". An event is the number of a received frame, "found" (connected) or
-   * "lost" (disconnected).
+   * The events that each host has seen from each peer. The key "n1>n2" holds what n2 saw from n1: the numbers of
+   * received frames, "found" (connected) and "lost" (disconnected).
    */
   const eventsByDirection = new Map<string, (number | "lost" | "found")[]>();
   const getOrCreateEvents = (from: string, to: Name): (number | "lost" | "found")[] => {

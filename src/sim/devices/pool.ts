@@ -287,7 +287,10 @@ export class SimPool implements Pool {
     return this.#storeSnapshot(volume, name, stream.id, stream.contents);
   }
 
-  /** Replaces the volume's data with a clone of `snapshot`. The old data is preserved in a snapshot named `keepAs`. */
+  /**
+   * Replaces the volume's data with a clone of `snapshot`. The old data is first saved as a new snapshot, whose name is
+   * `options.keepAs`.
+   */
   async clone(volume: string, snapshot: string, options: { keepAs: string; limitBytes: number }): Promise<void> {
     this.#requireSnapshot(volume, snapshot);
     this.#requireNotFull();
@@ -324,7 +327,7 @@ export class SimPool implements Pool {
     if (this.#isInitializedAndPresent()) await this.#files.removeTree(`${this.directoryOf(volume)}/stage`);
   }
 
-  /** Reads the volume's replication epoch, which is stored in a file next to the volume's data. */
+  /** Reads the volume's epoch, a counter that increases whenever the volume changes nodes. */
   async readEpoch(volume: string): Promise<number | undefined> {
     const text = this.#isInitializedAndPresent() ? this.#files.text(`${this.directoryOf(volume)}/epoch`) : undefined;
     return text === undefined ? undefined : Number(text);

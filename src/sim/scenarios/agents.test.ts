@@ -183,8 +183,8 @@ test("an agent reads only what its pods and its proxy need, and writes only its 
       expect([path, (await requestAsAgent(ingressAgent, path)).status]).toEqual([path, 403]);
     const pods = await complete((await requestAsAgent(ingressAgent, "/wherry/v1/agent/pods")).text());
     expect([pods.includes('"other"'), pods.includes("hunter2")]).toEqual([true, false]);
-    // A node needs to watch all pods to enforce the NetworkPolicy above. This pod starts only if the agent is allowed
-    // to do that.
+    // To enforce the NetworkPolicy above, an agent must be able to watch the pods of all nodes. The next pod starts
+    // only if that watch works.
     await runPod("policed", "a2");
 
     const relabel = { metadata: { labels: { "kubernetes.io/hostname": "n1" } } };
@@ -353,7 +353,7 @@ test("an agent stays Ready as long as it reaches one server", async () => {
       agents: [{ name: "a1", servers: ["n1", "n2", "n3"] }],
     });
 
-    // Cut off n1, through which the agent joined, from the other servers. The agent can still reach all three.
+    // Cut n1 off from the other two servers. The agent joined through n1, and can still reach all three servers.
     network.partition(["n1"], ["n2", "n3"]);
     await sim.clock.advance(30_000);
     await runPod("one", "a1", {}, n2);

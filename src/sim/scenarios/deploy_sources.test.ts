@@ -20,8 +20,8 @@ const deployment = (container: object = {}) =>
   });
 
 /**
- * Makes a source look as if an older Wherry version had deployed it. Removes the object UIDs, the applied-by
- * annotations and the deploy record (a ConfigMap that lists what was deployed).
+ * Makes a source look as if an older Wherry version had deployed it. Removes the object UIDs from the source's status,
+ * the applied-by annotations from the objects, and the deployment record (a ConfigMap that lists what was deployed).
  */
 async function convertToLegacyState(shop: Shop, name: string, recordName: string): Promise<void> {
   const { deployment: _, objects, ...otherFields } = (await shop.gitSource(name)).status;

@@ -1,7 +1,4 @@
-/**
- * Tests snapshots and rollbacks of a pod's two volumes through the command line, on one simulated server. A volume is
- * "held" while an operation blocks pods from using it.
- */
+/** Tests snapshots and rollbacks of a pod's two volumes through the command line, on one simulated server. */
 import { expect, setDefaultTimeout, spyOn, test } from "bun:test";
 import { PoolError } from "../../additions/volumes/pool/pool.ts";
 import { runWherry } from "../command_line.ts";
@@ -44,6 +41,7 @@ async function boot(sim: Simulation, { walClass = "replicated", apps = [app("db"
       for (const volume of volumes) node.pool.write(volume, "f", text);
     },
     read: () => volumes.map((volume) => node.pool.read(volume)?.f),
+    // A volume is "Held" while an unfinished operation, such as a rollback, blocks pods from using it.
     isHeld: async () => (await wherry("volume list")).includes("Held"),
     /** Makes a rollback fail at the second volume (`wal`), after the first (`data`) has been replaced. */
     failSecondVolume: (error: Error) =>

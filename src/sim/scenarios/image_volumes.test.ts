@@ -135,8 +135,8 @@ test("an anonymous Docker volume created under an older Wherry version is reused
     const original = await settleAndListMounts();
     node.kill();
     await start({ hasImageVolumes: true });
-    // Restart Docker, so that the pod gets a new container. When the node next starts, the anonymous volume therefore
-    // belongs to an older, exited container.
+    // Restart Docker, so that the pod gets a new container. The next node restart then tests the case where the
+    // anonymous volume belongs to an older, exited container.
     node.docker.restart();
     await settleAndListMounts();
     expect(await settleAndListMounts()).toEqual(original);

@@ -40,6 +40,7 @@ test("a load balancer address moves to one other node within two seconds of a no
           `a node to take over from ${holder.name}`,
         );
         const successor = namesOfNodesWithAddress(nodes);
+        // This fails if several nodes hold the address, because `successor` is then a comma-separated list.
         expect(nodes.map(({ name }) => name)).toContain(successor);
         await clock.advance(15_000);
         await clock.complete(holder.start(), 20_000, "the node's restart");

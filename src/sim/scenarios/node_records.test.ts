@@ -414,8 +414,8 @@ test("an agent cannot publish an address that is already in use", () =>
     expect(await publishAddress("192.168.1.10")).toBe("ok");
     expect(await publishAddress(other.address, "InternalIP", admin, "a2")).toBe("ok");
     expect(await publishAddress(other.address)).toContain('node "a2" has it');
-    // Simulate DHCP giving a2's address to a1 while a2 is powered off. Node a2 still lists the address, but a1 may
-    // publish it because a1 connects from it.
+    // Simulate DHCP giving a2's former address to a1 while a2 is powered off. The Node a2 still lists the address.
+    // Agent a1 may publish it anyway, because a1's connection really comes from that address.
     expect(await publishAddress(worker.address, "InternalIP", admin, "a2")).toBe("ok");
     expect(await publishAddress(worker.address)).toBe("ok");
     expect((await complete(admin.get(nodeKind, { name: "a1" }))).status.addresses?.[0]?.address).toBe(worker.address);
@@ -447,6 +447,7 @@ test("the kubelet port rejects an agent's certificate", () =>
       expect([await status(bearer(n1.token), path), await status({ certificate }, path)]).toEqual([200, 401]);
   }));
 
+// An agent "declares" the taints from its --node-taint flag in an annotation, and may later remove those taints.
 test("an agent cannot remove an administrator's taint by declaring the same taint", () =>
   simulate(12, async (sim) => {
     const { startAgent, admin, complete, okOrErrorMessage } = await startCluster(sim, 1);

@@ -39,8 +39,8 @@ const encode = (text: string) => new TextEncoder().encode(text);
 const claimSpec = { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } };
 
 /**
- * Creates a host with a fake restic, which restores a snapshot by writing the file `first` and, a second later, the
- * file `last`.
+ * Creates a host with a fake restic. To restore a snapshot, the fake writes a file named `first`, waits a second, and
+ * writes a file named `last`. Both files contain the snapshot's ID.
  */
 function createHost(sim: Simulation, name: string, snapshots: readonly Snapshot[], images: readonly string[] = []) {
   const { clock } = sim;

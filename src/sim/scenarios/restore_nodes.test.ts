@@ -70,9 +70,9 @@ async function startAndBackUp(sim: Simulation, items: readonly { kind: string }[
   await complete(agent.start());
   await complete(agent.server.ready);
   const run = async (line: string, input = "", node = server) => {
-    // Keep a 100 ms timer running, so that virtual time advances in small steps. The virtual clock always jumps to the
-    // next timer. With no server running, that could be the command's timeout, which would then fire while the command
-    // is still loading a module.
+    // Keep a short timer pending while the command runs, so that the virtual clock advances in small steps. If no
+    // server is running, there may be no other timers. The clock would then jump straight to the timeout while the
+    // command is waiting for a module to load.
     const done = new AbortController();
     void (async () => {
       while (!done.signal.aborted) await sleep(clock, 100, done.signal);
@@ -293,7 +293,8 @@ test.each(["newer", "saved"])(
       const whyOutput = (await run("why pod/db-0")).stdout.replace(/\s+/g, " ");
       const [, newerDirectory = "", volumeDirectory = ""] =
         /newer data in (\S+) on a1.*? directory to (\S+) on node a1/.exec(whyOutput) ?? [];
-      // Move the newer data as the user would: into the volume's directory to choose it, or aside to choose the backup.
+      // Act as the user would. To choose the newer data, move it into the volume's directory. To choose the backup,
+      // rename the newer data's directory.
       await agent.files.writeFile(
         `${choice === "newer" ? volumeDirectory : `${newerDirectory}.old`}/file`,
         Buffer.from("newer"),
@@ -333,8 +334,8 @@ test("status reports the backup that was restored", () =>
     agent.cutPower();
     await restoreStore();
     const { stdout } = await run("status");
-    // Compare with the time in the backup's file name, not with `data.last`. `data.last` is the start of the backup
-    // run. It can be earlier than the file's time, because simulated time passes while the run loads its modules.
+    // The expected time comes from the backup's file name. `data.last` would not work, because it records when the
+    // backup run started, and simulated time may pass while the run loads its modules.
     expect(stdout).toContain(`last taken ${parseBackupName(data.file)?.created}`);
     expect(stdout.match(/, backed up \S+ ago/g)).toHaveLength(4);
   }));

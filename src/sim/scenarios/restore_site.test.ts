@@ -67,8 +67,9 @@ function createHost(sim: Simulation, name: string, previousNode?: SimulatedNode)
     ...(previousNode && { backups: previousNode.backups, address: "198.51.100.9" }),
   });
   const run = async (argv: string | string[], options = {}) => {
-    // Keep a short timer pending while the command runs. The virtual clock always skips ahead to the next timer, and
-    // there may be none if no server is running. The command would then time out while it waits for a module to load.
+    // Keep a short timer pending while the command runs, so that the virtual clock advances in small steps. If no
+    // server is running, there may be no other timers. The clock would then jump straight to the timeout while the
+    // command is waiting for a module to load.
     const done = new AbortController();
     void (async () => {
       while (!done.signal.aborted) await sleep(clock, 100, done.signal);

@@ -195,7 +195,7 @@ scenario("a delivery cancels an older build, and does not repeat a failed one", 
   await cluster.sleep(20_000);
   expect(cluster.node.builder.builds).toHaveLength(2);
   await pushBuild("sleep 30");
-  // A pause cancels the build, but the commit is not superseded.
+  // Pausing the source cancels the build. No newer commit exists, so this commit must not get the status "warning".
   await shop.mustRun("source pause shop");
   await cluster.sleep(5000);
   await shop.mustRun("source resume shop");

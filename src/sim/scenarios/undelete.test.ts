@@ -157,7 +157,7 @@ test("a namespace comes back with its objects and data after a key rotation and 
     expect(await deletions()).toEqual([]);
     expect(await undelete(shop)).toContain("is not in the trash");
 
-    // The undeleted volume goes to the trash like any other.
+    // A volume that was undeleted can be deleted and undeleted again.
     await deleteNamespace();
     expect(await undelete(shop)).toBe(true);
     expect((await waitForPodFile(0)).text).toBe("orders 0");

@@ -5,6 +5,7 @@
  * - A pool is the btrfs file system in which a node stores its volumes.
  * - A volume is "armed" when automatic failover is enabled.
  * - A hold locks a volume for an operation such as a rollback.
+ * - The simulated database keeps incrementing a counter in both volumes. `counters` returns the two values.
  */
 import { expect, setDefaultTimeout, spyOn, test } from "bun:test";
 import { takeHold } from "../../additions/volumes/hold/hold.ts";
@@ -71,9 +72,9 @@ test("a failover during a copy uses the last complete copy and cancels a pending
       expect(counters(standby)[0]).toBeGreaterThan(0);
       expect((await volumes()).map(holdOf)).toEqual([undefined, undefined]);
       expect((await wherry("get", "events")).stdout).toContain("RollbackCancelled");
-      // The interrupted copy delivered the first volume's snapshot to the standby, but not the second volume's. The
-      // failover therefore cannot use that snapshot. The standby still retains it, because no other reachable node has
-      // that data.
+      // The power failed after the standby had received a new snapshot of the first volume, but not of the second. The
+      // failover needs a matching pair, so it does not use the new snapshot. The standby retains that snapshot anyway,
+      // because no other reachable node has its data.
       await until("kept", async () => (await retainedSnapshots(standby)).length === 1);
     },
   ));
@@ -234,8 +235,9 @@ test("reverting the holder's disk to an older state causes a conflict, and resol
         await until("kept", async () => (await retainedSnapshots(other)).length > 0);
         await wait(11_000);
         const [first, second] = counters(other, (await retainedSnapshots(other)).at(-1));
-        // Both retained volumes are from the same instant. They are ahead of the reverted disk only if they are the
-        // standby's copies.
+        // The node that was not chosen retains a snapshot of each volume, and the two counters must be equal. The
+        // standby's snapshots contain the writes that the holder lost when its disk was reverted. The holder's
+        // snapshots do not.
         expect([first, (first ?? 0) > restoredCounter + 30]).toEqual([second, other === standby]);
       }
     },

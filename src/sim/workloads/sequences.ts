@@ -11,7 +11,10 @@ export interface SequencePlan {
 export interface FoundViolation<Name extends string = string> {
   readonly name: Name;
   readonly message: string;
-  /** The index of the operation. For the final checks, it equals the number of operations. */
+  /**
+   * The index of the operation after which the violation was found. It equals the number of operations if the checks at
+   * the end of the sequence found it.
+   */
   readonly step: number;
 }
 
@@ -45,8 +48,8 @@ export class ViolationList<Name extends string> {
   }
 
   /**
-   * Discards the current step's violations of the named invariants. A test calls this if the command warned the user
-   * about the problem, which makes the problem acceptable.
+   * Discards the violations of the named invariants that were found in the current step. Tests use this to accept a
+   * problem that the tested command warned the user about.
    */
   withdraw(names: readonly Name[]): void {
     this.#found = this.#found.filter(({ name, step }) => step !== this.step || !names.includes(name));

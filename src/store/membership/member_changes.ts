@@ -12,8 +12,8 @@ import type { RenameGuard } from "./peer_discovery.ts";
 const maxLagEntries = 1000;
 /**
  * How long to retry a rejected membership change. The leader may reject a change until it has heard from the witness (a
- * voter without data), which it contacts only once per election timeout. This value is therefore slightly longer than
- * an election timeout.
+ * voter without data). The leader contacts the witness only once per election timeout, so this value is slightly longer
+ * than that timeout.
  */
 const retryTimeoutMs = 2000;
 

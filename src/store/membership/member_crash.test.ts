@@ -75,7 +75,10 @@ async function join(cluster: StoreCluster, machine: StoreMachine): Promise<void>
   await machine.start({ clusterId: store.status().clusterId, memberId, members: store.members() });
 }
 
-/** Restarts the machine as a joining server would: it joins the cluster again unless it already has a store. */
+/**
+ * Restarts the machine. Like a real server, it uses its existing store if it has one, and otherwise joins the cluster
+ * again.
+ */
 async function restart(cluster: StoreCluster, machine: StoreMachine): Promise<void> {
   if (machine.disk.isDown) machine.disk.restorePower();
   const hasStore = await containsStore(machine.disk, directory);
@@ -104,8 +107,9 @@ async function checkHealthy(cluster: StoreCluster, machine: StoreMachine): Promi
 }
 
 /**
- * Runs a scenario repeatedly, cutting the power at disk operation 1, then 2, and so on. `runScenario` returns true if
- * it finished before the power cut. This function then stops, and returns the scenario's number of disk operations.
+ * Runs a scenario repeatedly, cutting the power at disk operation 1, then 2, and so on. `runScenario` must return true
+ * if the scenario finished before it reached the power cut. That ends the loop. Returns the number of disk operations
+ * in a complete run.
  */
 async function cutPowerAtEveryOperation(runScenario: (cutAtOperation: number) => Promise<boolean>): Promise<number> {
   for (let cutAtOperation = 1; cutAtOperation < 1000; cutAtOperation++) {
@@ -226,7 +230,8 @@ describe("Bit rot in members.json", () => {
       machine.disk.flipBit(path, offset, offset % 8);
       expect(await startAndCatchUp(cluster, machine, () => machine.start())).toBe(true);
       await cluster.wait(machine.stop());
-      // The start may have rewritten the file, so flip the bit again.
+      // Corrupt the log as well, so that the member has to rely on members.json to rejoin. Flip the bit again, because
+      // the previous start may have rewritten the file.
       machine.disk.flipBit(path, offset, offset % 8);
       await damageLog(machine);
       let startOutcome: unknown = "waiting";

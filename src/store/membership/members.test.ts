@@ -125,8 +125,8 @@ describe("a multi-member store", () => {
       const leader = cluster.leader();
       const [follower, offline] = cluster.followers();
       if (follower === undefined || offline === undefined) throw new Error("expected followers");
-      // Write until a snapshot includes the member list. Otherwise the restart would itself write to disk, and could
-      // sync the entries as a side effect.
+      // Write enough to trigger a snapshot, which stores the member list. Without that snapshot, the follower would
+      // write to disk during its restart. That write could sync the entries by accident and hide the bug.
       for (let at = 0; at < 100; at++) await cluster.wait(put(leader.store, `k${at}`, "1"));
       await cluster.clock.advance(500);
       offline.kill();
@@ -424,8 +424,8 @@ describe("a multi-member store", () => {
     for (let at = 0; at < 30; at++) await cluster.wait(put(leader.store, `k${at}`, "x".repeat(20_000)));
     await cluster.clock.advance(1000);
 
-    // The member writes two snapshots after the keys are deleted below. Block the first snapshot until `snapshotGate`
-    // resolves.
+    // Deleting and compacting the keys below makes the member write a local snapshot. Stall that write until
+    // `snapshotGate` resolves, so that the peer's newer snapshot arrives in the meantime.
     const { disk } = offline;
     const { open } = disk;
     const snapshotGate = Promise.withResolvers<void>();

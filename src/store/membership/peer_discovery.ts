@@ -117,8 +117,8 @@ export class PeerDiscovery {
   }
 
   /**
-   * Retries `open` until it succeeds. Used when a log entry adds peers after startup, because in that case no caller is
-   * waiting that could handle an error.
+   * Retries `open` until it succeeds. Used when a log entry adds peers after startup, where there is no caller to
+   * report an error to.
    */
   async openWithRetries(): Promise<void> {
     const { cluster, clock, log, isStopped } = this.#options;
@@ -133,8 +133,9 @@ export class PeerDiscovery {
   }
 
   /**
-   * Returns every member to stay connected to. These are the applied members, plus others from the initial list, peers'
-   * lists and recent removals. If an ID or key appears twice, the applied member takes precedence.
+   * Returns every member to stay connected to: the members in the applied log, those in `#initialMembers` or
+   * `#newestPeerList`, and those that were just removed. If an ID or key appears twice, the entry from the applied log
+   * is used.
    */
   #knownMembers(): readonly Member[] {
     const { members, index } = this.#options.state();
@@ -173,13 +174,13 @@ export class PeerDiscovery {
   }
 
   /**
-   * Sends the member list to a peer. Without this, a peer that was offline would not recognize a leader that joined in
-   * the meantime. An outdated list, as sent right after startup, is harmless because the peer keeps the list with the
-   * highest log index.
+   * Sends the member list to a peer. Without the list, a peer that was offline would not recognize a leader that joined
+   * in the meantime. Right after startup, the list may be outdated. That does not harm a data member, because it keeps
+   * the list with the highest log index.
    *
-   * This method skips witnesses, because a witness may have forgotten the highest index that it has seen. The witness
-   * could then accept a list from before it joined, and conclude that it was removed. Witnesses get their lists from
-   * `notifyWitness`, which sends only up-to-date lists.
+   * Witnesses are skipped, because a witness forgets that index when it restarts. It could then accept a list from
+   * before it joined, and conclude that it was removed. Witnesses get their lists from `notifyWitness`, which sends
+   * only up-to-date lists.
    */
   sendMemberList(id: bigint): void {
     const role = this.#knownMembers().find((member) => member.id === id)?.role;

@@ -44,7 +44,8 @@ export async function requestNewMemberId(
         if (!connected) continue;
         try {
           const response = await peers.call(id, { type: "rejoin", member }, callTimeoutMs);
-          // The "place" response contains the new member ID and the current member list.
+          // A response of type "place" means that the request was granted. It contains the new member ID and the
+          // current member list.
           if (response.type === "place") return response;
           if (response.type === "error") throw response.error;
         } catch (error) {

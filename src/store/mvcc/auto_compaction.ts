@@ -11,8 +11,8 @@ export interface CompactionPolicy {
 export const defaultCompaction: CompactionPolicy = { maxAgeMs: 300_000, maxRevisions: 10_000 };
 
 /**
- * A small compaction is postponed until `maxAgeMs` times this factor has passed since the previous compaction (one hour
- * by default). A compaction is small if it removes less than 1% of `maxRevisions`.
+ * A compaction is small if it would remove less than 1% of `maxRevisions`. A small compaction runs only if the previous
+ * compaction was at least `maxAgeMs * smallCompactionDelayFactor` ago, which is one hour by default.
  */
 const smallCompactionDelayFactor = 12;
 
@@ -29,8 +29,9 @@ export class AutoCompaction {
   #lastCompactionMs = Number.NEGATIVE_INFINITY;
 
   /**
-   * The time and revision of the previous `dueRevision` call. If the store was idle after that call, the next call adds
-   * this pair to `#samples`, so that the last revision before the idle period is recorded with its true age.
+   * The time and revision of the previous `dueRevision` call. No samples are taken while the store is idle. So the
+   * first call after an idle period adds this value to `#samples`, to record when the last write before that period
+   * happened.
    */
   #previousCall: { readonly atMs: number; readonly revision: number } | undefined;
 

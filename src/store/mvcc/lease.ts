@@ -8,8 +8,9 @@ interface Lease {
   readonly ttlSeconds: number;
   readonly keys: Set<string>;
   /**
-   * The remaining time that the last checkpoint saved, or 0 if there is no checkpoint. A checkpoint is a log entry that
-   * stops a new leader from restarting the lease with its full TTL. This field is replicated.
+   * The time that the lease had left at its last checkpoint, or 0 if there is no checkpoint. A checkpoint saves the
+   * remaining time in the Raft log, so that a new leader continues the countdown instead of restarting it from the full
+   * TTL. This field is replicated.
    */
   remainingSeconds: number;
   /** When the lease expires, on this member's monotonic clock. Valid only while this member is the leader. */
@@ -163,8 +164,9 @@ export class Leases implements TxnLeases {
   }
 
   /**
-   * Schedules a check of the lease, unless an earlier check is already scheduled. A keep-alive only postpones the
-   * deadline, so it adds nothing to the heap: the earlier check still runs, and schedules the next check.
+   * Schedules a check of the lease, unless an earlier check is already scheduled. In that case, the earlier check
+   * schedules the next one when it runs. Keep-alives therefore do not grow the heap, because they only postpone the
+   * deadline.
    */
   #scheduleCheck(lease: Lease, atMs: number): void {
     if (!this.#isLeader || atMs >= lease.checkAtMs) return;
@@ -225,9 +227,9 @@ export class Leases implements TxnLeases {
   }
 
   /**
-   * Restarts the TTL on the leader, and resolves once the renewal would survive a leader change. If the lease has no
-   * checkpoint, it resolves immediately, because a new leader grants the full TTL. Otherwise it waits until the
-   * checkpoint is cleared.
+   * Renews the lease on the leader, and resolves once the renewal would survive a leader change. Without a checkpoint,
+   * that is immediately, because a new leader gives the lease its full TTL. A checkpoint must be cleared first, because
+   * a new leader would continue from the shorter time that it saved.
    */
   async keepAlive(id: bigint): Promise<number> {
     const lease = this.#get(id);
@@ -245,8 +247,8 @@ export class Leases implements TxnLeases {
   }
 
   /**
-   * Clears the lease's checkpoint. First waits for any checkpoint that is still being proposed, because that checkpoint
-   * would undo the reset if it reached the log later.
+   * Clears the lease's checkpoint by proposing a remaining time of 0. If another checkpoint is still being proposed,
+   * this waits for it first. Otherwise, that checkpoint could reach the log last and overwrite the 0.
    */
   async #clearCheckpoint(lease: Lease): Promise<void> {
     const { checkpointProposal } = lease;

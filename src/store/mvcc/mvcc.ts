@@ -42,8 +42,8 @@ export class Version implements KeyValue {
   }
 
   /**
-   * The key as bytes. Computed on each call, because storing it would account for about a sixth of the memory of a
-   * small entry.
+   * The key as bytes. It is computed on each access to save memory: storing it would make a small entry about a fifth
+   * larger.
    */
   get key(): Uint8Array {
     return keyBytes(this.name);
@@ -405,9 +405,9 @@ export class Mvcc {
 }
 
 /**
- * Returns a key's versions up to `revision`, oldest first, without those that a compaction to `compactRevision`
- * discards. The result starts with the version that was current at `compactRevision`. If that version is a tombstone
- * from an earlier revision, it is omitted, because no watch can see it any more.
+ * Returns a key's versions up to `revision`, oldest first. Versions that a compaction to `compactRevision` would
+ * discard are left out, so the result normally starts with the version that was current at `compactRevision`. If the
+ * key was deleted before `compactRevision`, its tombstone is left out too, because no watch can see it any more.
  */
 export function retainedVersionsOf(head: Version, revision: number, compactRevision: number): Version[] {
   let version: Version | undefined = head;

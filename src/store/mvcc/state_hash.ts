@@ -5,8 +5,8 @@ import type { StatePoint } from "../replication/corruption_check.ts";
 import { type FrozenView, retainedVersionsOf } from "./mvcc.ts";
 
 /**
- * Hashing a version has a fixed cost, however small its value is. To decide when to yield, that cost is counted as this
- * many bytes.
+ * The fixed cost of hashing one version, expressed as an equivalent number of bytes. It counts towards `bytesPerYield`,
+ * so that hashing many tiny values still yields regularly.
  */
 const overheadBytesPerVersion = 500;
 

@@ -108,8 +108,9 @@ export class StateMachine {
   }
 
   /**
-   * Hashes the state as if it were compacted to `compactRevision`. Throws FutureRevision or Compacted if this member
-   * does not have those revisions. Sleeps for `pauseMs` after each megabyte.
+   * Hashes the state at `point.revision`, ignoring the history that a compaction to `point.compactRevision` would
+   * remove. Throws FutureRevision or Compacted if this member does not have those revisions. Sleeps for `pauseMs` after
+   * each megabyte.
    */
   async hashAt(point: StatePoint, pauseMs = 0): Promise<StateHash> {
     this.mvcc.checkRevision(point.revision);
@@ -140,8 +141,8 @@ export class StateMachine {
   }
 
   /**
-   * Applies the next entry. In the result, `session` and `number` identify the proposal, so that its proposer can be
-   * answered. Returns undefined for the empty entry that a new leader appends.
+   * Applies the next entry. The result includes the proposal's ID (`session` and `number`), so that the caller can pass
+   * the outcome to the waiting client. Returns undefined for the empty entry that a new leader appends.
    */
   apply(entry: Entry): { readonly session: bigint; readonly number: number; readonly outcome: Outcome } | undefined {
     if (entry.index !== this.appliedIndex + 1)

@@ -79,8 +79,9 @@ interface ChangedKeys {
  * a nested transaction may change the same keys, because only one of them runs.
  *
  * The order of the checks follows etcd: collect the branch's own deletions, check its nested transactions, and then
- * check its own puts. This order allows one exception: a nested transaction may delete a key that an earlier nested
- * transaction puts. Unlike etcd, this function also checks delete ranges that have no upper bound.
+ * check its own puts. Because of this order, one conflict goes undetected, as in etcd: a nested transaction puts a key,
+ * and a later nested transaction deletes it. Unlike etcd, this function also checks delete ranges that have no upper
+ * bound.
  */
 function checkNoDuplicateKeys(operations: readonly Operation[]): ChangedKeys {
   const deletes = operations.flatMap((operation) => (operation.type === "deleteRange" ? [spanOf(operation)] : []));

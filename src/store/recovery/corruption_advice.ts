@@ -1,6 +1,6 @@
 /**
- * The advice appended to every error about corrupt files. It is meant for single-server clusters, because a member of a
- * multi-server cluster recovers automatically.
+ * The advice appended to every error about corrupt files. In practice, only the user of a single-server cluster needs
+ * to act on it, because a member of a multi-server cluster recovers automatically.
  */
 export const corruptionAdvice =
   "Nothing was changed. Restore the data directory from a backup. Or, if this is the cluster's only server, start it with --recover snapshot, " +

@@ -87,9 +87,9 @@ const ignoreStorageErrors = async (work: () => Promise<void>) => {
 };
 
 /**
- * Runs the store several times, and checks the data after each restart. Each entry of `cuts` is one run, and gives the
- * number of the disk operation at which the power is cut. A final run has no power cut, and its count of disk
- * operations is returned.
+ * Runs the store once for each entry of `cuts`, and checks the data after each restart. An entry of N cuts the power at
+ * that run's Nth disk operation. Then runs the store once more without a power cut, and returns the number of disk
+ * operations in that last run.
  */
 async function runWithCuts(seed: number, cuts: readonly number[], ignoresSyncs = false): Promise<number> {
   const random = new SeededRandom(seed);

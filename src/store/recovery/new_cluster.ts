@@ -96,6 +96,7 @@ export function keyVersionsAt({ state, versions }: LoadedSnapshot, revision: num
   const leaseIds = new Set(state.leases.map(({ id }) => id));
   const versionsAtRevision: Version[] = [];
   for (const [at, version] of versions.entries()) {
+    // `versions` is sorted by key. Use only each key's last version, from which `versionAt` reaches the older ones.
     if (versions[at + 1]?.name === version.name) continue;
     const oldVersion = versionAt(version, revision);
     if (oldVersion !== undefined && (oldVersion.lease === 0n || leaseIds.has(oldVersion.lease)))

@@ -22,7 +22,7 @@ import { Wal } from "../wal/wal.ts";
 /** A range of lost log entries. */
 export interface LostEntryRange {
   readonly from: number;
-  /** The last lost index, or undefined if the log does not show where it ended. */
+  /** The last lost index. Undefined if the tail of the log is damaged, so that the last index is unknown. */
   readonly through: number | undefined;
 }
 
@@ -53,8 +53,8 @@ export interface RecoveryResult {
 export const revisionBumpAfterLoss = 100_000_000;
 
 /**
- * The highest index that the initial snapshot of a new store can have. That snapshot may exist without a log. A
- * snapshot with a higher index always has a log.
+ * A new store's first snapshot has at most this index, and may exist without a log. If a snapshot has a higher index
+ * and there is no log, the log has been lost.
  */
 const bootstrapIndex = 1;
 
@@ -164,8 +164,8 @@ export async function readIntactData({ disk, clock, directory }: RecoveryOptions
 }
 
 /**
- * Writes a complete store into an empty directory: a snapshot, and a log that starts after it. `heads` holds each key's
- * newest version.
+ * Writes a complete store into an empty directory: a snapshot with each key's newest version, and a log that starts
+ * after the snapshot.
  */
 export async function writeStoreFiles(
   options: RecoveryOptions,
@@ -225,7 +225,7 @@ export async function completeRecovery(disk: Disk, directory: string): Promise<v
  * Whether this member has already joined or bootstrapped a cluster. Any one of these files counts:
  * - The newest snapshot.
  * - The previous snapshot, which may be the only snapshot left after a power failure.
- * - A log file. A member that has only its log rejoins automatically.
+ * - A log file. This is enough because a member that has lost its snapshots rejoins its cluster automatically.
  */
 export async function containsStore(disk: Disk, directory: string): Promise<boolean> {
   // Finish an interrupted rebuild first. The rebuilt store already has a member ID, so the member must not request a

@@ -4,11 +4,11 @@ import { type AlarmChange, alarmKinds } from "../mvcc/alarms.ts";
 import type { Compare, KeyRange, Operation, RangeRequest, TxnRequest } from "../store.ts";
 
 /**
- * A state machine command in a log entry. The entry also has a `session` and a `number` (see `Proposal`), which let the
- * proposing member match the result to its client's request. Neither field affects the result.
+ * A command for the state machine. Each Raft log entry holds one command, wrapped in a `Proposal`. The proposing member
+ * uses the proposal's `session` and `number` to match the command's result to a client request. Neither field affects
+ * the result.
  *
- * An entry is encoded as: u8 format version, u8 kind, u64 `session`, varint `number`, and then the fields of that kind
- * of command.
+ * An entry is encoded as: u8 format version, u8 kind, u64 `session`, varint `number`, and then the command's fields.
  */
 export type Command =
   | { readonly type: "txn"; readonly request: TxnRequest }
@@ -20,8 +20,8 @@ export type Command =
    */
   | { readonly type: "leaseRevoke"; readonly id: bigint; readonly term?: number }
   /**
-   * Records how much time each lease has left, so that a restart does not reset the TTLs. The leader of `term` measured
-   * these times.
+   * Records how much time each lease has left, so that a restart does not reset the TTLs. `term` is the Raft term of
+   * the leader that measured these times.
    */
   | {
       readonly type: "leaseCheckpoint";

@@ -86,7 +86,7 @@ export class CorruptionCheck {
     this.#options = options;
   }
 
-  /** Resets the schedule while this member is not the leader. */
+  /** Discards the time of the next check. Call this while this member is not the leader. */
   reset(): void {
     this.#nextCheckAtMs = undefined;
   }

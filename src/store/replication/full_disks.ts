@@ -10,8 +10,8 @@ import type { PeerFrame } from "./peer_message.ts";
 type DiskStatus = Extract<PeerFrame, { readonly kind: "disk" }>;
 
 /**
- * Tracks which members have reported a full disk. This lets a member name the full disks in its errors, and reject
- * writes immediately if too few members have space to commit.
+ * Tracks which members have reported a full disk. With this information, error messages can list the full disks, and a
+ * write can be rejected immediately if too few members have the space to commit it.
  */
 export class FullDisks {
   readonly #self: MemberId;

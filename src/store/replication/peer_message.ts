@@ -17,9 +17,9 @@ export type PeerFrame =
   /**
    * Proposals that a member forwards to the leader of `term`. One attempt to forward a proposal is called an offer.
    *
-   * The leader may append the proposals only during `term`. Once a later term has started, the sender can therefore
-   * tell from the log whether they were committed. The leader replies only if it rejects an offer. A rejected offer is
-   * never appended.
+   * The leader replies only if it rejects an offer, and it never appends a rejected offer to the log. Otherwise, the
+   * sender learns the outcome from the log. The leader may append the proposals only during `term`, so a proposal that
+   * is missing from the log before a committed entry of a later term will never be committed.
    */
   | {
       readonly kind: "proposals";

@@ -20,7 +20,10 @@ const acceptedFields = { reject: false, index: 5, hintIndex: 0, hintTerm: 0 };
 const entries = [{ type: "normal" as const, term: 9, index: 6, data: new Uint8Array([1]) }];
 const raft = (message: Message): PeerFrame => ({ kind: "raft", message });
 
-/** The frames that a witness (a voter without data) may send (raft/witness.ts, witness/witness.ts). */
+/**
+ * The frames that a witness may send. A witness is a voter that stores no data (see raft/witness.ts and
+ * witness/witness.ts).
+ */
 const witnessFrames: readonly PeerFrame[] = [
   raft({ ...envelope, type: "requestVoteResponse", reject: false, commit: 0, commitTerm: 0 }),
   raft({ ...envelope, type: "requestPreVoteResponse", reject: false, commit: 0, commitTerm: 0 }),

@@ -56,7 +56,10 @@ export class Peers {
   readonly #inbox: PeerInbox;
   readonly #network: PeerNetwork;
   readonly #selfKey: string;
-  /** A witness that is implemented by external storage (a register) instead of a process. */
+  /**
+   * The transport to a register-backed witness. Such a witness has no process. Its state is a single value (a
+   * "register") in external storage.
+   */
   readonly #registerWitness: RegisterWitnessTransport | undefined;
   /** The member ID of `#registerWitness`, if the cluster has such a witness. */
   #registerWitnessId: bigint | undefined;
@@ -185,8 +188,7 @@ export class Peers {
    */
   get isRejectedByPeers(): boolean {
     const members = this.#network.status().filter(({ publicKey }) => this.#idsByKey.has(publicKey));
-    // `hasOurKey` means that the peer rejects this member as a duplicate: another process is connected to the peer with
-    // this member's key.
+    // `rejectsUsAsClone` means that another process is already connected to the peer with this member's key.
     const rejectingVoters = members.filter(
       ({ publicKey, deniedAdmission, hasOurKey }) => (deniedAdmission || hasOurKey) && this.#voterKeys.has(publicKey),
     );

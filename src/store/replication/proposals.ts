@@ -10,7 +10,7 @@ export interface Proposal {
   readonly isMembershipChange: boolean;
   /** When the proposal times out, on the monotonic clock. */
   readonly deadlineMs: number;
-  /** The term of the leader to which it was submitted, or 0 if it is not submitted. */
+  /** The term in which the proposal was submitted to a leader, or 0 if it is waiting to be submitted. */
   term: number;
   /** The number of the latest offer. An offer is one attempt to forward the proposal to a leader. */
   offerNumber?: number;
@@ -80,8 +80,8 @@ export class Proposals {
   }
 
   /**
-   * Fails a proposal that was submitted in `term` with `error`. Does nothing if the proposal has since been submitted
-   * in another term.
+   * Rejects a proposal with `error`. `term` is the term in which the proposal was submitted. Does nothing if the
+   * proposal has since been submitted in another term.
    */
   reject(number: number, error: StoreError, term = 0): void {
     if (this.#pending.get(number)?.term === term) this.#take(number)?.reject(error);

@@ -46,8 +46,8 @@ export interface ReplicaOptions {
   /** Validates a membership change on the leader before it is proposed. Throws a StoreError to reject it. */
   readonly checkChange: (command: Command) => void;
   /**
-   * Called after each run of the Ready loop, whether or not it applied entries. `isActiveLeader` is true if this member
-   * is the leader and has applied an entry of its own term.
+   * Called after each run of the Ready loop, which processes Raft's pending work. `isActiveLeader` is true if this
+   * member is the leader and has applied an entry of its own term.
    */
   readonly onApplied: (isActiveLeader: boolean) => void;
   readonly onFailure: ((error: Error) => void) | undefined;
@@ -64,8 +64,8 @@ export type LeaderRequest = Exclude<PeerRequest, { readonly type: "hashState" | 
  */
 const tickMs = 100;
 /**
- * The minimum gap between ticks that counts as a stall. After a stall (the process or host was suspended), earlier
- * responses from peers are stale.
+ * A longer gap between two ticks counts as a stall, meaning that the process or the host was suspended. Responses that
+ * peers sent before a stall are stale.
  */
 const stallThresholdMs = 5 * tickMs;
 const raftLimits = {
@@ -321,8 +321,8 @@ export class Replica {
   /** Throws Unavailable if there has been no leader for longer than an election takes, so that requests fail fast. */
   checkHasLeader(): void {
     this.checkAlive();
-    // Raft may have lost its leader a moment ago, before `#trackLeaderChange` has run. In that case `#knownLeader` is
-    // still set and `#leaderlessSinceMs` is left over from an earlier outage, so do not throw.
+    // Check `#knownLeader` as well as Raft's own leader. Right after Raft loses its leader, `#trackLeaderChange` has
+    // not run yet, so `#leaderlessSinceMs` still refers to an earlier outage.
     if (this.raft.leader !== noMember || this.#knownLeader !== noMember || this.#isSoleMember) return;
     if (this.#options.clock.monotonicMs() - this.#leaderlessSinceMs >= quorumLostAfterMs)
       throw new StoreError("Unavailable", this.noLeaderReason());
@@ -480,9 +480,9 @@ export class Replica {
   }
 
   /**
-   * After a reconnect, resends the proposals that were forwarded to the leader ("offers") and are still pending,
-   * because they may have been lost. The leader ignores duplicates. If no leader is known, as is usual after a broken
-   * connection, the resend is postponed until there is a leader.
+   * After a peer reconnects, resends the pending proposals that were forwarded to the leader, because they may have
+   * been lost. (`Proposals` calls a forwarded proposal an "offer".) The leader ignores duplicates. If no leader is
+   * known, which is common after a broken connection, the resend waits until there is one.
    */
   #resendForwardedProposals(): void {
     const { term, leader } = this.raft;
@@ -537,9 +537,11 @@ export class Replica {
   }
 
   /**
-   * Appends forwarded proposals if this member is still the leader of `term`. Otherwise it ignores them. It must not
-   * reject them, because they may be duplicates of proposals that it appended while it was the leader, and those can
-   * still commit. The sender learns the outcome when it applies an entry of a later term.
+   * Appends proposals that another member forwarded, if this member is still the leader of `term`.
+   *
+   * Otherwise the proposals are silently ignored. A rejection could be wrong: they may be resent copies of proposals
+   * that this member already appended as leader, which can still commit. The sender learns the outcome when it applies
+   * an entry of a later term.
    */
   async #appendForwarded(from: MemberId, { term, session, proposals }: ForwardedProposals): Promise<void> {
     for (const { number, isMembershipChange, data } of proposals) {
@@ -638,8 +640,8 @@ export class Replica {
   }
 
   /**
-   * Starts an election if this member is the only voter and has applied its membership changes. A sole voter has no
-   * ticker, so no election timeout would start one. Returns whether an election started.
+   * Starts an election if this member is the only voter and has no unapplied membership changes. This is needed because
+   * a sole voter runs no ticker, and so never reaches an election timeout. Returns whether an election started.
    */
   #campaignIfAlone(): boolean {
     return this.#isSoleMember && this.raft.role === "follower" && this.raft.campaign();
@@ -737,8 +739,8 @@ export class Replica {
   // Peers
 
   #send(message: Message): void {
-    // A member that lost data must send nothing. Otherwise a WAL write that was already in flight could still cause a
-    // vote to be sent.
+    // A member that has lost data must not send anything. The check is needed here because a WAL write that started
+    // before the loss was detected could still send a vote when it completes.
     if (this.raft.hasLostData) return;
     if (message.type === "installSnapshot") this.#snapshotTransfer.offer(message);
     else if (this.peers?.send(message) !== true) this.raft.reportUnreachable(message.to);

@@ -17,7 +17,10 @@ const bytes = (text: string) => new TextEncoder().encode(text);
 const put = (store: Store, key: string) =>
   store.txn({ compare: [], success: [{ type: "put", key: bytes(key), value: bytes("1") }], failure: [] });
 
-/** The version that introduced an entry kind. These tests pretend that compaction was introduced in version 2. */
+/**
+ * Returns the version that introduced a kind of Raft log entry. These tests pretend that "compact" was new in version
+ * 2.
+ */
 const minVersionFor = (kind: string) => (kind === "compact" ? 2 : 1);
 const [oldRelease, newRelease]: EntryVersions[] = [1, 2].map((version) => ({ version, minVersionFor }));
 

@@ -19,8 +19,8 @@ export const ownVersions: EntryVersions = {
 
 /**
  * Tracks which version each peer has reported since this member started, to make rolling upgrades safe. The leader does
- * not propose a new kind of log entry until every member that stores data has reported support for that kind. An
- * offline member must have reported too, because it may still run an old release.
+ * not propose a new kind of log entry until every member that stores data has reported support for that kind. Offline
+ * members are not exempt, because they may still run an old release.
  */
 export class PeerVersions {
   readonly #ownVersions: EntryVersions;

@@ -19,8 +19,8 @@ import { StoreError } from "../store.ts";
  *   24  frames: u32 length, u32 CRC-32 of the length and payload (seeded with the frame number), payload
  *
  * The first frame holds all state except the keys. The next frames hold the MVCC versions of all keys, sorted by key
- * and then oldest first. The last frame holds the number of versions and the SHA-256 of all earlier frames, and ends
- * the file.
+ * and then oldest first. The last frame (the trailer) holds the number of versions and the SHA-256 of all earlier
+ * frames, and ends the file.
  *
  * The frames depend only on the replicated state, so snapshots of different members at the same index have identical
  * frames.
@@ -141,8 +141,8 @@ export class SnapshotDecoder {
   #memberId = 0n;
   #frameCount = 0;
   /**
-   * The most recent complete frame, not yet decoded. It may be the file's final frame (the trailer), which has a
-   * different layout, so it is decoded only when another frame arrives or the input ends.
+   * The most recent complete frame. It is decoded only when another frame arrives or the input ends, because it may be
+   * the trailer, which has a different layout.
    */
   #lastFrame: Uint8Array | undefined;
   #state: SnapshotState | undefined;
@@ -190,6 +190,7 @@ export class SnapshotDecoder {
     this.#lastFrame = this.#lastFrame?.slice();
   }
 
+  /** Reads the file header and returns its length. Returns 0 if the header is incomplete or was already read. */
   #readHeader(data: Uint8Array): number {
     if (this.#formatVersion > 0 || data.length < v1HeaderBytes) return 0;
     if (magic.some((byte, at) => data[at] !== byte))

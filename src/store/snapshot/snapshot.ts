@@ -20,8 +20,8 @@ export function previousSnapshotPath(directory: string): string {
 }
 
 /**
- * Writes a new snapshot, keeps the current one as the previous snapshot, and returns the size. `heads` holds each key's
- * newest version, in key order.
+ * Writes a new snapshot and returns its size in bytes. The existing snapshot is kept as the previous snapshot.
+ * `newestVersions` holds each key's newest version, in key order.
  */
 export async function writeSnapshot(
   disk: Disk,

@@ -7,13 +7,13 @@ import type { Wal } from "../wal/wal.ts";
 import { type LoadedSnapshot, previousSnapshotBytes, writeSnapshot } from "./snapshot.ts";
 
 /**
- * A snapshot is due when the log has grown to three times the last snapshot's size. For large snapshots, the threshold
- * is capped at the snapshot's size plus this many bytes.
+ * Limits how far the log may outgrow the last snapshot. A new snapshot is due when the log is three times as large as
+ * the last snapshot, or is larger by this many bytes, whichever comes first.
  */
 const maxExtraLogBytes = 64 * 1024 * 1024;
 /** A new snapshot is worth writing once the state has shrunk by this factor. */
 const shrinkFactor = 4;
-/** After a snapshot has failed, `#hasShrunk` is false for this long, which delays the retry. */
+/** After a snapshot has failed, a shrunken state does not trigger another snapshot for this long. */
 const shrinkRetryMs = 60_000;
 
 export interface SnapshotterOptions {
@@ -83,9 +83,9 @@ export class Snapshotter {
   }
 
   /**
-   * Starts writing a snapshot, unless a peer's snapshot is being installed. A local snapshot would replace the peer's
-   * snapshot with older state. The log continues from the peer's snapshot, so the entries between the two snapshots
-   * would be lost.
+   * Starts writing a snapshot. Does nothing while a peer's snapshot is being installed, because the local state is
+   * older and its snapshot would overwrite the peer's. The log would still continue from the peer's snapshot, so the
+   * entries between the two snapshots would be lost.
    */
   startSnapshot(): void {
     if (!this.#isInstalling) this.#inProgress ??= this.#write();
@@ -157,7 +157,8 @@ export class Snapshotter {
       // Keep the log since the previous snapshot, so that nothing is lost if the new one becomes corrupt.
       await wal.deleteSegmentsThrough(previousIndex);
     } catch (error) {
-      // The old snapshot and the log are intact. Retry when the log has grown further.
+      // The old snapshot and the log are intact. Restore only half of the recorded growth, so that the log must grow
+      // further before the next attempt.
       this.#logBytes += Math.floor(logBytes / 2);
       this.#stateBytesAtLastSnapshot = previousStateBytes;
       this.#nextShrinkAttemptMs = clock.monotonicMs() + shrinkRetryMs;

@@ -158,8 +158,8 @@ export class SnapshotTransfer {
       this.#options.onSent(from, state === "done");
       return;
     }
-    // After a repeated offer, resume at the receiver's offset. Otherwise never move back, because later chunks may
-    // already be in flight.
+    // After a repeated offer, resume at the offset that the receiver reports. Otherwise, that offset may be lower than
+    // `nextOffset` only because chunks are still in flight, so do not resend them.
     outgoing.nextOffset = outgoing.offeredAgain ? offset : Math.max(offset, outgoing.nextOffset);
     outgoing.offeredAgain = false;
     while (outgoing.nextOffset < outgoing.length && outgoing.nextOffset - offset < windowBytes) {
@@ -239,8 +239,8 @@ export class SnapshotTransfer {
     try {
       await file.sync();
     } catch (error) {
-      // After a failed fsync, the kernel marks the pages clean, so a second fsync would succeed without writing them.
-      // Discard the file.
+      // Discard the file instead of retrying. After a failed fsync, the kernel marks the pages clean, so a second fsync
+      // would succeed without writing them.
       await file.close();
       await disk.remove(path);
       throw error;

@@ -53,8 +53,9 @@ export interface TornTail {
  * Reads and verifies every segment without changing anything. An incomplete last write is returned as `torn`. Any other
  * damage throws Corrupt with the file, the offset and advice for the user.
  *
- * `leftovers` lists the files to delete once the log is known to be complete. These are temporary files, and old
- * segments left behind by an interrupted deletion (those before a gap in the numbering).
+ * `leftovers` lists the files to delete once the log is known to be complete:
+ * - Temporary files.
+ * - Segments before a gap in the numbering, which an interrupted deletion has left behind.
  */
 export async function readSegments(
   disk: Disk,
@@ -198,6 +199,7 @@ function readSegment(
   // Check that no intact record follows the point where reading stopped. A record is written only after the previous
   // one is durable, so a later record means that the log is corrupt, and not just cut off by a power failure.
   for (let laterOffset = at + recordAlignment; laterOffset < bytes.length; laterOffset += recordAlignment) {
+    // Byte 5 of every record header is the filler byte 0xa5, so most offsets can be skipped without decoding.
     const record = bytes[laterOffset + 5] === 0xa5 ? decodeRecordHeader(bytes, laterOffset, header.salt) : undefined;
     if (record !== undefined && record.sequence > (sequence ?? -1) + 1)
       throw corruptionError(

@@ -32,8 +32,10 @@ interface IntactRecord {
 }
 
 /**
- * Reads every intact record, even beyond damaged ones, without changing anything. Use this only for a single-member
- * store. With several members, a lost record could have overwritten entries that look intact.
+ * Reads every intact record, including those that follow a damaged record. Does not modify the log.
+ *
+ * Use this only for a single-member store. With several members, a new leader can replace uncommitted entries. If the
+ * record with the replacements is lost, the obsolete entries would look valid.
  */
 export async function salvageLog(
   disk: Disk,
@@ -114,8 +116,9 @@ function joinRecords(
     highestSeenIndex = Math.max(highestSeenIndex, batch.hardState.commit, last?.index ?? 0);
     const isConsecutive = previousSequence === undefined || sequence === previousSequence + 1;
     previousSequence = sequence;
-    // Records that are missing before the first salvaged entry are not necessarily a gap, because the snapshot may
-    // contain their entries. If it does not, the index check below finds the gap.
+    // A jump in the sequence numbers means that records are missing. Ignore such a jump until the first entry is
+    // salvaged, because the snapshot may cover the missing records. If it does not, the index check below finds the
+    // gap.
     if (!isConsecutive && entries.length > 0) hasGap = true;
     if (hasGap || first === undefined) continue;
     if (first.index > snapshotIndex + entries.length + 1) {

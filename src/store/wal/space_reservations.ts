@@ -45,21 +45,21 @@ export class WalSpaceReservations {
   }
 
   /**
-   * Clears all reservations. Call this when no entries are waiting to be written, because any reservation that remains
-   * then has leaked. That happens if a new leader discards entries before they are written.
+   * Clears all reservations. Call this when no entries are waiting to be written. Any reservation that is left at that
+   * point has leaked, because a new leader discarded its entry before it was written.
    */
   releaseAll(): void {
     this.#reservedBytes = 0;
   }
 
   /**
-   * Resolves when there is space for `bytes`. The space is not held for the caller, so the caller must call `reserve`
-   * before its next await.
+   * Resolves when there is space for `bytes`, but does not leave that space reserved. The caller must call `reserve`
+   * before its next await, or another caller could take the space.
    */
   async waitForSpace(bytes: number): Promise<void> {
     await this.#waitAndReserve(bytes);
-    // `#waitAndReserve` reserved the space so that no other caller could take it before this line runs. Release that
-    // temporary reservation, because the caller makes its own.
+    // The reservation from `#waitAndReserve` is only temporary: it stops other callers from taking the space until this
+    // function resumes. Release it now, because the caller makes its own reservation.
     this.release(bytes);
     // The store may have stopped during the wait.
     this.#options.checkAlive();

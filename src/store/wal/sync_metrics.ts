@@ -12,7 +12,7 @@ export class SyncMetrics {
   readonly #counts: number[] = [...boundsMs, 0].map(() => 0);
   #startedMs: number | undefined;
   count = 0;
-  /** The total size of the synced records. Zero-filling new segments does not count. */
+  /** The total size of the synced records. It excludes the zeros that are written to preallocate new WAL segments. */
   bytes = 0;
   totalMs = 0;
 

@@ -129,9 +129,9 @@ export class Wal {
       recoveredCurrent?.end ?? firstRecordOffset,
       recovered.reduce((sequence, segment) => segment.lastSequence ?? sequence, 0),
     );
-    // The recovered data may be only in the page cache, so sync it. Rewrite the last record first, in case the previous
-    // process failed to sync it. After a failed sync, the kernel marks the pages clean and does not flush them until
-    // they are written again.
+    // The recovered data may be only in the page cache, so sync it. A sync alone is not enough if the previous
+    // process's last sync failed, because the kernel then marked the unwritten pages as clean. So first write the last
+    // record again, which makes those pages dirty.
     if (recoveredCurrent !== undefined) {
       const { lastRecordOffset, end } = recoveredCurrent;
       if (end > lastRecordOffset)
@@ -230,7 +230,8 @@ export class Wal {
     while (true) {
       try {
         await this.#current.file.write(this.#offset, record);
-        // If the next segment is not allocated yet, the disk may still be full. `#prepareSpare` then clears the flag.
+        // Clear the disk-full flag only if the spare segment exists. Otherwise the disk may still be full, and
+        // `#prepareSpare` clears the flag once it succeeds.
         if (this.#spare !== undefined) this.#setFull(false);
         return;
       } catch (error) {

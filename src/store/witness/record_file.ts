@@ -5,25 +5,26 @@ import { crc32 } from "../checksum.ts";
 import { StoreError } from "../store.ts";
 
 /*
- * This file stores the record (the Raft state) of a witness, which is a voter without data. It holds two copies in
- * separate blocks, which are overwritten in place. Nothing is allocated or renamed, so an update takes two small writes
- * and one fdatasync.
+ * Stores a witness's record (its Raft state) in a file. A witness is a voter without data. The file holds two copies of
+ * the record in separate blocks, which are overwritten in place. Nothing is allocated or renamed, so an update takes
+ * two small writes and one fdatasync.
  *
- *   0     u32  magic
- *   4     u8   format version
- *   5     u64  cluster ID
- *   13    u64  member ID
- *   21    u64  sequence number, incremented by each update
- *   29    u64  term
- *   37    u64  vote
- *   45    u64  term of the last log entry that the witness acknowledged
- *   53    u64  index of that entry
- *   61    u32  CRC-32 of bytes 0 to 61
- *   4096  the second copy
+ * The layout, by byte offset:
+ * - 0 (u32): magic
+ * - 4 (u8): format version
+ * - 5 (u64): cluster ID
+ * - 13 (u64): member ID
+ * - 21 (u64): sequence number, incremented by each update
+ * - 29 (u64): term
+ * - 37 (u64): vote
+ * - 45 (u64): term of the last log entry that the witness acknowledged
+ * - 53 (u64): index of that entry
+ * - 61 (u32): CRC-32 of the preceding bytes
+ * - 4096: the second copy
  *
- * A device writes 512-byte sectors atomically (wal/format.ts). So after a power failure each copy is either old or new,
- * and both contain everything that was acknowledged. If one copy is corrupt, the other is used. If both are corrupt,
- * the record is lost.
+ * A device writes 512-byte sectors atomically (wal/format.ts), so a power failure during an update leaves each copy
+ * either old or new. Either is safe to use, because that update was not acknowledged yet. If one copy is corrupt, the
+ * other is used. If both are corrupt, the record is lost.
  */
 const magic = 0x5457_4857;
 const formatVersion = 1;

@@ -17,8 +17,8 @@ interface ClusterWithWitness {
   readonly leader: StoreMachine;
   readonly follower: StoreMachine;
   /**
-   * The host of the witness, a member that votes but stores no data. `witness.witness` is the running witness, and its
-   * `record` is its durable Raft state.
+   * The host that runs the witness, a member that votes but stores no data. The witness's `record` is its durable Raft
+   * state.
    */
   readonly witness: WitnessMachine;
 }

@@ -63,8 +63,8 @@ const maxQueuedMessages = 256;
 const callTimeoutMs = 2000;
 const retryMs = 1000;
 /**
- * If the witness receives only messages for another member ID during this timeout, it rejoins the cluster. The timeout
- * is longer than any message can be in flight, so delayed messages alone cannot trigger a rejoin.
+ * The witness rejoins the cluster if, for this long, every message that it receives is addressed to another member ID.
+ * No message stays in flight this long, so delayed messages alone cannot trigger a rejoin.
  */
 const wrongIdTimeoutMs = 8000;
 
@@ -281,9 +281,10 @@ class WitnessProcess implements Witness {
     const ownMember = members.find(({ id }) => id === this.memberId);
     const { publicKey } = this.#options.cluster;
     if (ownMember === undefined) {
-      // The list lacks this witness's ID. If it also lacks the witness's public key, the witness was removed. Otherwise
-      // ignore the list, because it may date from before the witness rejoined with a new ID. If the other ID is in fact
-      // the current one, `#onWrongId` detects that.
+      // The list lacks this witness's ID. There are two cases:
+      // - The list also lacks the witness's public key. The witness was removed.
+      // - The list has the key under another ID. Ignore the list, because it may date from before the witness rejoined.
+      //   If the cluster really uses that other ID now, `#onWrongId` detects it.
       if (!members.some((member) => member.publicKey === publicKey)) this.#stopAsRemoved();
       return;
     }

@@ -72,7 +72,10 @@ export async function coordinateBuild(options: CoordinatorOptions, run: BuildRun
 
 const namesOf = (nodes: readonly Observed<Node>[]) => nodes.map(({ metadata }) => metadata.name);
 
-/** Queries each ready node for its build capacity. The same call cancels the builds that this build supersedes. */
+/**
+ * Asks each ready node for its build capacity. The request also makes the node cancel any earlier builds that this
+ * build supersedes.
+ */
 async function prepareNodes(
   { nodeRpc }: CoordinatorOptions,
   { job, signal }: BuildRun,

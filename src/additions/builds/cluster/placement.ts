@@ -33,9 +33,9 @@ function problemOf({ node, status }: Candidate): string | undefined {
 }
 
 /**
- * Whether the node has too little memory or disk space to start a build. The memory check covers both, because a node
- * that is short of disk space reports `freeMemoryBytes` as 0. A node that is running a build never counts as lacking
- * resources, because that build frees its resources before the next one starts.
+ * Whether the node has too little memory or disk space to start a build. Only `freeMemoryBytes` is checked, because a
+ * node also sets it to 0 if it is short of disk space. This is always false for a node that already has builds, because
+ * the running build frees its resources before the next one starts.
  */
 const lacksResources = ({ status }: Candidate) => status.builds === 0 && status.freeMemoryBytes < minMemoryBytes;
 

@@ -9,16 +9,20 @@ import type { RegistryLogin } from "../operations.ts";
 import type { BuildSpec } from "../protocol.ts";
 
 /**
- * Limits the work that a large Dockerfile or Secret can cause. Each repository is compared with every registry entry in
- * the Secrets.
+ * The maximum number of repositories to look up. Each lookup scans all entries of the Secrets, so a large Dockerfile or
+ * Secret could otherwise cause too much work.
  */
 const maxRepositories = 64;
 
 /**
- * Returns registry logins from the imagePullSecrets of the namespace's default ServiceAccount. BuildKit accepts only
- * one login per registry. If the build uses several images from a registry, the first image with matching credentials
- * decides the login. Credentials are matched as for a pod. The other registries in the Secrets get a login too, because
- * a Dockerfile can compute an image's name at build time.
+ * Returns registry logins from the imagePullSecrets of the namespace's default ServiceAccount. Credentials are matched
+ * to images in the same way as for a pod.
+ *
+ * BuildKit accepts only one login per registry. If the build uses several images from one registry, the first image
+ * that has credentials determines the login.
+ *
+ * The result also includes registries that the build does not mention, because a Dockerfile can compute an image's name
+ * at build time.
  */
 export async function readRegistryLogins(client: Client, namespace: string, spec: BuildSpec): Promise<RegistryLogin[]> {
   const account = await findObject(client, serviceAccountKind, namespace, "default");

@@ -133,8 +133,8 @@ async function findUnused(client: Client, namespace: string, images: readonly st
     for (const [, id = ""] of text.matchAll(/"image":"(?:[^"@]*@)?(sha256:[0-9a-f]{64})"/g)) ids.add(id);
   };
   const lists = [
-    // Scan all ConfigMaps, because they hold the apps' release histories. The summary of those images in
-    // `keptImagesConfigMap` is not enough, because it is updated with a delay and has a size limit.
+    // Scan all ConfigMaps, because they hold the apps' release histories. `keptImagesConfigMap` also lists the images
+    // of those releases, but it may be incomplete: it is updated with a delay and has a size limit.
     () => client.listAll(configMapKind),
     () => client.listAll(deploymentKind),
     () => client.listAll(replicaSetKind),

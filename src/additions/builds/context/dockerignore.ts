@@ -78,8 +78,8 @@ function parsePattern(line: string): Pattern {
 }
 
 /**
- * Matches by tracking every position in the path that the tokens can reach. A regular expression is not used, because
- * it takes exponential time for some patterns, and patterns can come from untrusted Git repositories.
+ * Matches the tokens one by one, and tracks every position in the path at which the match so far can end. A regular
+ * expression would take exponential time for some patterns, and patterns can come from untrusted Git repositories.
  */
 function matchesPathOrParent(tokens: readonly Token[], path: string): boolean {
   const characters = [...path];

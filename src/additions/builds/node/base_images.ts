@@ -1,4 +1,7 @@
-/** Finds the base images that a build may need, so that the node can copy them into the builder container. Pure. */
+/**
+ * Finds the base images that a build may need, so that the node can copy them into the builder container. This module
+ * does no I/O.
+ */
 import { normalizedTag } from "../../../node/images/exchange.ts";
 import { builtImagePrefix } from "../image_name.ts";
 import type { BuildSpec } from "../protocol.ts";

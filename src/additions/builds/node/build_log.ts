@@ -32,7 +32,7 @@ export class BuildLog {
     if (end > 0) this.#append(text.slice(0, end));
   }
 
-  /** Completes the last line. */
+  /** Adds the last line to the log, if that line does not end in a newline. */
   end(): void {
     if (this.#partialLine !== "") this.write(Buffer.from("\n"));
   }

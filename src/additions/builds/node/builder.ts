@@ -25,7 +25,7 @@ export interface BuilderSettings {
   readonly registryLogins: readonly RegistryLogin[];
 }
 
-/** `digest` identifies the image's layers and settings. */
+/** A built image that has no name yet. `digest` is a hash of its layers and settings. */
 export type BuildResult = Omit<BuiltImage, "image"> & { readonly digest: string };
 
 /** A running builder container. Once `remove` is called, pending calls and new calls fail. */

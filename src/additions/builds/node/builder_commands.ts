@@ -13,9 +13,9 @@ export const contextsRoot = "/contexts";
 /** The directory of the Dockerfile, the secrets and the registry logins. It is on a tmpfs. */
 export const inputsRoot = "/run/inputs";
 /**
- * The directory of buildx's settings. buildx also stores a random ID there, under which BuildKit caches the build
- * context. Each builder gets a new ID, so BuildKit always reads the whole context. Otherwise it could miss a changed
- * file that has the same size and mtime as its cached copy.
+ * The directory of buildx's settings. buildx stores a random ID there, which BuildKit uses as the cache key for the
+ * build context. The directory is temporary on purpose: each builder gets a new ID, so BuildKit rereads the entire
+ * context. With a cached context, BuildKit could miss a changed file that kept its size and mtime.
  */
 export const dockerConfigDirectory = `${inputsRoot}/docker`;
 /** The name of the built image inside the builder. */
@@ -31,7 +31,7 @@ const unrestricted: EgressPolicy = { rules: ["return"], dnsProtocols: ["tcp", "u
 
 /**
  * The nftables rules of the builder's network namespace. The `output` chain covers the daemon, and the `forward` chain
- * covers the steps. The startup script fills the set `resolvers`.
+ * covers the RUN steps. The startup script fills the set `resolvers`.
  */
 export function firewallRules(deniedAddresses: readonly string[], egress = unrestricted): string {
   const denied = ["169.254.0.0/16", ...deniedAddresses].join(", ");

@@ -51,9 +51,9 @@ export class BuiltImages {
   }
 
   /**
-   * Records the image as the latest in its repository, which keeps `remove` from deleting it. This prevents a race: a
-   * server selects an old image for removal, and before the request arrives, a new build produces exactly the same
-   * image.
+   * Records the image as the latest in its repository, which keeps `remove` from deleting it. This prevents a race. A
+   * server may request the removal of an old image just as a new build produces exactly the same image. The request
+   * would then delete the new build's result.
    */
   markLatest(image: string): void {
     this.#latest.set(repositoryOf(image), image);

@@ -57,8 +57,8 @@ export class BuildCaches {
   async delete(namespaceUid: string): Promise<void> {
     const { files, directory } = this.#options;
     await files.removeTree(`${directory}/${trashName}`);
-    // `deleteAll` and `trim` call this method with directory names, so the name may be that of a leftover trash
-    // directory. That directory was removed above.
+    // `deleteAll` and `trim` pass every directory name, which may include a trash directory left by a crash. The line
+    // above has already removed that directory.
     if (namespaceUid === trashName) return;
     await files.moveDirectory(`${directory}/${namespaceUid}`, `${directory}/${trashName}`);
     await files.removeTree(`${directory}/${trashName}`);

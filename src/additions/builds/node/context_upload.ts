@@ -5,7 +5,7 @@ import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { contextTooLargeError } from "../context/pack.ts";
 import { buildFailedError, type ContextPiece, maxContextBytes, pieceBytes } from "../protocol.ts";
 
-/** How long a build waits for the next piece. A stalled client would otherwise block the node's queue. */
+/** How long a build waits for the next piece. Without a limit, a stalled client would block the node's build queue. */
 const idleTimeoutMs = 60_000;
 
 export const uploadClosedError = (): StatusError =>

@@ -7,8 +7,8 @@ interface DockerConfig {
 
 const base64 = (text: string) => Buffer.from(text).toString("base64");
 /**
- * Returns the `auth` field, or "" if the login has no user name, which is possible with an identity token. Docker would
- * reject the entire config if `auth` encoded an empty user name.
+ * Returns the login's `auth` field. A login with an identity token may have no user name. The field is then left empty,
+ * because Docker rejects the entire config if `auth` encodes an empty user name.
  */
 const authOf = ({ username, password }: RegistryLogin) => (username === "" ? "" : base64(`${username}:${password}`));
 const keyOf = ({ registry }: RegistryLogin) => (registry === "docker.io" ? "https://index.docker.io/v1/" : registry);

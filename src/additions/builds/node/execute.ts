@@ -81,8 +81,8 @@ export async function executeBuild(options: ExecuteOptions, build: BuildHandle):
       buildLog.write(Buffer.from("The namespace's NetworkPolicies limit this build's connections and image pulls\n"));
     build.report({ type: "upload" });
     await builder.unpack(checkedArchive(build.upload.read(), uploadedDirectories(job)));
-    // Treat the cache as unusable until the builder is ready, because a corrupt cache is assumed to be the cause if the
-    // builder's Docker daemon fails to start.
+    // If the builder's Docker daemon fails to start, assume that the cache is corrupt. In that case `ready` throws, and
+    // the flag stays false.
     isCacheUsable = false;
     await builder.ready();
     isCacheUsable = true;
@@ -93,8 +93,8 @@ export async function executeBuild(options: ExecuteOptions, build: BuildHandle):
     const buildError = isOom
       ? outOfMemoryError(nodeName, memory)
       : toBuildError(nodeName, wasStopped ? stop.signal.reason : error);
-    // Always discard the cache if the disk is full. Otherwise keep it after a cancellation or an OOM kill, because
-    // neither indicates a corrupt cache.
+    // Discard the cache if the disk is full or the builder failed to start. A failed start does not count if the build
+    // was stopped or OOM-killed, because then the cache was not the cause.
     isCacheUsable = buildError.failure.reason !== "DiskFull" && (isCacheUsable || wasStopped || isOom);
     throw buildError;
   } finally {
@@ -173,14 +173,14 @@ async function buildAndStore(
 }
 
 /**
- * Copies one of the node's images into the builder. Does nothing if the image is not shareable, or if the builder
- * already has an identical copy.
+ * Copies one of the node's images into the builder. Does nothing if the node's `ImageExchange` does not share the
+ * image, or if the builder already has an identical copy.
  */
 async function copyBaseImage({ images, runtime }: ExecuteOptions, builder: Builder, name: string, signal: AbortSignal) {
   // Fetch a missing Wherry-built base image, because it may have been built on another node.
   if (name.startsWith(builtImagePrefix) && (await runtime.imageStatus(name)) === undefined)
     await images.fetch(name, signal, () => {});
-  // `offer` describes the node's copy of the image, if it is shareable. `content` is the image's content digest.
+  // `nodeImage.content` is the image's content digest.
   const offer = await images.offer(name);
   if (offer === undefined || (offer.content !== undefined && offer.content === (await builder.imageDigest(name))))
     return;

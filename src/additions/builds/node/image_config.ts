@@ -1,4 +1,4 @@
-/** Reads EXPOSE and VOLUME from an image's configuration. Pure. */
+/** Reads EXPOSE and VOLUME from an image's configuration. Does no I/O. */
 import { isRecord } from "../../../lib/record.ts";
 import type { BuiltImage } from "../protocol.ts";
 

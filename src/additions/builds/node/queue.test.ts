@@ -1,4 +1,7 @@
-/** Runs a node's queue with fake builders in virtual time. test/e2e/builds.test.ts runs real builders. */
+/**
+ * Tests a node's build queue with fake builders in virtual time. For tests with real builders, see
+ * test/e2e/builds.test.ts.
+ */
 import { afterEach, beforeEach, expect, test } from "bun:test";
 import { gzipSync } from "node:zlib";
 import { sleep } from "../../../env/clock.ts";

@@ -90,7 +90,8 @@ export class BuildQueue {
   async reclaim(resource: "memory" | "disk"): Promise<boolean> {
     const { nodeName, caches } = this.#options;
     const build = this.#running;
-    // A build that is already stopping still holds its memory and files, so wait for it too.
+    // Abort the running build, and wait until it has released its memory and files. For disk space, also wait if builds
+    // are queued but none is running, because the caches are being trimmed or are about to be used.
     if (build !== undefined || (resource === "disk" && this.#builds.size > 0)) {
       build?.stop.abort(resource === "memory" ? lowMemoryError(nodeName) : lowDiskError(nodeName));
       await this.#currentBuildDone;

@@ -50,8 +50,8 @@ export interface MemoryLimit {
  */
 export function memoryLimitOf(node: NodeResources, configuredBytes: number | undefined): MemoryLimit {
   const wanted = configuredBytes ?? node.memoryBytes / 2;
-  // The node stops a build that uses up the headroom. Keep the limit one more margin below that, so that the build
-  // reaches its own limit first.
+  // Keep the limit `memoryMarginBytes` below the headroom. The build then reaches its own memory limit before the node
+  // has to stop it.
   const free = Math.max(minMemoryBytes, memoryHeadroomBytes(node) - memoryMarginBytes);
   return { bytes: Math.floor(Math.min(wanted, free) / mebibyte) * mebibyte, isCappedByFreeMemory: free < wanted };
 }

@@ -130,8 +130,8 @@ function claimForSource(context: ConversionContext, { service }: ServiceNames, {
       );
   const sameSourceBinds = binds.filter(({ path }) => path === source);
   const [first = { owner: service, target }] = sameSourceBinds;
-  // If a single service mounts the directory at several paths, each path gets its own PVC. This keeps compatibility
-  // with projects that are already deployed.
+  // If only one service mounts the directory, but at several paths, each path gets its own PVC. Projects that are
+  // already deployed have such separate PVCs, and must keep them.
   const isSeparate =
     first.target !== target && sameSourceBinds.every(({ owner: mountingService }) => mountingService === service);
   if (isSeparate)

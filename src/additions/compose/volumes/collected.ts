@@ -34,8 +34,8 @@ export class MountCollector {
   /** The device permissions, such as "rwm", by path in the container. */
   readonly devices: Record<string, string> = {};
   /**
-   * True if the service may run on nodes other than the one from which it is deployed. In that case, a bind mount of a
-   * single file must not pin the pod to that node.
+   * True if the service may run on a node other than the one on which the user ran the deploy. In that case, a bind
+   * mount of a single file must not pin the pod to the user's node.
    */
   mayRunOnOtherNodes = false;
   /** True if the Compose file sets the placement, with `deploy.placement` or global mode. */

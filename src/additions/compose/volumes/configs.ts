@@ -34,9 +34,10 @@ export async function mountConfigOrSecret(
   const sourceFile =
     localContent?.kind === "file" && localContent.files !== "tooLarge" ? localContent.files[0] : undefined;
   const isWorldReadable = (bits: number) => (bits & 0o004) !== 0;
-  // Docker Compose bind-mounts the original file, so the file keeps its owner and mode. A copy in a Secret or ConfigMap
-  // is owned by root. Prefer the original if it cannot be copied, or if it is not world-readable and the pod runs only
-  // on this node.
+  // Docker Compose bind-mounts the original file, which preserves the file's owner and mode. Wherry normally mounts a
+  // root-owned copy from a Secret or ConfigMap. It prefers the original file in two cases:
+  // - The file cannot be copied.
+  // - The file is not world-readable, so its owner matters, and the pod runs only on this node.
   const needsOriginal =
     localContent !== undefined &&
     (sourceFile === undefined || (!isWorldReadable(sourceFile.mode) && !collector.mayRunOnOtherNodes));

@@ -54,7 +54,7 @@ export async function mountsOf(
   await mountDevices(context, collector, service, spec);
   for (const kind of ["configs", "secrets"] as const)
     for (const file of spec[kind] ?? []) await mountConfigOrSecret(context, collector, { service, kind }, file);
-  // `fill` lists the volumes that the node must first fill with the image's files.
+  // The `fill` setting lists the mount paths whose volumes the node must first populate with the image's files.
   const { mounts, mountRecords, pathsToFillFromImage, tmpfs, devices } = collector;
   const settings = Object.entries({ fill: pathsToFillFromImage, tmpfs, devices }).filter(
     ([, value]) => Object.keys(value).length > 0,

@@ -110,8 +110,8 @@ async function volumeFromDriverOptions(
   const where = `volumes.${volume}.driver_opts.device`;
   const localNode = await directories.nodeName();
   const node = collector.hasPlacement ? undefined : localNode;
-  // Do not treat a read error as a missing directory, because the directory may just belong to another user. In that
-  // case, the node checks the directory later.
+  // A read error does not prove that the directory is missing, because the current user may just lack permission to
+  // read it. The node then checks for the directory when it mounts the volume.
   const isMissing = async () => (await directories.read(path).catch(() => null)) === undefined;
   if (!path.startsWith("/")) reject(`${where} is "${path}", but bind options need a directory. Set it to a path`);
   else if (localNode === undefined && project.relativePaths?.has(path) === true)

@@ -30,7 +30,7 @@ import { useClosedPorts } from "./port_probes.ts";
 export interface Cluster {
   readonly objects: ClusterObjects;
   readonly apps: readonly App[];
-  /** The data that shows whether clients can reach the apps, such as closed ports and TLS Secrets. */
+  /** Evidence of whether clients can reach the apps, such as which ports are closed and which TLS Secrets exist. */
   readonly reachability: ReachabilityEvidence;
   readonly loaded: boolean;
   /** True once all the data for computing the apps' health has been fetched. */

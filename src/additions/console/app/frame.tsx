@@ -64,7 +64,8 @@ export function Frame({ user }: { readonly user: string }) {
 }
 
 function Navigation({ current, failing }: { readonly current: Route; readonly failing: number }) {
-  // A route's `nav` is either its own menu entry, or the name of another route to highlight in the menu.
+  // If a route has its own menu entry, `nav` is that entry. Otherwise `nav` is the name of the route whose entry to
+  // highlight.
   const highlighted = typeof current.nav === "string" ? current.nav : current.name;
   return (
     <nav>

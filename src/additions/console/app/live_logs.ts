@@ -77,9 +77,9 @@ export class LiveLogs {
         this.#onLine(label, text, Date.parse(time));
       }
     };
-    // To avoid reading a finished log twice, remember the container's restart count at each kind of read:
-    // - `restartsAtLastFollow`: when a `follow=true` read last finished, or -1 if none has.
-    // - `restartsAtPreviousLog`: when the previous container's log (`previous=true`) was last requested.
+    // These two restart counts prevent reading a finished log twice. The first is saved after a `follow=true` read
+    // ends, and is -1 until then. The second is saved after a `previous=true` read, which gets the log from before the
+    // latest restart.
     let [restartsAtLastFollow, restartsAtPreviousLog] = [-1, 0];
     let lastError = "";
     while (!signal.aborted) {

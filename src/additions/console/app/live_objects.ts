@@ -42,7 +42,7 @@ interface ListOrWatchPayload {
   readonly rows?: readonly { readonly cells: readonly unknown[]; readonly object: LiveObject }[];
 }
 
-/** The minimum time between renders. Changes within this time are rendered together. */
+/** The minimum time between renders. Changes that arrive in between are rendered together. */
 const minRenderIntervalMs = 250;
 /** The polling interval for resources that cannot be watched, such as metrics. */
 const pollIntervalMs = 5000;

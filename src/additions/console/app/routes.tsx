@@ -11,8 +11,8 @@ export interface Route {
   readonly name: string;
   readonly View: ComponentType<ViewProps>;
   /**
-   * Either the route's entry in the navigation menu, or the name of another route. If it is a name, the menu highlights
-   * that other route's entry while this route is open.
+   * The route's entry in the navigation menu. A route without its own entry can instead name the route whose entry
+   * should be highlighted.
    */
   readonly nav?: { readonly title: string; readonly icon: IconName } | string;
 }

@@ -40,8 +40,8 @@ export function inBuildOrder(
 
 /**
  * Finds the services whose images this build uses. A Dockerfile can refer to such an image through a `service:`
- * context, or by the tag that Docker Compose would give the image. That tag does not exist in the cluster, so unless it
- * is mapped to its service, BuildKit would pull an unrelated image with the same name.
+ * context, or by the tag that Docker Compose would give the image. The cluster does not create that tag, so the tag
+ * must be mapped to its service. Otherwise, BuildKit would pull an unrelated image with the same name.
  */
 function baseServicesOf(
   { image, build, spec }: PreparedService,

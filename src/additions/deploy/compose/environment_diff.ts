@@ -36,6 +36,6 @@ export async function omitUnchangedVariables(
     const [before, after] = [oldSecrets.get(field.before), secret].map((one) => isRecord(one?.data) && one.data[key]);
     if (before !== after) shownChanges.push({ path, before: "***", after: "***" });
   }
-  // If that would leave the diff empty, return the raw diff, because the workload still changes.
+  // If every change was omitted, return the raw diff. An empty diff would hide that the workload is updated.
   return shownChanges.length === 0 ? fields : shownChanges;
 }

@@ -47,8 +47,8 @@ export async function projectNameIn(api: RestClient, namespace: string, name: st
 }
 
 /**
- * Returns the first candidate namespace that has the project's deployment record, a ConfigMap that lists the deployed
- * objects. This also finds a project that has no workloads or PVCs left after `compose down`.
+ * Returns the first of `candidates` that contains the project's deployment record (a ConfigMap that lists the deployed
+ * objects). The record survives `compose down`, so the project is found even if it has no workloads or PVCs left.
  */
 export async function findNamespaceWithRecord(
   api: RestClient,
@@ -83,8 +83,8 @@ export async function findProjectNamespace(api: RestClient, project: string): Pr
       `the project ${project} runs in several namespaces (${[...usedNamespaces].join(", ")}): choose one`,
     );
   if (firstNamespace === "default") return firstNamespace;
-  // Do not pick another namespace just because it has labelled objects: a user of that namespace could have set the
-  // label in order to receive the project's Secrets.
+  // Never deploy to any other namespace without the user's confirmation. Someone with access to that namespace could
+  // have put the project's label on an object there, in order to receive the project's Secrets.
   if (firstNamespace !== undefined)
     throw new DeployError(
       `the project ${project} already has objects in the namespace ${firstNamespace}. To continue there, choose that namespace (-n ${firstNamespace}). For a separate copy, choose ${ownNamespace}`,

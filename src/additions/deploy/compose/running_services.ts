@@ -25,9 +25,8 @@ export async function deployedServiceNames(api: RestClient, project: string, nam
 }
 
 /**
- * Wraps `reader`, so that a deploy keeps running guests even if its profiles do not select them. If the first read
- * finds such guests, the project is read again with them enabled. `namespace` is the namespace that the user chose, if
- * any.
+ * Wraps `reader`, so that a deploy does not remove inactive guests that are already deployed. If the project has such
+ * guests, it is read a second time with them enabled. `namespace` is the namespace that the user chose, if any.
  */
 export function withRunningGuestsPreserved(api: RestClient, reader: Reader, namespace: string | undefined): Reader {
   return async (input) => {

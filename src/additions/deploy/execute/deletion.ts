@@ -53,8 +53,8 @@ export async function deleteAndWait(context: DeployContext, target: LiveObject, 
 }
 
 /**
- * Shortens the grace period of the workload's terminating pods, until `done` is aborted. Pods that are not terminating
- * yet are skipped: if such a pod were deleted, its controller would replace it.
+ * Shortens the grace period of the workload's terminating pods, until `stopSignal` is aborted. Pods that are not
+ * terminating yet are skipped: if such a pod were deleted, its controller would replace it.
  */
 export async function shortenPodGracePeriods(
   context: DeployContext,
@@ -97,7 +97,8 @@ export async function releaseClaim(
   };
   const spec = { persistentVolumeClaimRetentionPolicy: { whenDeleted: "Retain" } };
   const uids: unknown[] = owners.map(({ object }) => object.metadata?.uid);
-  // First set StatefulSets to retain their claims, because their controller would add the references again.
+  // First change each StatefulSet's PVC retention policy to Retain. Otherwise, the StatefulSet controller would add the
+  // owner references again.
   for (const owner of owners.filter(({ kind }) => kind.kind === "StatefulSet")) {
     const { metadata } = anyObject(await patch(owner, { metadata: { uid: owner.object.metadata?.uid }, spec }));
     const isGenerationObserved = (set: AnyObject | undefined) =>

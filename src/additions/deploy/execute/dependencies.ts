@@ -20,8 +20,8 @@ export interface UnmetDependency {
 }
 
 /**
- * How long to wait for a dependency to start or to complete. The completion timeout is longer, because a database
- * migration may be slow, but it stays below the API's 30-minute limit for an apply request.
+ * How long to wait for a dependency to start or to complete. The completion timeout is longer because a database
+ * migration may be slow. Both timeouts stay below the API's 30-minute limit for an apply request.
  */
 const [startTimeoutMs, completionTimeoutMs] = [5 * 60_000, 25 * 60_000];
 /** How long to wait for a dependency before suggesting `wherry why`. */
@@ -87,9 +87,10 @@ async function waitForCondition(
     dependency,
     Math.max(1000, deadlineMs - clock.monotonicMs()),
     async (live) => {
-      // If the workload disappears during the wait, it was deleted, which counts as a failure. If it is missing from
-      // the start, the dependency runs in the pod of another service that is applied later, so there is nothing to wait
-      // for.
+      // The workload can be missing for two reasons:
+      // - It existed at an earlier check (`hasReportedWait` is true). Then it was deleted, which counts as a failure.
+      // - It was missing from the start. Then the dependency runs in another service's pod, which is applied later, so
+      //   there is nothing to wait for.
       isFailed = live === undefined ? hasReportedWait : hasJobFailed(live);
       if (live === undefined || isFailed || isMet(live, needsCompletion)) return true;
       if (!hasReportedWait)
@@ -110,6 +111,6 @@ function isMet(workload: AnyObject, needsCompletion: boolean): boolean {
       (!needsCompletion && count("ready") > 0)
     );
   const { total, updated, available } = replicaCountsOf(workload);
-  // Require more available pods than old pods (`total - updated`), which proves that a new pod is available.
+  // `total - updated` is the number of old pods. If more pods than that are available, at least one of them is new.
   return isStatusCurrent(workload) && available > total - updated;
 }

@@ -41,7 +41,10 @@ export interface ExecuteOptions extends Pick<PreviewOptions, "graceSeconds"> {
    * routes (default: 5 minutes).
    */
   readonly readyTimeoutMs?: number | undefined;
-  /** Called when the images are pulled and the record is written, before the first workload changes. */
+  /**
+   * Called after the images have been pulled and the deployment record has been written, but before any workload is
+   * changed.
+   */
   readonly onRecorded?: (() => Promise<void>) | undefined;
 }
 
@@ -165,9 +168,9 @@ class Execution {
   }
 
   /**
-   * Runs a "close" step, which removes old ports or routes from a Service or an Ingress. A later "apply" step adds the
-   * new ports or routes, after the workloads behind them have been updated. If those workloads are already up to date,
-   * this method runs that "apply" step immediately instead.
+   * Runs a "close" step. A Service or an Ingress is normally updated in two steps: "close" removes the old ports or
+   * routes, and a later "apply" adds the new ones once the workloads behind them have been updated. If those workloads
+   * are already up to date, there is nothing to wait for, so this method runs the "apply" step now instead.
    */
   async #restrictExposure(step: StepOf<"close">): Promise<void> {
     const applies = this.#checkedPlan.plan.steps.filter((one) => one.type === "apply");

@@ -35,9 +35,10 @@ export async function ingressOrServiceOutcome(api: RestClient, ref: ObjectRef): 
 }
 
 /**
- * Checks whether the Ingress's hosts are served. Wherry serves a host only for the namespaces to which it has granted
- * that host. A grant is recorded on the Namespace immediately, as the namespace's "role" for the host. A rejection
- * appears only in an Event, which says where the host is already used.
+ * Checks whether the Ingress's hosts are served. A namespace can use a host only if the ingress controller has granted
+ * the host to that namespace.
+ * - If the controller grants a host, it immediately records a "role" for that host on the Namespace.
+ * - If the controller rejects a host, it only creates an Event, which says where the host is already used.
  */
 async function hostsOutcome(api: RestClient, { namespace = "", name }: ObjectRef): Promise<Outcome> {
   const [ingress, namespaceObject] = await Promise.all([

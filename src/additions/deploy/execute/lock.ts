@@ -31,9 +31,10 @@ export class LockLostError extends Error {
 }
 
 /**
- * The values of the Lease's `holderIdentity` for a stop command and for a Git sync. They let a takeover be explained to
- * the user: the interrupted command reports that a stop took over, and the new holder reports which Git sync it
- * interrupted.
+ * The Lease's `holderIdentity` while a stop command or a Git sync holds the lock. These values are used in messages
+ * after a takeover:
+ * - A command that loses the lock to a stop command says so.
+ * - A command that takes the lock from a Git sync names the commit that was left partly applied.
  */
 export const stopHolderIdentity = "stop";
 export const gitSyncHolderIdentity = (source: string, shortCommit: string) => `source/${source}@${shortCommit}`;
@@ -154,7 +155,8 @@ class Lock {
     for (;;) {
       await sleep(this.#context.clock, renewMs, done);
       if (done.aborted || this.#lost.signal.aborted) return;
-      // Ignore a failed renewal: the next write renews again and reports the failure.
+      // Ignore a failed renewal. Once `validMs` has passed, `guardedContext` renews before each write, and that write
+      // reports any failure.
       await this.#renew().catch(() => undefined);
     }
   }

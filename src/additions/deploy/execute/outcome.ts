@@ -71,9 +71,9 @@ const statusesOf = ({ status }: Observed<Pod>) => [
 ];
 
 /**
- * Whether the pod's node has stopped responding. The sign of this is a pod that is ContainersReady but not Ready.
- * Without readiness gates, the kubelet always gives both conditions the same value. When a node is lost, the node
- * controller clears only Ready.
+ * Whether the pod's node has stopped responding. When a node is lost, the node controller sets the pod's Ready
+ * condition to False, but leaves ContainersReady True. The kubelet itself reports that combination only for pods with
+ * readiness gates, so those pods are excluded.
  */
 export function isOnLostNode({ spec, status }: Observed<Pod>): boolean {
   const isConditionTrue = (type: string) =>
@@ -191,8 +191,8 @@ export async function reportHostAndPortConflicts<T extends Workload>(
 }
 
 /**
- * Warns if a pod has lost the data of an image volume, which is the volume behind a VOLUME instruction in its image.
- * Only the node can detect that the earlier data is gone, and it reports this in an Event.
+ * Warns if the data of an image volume is gone. An image volume stores a path that the image declares with VOLUME. Only
+ * the node can detect the missing data, and it reports this in an Event.
  */
 export async function reportLostVolumes(context: DeployContext, workloads: readonly Workload[]): Promise<void> {
   for (const [namespace, namespaceWorkloads] of Map.groupBy(workloads, (each) => each.namespace)) {

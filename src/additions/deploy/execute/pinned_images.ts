@@ -44,7 +44,8 @@ export const inspectThroughApi =
   };
 
 /**
- * Returns the images that the `stop` command recorded in the workload's annotation, if the workload is still stopped.
+ * Returns what the `stop` command recorded in the workload's annotation, including its images. Returns undefined if the
+ * workload is not stopped.
  */
 export function imagesRecordedAtStop(workload: AnyObject): LastImages | undefined {
   const text = workload.metadata?.annotations?.[lastImagesAnnotation];
@@ -56,8 +57,9 @@ export function imagesRecordedAtStop(workload: AnyObject): LastImages | undefine
 }
 
 /**
- * Returns the images that `stop` recorded, or an empty list if the workload has changed since then. `stop` records the
- * generation before it patches the workload, so an unchanged workload can be one generation ahead.
+ * Returns the images that `stop` recorded, or an empty list if the workload has changed since then. The patch that
+ * stops the workload can itself increment the generation, so one generation more than the recorded value still counts
+ * as unchanged.
  */
 function recordedImagesIfUnchanged({ object }: LiveObject): LastImages["containers"] {
   const recorded = imagesRecordedAtStop(object);
@@ -77,7 +79,7 @@ const isPulledAtStart = ({ image, imagePullPolicy }: ImageSpec) => imagePullPoli
  * Finds a reference to the exact image that a container last ran. Instead of a reference, it may return:
  * - "tagUnchanged": the container's tag still points to that image, so no pinning is needed.
  * - "missing": the node no longer has the image.
- * - "unknown": the node cannot provide a reference.
+ * - "unknown": the node cannot be queried, or the pull policy is Always and the image's digest is not known.
  */
 export async function findLastRunImage(
   inspect: InspectImage,
@@ -93,7 +95,7 @@ export async function findLastRunImage(
   if (previousImage !== undefined && previousImage.id === taggedImage?.id) return "tagUnchanged";
   // `id` is Docker's image ID for a Compose service, but can be a registry digest for other containers.
   const digest = id.includes("@") ? id : previousImage?.pulledAs;
-  // Prefer a digest, because other nodes can pull a digest, but not an ID.
+  // Prefer a digest to an image ID, because other nodes can pull an image only by its digest.
   const reference = previousImage?.digests[0] ?? (isAlwaysPulled ? digest : (previousImage?.id ?? digest));
   if (reference !== undefined) return { reference };
   return isAlwaysPulled ? "unknown" : "missing";

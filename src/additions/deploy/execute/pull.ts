@@ -1,7 +1,7 @@
 /**
- * Pre-pulls a workload's new images while its old pods still run. A short-lived "pull pod" triggers the pull. With a
- * pod, the deploy needs no access to the node, and the pull uses the workload's own credentials. The pull pod mounts
- * nothing, and runs nothing from the image.
+ * Pre-pulls a workload's new images while its old pods still run. The pull is triggered by creating a short-lived "pull
+ * pod". This way, the deploy needs no access to the node, and the pull uses the workload's own credentials. The pull
+ * pod mounts nothing, and runs nothing from the image.
  */
 import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { type AnyObject, anyObject, findObject } from "../../../client/rest/object.ts";
@@ -28,8 +28,8 @@ const [pollMs, startTimeoutMs, pullTimeoutMs] = [250, 30_000, 15 * 60_000];
 const maxNodes = 10;
 const pullFailureReasons = /^(ErrImagePull|ImagePullBackOff|ErrImageNeverPull|InvalidImageName)$/;
 /**
- * Matches the values of a container's `state.waiting.reason` that show that the pull has finished. CreateContainer and
- * RunContainer errors come from nodes of older Wherry releases, which try to start the pull pod's container.
+ * Matches a container's `state.waiting.reason` once its image has been pulled. CreateContainer and RunContainer errors
+ * count too, because nodes of older Wherry releases try to start the container after the pull.
  */
 const pullFinishedReasons = new RegExp(`^(${imagePulledReason}|CreateContainer|RunContainer)`);
 /**
@@ -78,8 +78,9 @@ export async function pullImages(
 }
 
 /**
- * Returns the nodes that run a ready pod of the old version. If the workload is new (for example, renamed), the old
- * pods are those that use the same volumes. The new pods usually run on these nodes, because the volumes are there.
+ * Returns the nodes that run a ready pod of the old version. The new pods usually run on the same nodes, because the
+ * volumes are there. If the workload does not exist yet, for example because it was renamed, any pod that writes to the
+ * same volumes counts as an old pod.
  */
 function nodesWithReadyOldPods(
   spec: Spec,

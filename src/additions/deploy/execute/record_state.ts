@@ -16,7 +16,7 @@ export interface Progress {
  * Returns the record to store for the progress so far. A plan has steps, each of which applies or deletes an object.
  * The result is the `planned` record, with these corrections:
  * - An object that is only in `before` stays in the record while its step is pending.
- * - A service keeps its entry from `before` while the step for its workload is pending.
+ * - An entry in `services` keeps its value from `before` until the step for that service's workload has succeeded.
  * - An object that has not been created yet has no UID.
  */
 export function recordForProgress(

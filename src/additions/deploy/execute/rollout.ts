@@ -30,8 +30,8 @@ function hasOnlyCurrentPods(workload: AnyObject | undefined): boolean {
 }
 
 /**
- * Matches the fields that do not affect how the pods behave: the replica count, and the annotations that hold Traefik
- * or Caddy labels.
+ * Matches the fields that can change without affecting how the pods behave: the replica count, and the pod annotations
+ * that were converted from Compose labels for Traefik or Caddy.
  */
 const ignoredFieldPattern = /^spec\.(replicas$|template\.metadata\.annotations\W+(traefik\.|caddy))/;
 

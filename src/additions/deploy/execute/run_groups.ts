@@ -37,8 +37,8 @@ export async function runStopsThenStarts(
   const [stops, starts] = [steps.filter(({ type }) => type === "stop"), steps.filter(({ type }) => type === "start")];
   const stopFailures = await runSteps(stops, (step, earlier) => dependsOn(earlier, step), perform);
   context.signal?.throwIfAborted();
-  // Start a service even if its stop failed, because the stop may have partly taken effect. If its stop was skipped,
-  // the service is still running and needs no start.
+  // If a service's stop failed, still run its start step, because the stop may have partly taken effect. If the stop
+  // was never attempted, the service is still running and needs no start.
   const skippedTargets = stopFailures.flatMap(({ step, isSkipped }) => (isSkipped ? [step.target] : []));
   const startsToRun = starts.filter(({ target }) => !skippedTargets.includes(target));
   const startFailures = await runSteps(startsToRun, dependsOn, perform);

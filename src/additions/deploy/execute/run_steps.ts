@@ -40,7 +40,8 @@ export async function stopWorkload(
   const patchToStop = stopPatch(target.object);
   const lastImagesJson = JSON.stringify({ generation: target.object.metadata?.generation ?? 0, containers: images });
   const annotations = { ...patchToStop?.metadata?.annotations, [lastImagesAnnotation]: lastImagesJson };
-  // Skip the patch if the workload is already stopped, because the earlier stop recorded its images.
+  // `patchToStop` is undefined if the workload is already stopped. In that case, keep the last-images annotation that
+  // the earlier stop wrote.
   if (patchToStop !== undefined) await patch(context, target, { ...patchToStop, metadata: { annotations } });
   const done = new AbortController();
   const gracePeriodLoop =
@@ -68,8 +69,8 @@ async function waitUntilStopped({ api, clock, signal }: DeployContext, workload:
 }
 
 /**
- * Starts the workload without waiting for its pods. `images` maps container names to images that override those in the
- * pod template until the next deploy.
+ * Starts the workload without waiting for its pods. `images` contains image overrides by container name. They are
+ * written into the pod template, and last until the next deploy.
  */
 export async function startWorkload(
   context: DeployContext,
@@ -114,7 +115,8 @@ async function recreateJob(
   if (original === undefined) throw new Error(`${job.name} cannot run again without its file. Use: wherry compose up`);
   const applied = anyObject(original);
   const annotations = { ...applied.metadata?.annotations, [lastAppliedAnnotation]: JSON.stringify(applied) };
-  // Use the live Job's images, because an earlier restart may have pinned them.
+  // Prefer the live Job's images to those in the last applied configuration, because an earlier restart may have
+  // overridden them.
   const imagesByContainer = new Map(
     containersOf(job.object).map(({ name, image }) => [name, images.get(name) ?? image]),
   );

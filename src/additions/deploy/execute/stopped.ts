@@ -39,8 +39,8 @@ export interface ResumeChange {
 }
 
 /**
- * Returns the patch that must accompany a re-applied manifest to resume a stopped workload. The patch undoes the fields
- * that `stopPatch` added. Returns undefined if the workload was not stopped.
+ * Returns the change that removes the fields that `stopPatch` added, or undefined if the workload was not stopped. It
+ * does not restore the replica count, so use it together with re-applying the manifest.
  */
 export function resumeChangeFor(live: AnyObject): ResumeChange | undefined {
   if (live.kind === "Job" && fieldThatStopsWorkload(live) === "suspend")

@@ -13,8 +13,8 @@ export function withLastApplied(object: AnyObject): AnyObject {
 }
 
 /**
- * Returns the object without the last-applied annotation. The result always has an `annotations` field, even if it is
- * empty, to match the copy that kubectl stores.
+ * Returns the object without the last-applied annotation. An empty `annotations` map is kept, because kubectl also
+ * writes that map into the JSON that it stores in the annotation.
  */
 export function withoutLastApplied(object: AnyObject): AnyObject {
   const { [lastAppliedAnnotation]: _, ...annotations } = object.metadata?.annotations ?? {};

@@ -5,11 +5,12 @@ type JsonObject = Record<string, unknown>;
 const sourceOf = ({ valueFrom }: JsonObject) => (isRecord(valueFrom) ? Object.keys(valueFrom).join() : "value");
 
 /**
- * Adjusts the last applied configuration (`original`) for environment variables whose source was changed in the live
- * object, for example from `value` to `valueFrom`.
+ * Prepares the last applied configuration (`original`) for a three-way patch. An environment variable's source may have
+ * been changed in the live object, for example from `value` to `valueFrom`. The result contains the live version of
+ * each such variable.
  *
- * Each such variable is copied from the live object into the result. A three-way patch then removes `valueFrom` when it
- * restores `value`. Without this step, the variable would have both fields, which is invalid.
+ * The patch then removes `valueFrom` when it restores `value`. Otherwise the variable would have both fields, which is
+ * invalid.
  */
 export function withLiveEnvSources(original: JsonObject | undefined, current: JsonObject): JsonObject | undefined {
   const merge = (old: unknown, live: unknown, key: string): unknown => {

@@ -133,14 +133,16 @@ const dataKeysOf = (service: RecordedService) =>
   ]);
 
 /**
- * Returns the removed service that `next` was most likely renamed from, if any. The files do not mark renames, so
- * candidates are scored by what they share with `next`.
+ * Returns the service that `next` was most likely renamed from, if any. The files do not mark renames, so each service
+ * that is missing from the files is scored by what it shares with `next`.
  */
 function renamedFrom(
   next: RecordedService,
   removedServices: readonly RecordedService[],
   added: readonly RecordedService[],
 ) {
+  // `isRemoved` marks a service that an earlier deploy already removed. The other missing services are removed by this
+  // deploy.
   const isOneAddedAndOneRemoved =
     added.length === 1 && removedServices.filter(({ isRemoved }) => !isRemoved).length === 1;
   const score = (old: RecordedService, candidate = next) => {

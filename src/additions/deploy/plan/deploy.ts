@@ -25,13 +25,13 @@ import { reuseExistingVolumes } from "./reuse_volumes.ts";
 import { withRollingUpdates } from "./rolling_updates.ts";
 import { orderedSteps } from "./steps.ts";
 
-/** A bundle holds the manifests and settings to deploy. */
+/** Plans how to deploy a bundle (a set of manifests and settings) to the observed cluster. */
 export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, options: PlanOptions = {}): Plan {
   const { bundle: bundleWithExistingVolumes, notes } = reuseExistingVolumes(observed, originalBundle);
   const bundle = withRollingUpdates(observed, bundleWithExistingVolumes);
   const comparison = compare(observed, bundle, originalBundle, options);
-  // Leftovers are the app's live objects that are not in the new files. Orphans are the leftovers that are deleted only
-  // if pruning is enabled.
+  // Leftovers are the app's live objects that are not in the new files. They are split into four groups. The first
+  // three are removed automatically, but `orphans` are removed only if pruning is enabled.
   const leftovers = leftoversOf(comparison);
   const { superseded, obsoleteServicesAndIngresses, oldEnvSecrets, orphans } = leftovers;
 
@@ -91,9 +91,9 @@ function compare(
   originalBundle: Bundle,
   { only, ...options }: PlanOptions,
 ): Comparison {
-  // Apply the `only` filter to the original manifests, because `reuseExistingVolumes` may have renamed PVCs in
-  // `bundle`. Then find the selected manifests in `bundle` through `originalObject` (the object as read from its file),
-  // which both bundles share.
+  // Select the manifests to apply. The `only` filter must see the original manifests, because `reuseExistingVolumes`
+  // may have renamed PVCs in `bundle`. A manifest has the same `originalObject` in both bundles, so that field maps the
+  // selection to `bundle`.
   const chosen = new Set(
     originalBundle.manifests.filter((one) => only?.(one) !== false).map((one) => one.originalObject),
   );

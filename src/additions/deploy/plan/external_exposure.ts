@@ -36,9 +36,9 @@ export function onlyRenamesHost(next: AnyObject, live: AnyObject, domain: string
 }
 
 /**
- * Returns a copy of `next` that exposes only the ports and routes that are already open in `live`. The caller applies
- * this copy to close the old ports and routes. Deleting `live` would close them too, but would lose any authentication
- * or allow-list settings that a user added.
+ * Returns a copy of `next` without the ports and routes that `live` does not expose yet. Applying this copy closes the
+ * ports and routes that `next` removes, but opens no new ones. Deleting `live` would close them too, but would lose any
+ * authentication or allow-list settings that a user added.
  */
 export function withoutNewPortsAndRoutes(next: AnyObject, live: AnyObject): AnyObject {
   const opens = (fields: object) => opensPortOrRoute(withSpec(next, fields), live);

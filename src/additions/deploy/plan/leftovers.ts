@@ -15,7 +15,7 @@ import type { LiveObject } from "./plan.ts";
 import { belongsToAny, selects } from "./usage.ts";
 
 export interface Leftovers {
-  /** Workloads whose services now run in a workload of another kind or name. */
+  /** Workloads whose Compose service now runs elsewhere: in a workload with a different kind or name. */
   readonly superseded: readonly LiveObject[];
   /** The Services and Ingresses that a redeployed Compose service no longer needs. */
   readonly obsoleteServicesAndIngresses: readonly LiveObject[];
@@ -129,8 +129,9 @@ export function whyNotPruned({ observed, bundle, options }: Comparison, orphan: 
     );
   if (foreignManager !== undefined) return `${foreignManager} has applied it since`;
   const entry = (isGitSource ? options.previous : observed.record?.objects)?.find((one) => keyOf(one) === key);
-  // A Compose project never adopts an existing object that lacks the project's label, so every object from its previous
-  // deploy is safe to prune. Plain manifests can adopt existing objects, and need the check below.
+  // A Compose project applies an object only if the object is new or already has the project's label. So every recorded
+  // object belongs to the project, and is safe to prune. Plain manifests can also take over objects that someone else
+  // created, so for them the check below is needed.
   if (bundle.project !== undefined && entry !== undefined) return undefined;
   const wasCreatedByDeployment =
     entry !== undefined && !entry.isAdopted && entry.uid !== undefined && entry.uid === uid;

@@ -17,8 +17,8 @@ const namedPortOf = (workload: AnyObject) =>
 const isTcp = ({ protocol = "TCP" }: { readonly protocol?: unknown }) => protocol === "TCP";
 
 /**
- * Assigns the name `imagePortName` to the container port in `ports`. Does nothing unless `ports` contains exactly one
- * number, and the workload has no port of that name yet.
+ * Gives one of the workload's container ports the name `imagePortName`. `ports` lists the candidate port numbers. The
+ * workload is returned unchanged if there is not exactly one candidate, or if a port already has that name.
  */
 export function withNamedPort(workload: Manifest, ports: readonly unknown[]): Manifest {
   const [containerPort] = ports;
@@ -37,8 +37,8 @@ export function withNamedPort(workload: Manifest, ports: readonly unknown[]): Ma
 }
 
 /**
- * Rewrites a Service or NetworkPolicy to refer to its workload's port by name. The object keeps using the port number
- * until a deploy changes that number. From that deploy on, the object uses the name.
+ * Rewrites a Service or NetworkPolicy to refer to its workload's port by name, if this deploy changes the port number
+ * or the live object already uses the name. Otherwise, the manifest keeps the number.
  */
 export function withNamedTargets(
   { objects }: ClusterSnapshot,

@@ -46,8 +46,8 @@ function objectsAfter(comparison: Comparison, orphans: readonly LiveObject[], de
     return {
       ...refOf(manifest),
       uid: live?.object.metadata?.uid,
-      // An adopted object existed before this deployment first applied it. `takeovers` counts how often the object has
-      // moved between deployments.
+      // `isAdopted` means that the object already existed when this deployment first applied it. `takeovers` counts how
+      // often the object has moved between deployments.
       isAdopted:
         (bundle.project === undefined && live !== undefined && (entry === undefined || entry.isAdopted)) || undefined,
       takeovers: previousOwner === undefined ? entry?.takeovers : previousOwner.takeovers + 1,

@@ -18,8 +18,8 @@ export interface LiveObject extends Target {
 /** The state of the cluster, as far as the caller may read it. */
 export interface ClusterSnapshot {
   /**
-   * This deployment's record. If an older Wherry release stored none, it is inferred from the live objects. Undefined
-   * for a new or unnamed deployment.
+   * This deployment's record. Older Wherry releases did not store records, so it may have been inferred from the live
+   * objects. Undefined for a new or unnamed deployment.
    */
   readonly record: DeploymentRecord | undefined;
   /** The records of other deployments. */
@@ -31,7 +31,10 @@ export interface ClusterSnapshot {
    * - the Secrets and ConfigMaps in those namespaces that have the project's label.
    */
   readonly objects: readonly LiveObject[];
-  /** The workloads and claims of other namespaces. They are read only if the files add data that could be shared. */
+  /**
+   * The workloads and claims of other namespaces. They are read only if the deploy adds a writable host directory or a
+   * named volume, because another namespace may already use the same data.
+   */
   readonly objectsInOtherNamespaces?: readonly LiveObject[] | undefined;
   /**
    * The kinds that the caller may not list, each with its namespace. If pods cannot be listed, the planner deletes
@@ -45,9 +48,9 @@ export type Step =
   /** Pulls the workload's images while the old version still runs. A failure aborts the deploy. */
   | { readonly type: "pull"; readonly manifest: Manifest }
   /**
-   * Removes old ports or routes from a Service or an Ingress. A later `apply` step adds the new ports or routes, after
-   * the backend workloads are updated. If those workloads are already up to date, that `apply` step runs in place of
-   * this step.
+   * Removes old ports or routes from a Service or an Ingress. A later `apply` step adds the new ones after the backend
+   * workloads are updated. If the workloads are already up to date, the executor skips the separate removal and applies
+   * the final manifest right away.
    */
   | { readonly type: "close"; readonly manifest: Manifest }
   /**
@@ -108,8 +111,8 @@ export interface PlanOptions {
   /** The IDs of the hazards that the user has confirmed. */
   readonly allow?: readonly string[] | undefined;
   /**
-   * The objects that were applied earlier, according to the caller's own trusted list, such as a Git source's status.
-   * An entry has a `uid` if this deployment created the object.
+   * The objects that earlier deploys applied. The caller supplies this list from a place that it trusts, such as a Git
+   * source's status. An entry has a `uid` if this deployment created the object.
    */
   readonly previous?: readonly RecordedObject[] | undefined;
 }

@@ -114,8 +114,8 @@ function attachedObjects({ request, objects, project, workloads, isEntireProject
       workloads.some((workload) => isAttached(one, workload)) ||
       (isEntireProject && (projectOf(one) === project || (request.forgets === true && isSavedFiles(one)))),
   );
-  // The remaining candidates are the Ingresses that a user added. `compose down` keeps them. Deleting the whole app
-  // removes them, except for those that also route to another app.
+  // The rest of this function handles Ingresses that a user added by hand. `compose down` keeps them. Deleting the
+  // whole app removes them, except for those that also route to another app.
   if (project !== undefined && !request.forgets) return { deleted: attached, kept: [] };
   const remainingTopLevelObjects = objects.filter(
     (one) => one.object.metadata?.ownerReferences === undefined && !workloads.includes(one),
@@ -154,8 +154,8 @@ function reasonToKeepAttachedObject(scope: Scope, one: LiveObject): string | und
     return `the next deploy would not restore its access control (${restrictions.join(", ")}). To delete it, run: wherry delete ingress ${one.name} -n ${request.namespace}`;
   if (!isSettingsSecret(scope, refOf(one))) return undefined;
   const isOrphanedByRollback = record?.objects.some((entry) => entry.isOrphan && isSettingsSecret(scope, entry));
-  // Keep the variables even if the project has no claims. An earlier removal may have moved its volumes to the trash,
-  // and their data may need the variables after a restore.
+  // Keep the saved variables even if the project has no PVCs left. An earlier removal may have moved its volumes to the
+  // trash. If they are restored, their data may still depend on a variable, such as a database password.
   const hasVariables = Object.keys(settingsIn(one.object)?.variables ?? {}).length > 0;
   return hasVariables && !isOrphanedByRollback
     ? "the project's data may need its saved variables. The next deploy uses them"
@@ -212,9 +212,10 @@ const isExternal = ({ backing }: Mount) => backing.type === "claim" && backing.i
 const mountsIn = (services: readonly RecordedService[] = []) => services.flatMap(({ mounts }) => mounts);
 
 /**
- * Returns the mounts in the Compose files that refer to the PVC's data. A mount matches if it has the PVC's name, or if
- * the record maps its Docker volume or bind source (`identity`) to the PVC. The second check is needed because a PVC
- * keeps its old name when a volume key or service is renamed.
+ * Returns the mounts in the Compose files that refer to the PVC's data. A mount matches in either of two cases:
+ * - It names the PVC.
+ * - Its source (`identity`: a Docker volume or a bind path) is stored in this PVC, according to the record. This case
+ *   is needed because a PVC keeps its old name when a volume key or service is renamed.
  */
 function declarationsOf({ request, record }: Scope, claim: LiveObject): Mount[] {
   const identities = mountsIn(record?.services)

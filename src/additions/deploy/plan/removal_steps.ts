@@ -19,14 +19,13 @@ const isNeededBy = (object: AnyObject, consumer: AnyObject) =>
   referencesObject(consumer, object) || selects(object, consumer);
 
 /**
- * Returns the steps that delete the candidates, and the candidates that must be kept. A candidate is kept if a
- * remaining workload uses it, or if it selects a remaining workload.
- *
- * `applied` lists the manifests that the plan applies before these steps. Selecting an applied workload is not a reason
- * to keep a Service or NetworkPolicy.
- *
- * By default, a candidate that owns PVCs is kept. If `releasesClaims` is set, the PVCs' owner references are removed
- * instead, and the candidate is deleted.
+ * Splits the deletion candidates into those that are deleted (returned as steps) and those that must be kept. A
+ * candidate is kept if:
+ * - A remaining workload uses it, as a pod uses a Secret.
+ * - Its selector matches a remaining workload, as with a Service or NetworkPolicy. This rule ignores the workloads in
+ *   `applied`, which lists the manifests that the plan applies before these steps.
+ * - It owns PVCs. With `orphansClaims`, such a candidate is deleted anyway, after the PVCs' owner references to it have
+ *   been removed.
  */
 export function removalSteps(
   observed: ClusterSnapshot,
@@ -126,8 +125,9 @@ function whyNeeded(
 }
 
 /**
- * Whether the object is a finished pod or an old ReplicaSet, and therefore does not count as a consumer of `needed`.
- * Always false if `needed` is a Compose service's environment Secret, because a rollback needs that Secret.
+ * Whether the object is a finished pod or a ReplicaSet with no replicas. Such an object does not prevent the deletion
+ * of `candidate`, even if it refers to it. Always false if `candidate` is a Compose service's environment Secret,
+ * because a rollback needs that Secret.
  */
 function isObsoleteConsumer({ object }: LiveObject, needed: AnyObject): boolean {
   if (needed.metadata?.labels?.[composeEnvironmentLabel] !== undefined) return false;

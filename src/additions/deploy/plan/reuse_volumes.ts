@@ -99,10 +99,10 @@ const withClaimName = (claim: Manifest, name: string): Manifest =>
     : { ...claim, name, object: { ...claim.object, metadata: { ...claim.object.metadata, name } } };
 
 /**
- * Updates the node selector after a mount's backing has changed. If the new backing is a host directory, the pod is
- * pinned to that directory's node. If a PVC replaces a host directory, the pin is removed, because the PVC's volume may
- * be on another node. The pin stays if the pod has other host paths or published ports, or if the live workload was
- * already pinned.
+ * Updates the node selector after a mount's backing has changed.
+ * - If the new backing is a host directory, the pod is pinned to that directory's node.
+ * - If a PVC replaces a host directory, the pod is normally unpinned, because the PVC's volume may be on another node.
+ *   It stays pinned if it has other host paths or published ports, or if the live workload was already pinned.
  */
 function withNodeSelectorFor({ objects }: ClusterSnapshot, manifest: Manifest, from: Backing, to: Backing): Manifest {
   if (to.type === "hostPath") return withPinnedNode(manifest, to.node);
@@ -114,6 +114,10 @@ function withNodeSelectorFor({ objects }: ClusterSnapshot, manifest: Manifest, f
   return needsHost || wasPinned ? manifest : withPinnedNode(manifest, undefined);
 }
 
+/**
+ * Adjusts the pod template so that a running service is not moved or restarted needlessly. This affects only services
+ * that mount a volume with bind options.
+ */
 function keepRunningTemplate(
   { objects }: ClusterSnapshot,
   manifest: Manifest,
@@ -127,9 +131,11 @@ function keepRunningTemplate(
 
 /**
  * Keeps the Recreate strategy for a service with image volumes, because a rolling update would give the new pod empty
- * volumes. The node sets this strategy directly on the live Deployment, and an apply normally leaves it alone. But if
- * the last applied manifest had a strategy and the new manifest has none, the three-way merge would delete the field.
- * In that case the new manifest must set it.
+ * volumes.
+ *
+ * The node sets Recreate directly on the live Deployment, so the manifest normally does not need to. But if the last
+ * applied manifest had a `strategy` and the new one has none, the three-way merge would delete the node's setting. To
+ * prevent that, this function adds Recreate to the new manifest.
  */
 function keepRecreateStrategy(
   { objects }: ClusterSnapshot,
@@ -255,8 +261,8 @@ class DataLocator {
     { manifest, next }: ServiceChange,
     { identity, path, backing }: RecordedMount,
   ): Backing | undefined {
-    // If a PVC with the generated name exists, keep using it instead of the image volume. An earlier deploy may have
-    // created it without writing a record.
+    // If a PVC with the generated name already exists, keep using that PVC instead of the image volume. The PVC may
+    // hold data even though the record does not list it, because an earlier deploy may not have written a record.
     const hasClaim = backing.type === "claim" && this.#findClaim(backing.name) !== undefined;
     if (identity?.type !== "anonymous" || hasClaim || replicasOf(manifest.object) > 1) return undefined;
     const { namespace, project } = this.#bundle;
@@ -267,11 +273,11 @@ class DataLocator {
   }
 
   /**
-   * Resolves a clash between the generated PVC name and the PVC of another volume.
-   *
-   * If the Compose file still mounts the other volume, or if both volumes are bind mounts, the name gets a numeric
-   * suffix. Otherwise this volume takes over the other volume's PVC. That preserves the data if only the volume's
-   * definition has changed, for example to `external`.
+   * Handles the case in which the generated PVC name is already the name of another volume's PVC.
+   * - If the Compose file still mounts the other volume, or if both are bind mounts, they are different volumes. This
+   *   volume's PVC name then gets a numeric suffix.
+   * - Otherwise, they are assumed to be the same volume with a changed definition (for example, `external` was added or
+   *   removed). This volume then takes over the PVC with its data.
    */
   #withUnusedClaimName(identity: DataIdentity, backing: Backing & { type: "claim" }): Backing {
     const findDataOnClaim = (name: string) =>

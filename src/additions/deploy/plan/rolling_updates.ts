@@ -39,16 +39,17 @@ export function withRollingUpdates(observed: ClusterSnapshot, bundle: Bundle): B
     const isTemplateUnchanged = ({ object }: Manifest) =>
       equalJson(fieldOf(object, "spec", "template"), fieldOf(applied, "spec", "template"));
     const withProbe = withPortProbe(manifest, bundle);
-    // Naming the container port changes the pod template, which restarts the pods. Skip the name if it would be the
-    // only change.
+    // Giving the container port a name changes the pod template, which restarts the pods. So name the port only if the
+    // template is changing anyway.
     const withProbeAndPortName = isTemplateUnchanged(withProbe)
       ? withProbe
       : withNamedPort(withProbe, targetPorts(bundle, manifest.object));
     const isRolling = mayUseRollingUpdate(observed, bundle, manifest, live);
     const nonRollingManifest = needsStartupProbe(observed, bundle, manifest) ? withProbeAndPortName : manifest;
     const preferred = isRolling ? withRollingStrategy(withProbeAndPortName) : nonRollingManifest;
-    // Adding or removing the probe restarts the pods. To avoid a needless restart, choose the variant whose pod
-    // template is already applied. If there is none, the pods are replaced anyway, so use `preferred`.
+    // Adding or removing the probe restarts the pods. To avoid a needless restart, return whichever of the manifests
+    // above has the pod template that was last applied. If none of them does, the pods are replaced anyway, so return
+    // `preferred`.
     if (isTemplateUnchanged(preferred)) return preferred;
     if (isTemplateUnchanged(manifest)) return manifest;
     if (!isTemplateUnchanged(withProbeAndPortName)) return preferred;
@@ -111,9 +112,11 @@ function servesDomain({ manifests, domain }: Bundle, workload: AnyObject): boole
 }
 
 /**
- * Returns the port that the startup probe would check if the service got rolling updates. Applies only to a stateless
- * service that is built from source. A service may declare a port without listening on it, and the probe would then
- * never pass. The Compose commands therefore check that this port is open before they enable rolling updates.
+ * Returns the port that the startup probe would check if the service got rolling updates. Returns undefined unless the
+ * service is stateless and built from source.
+ *
+ * The Compose commands check that this port is open before they enable rolling updates, because a service may declare a
+ * port without listening on it, and the probe would then never pass.
  */
 export function candidateProbePort(bundle: Bundle, manifest: Manifest): number | undefined {
   const port = runsBuiltImage(manifest) && isStateless(manifest.object) && portToProbe(bundle, manifest.object);
@@ -154,7 +157,8 @@ function mayUseRollingUpdate(
     wantsRollingUpdateAsBuiltService(observed, bundle, manifest, live);
   const guessedPorts: unknown[] = runsBuiltImage(manifest) ? [] : portsGuessedFrom(containersOf(object)[0]?.image);
   const hasDeclaredPort = targetPorts(bundle, object).some((port) => !guessedPorts.includes(port));
-  // A service without ports may be a worker that must not run twice.
+  // Require a declared port, because a service without ports may be a worker of which only one instance may run at a
+  // time.
   const isRollingByDefault = order === undefined && isWanted && hasDeclaredPort;
   if (order !== "start-first" && !isRollingByDefault) return false;
   // Nodes create a PVC for each VOLUME path of an image. The manifest does not list these PVCs.

@@ -24,8 +24,8 @@ export interface RunRequest {
    */
   readonly action: "stop" | "resume" | "start" | "restart";
   /**
-   * The names of the workloads to act on (default: all). By default, an orphan is not started if another service has
-   * taken over its data.
+   * The names of the workloads to act on. The default is all workloads, with one exception: an orphan is not started if
+   * another service has taken over its data.
    */
   readonly workloads?: readonly string[] | undefined;
   /** Shortens the time that containers get to exit. */

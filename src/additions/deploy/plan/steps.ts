@@ -31,8 +31,9 @@ export function orderedSteps(
 ): Step[] {
   const { bundle, manifestsToApply } = comparison;
   const pruned = removals.map(({ target }) => target).filter((one) => orphans.includes(one));
-  // Like Docker Compose, remove a project's orphans first. For manifests and Git sources, remove orphans last unless
-  // they block the deploy, so that they survive a failed deploy.
+  // For a Compose project that a user deploys, delete orphaned workloads first, as Docker Compose does. For manifests
+  // and Git sources, delete them last, so that they keep running if the deploy fails. Objects that block the deploy are
+  // always deleted first.
   const isLikeCompose = bundle.project !== undefined && bundle.owner?.type !== "source";
   const earlyDeletions = [
     ...new Set([
@@ -81,8 +82,8 @@ function workloadsExposedBy({ bundle, manifestsToApply, liveOf }: Comparison, ma
 }
 
 /**
- * Returns the apply steps, reordered so that new ports and routes open only after the services behind them are updated.
- * Otherwise they could expose an old version that has no authentication.
+ * Returns the apply steps, reordered so that a new port or route opens only after the workloads behind it are updated.
+ * If it opened earlier, it could expose an old version of the app that has no authentication.
  */
 function applyStepsWithPublishingLast(comparison: Comparison, manifests: readonly Manifest[]): Step[] {
   const steps = manifests.map((manifest) => ({ manifest, exposedWorkloads: workloadsExposedBy(comparison, manifest) }));

@@ -55,7 +55,8 @@ export async function readCompose(input: DeployInput, paths: readonly string[]):
 
 /** Converts a Dockerfile to the objects of an app with one service. */
 export async function readDockerfileApp(input: DeployInput, path: string): Promise<ReadResult> {
-  // Omit the port option, because the converter rejects it without a domain. The generated project declares the port.
+  // Pass the port only to `dockerfileProject`, which declares it in the generated project. `convert` would reject a
+  // port without a domain.
   const options = { ...input, port: undefined };
   try {
     const project = dockerfileProject({

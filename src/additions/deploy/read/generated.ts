@@ -15,8 +15,8 @@ export interface GenerateOptions {
   /** The values that were generated for the previous deploy. */
   readonly stored?: Readonly<Record<string, string>> | undefined;
   /**
-   * The variables that had a value in the previous deploy. No value is generated for them, because a new password would
-   * lock the app out of its data.
+   * The variables that had a value in the previous deploy. If such a value is now missing, no replacement is generated,
+   * because a new password would lock the app out of its data.
    */
   readonly previouslySetNames?: readonly string[] | undefined;
   /** An IPv4 address of the cluster's ingress proxy. Without it, no domain is generated. */
@@ -36,9 +36,9 @@ export function generatedValues(
     ...Object.keys(userValues).flatMap((name) => (userValues[name] ? canonicalVariableName(name) : [])),
     ...variables.flatMap(({ name, isInEnvFile }) => (isInEnvFile ? canonicalVariableName(name) : [])),
   ]);
-  // Drop a stored value that would hide a value that the user has set. There are two such cases:
-  // - The user set the variable in .env, which has a lower precedence than stored values.
-  // - The user set another variable for the same domain, such as SERVICE_FQDN_X for a stored SERVICE_URL_X.
+  // Drop a stored value if it would override the user's own value. That can happen in two ways:
+  // - The user set the variable in .env, and stored values take precedence over .env.
+  // - The user set an equivalent variable, such as SERVICE_FQDN_X when SERVICE_URL_X is stored.
   const wouldShadowUserValue = (name: string) =>
     userSetNames.has(canonicalVariableName(name)) && (canonicalVariableName(name) !== name || !userValues[name]);
   const values = Object.fromEntries(Object.entries(stored).filter(([name]) => !wouldShadowUserValue(name)));

@@ -31,8 +31,8 @@ export interface DeployInput extends DomainOptions {
    * Whether to deploy the Dockerfile as an app:
    * - true: always, even if there are other files.
    * - false: never.
-   * - undefined: only if `type` is not set and there is nothing else to deploy. The condition on `type` prevents a
-   *   Compose project from turning into a Dockerfile app when its Compose file is deleted.
+   * - undefined: only if there is nothing else to deploy and `type` is not set. A project with the type "compose"
+   *   therefore does not turn into a Dockerfile app when its Compose file is deleted.
    */
   readonly isDockerfileApp?: boolean | undefined;
   /**
@@ -99,9 +99,9 @@ export interface ReadResult {
   /** The differences from Docker Compose that apply to nearly every project. Undefined for manifests. */
   readonly generalNotes?: readonly string[] | undefined;
   /**
-   * The services that run in another service's pod ("guests") and whose profile is inactive. The reader keeps such a
-   * service if it is already running. If this list is not empty, the caller must therefore list the running services in
-   * `DeployInput.running`.
+   * The guest services whose profile is inactive. A guest is a service that runs in another service's pod. A guest that
+   * is already running must stay in that pod, but the reader cannot see the cluster. So if any of these services is
+   * running, the caller must read again with `DeployInput.running` set.
    */
   readonly inactiveGuests?: readonly string[] | undefined;
   readonly notes: readonly string[];

@@ -16,6 +16,7 @@ export function imagesOrPlaceholders({ services }: Project, input: DeployInput):
   const images = new Map(Object.entries(input.images ?? {}));
   return Object.fromEntries(
     Object.entries(services)
+      // A service that has both `build` and `image` is built only if `buildsNamedImages` is set.
       .filter(([, { build, image }]) => build !== undefined && (!image || input.buildsNamedImages))
       .map(([service]) => [service, images.get(service) ?? { image: placeholderImage }]),
   );

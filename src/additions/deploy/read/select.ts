@@ -38,8 +38,8 @@ export function selectInput({ files, paths = [], type, isDockerfileApp, host }: 
     throw new DeployError(
       `there is no Dockerfile at ${path}, but this app is built from one. Restore it, or deploy the new files separately`,
     );
-  // Ignore the Dockerfile if the caller has ruled it out: either `isDockerfileApp` is false, or it is unset and the
-  // caller requires a specific `type`.
+  // Use the Dockerfile only if `isDockerfileApp` is true, or if the caller has set neither `isDockerfileApp` nor
+  // `type`. Otherwise, select Compose files or manifests.
   if (dockerfile === undefined || !(isDockerfileApp ?? type === undefined)) return selectFiles(files, paths, type);
   const selectDockerfile = (skippedPath?: string): Selection => ({
     type: "compose",
@@ -56,9 +56,9 @@ export function selectInput({ files, paths = [], type, isDockerfileApp, host }: 
     // The user gave a domain (`host`), which manifests do not support. Assume that they want to deploy the Dockerfile.
     if (selection.type === "manifests" && host) return selectDockerfile(first);
     if (!selection.isGuessed) return selection;
-    // The Compose file was guessed from its `services` key, but unrelated files such as Symfony's config/services.yaml
-    // have that key too. If the file has none of these other Compose keys, assume that the guess is wrong and deploy
-    // the Dockerfile.
+    // The file was taken for a Compose file only because it has a `services` key. Unrelated files, such as Symfony's
+    // config/services.yaml, have that key too. A real Compose file also has `image`, `build`, `extends` or `include`.
+    // If this file has none of them, deploy the Dockerfile instead.
     if (!/\b(image|build|extends|include)["']?\s*:/.test(decodeLeniently(files, first))) return selectDockerfile();
     // Do not publish a guessed Compose file on a domain, because the file may describe a test or development setup.
     if (host) throw new DeployError(`both ${dockerfile} and ${first} could be deployed: give one of them as the path`);

@@ -13,9 +13,9 @@ export function decodeUtf8(path: string, bytes: Uint8Array): string {
 }
 
 /**
- * Whether the text looks like a Compose file. The text is not parsed, because a valid Compose file may have more YAML
- * aliases than the manifest parser allows. Keys such as `volumes` also match, because a Compose override file may have
- * no `services`.
+ * Guesses from the top-level keys whether the text is a Compose file. It uses regular expressions instead of the
+ * manifest parser, because that parser limits YAML aliases and could reject a valid Compose file. A key such as
+ * `volumes` is enough, because a Compose override file may have no `services`.
  */
 export function looksLikeComposeFile(text: string): boolean {
   return (

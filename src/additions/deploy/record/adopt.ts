@@ -24,16 +24,17 @@ type Writer = Pick<DeployContext, "api" | "manager">;
 export async function writeRecordFromBundle(writer: Writer, bundle: Bundle, options: PlanOptions): Promise<void> {
   const observed = await observe(writer.api, bundle, options);
   const plan = planDeploy(observed, bundle, options);
-  // The plan's record is accurate only if the cluster already matches the plan. It does not if the bundle has generated
-  // variables, because older Wherry versions left those empty. Storing the plan's record would mark them as set, so
-  // they would never get a value. In that case, store the record that was derived from the live objects.
+  // Store the planned record only if the cluster already matches the plan. Otherwise store the record that was derived
+  // from the live objects. For example, older Wherry versions left generated variables empty. The planned record would
+  // claim that these variables are set, so no later deploy would generate their values.
   const planMatchesCluster = plan.hazards.length === 0 && Object.keys(bundle.generated ?? {}).length === 0;
   await annotateAndWriteRecord(writer, observed, planMatchesCluster ? plan.record : observed.record);
 }
 
 /**
- * If all of the workloads belong to one Compose project, returns its name. The name comes from the project label, which
- * is normalized (my-app). If `expected` normalizes to the same value (my_app), `expected` is returned instead.
+ * Returns the name of the Compose project that all of the workloads belong to, or undefined if there is no such
+ * project. The workloads' label holds only the normalized name, such as "my-app". If `expectedName` is another spelling
+ * of that name, such as "my_app", that spelling is returned.
  */
 export function commonProjectName(objects: readonly LiveObject[], expected: string | undefined): string | undefined {
   const [label, ...others] = objects.filter(isTopLevelWorkload).map(projectOf);
@@ -42,8 +43,8 @@ export function commonProjectName(objects: readonly LiveObject[], expected: stri
 }
 
 /**
- * Writes a record without reading the source's files, by deriving it from the objects in `previous`. An existing record
- * is not changed.
+ * Writes a record that is derived from the live state of the `previouslyApplied` objects, without reading the source's
+ * files. An existing record is not changed.
  */
 export async function writeRecordFromLiveObjects(
   writer: Writer,

@@ -27,7 +27,10 @@ export interface RecordInputs {
   readonly id: DeploymentId;
   readonly stored: DeploymentRecord | undefined;
   readonly objects: readonly LiveObject[];
-  /** The objects that `owner` (a user or a Git source) applied earlier. This list is stored outside the record. */
+  /**
+   * The objects that `owner` (a user or a Git source) applied earlier, according to the owner's own list, which is
+   * separate from the record.
+   */
   readonly previous?: readonly RecordedObject[] | undefined;
   readonly owner?: Owner | undefined;
 }
@@ -62,9 +65,8 @@ export function currentRecord(inputs: RecordInputs): DeploymentRecord | undefine
   const services = [...running, ...stopped]
     .map((service) => withImageVolumes(service, claims))
     .filter((service) => isRunning(service) || service.mounts.length > 0);
-  // Different project names, such as my_app and my-app, can map to the same record. The record keeps its stored name
-  // while it has objects or services. Once it is empty, it takes the requested name, so that the other project can
-  // reuse it.
+  // The project names my_app and my-app map to the same record. While the record has objects or services, it keeps its
+  // stored name. An empty record takes the requested name, so my-app can reuse the record that my_app left behind.
   const name = recorded.length + services.length === 0 ? id.name : stored?.id.name;
   if (stored !== undefined)
     return { ...stored, id: { ...id, name: name ?? id.name }, objects: recorded, services, data };
@@ -122,9 +124,9 @@ function currentObjects({ id, stored, objects, previous = [] }: RecordInputs, pr
 }
 
 /**
- * Returns a function that checks whether a volume's storage (its `backing`) still holds the recorded data. A PVC with a
- * new UID was re-created, so its data counts as lost. However, if that PVC has the project's label, its data counts as
- * present, because the PVC may have been restored from a backup.
+ * Returns a function that checks whether a volume's storage (its `backing`) still holds the recorded data. A PVC whose
+ * UID has changed is assumed to be a new, empty PVC. The exception is a PVC with the project's label, which may have
+ * been restored from a backup.
  */
 function createDataExistsCheck({ objects, stored }: RecordInputs, project: string | undefined) {
   return (backing: RecordedMount["backing"], namespace: string): boolean => {

@@ -1,6 +1,7 @@
 /**
- * The label and data key of the ConfigMap that stores a deployment record (the list of a deployment's objects). This
- * file imports nothing, so that the web console can load it.
+ * The label and data keys of the ConfigMap that stores a deployment record. The record lists the objects that were
+ * deployed from one Compose project or set of manifests. This file imports nothing, so that the web console can load
+ * it.
  */
 
 /** The label on a record's ConfigMap. Its value is the deployment's type: "compose" or "manifests". */

@@ -23,8 +23,8 @@ test.each(cases)(
   "a forged deployment record cannot claim another deployment's object, even with the right UID: %j",
   async ({ namespace, source, hasSecretInSameNamespace }) => {
     const cluster = new Cluster();
-    // The deployment "shop" in the namespace "shop" forges its record. The victim is either "books" in the same
-    // namespace, or another deployment named "shop" in the namespace "bank".
+    // The deployment shop/shop (namespace/name) forges its record. The victim shares either its namespace (shop/books)
+    // or its name (bank/shop).
     const otherRecord = await deploy(cluster, {
       name: namespace === "shop" ? "books" : "shop",
       namespace,

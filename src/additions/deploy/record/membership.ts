@@ -1,7 +1,7 @@
 /**
- * Checks whether a live object is marked (by a label or an annotation) as belonging to a deployment. The deployment's
- * record, a ConfigMap that lists its objects, is not enough: anyone who can edit that ConfigMap could add any object to
- * it.
+ * Checks whether a live object is marked (by a label or an annotation) as belonging to a deployment. Each deployment
+ * also has a record, a ConfigMap that lists its objects. That list alone cannot be trusted, because anyone who can edit
+ * the ConfigMap could add any object to it.
  */
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { objectName } from "../../compose/names.ts";

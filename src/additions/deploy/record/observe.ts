@@ -133,8 +133,8 @@ export async function observeRemoval(api: RestClient, request: RemovalRequest): 
 }
 
 /**
- * Reads the state needed to stop or start a project. Throws if the caller may not list its workloads and pods. If the
- * project has no stored record, `record` is undefined, whereas `observe` would reconstruct it from the live objects.
+ * Reads the state needed to stop or start a project. Throws if the caller may not list its workloads and pods. Unlike
+ * `observe`, this function does not reconstruct a missing record from the live objects.
  */
 export async function observeRunState(
   api: RestClient,
@@ -168,8 +168,8 @@ const isSameRecord = (a: DeploymentId, b: DeploymentId | undefined) =>
   a.namespace === b?.namespace && recordName(a) === recordName(b);
 
 /**
- * Returns the project's Namespace if it must be read, which is the case for a Compose project without a stored record.
- * An annotation on the Namespace may then provide the project's original name (my_app rather than my-app).
+ * Returns the Namespace of a Compose project that has no stored record, and otherwise an empty list. Without a record,
+ * the project's original name (my_app rather than my-app) is read from an annotation on the Namespace.
  */
 const namespaceToRead = (id: DeploymentId | undefined, stored: DeploymentRecord | undefined): Target[] =>
   id?.type === "compose" && stored === undefined
@@ -197,8 +197,8 @@ async function readRecords(
 }
 
 /**
- * Whether the record belongs to a Git source that no longer exists. This can happen after a restore, or if an older
- * Wherry release removed the source.
+ * Whether `owner` is a Git source that no longer exists. A record can have such an owner after a restore, or if an
+ * older Wherry release removed the source.
  */
 async function isRemovedSource(api: RestClient, owner: Owner): Promise<boolean> {
   if (owner.type !== "source" || !/^[a-z0-9][a-z0-9.-]*$/.test(owner.name)) return false;

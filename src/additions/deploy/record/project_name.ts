@@ -26,9 +26,9 @@ export function derivedProjectName(project: string, objects: readonly AnyObject[
 }
 
 /**
- * Returns true only if the two names are certain to refer to different projects. Returns false if either name is
- * invalid in Docker Compose, because such a name is ambiguous. For example, older Wherry versions accepted "My_App",
- * which may be the same project as "my_app".
+ * Whether the two names certainly refer to different projects. That is certain only if both are valid Docker Compose
+ * project names. Older Wherry versions also accepted invalid names such as "My_App", which may be the same project as
+ * "my_app".
  */
 export const areDifferentProjects = (a: string, b: string): boolean =>
   a !== b && [a, b].every((name) => normalisedProjectName(name) === name);

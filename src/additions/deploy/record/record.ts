@@ -49,8 +49,8 @@ export const RecordedMount = z.extend(Mount, {
   /** True if the mount is a single file on the host. */
   isFile: z.optional(z.boolean()),
   /**
-   * True if Docker's copy-on-first-use applies: an empty mount is populated with the image's files. Docker does this
-   * only for volumes, so true also means that the mount is not a bind mount.
+   * True if the mount is populated with the image's files when it is empty, as Docker does for volumes. Never true for
+   * a bind mount.
    */
   isFilled: z.optional(z.boolean()),
 });
@@ -103,8 +103,8 @@ export const DeploymentRecord = z.object({
    */
   isReleased: z.optional(z.boolean()),
   /**
-   * True if stateless services use rolling updates by default, so the new pod starts before the old pod stops. The
-   * value is chosen at the project's first deploy.
+   * True if stateless services use rolling updates by default, in which the old and new versions briefly run side by
+   * side. The value is chosen at the project's first deploy.
    */
   overlapsVersions: z.optional(z.boolean()),
   objects: z.array(RecordedObject),

@@ -9,9 +9,11 @@ import { ignoreForbiddenOrNotFound } from "./store.ts";
 import { projectOf, targetKey } from "./workloads.ts";
 
 /**
- * Re-adds the annotation that marks an object as part of the deployment `id` (a named set of manifests). The annotation
- * is lost if a user runs `kubectl replace`. `applied` lists the deployment's objects. This function trusts that list,
- * so the caller must read it from storage that users cannot edit.
+ * Re-adds the annotation that marks an object as a member of the deployment `id`, because `kubectl replace` removes
+ * that annotation. Here, a "deployment" is a named set of manifests, not a Kubernetes Deployment.
+ *
+ * `applied` lists the members. This function trusts that list, so the caller must read it from storage that users
+ * cannot edit.
  */
 export async function restoreMembershipAnnotations(
   { api, manager }: Pick<DeployContext, "api" | "manager">,
@@ -25,8 +27,8 @@ export async function restoreMembershipAnnotations(
     const annotations = missingAppliedByAnnotation(id, live, live.object);
     const belongsToADeployment =
       currentAnnotations?.[appliedByAnnotation] !== undefined || projectOf(live) !== undefined;
-    // Skip an object that has a new UID and already belongs to a deployment, because that deployment may have
-    // re-created it.
+    // If the object's UID has changed and it is already marked as a member of some deployment, leave it alone. Another
+    // deployment may have re-created it.
     if (annotations === undefined || (belongsToADeployment && uid !== uids.get(targetKey(live)))) continue;
     await api
       .json({

@@ -1,6 +1,7 @@
 /**
- * Summarizes each container of a workload (its mounts, ports, routes and variables) as a "service" entry of the stored
- * deployment record. A mount's `backing` is the storage behind it, such as a PVC or a host directory.
+ * Builds the "service" entries of the record that Wherry stores for each deploy. As in Compose, a service is one
+ * container of a workload, not a Kubernetes Service. Its entry lists the container's mounts, ports, routes and
+ * variables. A mount's `backing` is the storage behind it, such as a PVC or a host directory.
  */
 
 import { fieldOf, isRecord, listAt } from "../../../lib/record.ts";

@@ -34,9 +34,9 @@ function recordOf(secret: AnyObject): DeploymentRecord[] {
 }
 
 /**
- * Returns derived records for all Git sources, except the source that owns the bundle. The records are needed only if
- * one of the bundle's objects was applied from Git and no stored record lists it. In all other cases, this returns an
- * empty list without reading the sources' Secrets.
+ * Derives a record for each Git source, except the source that owns the bundle. This is done only if the bundle has an
+ * object that was applied from Git but is not in any stored record. Otherwise, the result is empty, and the sources'
+ * Secrets are not read.
  */
 export async function deriveMissingSourceRecords(
   api: RestClient,
@@ -53,8 +53,8 @@ export async function deriveMissingSourceRecords(
   const list = await readAnyList(api, secretKind, namespace, { fieldSelector }).catch(ignoreForbiddenOrNotFound);
   const sources = (list?.items ?? []).flatMap(recordOf).filter((record) => !isSameOwner(owner, record.owner));
   return sources.map((source) =>
-    // Do not skip a source just because it has a stored record, since that record could be forged. Instead, keep only
-    // those of the source's objects that no stored record lists.
+    // Derive a record even if the source has a stored record, because the stored record could be forged. In that case,
+    // the derived record contains only the objects that are not listed yet.
     records.some((record) => isSameOwner(record.owner, source.owner))
       ? { ...source, objects: source.objects.filter((one) => !listed.has(keyOf(one))) }
       : source,

@@ -1,6 +1,6 @@
 /**
  * Waits for the rollout of a user's deploy, and rolls the deploy back if its workloads fail. Each deploy is recorded as
- * a numbered release. A release is "on trial" until its changed workloads have stayed ready.
+ * a numbered release. A release is "on trial" until the workloads that it changed have been ready for a minimum time.
  */
 import { rfc3339, sleep } from "../../../env/clock.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
@@ -81,8 +81,8 @@ export async function concludeRelease(
     return options.rollsBack === false ? conclusion : { ...conclusion, ...(await rollBack(context, result, options)) };
   }
   const unchanged = result.preview.changes.flatMap(({ object, action }) => (action === "unchanged" ? object : []));
-  // If the user repeats an interrupted deploy, no workload changes, but the earlier release is still on trial. Its pods
-  // must then stay ready for `minReadyDurationMs`, as new pods would.
+  // Unchanged workloads normally only have to be ready. The exception is a repeat of an interrupted deploy: it changes
+  // nothing, but the interrupted release is still on trial, so its pods must stay ready for `minReadyDurationMs`.
   const minStableMs = (await isEarlierReleaseOnTrial(context, result)) ? minReadyDurationMs : 0;
   const unchangedWorkloadFailure = await awaitWorkloads(context, result, unchanged, { ...options, minStableMs });
   if (typeof unchangedWorkloadFailure === "string")
@@ -101,8 +101,10 @@ async function isEarlierReleaseOnTrial(context: DeployContext, { record, release
 }
 
 /**
- * The result of waiting: the issue of a failed workload, a message if another command has changed the app meanwhile, or
- * undefined if all workloads are ready.
+ * The result of waiting:
+ * - a `RolloutIssue` if a workload failed;
+ * - a message if another command changed the app in the meantime;
+ * - undefined if all workloads are ready.
  */
 type WaitResult = RolloutIssue | string | undefined;
 
@@ -126,8 +128,8 @@ async function awaitWorkloads(
   const { api, clock, signal } = context;
   const serverNow = () => clock.now() + (result.trial?.clockOffsetMs ?? 0);
   const startedMs = serverNow();
-  // After a failed apply, count the timeout from the start of the apply, because the apply may already have used it up.
-  // The app may be unreachable until the rollback, so waiting for another full timeout would prolong the outage.
+  // If the apply failed, its duration counts towards the timeout. The apply may already have waited for a long time,
+  // and the app may be down until it is rolled back.
   const deadlineMs = (!result.isOk && result.trial ? Date.parse(result.trial.startedAt) : startedMs) + timeoutMs;
   const reported = new Set<string>();
   for (let readySinceMs = startedMs; ; await sleep(clock, pollMs, signal)) {
@@ -166,9 +168,10 @@ async function findInterference(
   const [current] = record === undefined ? [] : await readAppliedReleases(context, record.id);
   if (release !== undefined && current !== undefined && current.number !== release)
     return `release ${current.number} has replaced release ${release} in the meantime`;
-  // Skip the next check after a failed apply, because a workload may never have been created or started.
+  // After a failed apply, a missing or stopped workload does not prove interference. The apply may never have created
+  // or started it.
   if (!isOk) return undefined;
-  // Only a stopped workload has `imagesRecordedAtStop`.
+  // Stopping a workload records its images on the object, so a workload with recorded images is stopped.
   const isActive = (workload: ObjectRef) =>
     live.some(({ ref, object }) => keyOf(ref) === keyOf(workload) && imagesRecordedAtStop(object) === undefined);
   const inactive = workloads.find((one) => one.apiVersion === "apps/v1" && one.kind !== "ReplicaSet" && !isActive(one));

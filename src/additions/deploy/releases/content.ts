@@ -19,7 +19,7 @@ import { ignoreForbiddenOrNotFound, listRecords, recordName, recordPath } from "
 import { readReleases, updateReleases } from "./ledger.ts";
 import { appliedReleases } from "./release.ts";
 
-/** The label on a release's Secret. Its value is the deployment's name. */
+/** The label on a release's Secret. Its value is the app's name. */
 const releaseLabel = "wherry.io/release-of";
 const [contentKey, logKey, buildLogKey] = ["content.json.gz", "log", "build.log.gz"];
 /** The maximum size of the compressed content. It leaves room for the log within a Secret's limit of 1 MiB. */
@@ -37,6 +37,7 @@ const StoredService = z.object({
   name: z.string(),
   workload: z.string(),
   mounts: z.array(Mount),
+  // Whether each environment variable that the service uses has a non-empty value.
   variables: z.record(z.string(), z.boolean()),
   fromEnvFiles: z.optional(z.array(z.string())),
   imageVolumes: z.optional(z.array(z.string())),
@@ -58,7 +59,10 @@ const ReleaseContent = z.object({
    * role can write (see scope.ts).
    */
   omitted: z.array(z.object({ title: z.string(), isWorkload: z.boolean() })),
-  /** The deploy request from the web console. It contains the files and variables that the user can edit there. */
+  /**
+   * The original request, if the app was deployed from the web console. It contains the files and variables that the
+   * user can edit in the console.
+   */
   request: z.optional(z.unknown()),
 });
 export type ReleaseContent = z.infer<typeof ReleaseContent>;
@@ -102,8 +106,8 @@ export async function writeContent(
   if (existingSecret !== undefined && existingSecret.metadata?.labels?.[releaseLabel] === undefined)
     throw new Error(`the Secret ${name} exists and is used for something else`);
   if (existingSecret === undefined) await freeSecretQuota(api, id, content);
-  // The deployment's record (a ConfigMap) owns the Secret. An older Wherry version deletes only the record, so it
-  // relies on garbage collection to delete the Secret.
+  // Make the app's record (a ConfigMap) the owner of the Secret. An older Wherry version deletes only the record when
+  // it removes an app, and the garbage collector then deletes the Secret.
   const uid = (await findObject(api, recordPath(id)))?.metadata?.uid;
   if (uid === undefined) throw new Error("the app was removed in the meantime");
   const ownerReferences = [{ apiVersion: "v1", kind: "ConfigMap", name: recordName(id), uid }];
@@ -127,8 +131,8 @@ export async function writeContent(
 
 /**
  * Deletes old release Secrets if the namespace is near its quota of Secrets, because a full quota would block later
- * deploys. After the new release is stored, the quota must still allow one new Secret for each Secret of the app, and
- * one spare. Throws if not enough Secrets can be deleted.
+ * deploys. If the app has N Secrets, the quota must have room for N + 1 more after the new release is stored. Throws if
+ * not enough Secrets can be deleted.
  *
  * The Secrets of failed builds are deleted first, then those of applied releases. If the new release is a failed build
  * (`content` is undefined), the Secrets of applied releases are kept.
@@ -183,7 +187,7 @@ export async function readBuildLog(api: RestClient, id: DeploymentId, number: nu
   }
 }
 
-/** Deletes the Secrets of the releases that are no longer listed. */
+/** Deletes the Secrets of releases that are no longer in the app's release list. */
 export async function deleteUnlistedContent(api: RestClient, id: DeploymentId): Promise<void> {
   const labelSelector = `${releaseLabel}=${objectName(id.name)}`;
   // Read the Secrets before the release list. A concurrent deploy adds its release to the list before it writes the
@@ -197,15 +201,16 @@ export async function deleteUnlistedContent(api: RestClient, id: DeploymentId): 
       );
 }
 
-/** Deletes all releases of a deployment. Skips anything that the caller may not delete. */
+/** Deletes all releases of an app. Skips anything that the caller has no permission to delete. */
 export async function deleteReleases(api: RestClient, id: DeploymentId): Promise<void> {
   await updateReleases(api, id, () => []).catch(ignoreForbiddenOrNotFound);
   await deleteUnlistedContent(api, id).catch(ignoreForbiddenOrNotFound);
 }
 
 /**
- * Deletes the releases of a Git source that has stopped deploying plain manifests. Nothing else would delete these
- * releases, because there is no command like `compose down` for plain manifests: users delete the objects one by one.
+ * Deletes the releases of the plain manifests (as opposed to Compose projects) that a Git source deployed. Call this
+ * when the source stops managing them. Nothing else would delete these releases, because plain manifests have no
+ * command like `compose down`: users delete the objects one by one.
  */
 export async function deleteSourceReleases(api: RestClient, source: string): Promise<void> {
   for (const { id, owner } of await listRecords(api))

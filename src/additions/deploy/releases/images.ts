@@ -19,9 +19,11 @@ export interface PinnedManifest {
 }
 
 /**
- * Returns the manifest with the release's images. `liveObjects` holds the cluster's workloads and pods. If those pods
- * already match the release, their image references are kept, so that they do not restart. Pass an empty list if the
- * pods restart anyway. Throws DeployError if a node no longer has an image.
+ * Returns the manifest with its images pinned to those of the release. Throws DeployError if a node no longer has an
+ * image.
+ *
+ * `liveObjects` (the cluster's workloads and pods) is used to avoid needless restarts: if the running pods already
+ * match the release, their image references are kept. Pass an empty list if the pods will restart anyway.
  */
 export async function withReleaseImages(
   manifest: Manifest,
@@ -37,9 +39,8 @@ export async function withReleaseImages(
   const notes: string[] = [];
   let preferredNode: string | undefined;
   for (const { name = "", image = "", imagePullPolicy } of containersOf(manifest.object)) {
-    // Skip images with a digest and images built in the cluster, because their names always refer to the same content.
-    // Replacing such a name with an image ID would be worse: the name also works on other nodes and after a restore,
-    // but an ID does not.
+    // Images with a digest and images built in the cluster need no pinning, because their names always refer to the
+    // same content. Unlike an image ID, such a name also works on other nodes and after a restore.
     if (image.includes("@") || image.startsWith(builtImagePrefix)) continue;
     const { id, node } = entries.find(({ container }) => container === name) ?? {};
     if (id === undefined || node === undefined) {

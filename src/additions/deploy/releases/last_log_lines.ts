@@ -47,8 +47,8 @@ export async function lastLogLines(
     const secrets = (await readAnyList(api, secretKind, namespace, {})).items.filter((secret) =>
       referencesObject(pod, secret),
     );
-    // Masking the Secrets' values is not enough. A variable's value may be in the pod's command instead of a Secret, or
-    // be just one part of a Secret's value, such as the password in a URL.
+    // Mask the variables' values as well as the Secrets' values. A variable may be used in the pod's command and not be
+    // in any Secret. It may also be only one part of a Secret's value, such as the password in a URL.
     const values = [...Object.values(variables), ...secrets.flatMap((secret) => [...decodedDataOf(secret).values()])];
     const masker = SecretMasker.forLogs(values);
     return lines.map((line) =>

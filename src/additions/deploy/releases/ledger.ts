@@ -19,7 +19,7 @@ export async function readReleases(api: RestClient, id: DeploymentId): Promise<R
 
 /**
  * Applies `change` to the list of releases, and retries on conflict. Returns the new list, or undefined if the
- * deployment has no record.
+ * app has no record.
  */
 export async function updateReleases(
   api: RestClient,

@@ -88,8 +88,8 @@ export function withImageIds(images: readonly ReleaseImage[], objects: readonly 
 
 /**
  * Lists the release's Compose services that have run to completion (exit code 0), such as a migration. A service with a
- * port never counts, because it is expected to keep running. If a service has no pods, the release's earlier result is
- * kept.
+ * port is never listed, because it is expected to keep running. A service without current pods is listed only if the
+ * release already records it as completed.
  */
 function completedServices({ images, completed = [] }: Release, objects: readonly LiveObject[]): string[] {
   return [...new Set(images.map(({ workload }) => workload))].filter((workloadKey) => {
@@ -113,7 +113,9 @@ export const withPodStates = (release: Release, objects: readonly LiveObject[]):
   completed: completedServices(release, objects),
 });
 
-/** Whether the workload runs to completion, so that restoring it from `release` would repeat its work. */
+/**
+ * Whether the workload is a one-time task, such as a migration. Rolling it back to `release` would run the task again.
+ */
 export function isOneShotStep(workload: LiveObject, release: Release): boolean {
   if (isKind(workload, "Pod")) return (podTemplateOf(workload.object)?.spec.restartPolicy ?? "Always") !== "Always";
   return isKind(workload, "Job") || release.completed?.includes(kindAndName(refOf(workload))) === true;

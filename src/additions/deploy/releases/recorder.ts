@@ -122,8 +122,8 @@ export class ReleaseRecorder {
     const previousReleases = await readReleases(api, id).catch(ignoreForbiddenOrNotFound);
     if (previousReleases === undefined) return;
     const [latest] = appliedReleases(previousReleases);
-    // Do not record a deploy that changes nothing. The exception is a rollback to a different release: it must be
-    // recorded, so that the next rollback goes to an even older release.
+    // Do not record a deploy that changes nothing, unless it is a rollback to a different release. If that rollback
+    // were not recorded, the next rollback would choose the same release again instead of an older one.
     const staysOnSameRelease = restores === undefined || restores === (latest?.restores ?? latest?.number);
     if (isNoOp && staysOnSameRelease && latest?.outcome === "deployed") return;
     const snapshot = snapshotOf(this.#bundle, observed, this.#manifestFilter);

@@ -89,8 +89,9 @@ export const appliedReleases = (releases: readonly Release[]): Release[] =>
   releases.filter(({ isFailedBuild }) => !isFailedBuild);
 
 /**
- * Whether the release's workloads are still being monitored, so that its outcome can still change. A release whose
- * objects could not be applied is never on trial.
+ * Whether the release's workloads are still being monitored, so that its outcome can still change. This includes a
+ * release that was applied and then had a workload fail (`failure` is set), but not a release that could not be
+ * applied.
  */
 export const isOnTrial = ({ onTrial = [], outcome, failure }: Release): boolean =>
   onTrial.length > 0 && (outcome === "deployed" || failure !== undefined);
@@ -124,9 +125,9 @@ export function keptImages(releases: readonly Release[]): string[] {
 }
 
 /**
- * Returns the release that a rollback restores by default: the newest successful release whose content is older than
- * the running content. For example, if release 4 is a rollback to release 2, the next rollback restores release 1, not
- * release 3.
+ * Returns the release that a rollback restores by default: the newest successful release before the running one. In
+ * this comparison, a rollback counts as the release that it restored. For example, if release 4 is a rollback to
+ * release 2, the next rollback restores release 1, not release 3.
  */
 export function previousRelease(releases: readonly Release[]): Release | undefined {
   const [newest, ...older] = appliedReleases(releases);

@@ -40,8 +40,8 @@ export interface RollbackRequest {
   /** Whether to use the images that the tags point to now, instead of the images that the release ran. */
   readonly usesTags?: boolean | undefined;
   /**
-   * Selects workloads (default: all). A selected workload is pinned to the exact images that the release ran. Only
-   * selected workloads are restarted if their ConfigMaps or Secrets change.
+   * Selects the workloads that are pinned to the exact images that the release ran, and that are restarted if the
+   * rollback changes their ConfigMaps or Secrets (default: all workloads).
    */
   readonly shouldPin?: ((manifest: Manifest) => boolean) | undefined;
 }
@@ -74,9 +74,9 @@ export async function prepareRollback(
   const objects = content.objects.map((object) => ({ source: `release ${release.number}`, object }));
   const project = type === "compose" ? name : undefined;
   const { services, declared } = content;
-  // `overlapsVersions` enables rolling updates for Compose services. The release being restored may lack this setting
-  // although the current release has it. In that case, use "asRunning", so that the services that have rolling updates
-  // now keep them.
+  // `overlapsVersions` enables rolling updates for Compose services. If the release being restored lacks this setting
+  // but the current release has it, use "asRunning". With that value, a service keeps rolling updates if it currently
+  // uses them.
   const [current = release] = appliedReleases(releases);
   const overlapsVersions: Bundle["overlapsVersions"] =
     content.overlapsVersions ??
@@ -171,8 +171,8 @@ function chooseRelease(releases: readonly Release[], { id, number }: RollbackReq
     );
   if (release.isFailedBuild)
     throw new DeployError(`release ${number} cannot be restored, because its build failed. ${listHint}`);
-  // Reject a release that was not applied completely. If `failure` is set, the apply did complete, and only the pods
-  // failed afterwards. Such a release may be restored, because the cause may have been external.
+  // Reject a release whose objects were not all applied. A release that has a `failure` is allowed, because that field
+  // means that all objects were applied and the pods failed afterwards, possibly for an external reason.
   if (release.outcome !== "deployed" && release.failure === undefined)
     throw new DeployError(
       `release ${number} cannot be restored, because it ${release.outcome === "failed" ? "failed" : "did not finish"}. ${listHint}`,

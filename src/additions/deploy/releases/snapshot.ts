@@ -60,8 +60,8 @@ export function snapshotOf(bundle: Bundle, observed: ClusterSnapshot, only: Plan
       imageVolumes: one.imageVolumes?.slice(),
     })),
     declared: [...bundle.declared],
-    // `overlapsVersions` turns on rolling updates. The values "ifNew" and "asRunning" are not stored, because they
-    // depend on the state of the cluster at the time of one deploy.
+    // `overlapsVersions` specifies whether services get rolling updates. Only a boolean is stored. The string values
+    // ("ifNew" and "asRunning") depend on the cluster's current state, so they could mean something else at a rollback.
     overlapsVersions: typeof bundle.overlapsVersions === "string" ? undefined : bundle.overlapsVersions,
     omitted: all
       .filter((one) => !objectsToStore.includes(one) && !isKind(one, "Namespace"))

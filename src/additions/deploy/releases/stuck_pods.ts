@@ -1,6 +1,6 @@
 /**
- * A StatefulSet does not replace a pod that is not ready, even after its template is reverted. Kubernetes documents
- * this as "Forced rollback": the pod must be deleted.
+ * Deletes the pods that block a StatefulSet's rollback. A StatefulSet does not replace a pod that is not ready, even
+ * after its template is reverted. Kubernetes documents this under "Forced rollback".
  */
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { podKind } from "../../../kinds/core/pod.ts";

@@ -26,8 +26,8 @@ export interface Trial {
   readonly fallback?: number | undefined;
   readonly workloads: readonly ObjectRef[];
   /**
-   * The workloads that were serving on a port before the deploy. They never count as one-shot steps, even if they exit
-   * with 0.
+   * The workloads that were serving on a port before the deploy. If such a workload exits with 0, that does not make it
+   * a one-shot step.
    */
   readonly servers?: readonly ObjectRef[] | undefined;
   /** Describes a change that may have migrated the data. If it is set, the trial cannot end in a rollback. */
@@ -103,8 +103,8 @@ export function possibleMigration(
     if (kind === "CronJob" && isSinceTrialStart(fieldOf(workload.object, "status", "lastScheduleTime")))
       return `the CronJob ${name} has run`;
     const isServer = trial.servers?.some((one) => keyOf(one) === keyOf(refOf(workload)));
-    // A Deployment also counts as a one-shot step if its pod has Succeeded. That is possible because Wherry does not
-    // restart a Compose service that exits with 0, if its `restart` policy is unset or `on-failure`.
+    // A Deployment also counts as a one-shot step if its pod has Succeeded. This can happen with a Compose service
+    // whose `restart` policy is unset or `on-failure`, because Wherry does not restart it after it exits with 0.
     const isOneShot = (pod: AnyObject) =>
       isOneShotStep(workload, fallback) ||
       (!isServer && fieldOf(pod, "status", "phase") === "Succeeded" && pod.metadata?.deletionTimestamp === undefined);
@@ -148,7 +148,7 @@ export function describeNewImageWithVolume(
 ): string | undefined {
   for (const { kind, namespace, name } of workloads) {
     const workload = findByKindAndName(objects, kind, namespace, name);
-    // Skip Jobs. The risk is that an old image runs on migrated data, but a rollback never restores a Job's old image.
+    // Skip Jobs. A rollback never restores a Job's old image, so that image cannot end up running on migrated data.
     if (workload === undefined || kind === "Job") continue;
     const claims = imageVolumeClaims(objects, namespace, projectOf(workload));
     const hasImageVolume = claims.some((claim) => claim.workload === name);

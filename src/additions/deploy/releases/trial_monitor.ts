@@ -22,8 +22,8 @@ export interface MonitorOptions {
 
 const intervalMs = 16_000;
 /**
- * How long a release is monitored. This exceeds a Deployment's default progress deadline. Afterwards, the release is
- * not checked again until the next deploy.
+ * The maximum time for which a release is monitored. It is longer than a Deployment's default progress deadline. If the
+ * trial is still undecided after this time, the release is not checked again until the next deploy.
  */
 const maxTrialMs = 20 * 60_000;
 

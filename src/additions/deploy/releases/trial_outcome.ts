@@ -1,6 +1,6 @@
 /**
- * Marks a release that a user has applied as deployed or failed, based on the state of its workloads. A new release is
- * "on trial" for at least a minute, until the workloads that it changed are ready and stable.
+ * Decides whether a manually applied release has succeeded or failed, based on the state of its workloads. A new
+ * release is "on trial" until its changed workloads are ready and stable. The trial lasts at least a minute.
  */
 import { rfc3339 } from "../../../env/clock.ts";
 import type { DeployContext } from "../context.ts";
@@ -15,8 +15,8 @@ type Context = Pick<DeployContext, "api" | "clock">;
 export const failureText = ({ object, message }: RolloutIssue): string => `${object.kind} ${object.name}: ${message}`;
 
 /**
- * Sets the outcome of release `number` from `verdict`, which is "passed" or the failure. Does nothing if a newer
- * release was applied, because the verdict may then describe the newer release's pods.
+ * Stores the outcome of a release's trial. Does nothing if a newer release has been applied since, because the verdict
+ * may then describe the newer release's pods.
  */
 export async function storeVerdict(
   { api }: Context,
@@ -52,8 +52,8 @@ export async function checkTrial(
   const [nowMs, appliedMs] = [context.clock.now(), expectedRelease?.atMs ?? 0];
   const workloads = (release.onTrial ?? []).map((one) => ({ ...one, namespace: id.namespace }));
   const live = await readWorkloads(context.api, workloads, nowMs);
-  // A failed release can still pass later, but under a stricter rule: every service that has a port must be running.
-  // Such a service counts as failing even if it exited with code 0.
+  // A failed release stays on trial, so it can still recover and pass. The check is then stricter: a service with a
+  // port counts as failing if it has exited, even with code 0.
   const issues = rolloutIssuesOf(live, rfc3339(appliedMs), nowMs, { portsMustServe: release.failure !== undefined });
   const verdict = verdictOf({ workloads }, issues, live, nowMs - appliedMs);
   // A failed release must not pass merely because its failing workload was stopped or deleted.

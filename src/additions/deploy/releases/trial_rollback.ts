@@ -96,8 +96,8 @@ export async function rollBackTrial(
       return { obstacle: `${migration}, so the data may no longer fit release ${number}`, migration };
     const step = findPendingOneShotStep(trial, fallback, (await listWorkloads(context.api, id.namespace)).objects);
     if (step !== undefined) return { obstacle: `the one-shot step ${step} may still run` };
-    // Pin only the workloads on trial to the fallback release's exact images. Other workloads may run a newer image
-    // under the same tag, and pinning would needlessly replace their pods.
+    // Restore the fallback release's exact images only for the workloads on trial. Another workload may run a newer
+    // image under the same tag, and pinning it to the old image would needlessly replace its pods.
     const shouldPin = (manifest: Manifest) => trial.workloads.some((one) => keyOf(one) === keyOf(refOf(manifest)));
     const rollback = await prepareRollback(context, { id, owner, number, shouldPin });
     if ((await listStopIds(context.api, rollback.bundle)).length > 0) return { obstacle: "a service was stopped" };

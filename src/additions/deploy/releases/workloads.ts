@@ -90,8 +90,8 @@ const startupGraceMs = 45_000;
 /**
  * Returns the workloads that are failing or not ready.
  *
- * A Compose service with a port is expected to keep running, so even an exit with 0 is a failure. This rule applies to
- * every service if `portsMustServe` is set, and otherwise only to services whose image was built in the cluster.
+ * A Compose service with a port is a server, so even an exit with code 0 is a failure. By default, this rule applies
+ * only to services whose image was built in the cluster. `portsMustServe` extends it to all services.
  */
 export function rolloutIssuesOf(
   workloads: readonly LiveWorkload[],

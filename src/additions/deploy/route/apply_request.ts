@@ -62,8 +62,8 @@ async function buildAndApply(context: DeployContext, loaded: RequestToApply): Pr
       return context.report({ type: "note", text });
     });
   };
-  // The request contains the user's files. Store it with the release only if the saved files and the release record are
-  // in the same namespace. Otherwise, a user who may not read the saved files could read them from the release.
+  // `request` contains the user's files. Store it in the release record only if that record is in the namespace where
+  // the files are saved. A record in another namespace would expose the files to users who may not read them.
   const release = { ...origin, buildLog, request: savedFilesRef?.namespace === bundle.namespace ? request : undefined };
   const hasBuilds = loaded.buildPlan !== undefined;
   const result = await applyBundle(context, bundle, {
@@ -110,9 +110,9 @@ async function withBuiltImages(context: DeployContext, loaded: RequestToApply, o
   });
   const built = { bundle: await loaded.bundleWith(images), builds, buildLog: log };
   if (digest === undefined) return { ...built, digest };
-  // Compute the final digest first, and only then recheck the digest that the user approved. If the cluster changes
-  // before the recheck, the recheck fails. If it changes later, the final digest no longer matches when the bundle is
-  // applied.
+  // Preview the bundle with the built images first, and only then recheck the preview that the user approved. In this
+  // order, no change to the cluster goes unnoticed. A change before the recheck fails the recheck. A later change makes
+  // `finalPreview.digest` stale, so applying the bundle fails.
   const finalPreview = await preview(context, built.bundle, options);
   await requireCurrentPreview();
   return { ...built, digest: finalPreview.digest };

@@ -12,8 +12,8 @@ import { type PastDeployment, savedFilesLabel, savedFilesSecretName, savedHistor
 import type { SavedFilesRef } from "./saved_files.ts";
 
 /**
- * The limits on the history. They keep the Secret within its size limit even if it also holds the largest allowed
- * deploy request.
+ * The history shares its Secret with the deployment's source files. These limits keep the Secret below its maximum
+ * size, even if the files are as large as a deploy request allows.
  */
 const [maxEntries, maxLogLength] = [10, 4000];
 

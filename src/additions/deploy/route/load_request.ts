@@ -56,7 +56,7 @@ export async function loadRequest(
   const { variables = {}, namespace, allow, prune: prunes, recreate = false } = request;
   const input = toDeployInput(request);
   // A "guest" is a Compose service that runs in another service's pod. Keep the guests that are already running, even
-  // if this request does not enable them.
+  // if the request's Compose profiles do not select them.
   const readInput = withRunningGuestsPreserved(api, parseFiles, namespace);
   const load = async (images?: BuiltImages) => {
     const reader = async (values: typeof variables) => {
@@ -84,8 +84,9 @@ export async function loadRequest(
 }
 
 /**
- * Makes a Dockerfile app expect the variables that its previous deploy used. If the request omits one of them, the user
- * is then asked to confirm. This is needed because, unlike a Compose file, a Dockerfile does not declare its variables.
+ * Adds the variables that a Dockerfile app used in its previous deploy to the bundle. A variable that the request omits
+ * is marked as having no value (`false`), so that the user is asked to confirm the omission. The names must come from
+ * the previous deploy, because a Dockerfile, unlike a Compose file, does not declare its variables.
  */
 async function withExpectedVariables(api: RestClient, bundle: Bundle): Promise<Bundle> {
   const record = await readRecord(api, { type: "compose", name: bundle.project ?? "", namespace: bundle.namespace });
@@ -120,6 +121,7 @@ async function findVariablesReplacedByDotEnv(
 }
 
 async function resolveRequest(api: RestClient, read: ReadResult, request: DeployRequest) {
+  // `overlapsVersions: "ifNew"` turns on rolling updates if the Compose project is new.
   const bundle: Bundle = { ...(await resolveBundle(api, read, request.namespace)), overlapsVersions: "ifNew" };
   const name = bundle.project ?? request.name;
   if (name && !/^[a-z0-9]([a-z0-9-]*[a-z0-9])?$/.test(name))

@@ -39,11 +39,13 @@ const Request = z.strictObject({
   tls: z.enum(tlsModes).optional(),
   // Whether to also build the Compose services that have both `image` and `build`.
   buildsNamedImages: z.boolean().optional(),
+  // Earlier builds that may be reused.
   builds: z
     .array(z.object({ fingerprint: ShortString, built: BuiltImage }))
     .max(500)
     .optional(),
   allow: ConfirmedHazardIds,
+  // The digest of the preview that the user saw.
   digest: ShortString.optional(),
   prune: z.boolean().optional(),
   recreate: z.boolean().optional(),

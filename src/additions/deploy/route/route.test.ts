@@ -301,8 +301,8 @@ test("keeps generated variables stable across previews, redeploys and removals",
     expect(await listNames("/api/v1/namespaces/shop/pods")).toEqual([]);
     await runSuccessfully("start");
 
-    // With `forgets: true`, removing the project also deletes the copy of its Compose files that the cluster stores.
-    // The generated password must survive, because the volume still exists.
+    // `forgets: true` tells "remove" to also delete the project's stored Compose files. The generated password must
+    // survive the removal, because the volume still exists.
     await runSuccessfully("remove", { forgets: true });
     expect(await listNames(secretsPath)).toEqual(["wherry-generated-shop"]);
     expect((await apply(projectWithImage("nginx:1"))).at(-1)).toBe("ok");

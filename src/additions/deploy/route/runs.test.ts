@@ -30,6 +30,7 @@ test("a deploy operation starts only once, and replays its events only to the us
     expect([await eventsWhileRunning, await read(runs.find("ann", "1")), starts]).toEqual([events, events, 1]);
     expect(runs.find("bob", "1")).toBeUndefined();
 
+    // The registry retains only the last 50 finished runs.
     for (let id = 2; id < 60; id++) await read(runs.findOrStart("ann", `${id}`, start));
     expect(runs.find("ann", "1")).toBeUndefined();
   });

@@ -5,7 +5,10 @@
 import type { Clock, Timer } from "../../../env/clock.ts";
 import type { ApplyEvent } from "./protocol.ts";
 
-/** The interval of keep-alive lines. Proxies close idle connections, and waiting for a dependency can take minutes. */
+/**
+ * How often an idle stream sends an empty line, so that proxies do not close the connection. A run can be silent for
+ * minutes while it waits for a dependency.
+ */
 const keepAliveMs = 15_000;
 const maxFinishedRuns = 50;
 

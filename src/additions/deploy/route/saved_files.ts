@@ -46,7 +46,8 @@ export function parseSavedObjects(secret: AnyObject | undefined, ownNamespace: s
   try {
     const value: unknown = JSON.parse(Buffer.from(String(secret.data[savedObjectsKey]), "base64").toString());
     const objects = Array.isArray(value) ? Objects.parse(value.slice(0, 2 * limits.objects)) : [];
-    // Ignore objects in other namespaces, because any editor of this namespace can write the list.
+    // Ignore objects in other namespaces. Anyone who can edit Secrets in this namespace can forge the list, and must
+    // not be able to affect other namespaces through it.
     return objects.filter(({ namespace }) => namespace === ownNamespace);
   } catch {
     return [];

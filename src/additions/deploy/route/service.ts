@@ -86,8 +86,8 @@ export class DeployService {
   preview(caller: Caller, request: DeployRequest): Promise<PreviewResponse> {
     const runInSlot = this.#reserveSlot(caller, previewTimeoutMs);
     return runInSlot(async (context) => {
-      // The digest carries the seed for generated values such as passwords, so that a preview and its apply generate
-      // the same values.
+      // The client's digest also contains the random seed from which values such as passwords are generated. Reusing
+      // that seed makes the preview and the later apply generate the same values.
       const { seed } = splitDigest(request.digest, this.#options.random);
       let inspection: Inspection = { variables: [], missingFiles: [] };
       try {

@@ -52,8 +52,8 @@ export async function planBuilds(
     throw error instanceof ServiceBuildFailed ? new DeployError(error.message) : error;
   });
   const pending = Object.entries(planned.images).filter(([, { image }]) => image.startsWith(placeholderImage));
-  // Keep only the name of each placeholder image. Its ports and volumes are unknown, but the empty lists from
-  // `unknownImage` would mean that it has none.
+  // Drop the metadata of the placeholder images, and keep only their names. An image's ports and volumes are unknown
+  // until it is built, and empty lists would wrongly state that it has none.
   const placeholders = Object.fromEntries(pending.map(([service, { image }]) => [service, { image }]));
   return {
     project,

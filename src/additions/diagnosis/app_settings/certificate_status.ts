@@ -71,12 +71,12 @@ export function certificateStatus({ ingress, host, events, secret, nowMs }: Cert
   }
   if (secret === undefined) return { state: latestEvent === undefined ? "pending" : "ready" };
   // A Secret that is older than the Ingress was left by an earlier Ingress of the same name, and may be for another
-  // host.
+  // host. Do not report it as ready until an event confirms it or `firstEventTimeoutMs` has passed.
   const isLeftOver = (secret?.creationTimestamp ?? creationTimestamp) < creationTimestamp;
   const isUnconfirmed =
     isLeftOver && latestEvent === undefined && nowMs - Date.parse(creationTimestamp) < firstEventTimeoutMs;
-  // The Secret's label records how its certificate was issued. If the mode has changed since, a new certificate is
-  // pending.
+  // The Secret's label records the `issuerMode` with which its certificate was issued. If the Ingress now has a
+  // different mode, a new certificate is pending.
   const isReady = secret !== null && !isUnconfirmed && (secret.labels?.[tlsAnnotation] ?? issuerMode) === issuerMode;
   return { state: isReady ? "ready" : "pending" };
 }

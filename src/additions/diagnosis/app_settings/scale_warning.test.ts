@@ -32,7 +32,7 @@ test.each([
   expect(scaleWarning(workload, replicas, [])).toBeUndefined();
 });
 
-// Here, an image volume is a PVC that Wherry creates for a Dockerfile VOLUME of a Compose service.
+// Wherry creates a PVC for each VOLUME in a Compose service's image. The PVC's name starts with the workload's name.
 test("warns about an image volume only if it belongs to the scaled workload", () => {
   const imageVolumeClaim = (name: string) => ({
     metadata: { name, labels: { ...labels, "compose.wherry.io/image-volume": "true" } },

@@ -55,8 +55,8 @@ export function probeCause(
 /**
  * Returns these fields:
  * - `text` describes the probe's action, such as " (GET /up on port 80)".
- * - `wrongPort` is the probed port. It is set only if the connection was refused and the container declares only other
- *   ports.
+ * - `wrongPort` is the probed port, if that port is probably a mistake: the connection was refused, and the container
+ *   declares ports but not this one.
  */
 function describeProbe(
   { ports = [] }: DeepReadonly<Container>,

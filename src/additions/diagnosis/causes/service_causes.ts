@@ -24,8 +24,8 @@ export function serviceProblems(input: ReachabilityInput): ReachabilityProblem[]
   });
   const impactOf = (isIngressBackend: boolean) =>
     isIngressBackend || !checks.some(({ works }) => works) ? "down" : "degraded";
-  // A closed port is normal just after a container starts. Without a readiness probe, the container is ready before its
-  // process listens.
+  // A closed port is normal just after a container starts, because a container without a readiness probe is reported as
+  // ready before its process listens.
   const hasJustStarted = input.pods.some((pod) =>
     containerStatusesOf(pod).some(({ state }) => isWithinGrace(state?.running?.startedAt, nowMs)),
   );

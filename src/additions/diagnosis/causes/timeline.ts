@@ -133,7 +133,8 @@ function nodeSteps({ nodes, pods, subject }: Observation): TimelineStep[] {
 function eventSteps(observation: Observation): TimelineStep[] {
   const { events, pastEvents, pods } = observation;
   const belongsToSubject = relatedNameMatcher(observation);
-  // Existing pods report their last terminations in their status, so skip the duplicate events.
+  // The timeline already gets each existing pod's last terminations from the pod's status. Skip the events that
+  // describe the same terminations.
   const reportedTerminations = new Set(
     pods.flatMap((pod) => terminationSteps(pod).map(({ text }) => `${pod.metadata.name} ${text}`)),
   );

@@ -39,8 +39,8 @@ const dayMs = 24 * hourMs;
 
 /**
  * Returns how long before expiry the warnings start: a quarter of the certificate's lifetime, but at most 21 days. ACME
- * clients renew when a third remains, so reaching the last quarter means that renewal is failing. For a manually
- * renewed certificate, the warnings start at least seven days before expiry.
+ * clients renew a certificate when a third of its lifetime remains. If only a quarter remains, renewal must be failing.
+ * For a manually renewed certificate, the warnings start at least seven days before expiry.
  */
 function warningPeriodMs({ notBeforeMs, notAfterMs, isRenewedAutomatically }: CertificateView): number {
   return Math.min(21 * dayMs, Math.max((notAfterMs - notBeforeMs) / 4, isRenewedAutomatically ? 0 : 7 * dayMs));

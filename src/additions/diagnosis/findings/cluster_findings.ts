@@ -41,7 +41,7 @@ export interface ClusterSnapshot {
   /** The nodes' Leases. Each renewal time comes from its node's clock. */
   readonly leases: readonly Observed<Lease>[];
   readonly pods: readonly Observed<Pod>[];
-  /** The pods that may be reported as failing (default: all of `pods`). */
+  /** Only these pods are checked for failures (default: all of `pods`). */
   readonly failingPods?: readonly Observed<Pod>[] | undefined;
   readonly claims: readonly Observed<PersistentVolumeClaim>[];
   readonly volumes?: readonly Observed<PersistentVolume>[];
@@ -52,7 +52,7 @@ export interface ClusterSnapshot {
   readonly backupObjects?: BackupObjects | undefined;
   /** The storage reports from the nodes that have volumes. Nodes that did not respond are omitted. */
   readonly nodeStorage?: readonly NodeStorage[];
-  /** Data of deleted volumes that stays in Wherry's trash indefinitely. */
+  /** Data of deleted volumes that is in Wherry's trash and never expires. */
   readonly keptData?: readonly KeptData[];
   readonly certificates: readonly CertificateView[];
 }
@@ -208,8 +208,9 @@ function nodeFindings({ metadata: { name }, status, spec }: Observed<Node>): Fin
 }
 
 /**
- * How far a Lease's renewal time may differ from the local clock before it counts as clock skew. `maxBehindMs` is much
- * larger, because even with correct clocks the last renewal is in the past.
+ * How far a Lease's renewal time may be ahead of or behind the local clock before it counts as clock skew.
+ * `maxBehindMs` is much larger because Leases are renewed only periodically, so the renewal time lags even if both
+ * clocks are correct.
  */
 const [maxAheadMs, maxBehindMs] = [5000, 60_000];
 

@@ -16,8 +16,8 @@ export function healthFindings(
 }
 
 /**
- * Reports apps that have enough ready pods, but are unreachable or cannot start their new version. Alerting uses this
- * function, and checks for too few ready pods separately.
+ * Reports apps that have enough ready pods, but are unreachable or cannot start their new version. Apps with too few
+ * ready pods are left out, because the caller (alerting) has a separate check for them.
  */
 export function readyAppFindings(apps: readonly ClusterApp[]): Finding[] {
   return apps.flatMap((app) => {
@@ -30,8 +30,8 @@ export function readyAppFindings(apps: readonly ClusterApp[]): Finding[] {
 }
 
 /**
- * Whether the finding reports failing pods: "PodFails" names one pod, and "PodsFail" counts the rest. Both are
- * redundant if the app itself is reported.
+ * Whether the finding reports failing pods. "PodFails" reports a single pod, and "PodsFail" gives the number of failing
+ * pods that are not listed individually. Both are redundant if there is a finding for the pods' app.
  */
 export const isPodFinding = ({ id }: Finding) => id === "PodFails" || id === "PodsFail";
 

@@ -231,8 +231,8 @@ function hugePageFindings({ memory, units }: HostDiagnostics): Finding[] {
 /** The memory (PSS) of one idle shim, measured with `bun run bench idle`. */
 const shimBytes = 2.6e6;
 /**
- * The minimum number of running containers for suggesting an upgrade to Docker 24, which lets pods share shim
- * processes. With fewer containers, the upgrade would save too little memory.
+ * Docker 24 lets pods share shim processes. The upgrade is suggested only if at least this many containers are running,
+ * because it would otherwise save too little memory.
  */
 const minContainersForShimFinding = 20;
 
@@ -240,8 +240,9 @@ function shimFindings({ docker }: HostDiagnostics): Finding[] {
   if ("problem" in docker || Number.parseInt(docker.version, 10) >= 24) return [];
   const { runningContainers: count = 0 } = docker;
   if (count < minContainersForShimFinding) return [];
-  // Estimate the saving, rounded to 10 MB. Subtract 14, because the eight shared shims that remain after an upgrade use
-  // as much memory as 14 unshared shims.
+  // Estimate the memory that an upgrade would save, rounded to 10 MB. Each container now has its own shim. After the
+  // upgrade, all containers would share eight larger shims, which together use as much memory as 14 of the current
+  // ones.
   const savedMb = Math.round(((count - 14) * shimBytes) / 1e7) * 10;
   return [
     {

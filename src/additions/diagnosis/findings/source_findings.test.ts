@@ -9,8 +9,8 @@ const statusWithDrift = (override?: { message: string; command: string }) => ({
   drift: [{ object: web, isMissing: false, fields: [], override }],
 });
 
-// A Git source is a repository that the cluster deploys from. Findings appear in `wherry doctor`, and causes appear in
-// `wherry why APP`.
+// A Git source is a repository that the cluster deploys from. Its problems are reported as "findings" by `wherry
+// doctor`, and as "causes" by `wherry why APP`.
 test.each([
   ["no problem", {}, [], []],
   ["an error", statusWithError("Invalid"), ["medium SourceFails"], ["web", "db"]],

@@ -93,8 +93,8 @@ function causeOf({ hold, summary }: { readonly hold: VolumeHold; readonly summar
 }
 
 /**
- * Reports holds that have lasted too long. A hold is reported even if no pod is waiting, because standalone pods stay
- * deleted until the hold is released.
+ * Reports holds that have lasted too long. A volume's hold is reported even if no pod is waiting for the volume,
+ * because the hold may have deleted standalone pods, which are re-created only when it is released.
  */
 export function heldVolumeFindings(state: StorageState): Finding[] {
   const paths = heldPaths(state)

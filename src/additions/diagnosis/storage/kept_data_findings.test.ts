@@ -1,7 +1,10 @@
 import { expect, test } from "bun:test";
 import { keptDataFindings } from "./kept_data_findings.ts";
 
-/** Returns the severities reported for a deleted volume of `bytes` that is kept in the trash, on a 100 GB disk. */
+/**
+ * Returns the severities of the findings for a deleted volume that stays in the trash. `bytes` is the volume's size,
+ * and `availableBytes` is the free space on its 100 GB disk.
+ */
 const severitiesOf = (bytes: number, availableBytes: number) =>
   keptDataFindings([
     { id: "1", subject: "shop/data", node: "n1", reason: "", bytes, disk: { sizeBytes: 100e9, availableBytes } },

@@ -14,8 +14,8 @@ export interface LocalVolume {
   readonly path: string;
   readonly size: string | undefined;
   /**
-   * The PVC that the volume is bound to. Undefined for a released volume, even though it still has a claimRef, because
-   * a PVC of that name may now use another volume.
+   * The PVC that the volume is bound to, or undefined if the volume is not bound. A released volume's claimRef is
+   * ignored, because a new PVC with the same name may use another volume.
    */
   readonly claim: { readonly namespace: string; readonly name: string } | undefined;
 }

@@ -10,8 +10,9 @@ import { podsUsing, restoreCommand } from "./local_volumes.ts";
 import type { StorageState, VolumeProblem } from "./storage_state.ts";
 
 /**
- * True if a failover has already begun ("Fencing"), or if it will begin because the standby has a recent copy
- * ("Protected") and automatic failover is enabled (`armed`).
+ * True if the volume fails over without a user's help. There are two cases:
+ * - State "Fencing": the failover has already begun.
+ * - State "Protected" with `armed` set: the standby has a recent copy, and automatic failover is enabled.
  */
 const failsOverAutomatically = ({ state, armed }: ReplicaRecord) =>
   state === "Fencing" || (state === "Protected" && armed);
@@ -33,7 +34,8 @@ export function lostHolderProblems({
     if (record === undefined || volume.status.phase !== "Bound" || !namespace || !name) return [];
     const { holder, standby, state } = record;
     const holderNode = nodeNamed(holder);
-    // Skip the Conflict state, in which another node has the data. replica_problems.ts reports it.
+    // In the Conflict state, the data is on a node other than the recorded holder. replica_problems.ts reports that
+    // case.
     if (state === "Conflict" || (holderNode !== undefined && !isUnreachable(holderNode))) return [];
     const about = `${namespace}/${name}`;
     const holderStatus = holderNode === undefined ? "no longer in the cluster" : "unreachable";

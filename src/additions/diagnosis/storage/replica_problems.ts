@@ -1,7 +1,10 @@
 /**
- * Finds replicated volumes that pods cannot use, or that would not survive the loss of their node. The holder is the
- * node with a volume's writable data, and the standby is the node that receives copies. A volume is "armed" if it is
- * ready for automatic failover. This state is stored in a `ReplicaRecord`, an annotation on the PersistentVolume.
+ * Finds replicated volumes that pods cannot use, or that would not survive the loss of their node.
+ *
+ * A volume's `ReplicaRecord` is an annotation on its PersistentVolume, with these fields among others:
+ * - `holder`: the node with the writable data.
+ * - `standby`: the node that receives copies.
+ * - `armed`: whether the volume is ready for automatic failover.
  */
 import type { Node } from "../../../kinds/core/node.ts";
 import type { Pod } from "../../../kinds/core/pod.ts";
@@ -36,7 +39,7 @@ export interface ReplicaInput extends ProtectionInput {
  * normally take seconds.
  */
 const transitionGraceMs = 60_000;
-/** How long the first copy may take before it is reported, because the volume may be large. */
+/** How long the first copy may take before it is reported. The period is long because the volume may be large. */
 const firstCopyGraceMs = 30 * 60_000;
 
 export function replicaFindings(input: ReplicaInput): Finding[] {
@@ -171,8 +174,8 @@ function riskFindings(protection: VolumeProtection, record: ReplicaRecord, input
         : `${wherryCommand(["get", "nodes"])}   # another server must be ready, and have btrfs-progs installed`,
     );
   const ageMs = estimateReplicationLagMs(record, input.nowMs);
-  // A volume stays "Protected" as long as the standby's copy is no older than the StorageClass's `maxLoss`. With a
-  // large `maxLoss`, that can be long after copying has stopped, so check the copy's age too.
+  // A volume stays "Protected" until the standby's copy is older than the StorageClass's `maxLoss`. If `maxLoss` is
+  // large, the state does not reveal that copying has stopped, so also check the copy's age.
   const isStalled = state === "Protected" && (ageMs ?? 0) >= transitionGraceMs;
   if (state === "Behind" || isStalled || (state === "Copying" && stateAgeMs(record, input) >= firstCopyGraceMs)) {
     const noFailoverNote = isStalled ? "" : ", and there is no automatic failover";

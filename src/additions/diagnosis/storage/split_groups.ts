@@ -19,8 +19,8 @@ export function splitGroupFindings({ volumes, claims, pods }: ProtectionInput): 
     );
     const [first] = members;
     if (first === undefined || members.every(({ node }) => node === first.node)) return [];
-    // Do not report a temporary split. One can occur during a failover, or while a move or restore has a lock (a
-    // "hold") on one of the volumes.
+    // Do not report a temporary split. The volumes can briefly be on different nodes during a failover, a move or a
+    // restore. A move or a restore is recognized by its lock (a "hold") on one of the volumes.
     if (members.some(({ volume }) => holdOf(volume) || unsettledReplicaStates.includes(replicaRecordOf(volume)?.state)))
       return [];
     const locations = members.map(({ name, node }) => `${name} on ${node}`).join(", ");

@@ -24,8 +24,8 @@ export interface NodeCopies {
     | readonly {
         readonly volume: string;
         /**
-         * The age of the newest consistent copy, for which all of the workload's volumes were copied at the same
-         * instant.
+         * The age of the newest consistent copy. A copy is consistent if all of the workload's volumes were copied at
+         * the same instant.
          */
         readonly ageMs?: number | undefined;
         /** The age of this volume's newest copy, whether or not it is consistent with the other volumes. */
@@ -45,10 +45,7 @@ export interface VolumeProblem {
   readonly about: string;
   /** The pods that need the volume. */
   readonly pods: readonly Observed<Pod>[];
-  /**
-   * A suffix for the sentence that describes the risk. For example, " until n2 is back" turns "db-0 cannot run" into
-   * "db-0 cannot run until n2 is back".
-   */
+  /** Text that is appended to "PODS cannot run", such as " until n2 is back". */
   readonly risk: string;
   /** Where and when to run the remedy's command. */
   readonly hint: string;

@@ -16,8 +16,8 @@ import {
 } from "./volume_protection.ts";
 
 /**
- * The command to suggest for retrying a backup. It saves the schedule again, which starts a backup right away and then
- * verifies the data.
+ * The command to suggest for retrying a backup. It saves the schedule again, and saving a schedule immediately triggers
+ * a backup and a verification.
  */
 const retryBackupCommand = wherryCommand(["backup", "schedule", "--volumes"]);
 /**
@@ -63,9 +63,8 @@ function itemFinding(item: ItemProtection, isScheduled: boolean, nowMs: number):
   return {
     id: kind === "dump" || kind === "image" ? "BackupIncomplete" : id,
     about: claim === undefined ? item.id : `${item.namespace}/${claim}`,
-    // Without a schedule, the severity is low. The user ran that backup manually and has already seen the error, and
-    // the finding would stay until the next manual backup. For an image, the severity is medium, because an image can
-    // usually be rebuilt.
+    // A failed manual backup gets low severity, because the user has already seen the error, and the finding stays
+    // until the next manual backup. An image gets at most medium severity, because it can usually be rebuilt.
     severity: !isScheduled ? "low" : kind === "image" ? "medium" : severity,
     finding: `the backup of ${nameOf(item)} ${text}${backup === "overdue" ? "" : `: ${backupProblem}`}`,
     risk:
@@ -166,8 +165,9 @@ function notBackedUpFindings(allItems: readonly ItemProtection[]): Finding[] {
 }
 
 /**
- * Reports a failure of the last scheduled backup that is not recorded on any item. This happens if the failure is not
- * specific to an item. It also happens if the leader runs an older release, which records results only for volumes.
+ * Reports a failure of the last scheduled backup if no individual item (volume, bind mount, dump or image) shows that
+ * failure. Either the failure is not specific to an item, or the leader runs an older release that records results only
+ * for volumes.
  */
 function incompleteBackupFindings({ volumeProblem }: ScheduleState): Finding[] {
   if (volumeProblem === undefined) return [];
@@ -184,11 +184,6 @@ function incompleteBackupFindings({ volumeProblem }: ScheduleState): Finding[] {
 }
 
 function verificationFindings(schedule: ScheduleState, items: readonly ItemProtection[]): Finding[] {
-  // The schedule's stored fields:
-  // - `to`: the destination.
-  // - `set`: when the schedule was saved.
-  // - `last`: when the last backup succeeded.
-  // - `checked`: when the data was last verified.
   const { to, file = "FILE", set, last, checked, checkProblem } = schedule;
   if (checkProblem !== undefined)
     return [

@@ -68,9 +68,9 @@ function unavailableNodeProblems({ nodes, pods, volumes = [] }: StorageState): V
 }
 
 /**
- * A volume move or restore locks its volume with a "hold". The usual remedy, `wherry volume adopt`, rejects a held
- * volume. So if there is a hold, this function replaces the problem's remedy with the command that finishes the move or
- * restore.
+ * If the volume has a "hold", replaces the problem's remedy with the command that finishes the operation that placed
+ * the hold. A hold locks a volume during a move or a restore. The usual remedy, `wherry volume adopt`, would reject
+ * such a volume.
  */
 function withHoldRemedy(problem: VolumeProblem, hold: VolumeHold | undefined): VolumeProblem {
   if (hold === undefined) return problem;

@@ -22,6 +22,7 @@ export interface ScheduleState {
   readonly due: string;
   /** When the last backup succeeded. */
   readonly last?: string | undefined;
+  /** The file name of the last successful backup. */
   readonly file?: string | undefined;
   readonly volumes?: "on" | "off" | undefined;
   readonly bindMounts?: "on" | "off" | undefined;
@@ -190,9 +191,9 @@ function overdueBaselineMs(
 ) {
   const attemptMs = timeMs(attempt?.time);
   if (item.volume !== undefined) return Math.max(attemptMs ?? 0, timeMs(item.volume.metadata.creationTimestamp) ?? 0);
-  // An item that is not a volume has no creation time. An old result does not prove that such an item was skipped,
-  // because a leader on an older release backs it up without recording the result. The item therefore counts as overdue
-  // only if the schedule also reports a problem.
+  // Other items have no creation time, so only the last recorded attempt is known. That record may be out of date,
+  // because a leader on an older release backs up these items without recording the result. To avoid a false alarm,
+  // such an item can be overdue only if the schedule also reports a problem.
   const hasProblem = typeof backups === "object" && (backups.problem ?? backups.state?.volumeProblem) !== undefined;
   return hasProblem && attempt?.result === "good" ? attemptMs : undefined;
 }

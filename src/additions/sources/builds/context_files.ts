@@ -57,8 +57,8 @@ export class ContextFiles implements BuildFiles {
   }
 
   /**
-   * Yields the entries under `directory`. Every file's mtime is the current time, as in a fresh clone. A web server in
-   * the new image therefore never sends an older Last-Modified header than the previous image did.
+   * Yields the entries under `directory`. Every file's mtime is the current time, as in a fresh clone. Web servers
+   * derive Last-Modified from the mtime, so that header never goes backwards from one build to the next.
    */
   async *walk(directory: string, shouldEnter: (directory: string) => boolean): AsyncGenerator<CommitEntry> {
     const root = this.#resolve(directory);

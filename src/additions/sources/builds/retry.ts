@@ -4,7 +4,10 @@ import { BuildFailed, type FailureReason } from "../../builds/protocol.ts";
 import { DeployError } from "../../deploy/context.ts";
 import { SourceError } from "../source_error.ts";
 
-/** Retries are limited even for node failures, because the build itself may be crashing the node. */
+/**
+ * The limit also applies to builds that failed because their node was lost, since the build itself may be crashing the
+ * node.
+ */
 const maxAttempts = 10;
 const firstDelayMs = 5000;
 const maxDelayMs = 600_000;

@@ -19,8 +19,8 @@ export const StoredBuilds = z.object({
   /** The log of the last finished build. */
   log: BuildLog.optional(),
   /**
-   * The ID of the last build whose log was saved with a release. It prevents later releases from saving the same log
-   * again.
+   * The ID of the last build whose log was attached to a release (an entry in the deploy history). Later releases check
+   * this ID, so that they do not attach the same log again.
    */
   releasedBuild: z.string().optional(),
 });
@@ -36,9 +36,10 @@ export const findImage = ({ images }: StoredBuilds, hmacKey: Uint8Array, inputsD
   images.find(({ signature, built }) => signature === signatureOf(hmacKey, inputsDigest, built));
 
 /**
- * Whether the source's status suggests that the nodes have lost the image, for example after `docker image prune`. An
- * error that names the image always counts. An ImagePull error that does not name it may be about another image, so it
- * counts only if `commitId` is the commit that had the error.
+ * Whether the nodes may have lost the image, for example after `docker image prune`. This is assumed if the source's
+ * status has either of these errors:
+ * - an error that names the image;
+ * - any ImagePull error, if `commitId` is the applied commit. An error from another commit may be about another image.
  */
 export function mayImageBeMissing({ applied, rollouts = [] }: SourceStatus, commitId: string, image: string): boolean {
   const failures = [applied?.error, ...rollouts].map((one) => one?.message).join("\n");

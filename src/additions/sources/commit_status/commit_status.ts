@@ -1,11 +1,11 @@
 /**
- * The types for commit statuses. A Git source (a repository that Wherry deploys from) uses them to report each commit's
- * deploy result to its provider, such as GitHub.
+ * Types for the commit statuses that Wherry sends to a Git provider, such as GitHub. A status shows whether a commit
+ * was deployed. A "source" is a Git repository that Wherry deploys from.
  */
 import { z } from "zod";
 import { Provider } from "../webhooks/webhook.ts";
 
-/** The body of a PUT to NAME/commit-status. */
+/** The body of PUT /wherry/v1/sources/NAME/commit-status, which configures status reporting for a source. */
 export const CommitStatusRequest = z.strictObject({
   token: z
     .string()

@@ -127,8 +127,9 @@ class Reporter {
       try {
         const pipelineId = await sendStatus(httpClient, this.#target, { ...status, ref }, signal);
         const sent = { ...status, sentAt: rfc3339(clock.now()) };
-        // A newer status for this commit may have replaced `status` during the request. If so, the newer status stays
-        // unsent, but it also gets the GitLab pipeline ID, so that it goes to the same pipeline.
+        // Mark `status` as sent. If a newer status for the same commit replaced it during the request, leave the newer
+        // status unsent. In both cases, store the GitLab pipeline ID, so that the commit's next status goes to the same
+        // pipeline.
         this.#statuses = this.#statuses.map((one) =>
           one.commit === status.commit ? { ...(one === status ? sent : one), pipelineId } : one,
         );

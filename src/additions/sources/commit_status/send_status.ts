@@ -22,8 +22,8 @@ const GitLabResponse = z.object({ pipeline_id: z.number() });
 
 /**
  * Returns the request fields that tell GitLab which pipeline the status belongs to. A commit can have several
- * pipelines, and by default GitLab updates the newest one, on any branch. A status that was sent to an older pipeline
- * would then stay "running" forever.
+ * pipelines. Without these fields, GitLab picks the newest one, on any branch. If a new pipeline starts after Wherry
+ * has sent "running", the final status would go to the new pipeline, and the old one would stay "running" forever.
  */
 function pipelineSelector(pipelineId: number | undefined, ref: string) {
   if (pipelineId !== undefined) return { pipeline_id: pipelineId };
@@ -62,7 +62,7 @@ export async function sendStatus(
   // Every provider responds with 201. A 200 would come from something else, such as a sign-in page.
   if (response.status === 201)
     return GitLabResponse.safeParse(await response.json().catch(() => undefined)).data?.pipeline_id;
-  // GitLab rejects "running" for a status that is already running.
+  // GitLab returns 400 if the status is set to "running" while it is already running. Treat that as success.
   if (provider === "gitlab" && response.status === 400 && (await response.text()).includes("via :run from :running"))
     return pipelineId;
   // The pipeline may have been deleted, so retry without its ID.

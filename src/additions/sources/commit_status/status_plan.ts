@@ -62,7 +62,7 @@ function appliedStatus({ status, pausedBy }: SourceState, before: Statuses): Com
   return { commit, state: "success", description: "Deployed and running" };
 }
 
-/** The statuses of the applied commit and of a newer one, in that order. */
+/** Returns up to two statuses: that of the applied commit, followed by that of a newer commit if there is one. */
 export function currentStatuses(source: SourceState, before: Statuses): CommitStatus[] {
   const { applying, build, error, unfinished } = source.status;
   const applied = appliedStatus(source, before);

@@ -20,8 +20,8 @@ export async function enableCommitStatus(
 ): Promise<StoredSource> {
   const source = await authorizeAndReadSource();
   const { spec, credentials } = source.definition;
-  // Reuse only the provider and the context (the status's name) from the old settings. Never reuse the API URL or the
-  // CA. Another user could have set both to match a server that they control, in order to steal the new token.
+  // Reuse only the provider and the context (the status's name) from the old settings. Do not reuse the API URL or the
+  // CA, because another user could have pointed them at their own server in order to steal the new token.
   const old = source.statusTarget?.sourceUrl === spec.url ? source.statusTarget : undefined;
   const target: StatusTarget = {
     ...locateApi(spec.url, { ...request, provider: request.provider ?? old?.provider }),

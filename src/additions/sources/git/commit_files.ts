@@ -22,6 +22,7 @@ const isProjectFile = (path: string) => /\.(ya?ml|env)$|(^|\/)Dockerfile$/i.test
 const mayBeDeployed = (path: string) => isProjectFile(path) || /\.json$/i.test(path);
 
 export class CommitFiles {
+  /** For each path that could not be loaded, such as a submodule, a note that tells the user why. */
   readonly #omissionNotes = new Map<string, string>();
   readonly #fetched: FetchedCommit;
   readonly #tree: CommitTree;
@@ -122,9 +123,11 @@ export class CommitFiles {
   }
 
   /**
-   * Throws if the deployed directory has a symlink to outside the repository. A link such as `storage -> /data` is
-   * allowed if only an image build uses the link, because its target is then a path inside the image. Also drops the
-   * notes about omitted paths that only an image build uses.
+   * Handles the paths that could not be loaded, such as submodules and symlinks to outside the repository.
+   *
+   * Throws if the deployed directory contains such a symlink. Paths that only an image build uses are exempt, and their
+   * notes are dropped. For example, the link `storage -> /data` is fine in a build, because it then points to a path
+   * inside the image.
    */
   #checkOmittedPaths({ builds = [], requestedPaths = [], problem, type }: ReadResult): void {
     const mayBuild = builds.length > 0 || (problem !== undefined && type === "compose");

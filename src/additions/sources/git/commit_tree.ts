@@ -6,7 +6,7 @@ export interface Selection {
   readonly files: ReadonlyMap<string, TreeEntry>;
   /** The symlinks that were left out because they point outside the repository. */
   readonly externalLinks: readonly string[];
-  /** Why a path was left out, for the first few such paths. */
+  /** Maps each omitted path to a message that explains why it was omitted. Only the first few such paths are listed. */
   readonly notes: ReadonlyMap<string, string>;
 }
 

@@ -65,7 +65,10 @@ export function parseRepositoryUrl(text: string): RepositoryUrl {
 
 const unbracketed = (host: string) => host.replace(/^\[(.*)\]$/, "$1");
 
-/** Link-local, unspecified and multicast addresses, and the cloud metadata services outside those ranges. */
+/**
+ * The networks in which a repository may not be: link-local, unspecified and multicast addresses, and the addresses of
+ * cloud metadata services.
+ */
 const forbiddenNetworks = [
   "0.0.0.0/8",
   "169.254.0.0/16",

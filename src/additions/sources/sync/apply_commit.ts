@@ -112,12 +112,12 @@ export async function applyCommit(
   const applyOptions = { ...options, onChecked, release };
   const result = await applyBundle({ ...attempt, holder }, bundle, applyOptions).catch((cause) => {
     if (cause instanceof HazardError) requireConfirmed(cause.hazards, [], nextStep);
-    // The apply created a namespace, and admission then rejected the commit's objects. Cache the commit as invalid so
-    // that it is not retried, because each retry would create and delete that namespace again.
+    // A DeployError here means that the apply created the namespace, and admission then rejected the objects in it.
+    // Each retry would create and delete that namespace again, so cache the commit as invalid.
     if (cause instanceof DeployError && createsNamespace(previewResult))
       state.newestCommit = { revision, loaded: { commit, error: new SourceError("Invalid", cause.message) } };
-    // Drop the cached commit, so that the next poll loads it again. A concurrent deploy may have stored different
-    // values for the variables that Wherry generates.
+    // After any other DeployError, drop the cached commit so that the next poll reloads it. The cached commit may be
+    // stale, because a concurrent deploy may have stored other values for generated variables, such as passwords.
     else if (cause instanceof DeployError) state.newestCommit = undefined;
     throw cause;
   });
@@ -145,7 +145,8 @@ export async function applyCommit(
       revision,
       at,
       error: result.isOk ? undefined : failureOf(failure, secrets, commit),
-      // An apply that changes nothing creates no release. In that case, keep the previous `hasRelease`.
+      // `hasRelease` says whether the app's release history covers what is now applied. An apply that changes nothing
+      // adds no release, so it keeps the previous value.
       hasRelease: result.release !== undefined || previousApply === undefined || previousApply.hasRelease,
     },
     history: [{ commit, at, isOk: result.isOk, release: result.release }, ...history].slice(0, historyLength),

@@ -2,8 +2,8 @@
  * Loads the newest commit of a Git source, and maintains `status.build`. Builds run in the background, so that polling
  * can still detect a newer commit or a failing workload.
  *
- * A finished build is not shown in the status until the poll that applies its commit. If it were shown earlier, a
- * client would see a finished build with nothing in progress, and wrongly conclude that the commit is deployed.
+ * When a build finishes, the status keeps showing it as running until the poll that applies its commit. Otherwise, a
+ * client could see a finished build and no deploy in progress, and wrongly conclude that the commit is deployed.
  */
 import { rfc3339 } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
@@ -112,8 +112,8 @@ export class CommitLoader {
         "the build was interrupted, because the leader has restarted or changed",
         /* mayRetry */ true,
       );
-    // If a user requested a sync during the build, the source has a new `revision` token. Give the running build that
-    // token, so that the request does not need another build.
+    // A user's sync request changes the source's `revision` token, which normally causes a new build. Copy the current
+    // token to the running build, so that this build also satisfies a request that was made while it ran.
     if (running && build) state.update({ build: { ...running, revision, services: [...build.services] } });
     if (result === undefined) return;
     if ("loaded" in result) {
@@ -167,8 +167,8 @@ export class CommitLoader {
   ): Promise<void> {
     const { status, builds } = this.#state;
     if (status.build?.state !== "failed" || status.build.retryAt !== undefined) return;
-    // If the commit renames the project, do not record the failure. It would go into another project's history,
-    // although no user has approved the rename.
+    // If the commit renames the project, do not record the failure. The entry would go into the history of the project
+    // with the new name, and no user has approved that name yet.
     if (projectSwitchHazards(status.deployment, bundle).length > 0) return;
     await recordFailedBuild(attempt, bundle, releaseOrigin(source, commit, logPage(builds.log).text));
   }

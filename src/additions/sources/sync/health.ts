@@ -55,8 +55,9 @@ export async function checkWorkloads(state: SyncState, { api }: AttemptContext):
 }
 
 /**
- * Checks the applied commit's trial, the period in which it may still be rolled back (see deploy/releases/trial.ts).
- * Ends the trial if the workloads run, and rolls the commit back if they fail.
+ * Checks a newly applied commit that is still on trial. During its trial period, a commit can be rolled back
+ * automatically (see deploy/releases/trial.ts). Ends the trial if the workloads are healthy, and rolls the commit back
+ * if they fail.
  */
 export async function checkTrial(
   state: SyncState,
@@ -75,14 +76,17 @@ export async function checkTrial(
     const { variables } = await readValuesToMask(state, source, attempt);
     trial = { ...trial, failure: { message, logLines: await lastLogLines(attempt, verdict.object, variables) } };
     await markTrialReleases(attempt, { name, status: state.status }, "failed");
-    // Store the failure first, so that the next leader finishes an interrupted rollback.
+    // Store the failure before starting the rollback. If the leader changes during the rollback, the next leader then
+    // sees the failure and finishes the rollback.
     state.update({ trial });
     await state.store(source);
   }
   const { failure } = trial;
+  // If an earlier rollback attempt was not possible, `notRolledBack` contains the reason. Do not try again then.
   if (failure !== undefined && failure.notRolledBack === undefined && definition.spec.autoRollback)
     return rollBackTrial(state, source, attempt, trial, failure);
   if (verdict !== "passed") return;
+  // If the apply itself had errors, keep the trial in the status, so that the next commit can continue it.
   if (applied.error !== undefined && applied.error.reason !== "RolledBack")
     return state.update({ trial: { ...trial, hasPassed: true } });
   if (failure !== undefined) {
@@ -94,9 +98,8 @@ export async function checkTrial(
 }
 
 /**
- * Returns the secret values that must be masked in messages and logs. They include the passwords that were generated
- * for a Compose project. This function reads those passwords from their Secret, because they may not be in memory after
- * a leader change.
+ * Returns the secret values that must be masked in messages and logs. For a Compose project, first loads the generated
+ * passwords from their Secret, because a new leader may not have them in memory.
  */
 async function readValuesToMask(state: SyncState, source: StoredSource, { api }: AttemptContext) {
   const { deployment } = state.status;
@@ -177,8 +180,10 @@ export function failureIfDegraded(state: SyncState, source: StoredSource): Failu
 }
 
 /**
- * Records how the cluster differs from the applied commit. Also finishes pruning: the apply keeps an object that was
- * removed from Git while old pods still use it, so this function deletes the object later.
+ * Records how the cluster differs from the applied commit.
+ *
+ * Also performs delayed pruning. If an object was removed from Git but old pods still use it, applying the commit does
+ * not delete it. This function deletes the object once it is no longer in use.
  */
 export async function measureDrift(
   state: SyncState,

@@ -119,8 +119,8 @@ export class LoadJob {
       cache: state,
       mayImageBeMissing: (image) => !isApplied && mayImageBeMissing(state.status, commit.id, image),
       beforeBuild: async (service) => {
-        // If an earlier service has just been built, trigger a poll of the source. The poll saves the list of finished
-        // images, so that a new leader does not have to rebuild them.
+        // If `this.build` is set, the previous service's image has just been built. Trigger a poll of the source,
+        // because a poll also saves the list of built images. A new leader then does not have to rebuild them.
         if (this.build !== undefined) state.context.triggerPoll(source);
         else if (isApplied || !(await isBuildable())) throw new BuildNotAllowed();
         this.#ensureBuildProgress(unbuilt).services.push(service);
@@ -134,8 +134,8 @@ export class LoadJob {
       },
     }).catch((cause: unknown) => {
       if (cause instanceof BuildNotAllowed) return undefined;
-      // Record a build even if none has started, so that an early error, such as a missing Dockerfile, is reported as a
-      // failed build.
+      // An error such as a missing Dockerfile occurs before any build starts. Set `this.build` anyway, so that the
+      // error is reported as a failed build.
       if (!isApplied && !attempt.signal.aborted) this.#ensureBuildProgress(unbuilt);
       throw new BuildError("the build failed", { cause });
     });

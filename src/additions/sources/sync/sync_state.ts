@@ -26,10 +26,14 @@ const comparableStatusJson = ({ changedAt: _, ...status }: SourceStatus) =>
 export class SyncState {
   readonly context: SyncContext;
   /**
-   * The image cache and the last build log. Assign a new object instead of mutating it, because `store` detects changes
-   * by identity.
+   * The image cache and the last build log. To change them, assign a new object to this field. `store()` compares
+   * object identities, so it would not notice a mutation.
    */
   builds: StoredBuilds;
+  /**
+   * The newest commit that has been loaded. `revision` is not a Git revision: it is a random token of the source, which
+   * changes to trigger a sync.
+   */
   newestCommit: { readonly revision: string; readonly loaded: LoadedCommit | RejectedCommit } | undefined;
   /** The applied commit, which drift is measured against. */
   appliedCommit: LoadedCommit | undefined;
@@ -72,7 +76,7 @@ export class SyncState {
    * are not secret.
    */
   addGeneratedValues(values: DraftDefinition["variables"] = {}): void {
-    // Only Coolify-style variables for passwords and user names have a generator.
+    // `coolifyGeneratorOf` recognises the names of password and user name variables, such as SERVICE_PASSWORD_DB.
     for (const [name, value] of Object.entries(values))
       if (coolifyGeneratorOf(name)) this.#generatedSecrets[name] = value;
   }
@@ -96,7 +100,7 @@ export class SyncState {
     if (text === this.#storedStatusJson && builds === this.#storedBuilds) return;
     const status = encodeValue({ ...this.#status, changedAt: rfc3339(clock.now()) });
     const data = builds === this.#storedBuilds ? { status } : { status, builds: encodeValue(builds) };
-    // The UID prevents writing to a new source of the same name.
+    // Include the UID, so that the patch fails if the source was deleted and re-created under the same name.
     await client.patch(secretKind, secretOfSource(name), "application/merge-patch+json", { metadata: { uid }, data });
     this.#storedStatusJson = text;
     this.#storedBuilds = builds;

@@ -2,7 +2,7 @@
 import type { Clock } from "../../../env/clock.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 
-/** GitHub and GitLab send at most this much. */
+/** The maximum size of a webhook body from GitHub or GitLab. */
 const maxBodyBytes = 25 * 1024 * 1024;
 /** GitHub and GitLab wait this long for the response. */
 const timeoutMs = 10_000;
@@ -21,8 +21,9 @@ export class BodyReader {
   }
 
   /**
-   * Passes the entire body to `onChunk`. Also returns it as text, unless it is large or all buffers are in use.
-   * A request never waits for a buffer, so slow requests cannot block others.
+   * Passes every chunk of the body to `onChunk`, and returns the body as text. Returns undefined instead if the body
+   * does not fit in a buffer, or if all buffers are in use. A request never waits for a buffer, so slow requests cannot
+   * block others.
    */
   async read(request: Request, onChunk: (chunk: Uint8Array) => void): Promise<string | undefined> {
     if (Number(request.headers.get("content-length")) > maxBodyBytes) throw tooLarge();

@@ -26,8 +26,8 @@ export function readEvent(headers: Headers): WebhookEvent {
   if (header === undefined)
     throw new StatusError(400, "BadRequest", "the request has no event header of GitHub, GitLab, Gitea or Forgejo");
   const contentType = headers.get("content-type")?.split(";")[0]?.trim().toLowerCase();
-  // Accept a form-encoded body only from GitHub, where it is the default. Gitea can also send such a body, but Gitea's
-  // signature does not cover the raw form data.
+  // Accept a form-encoded body only from GitHub, where it is the default. Gitea can also send such a body, but the body
+  // could not be verified, because Gitea's signature does not cover the raw form data.
   const isForm = provider === "github" && contentType === "application/x-www-form-urlencoded";
   if (!isForm && contentType !== "application/json")
     throw new StatusError(

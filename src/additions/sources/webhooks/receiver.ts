@@ -23,7 +23,7 @@ interface AuthenticDelivery {
   readonly provider: Provider;
   /** Identifies the delivery, so that duplicates can be detected. */
   readonly fingerprint: string;
-  /** Why the delivery needs no poll. */
+  /** Why the delivery should not trigger a poll of the repository. Undefined if it should. */
   readonly ignoreReason: string | undefined;
 }
 

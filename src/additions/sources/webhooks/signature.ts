@@ -36,8 +36,8 @@ export function createVerifier(provider: Provider, headers: Headers, secret: str
     // Use the webhook ID as the fingerprint, because a retry keeps its ID but gets a new timestamp and signature.
     return { ...verifier, finish: () => verifier.finish() && fingerprintOf(sha256(header("webhook-id"))) };
   }
-  // GitLab's "secret token" is sent in plain text and was compared above. The HMAC is computed only to get a
-  // fingerprint.
+  // With GitLab's "secret token", the body is not signed: the header contains the secret itself, so `hasSecretToken`
+  // decides whether the delivery is authentic. The HMAC only provides the fingerprint.
   const id = header("idempotency-key") || header("x-gitlab-event-uuid");
   return hmacVerifier(secret, id, () => hasSecretToken);
 }

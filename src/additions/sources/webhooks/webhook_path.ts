@@ -1,5 +1,5 @@
 /**
- * The URL path of a Git source's webhook. The path ends in a key, an HMAC of the source's name, so that it cannot be
+ * The URL path of a Git source's webhook. The path ends in an HMAC of the source's name, so that the path cannot be
  * guessed.
  */
 import { createHmac } from "node:crypto";
@@ -11,7 +11,7 @@ export function webhookPath(signingKey: Uint8Array, name: string): string {
   return `${webhooksPrefix}${name}/${key}`;
 }
 
-/** Returns the source's name, or undefined if the path has the wrong key. The source does not have to exist. */
+/** Returns the source's name, or undefined if the path has the wrong HMAC. The source does not have to exist. */
 export function sourceOfPath(signingKey: Uint8Array, path: string): string | undefined {
   const [name = ""] = path.slice(webhooksPrefix.length).split("/", 1);
   return equalSecrets(path.replace(/\/$/, ""), webhookPath(signingKey, name)) ? name : undefined;

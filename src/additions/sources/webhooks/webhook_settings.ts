@@ -1,5 +1,6 @@
 /**
- * Enables and disables a Git source's push webhook. The `read` callbacks must authorize the user and return the source.
+ * Enables and disables a Git source's push webhook. Both functions take a `readAuthorizedSource` callback, which must
+ * check the user's permissions and return the source.
  */
 import type { SourceContext } from "../context.ts";
 import { encodeValue, type StoredSource } from "../stored_source.ts";

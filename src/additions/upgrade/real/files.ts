@@ -127,8 +127,9 @@ export class UpgradeFiles {
   }
 
   /**
-   * Saves a copy of the running executable for a rollback. Normally `install` saves the old executable, but it is not
-   * called if another node on this host replaces the file first.
+   * Saves a copy of the running executable, so that a rollback is possible. Normally `install` saves that copy. But
+   * nodes on the same host can share one executable, and if another node replaces it first, this node never calls
+   * `install`.
    */
   async saveRunningExecutable(runningPath: string, version: string): Promise<void> {
     if ((await readJson(`${this.#runningCopyPath}.json`, ExecutableMetadata))?.version !== version)
@@ -158,8 +159,8 @@ export class UpgradeFiles {
    * executable, the copy from `saveRunningExecutable` becomes the previous executable.
    */
   async completeInstallation(executable: string, version: string, wasInstalledByOtherNode: boolean): Promise<void> {
-    // Older Wherry releases install the new executable as a hard link to the staged file. The executable then wrongly
-    // has the data directory's SELinux label, so copy the correct attributes from the previous executable.
+    // Older Wherry releases install the new executable as a hard link to the staged file, so it keeps the data
+    // directory's SELinux label. Correct that by copying the file attributes from the previous executable.
     if ((await isSameFile(executable, this.stagedPath)) && (await this.readStaged())?.source !== "previous")
       await copyAttributes(this.#previousPath, executable);
     const runningCopy = await readJson(`${this.#runningCopyPath}.json`, ExecutableMetadata);
@@ -183,9 +184,9 @@ export class UpgradeFiles {
   }
 
   /**
-   * Returns the previous version if it is not in the installation record yet. Until `recordPreviousVersion` moves it
-   * there, the version is stored in a metadata file next to the previous executable. Every release writes that file,
-   * including older releases that do not write the record.
+   * Reads the previous version from the metadata file next to its executable. Every release writes that file, whereas
+   * older releases do not write the installation record. Returns undefined once `recordPreviousVersion` has moved the
+   * metadata into the record.
    */
   async #unrecordedPreviousVersion(): Promise<EarlierVersion | undefined> {
     const metadata = await readJson(`${this.#previousPath}.json`, ExecutableMetadata);

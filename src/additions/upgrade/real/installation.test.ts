@@ -366,8 +366,8 @@ test("a node on trial ignores an early confirmation from a leader that runs an o
   const clock = { ...realClock, schedule: () => ({ cancel() {} }) };
   const { node } = await startNode("0.3.0", { clock, executable: join(dataDir(), "upgrade/next/wherry") });
   await node.markReady();
-  // An older leader confirms at once. A current leader waits until the node has stayed ready for a while, and then sets
-  // `isSoaked`.
+  // A current leader confirms only after the node has stayed ready for a while, and marks its request with `isSoaked`.
+  // An older leader confirms at once, without that field.
   expect((await node.handle({ type: "confirm", id: "1" })).attempt?.phase).toBe("trying");
   const backup = { node: "s1", path: "/backup", passphraseFile: "/passphrase" };
   await node.handle({ type: "confirm", id: "1", isSoaked: true, backup });

@@ -214,8 +214,9 @@ export class NodeInstallation implements NodeUpgradeHandler {
     if (request.type === "discard") return void (isUpgrading || (await files.discardStaged()));
     if (request.type === "confirm") {
       if (!this.#isTrialProcess || attempt?.id !== request.id) throw new Error("this node is not trying that upgrade");
-      // The new version must stay ready for a minimum period, the soak time. A leader that runs an older release does
-      // not wait for that period and omits `isSoaked`, so the node measures the time itself.
+      // The new version must stay ready for a minimum period, the soak time. Normally the leader waits for that period
+      // and then sets `isSoaked`. A leader with an older release does neither, so this node then measures the period
+      // itself.
       const nowMs = this.#options.clock.monotonicMs();
       if (request.isSoaked === true || nowMs - (this.#readySinceMs ?? nowMs) >= legacySoakTimeMs(attempt.timeoutMs))
         await this.#saveAttemptAndStop({ ...attempt, phase: "confirmed", backup: request.backup });

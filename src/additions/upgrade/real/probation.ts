@@ -21,8 +21,8 @@ import { runTrial } from "./trial.ts";
 export const probationMs = 600_000;
 const crashLimit = 3;
 /**
- * Before a rollback, the previous version gets a trial run, to check that it does not crash in the same way. To pass,
- * it must stay up this much longer than the new version ever did.
+ * Before a rollback, the previous version gets a trial run, to check that it does not also crash. To pass the trial, it
+ * must stay up for the new version's longest uptime plus this margin.
  */
 const trialMarginMs = 5000;
 const readyTimeoutMs = 180_000;
@@ -36,8 +36,8 @@ export type NextAction = "start" | "reexec" | "exit";
 const ProbationState = z.object({
   version: z.string(),
   /**
-   * The crashes so far. `afterMs` is the time from the start of the crashed process to the start of the next process,
-   * so the crashed process ran for at most that long.
+   * The crashes so far. `afterMs` is an upper bound on the crashed process's uptime, measured from its start to the
+   * start of the next process.
    */
   crashes: z.array(z.object({ afterMs: z.number(), wasReady: z.boolean() })),
   /**

@@ -53,9 +53,9 @@ interface RollbackOptions {
 export async function installPrevious(files: UpgradeFiles, { dataDir, version, executable, reason }: RollbackOptions) {
   // Check again, because the server may have started to use a newer storage format since `stagePrevious` ran.
   await throwIfTooOld(files, dataDir, version);
-  // Stage the previous executable again, because the staged file may have been deleted. An automatic rollback first
-  // starts the previous version as a test. If that process is an older release and gets a "discard" request from the
-  // leader, it deletes the staged file.
+  // Stage the previous executable again (`undefined` selects it), because the staged file may be gone. Before an
+  // automatic rollback, the previous version runs as a trial. During the trial, the leader may send a "discard"
+  // request, and older releases respond by deleting the staged file.
   await files.stage(undefined);
   await files.install(executable, version);
   // Ignore cleanup errors, such as a full disk, because the rollback has already succeeded.

@@ -31,8 +31,8 @@ export function installationOfProcess({ whyUpgradeForbidden, ...options }: Proce
 }
 
 /**
- * Returns an ID that changes with every reboot. The kernel's boot ID is not enough, because a system container (such as
- * LXC) shares it with the host and so keeps it across a restart. The ID therefore includes the start time of PID 1.
+ * Returns an ID that changes with every reboot. It combines the kernel's boot ID with the start time of PID 1. The boot
+ * ID alone is not enough, because it does not change when a system container (such as LXC) restarts.
  */
 async function bootId(): Promise<string> {
   const read = (path: string) => readFile(path, "utf8").catch(() => "");

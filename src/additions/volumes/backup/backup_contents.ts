@@ -14,7 +14,7 @@ export interface BackupEntry {
   readonly namespace?: string | undefined;
   /** The ID of the item's group. Items that are used by the same pods form a group, and must be restored together. */
   readonly group?: string | undefined;
-  /** The PersistentVolume's name, and the UID of its claim. Either can change while `item` stays the same. */
+  /** The PersistentVolume's name. It can differ between backups of the same item, and so can `claimUid`. */
   readonly volume?: string | undefined;
   readonly claimUid?: string | undefined;
   readonly isEphemeral?: boolean | undefined;

@@ -51,7 +51,10 @@ export class CommandBudget {
     };
   }
 
-  /** Awaits the promise without charging the time to the budget. Use it while a command has to wait for Wherry. */
+  /**
+   * Awaits the promise without charging the time to the budget. Use it for delays that are not the command's fault,
+   * such as waiting for a turn to run restic.
+   */
   async waitWithoutCharging(promise: Promise<void>): Promise<void> {
     this.#pause();
     try {

@@ -105,9 +105,9 @@ export async function updateDestinationRecord(
 }
 
 /**
- * Returns the name of the last scheduled archive at the destination `to`. If the destination's record has no such
- * entry, reads the key `file` of the schedule's ConfigMap, which is the only place where older Wherry releases stored
- * the name.
+ * Returns the name of the last scheduled archive at the destination `to`. The name is normally in the destination's
+ * record. Older Wherry releases stored it only in the schedule's ConfigMap, under the key `file`, so that key is the
+ * fallback.
  */
 export async function lastArchive(client: Client, to: string): Promise<string | undefined> {
   const archive = (await findDestinationRecord(client, to))?.archive;
@@ -117,9 +117,9 @@ export async function lastArchive(client: Client, to: string): Promise<string | 
 }
 
 /**
- * Returns the result of the last integrity check of the destination `to`. The result is normally in the schedule's
- * ConfigMap. Otherwise, the copy in the destination's record is used, so that detected corruption is not forgotten when
- * the schedule changes.
+ * Returns the result of the last integrity check of the destination `to`. While the schedule writes to that
+ * destination, the result is in the schedule's ConfigMap. When the schedule changes, the result is copied to the
+ * destination's record, so that detected corruption is not forgotten.
  */
 export async function lastIntegrityCheck(client: Client, to: string): Promise<IntegrityCheckState> {
   const state = (await findConfigMap(client, scheduleObjectRef))?.data;
@@ -138,7 +138,8 @@ export async function addBackupToHistory(client: Client, destination: Destinatio
   const password = await findPassword(client);
   const repository = password === undefined ? undefined : repositoryName(password);
   await updateDestinationRecord(client, destination.name, {
-    // Record the archive only if a schedule wrote it. The name of a manual archive has no `owner` part.
+    // Record the archive only if a schedule wrote it. Only the names of scheduled archives include an `owner`, which
+    // identifies the cluster.
     ...(parseBackupName(backup)?.owner === undefined ? {} : { archive: backup }),
     ...(repository !== undefined && (await hasRepository(destination, repository)) ? { repository } : {}),
   });

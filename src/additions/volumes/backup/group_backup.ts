@@ -42,7 +42,10 @@ export interface GroupEffects extends PathEffects {
   readonly pods: () => readonly Observed<Pod>[];
 }
 
-/** The name of the temporary pool snapshot. It never changes, because restic detects unchanged files by path. */
+/**
+ * The name of the temporary pool snapshot. Every backup uses the same name, because restic skips an unchanged file only
+ * if its path is the same as last time.
+ */
 const poolSnapshotName = `${snapshotPrefixes.backup}data`;
 
 /** The timeout for inspecting a path, which may be on a hung network file system. */
@@ -96,9 +99,9 @@ export class GroupBackup {
     const unneededSnapshotIds = [...this.#createdSnapshots.keys()].filter(
       (id) => !this.#members.some(({ saved }) => saved?.snapshotId === id),
     );
-    // A snapshot gets its consistency tag before the capture is known to have succeeded, so an unneeded snapshot may be
-    // wrongly tagged as consistent. Remove such snapshots now, because a restore would trust the tag if this backup
-    // were interrupted. The other unneeded snapshots are removed after the backup.
+    // Some unneeded snapshots may be tagged as consistent although their capture failed, because the tag is set in
+    // advance. Remove them now: if this backup were interrupted, they would remain, and a restore would trust them. The
+    // other unneeded snapshots are removed when the backup finishes.
     const wronglyTaggedIds = unneededSnapshotIds.filter((id) => this.#createdSnapshots.get(id) !== "inconsistent");
     snapshotIdsToForget.push(...unneededSnapshotIds.filter((id) => !wronglyTaggedIds.includes(id)));
     if (wronglyTaggedIds.length > 0)
@@ -244,7 +247,7 @@ export class GroupBackup {
 
   async #frozenPass(limitMs: number): Promise<Map<Member, BackupSummary>> {
     const { clock, freezer, pool } = this.#effects;
-    // Wait for this job's turn to run restic before freezing, so that frozen pods never wait for another job.
+    // Acquire the restic slot before freezing the pods, so that they do not stay frozen while another job runs restic.
     await this.#context.resticSlot.acquire();
     const containersBefore = await this.#listContainers();
     const summaries = new Map<Member, BackupSummary>();

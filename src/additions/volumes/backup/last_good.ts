@@ -27,7 +27,9 @@ const lastGoodBackupAt = (destination: string, status: VolumeBackupStatus | unde
     ? status.lastGood.backup
     : undefined;
 
-/** Returns the backup name from every `lastGood` field that refers to `destination`. */
+/**
+ * Returns the names of the backups in `destination` that are the last successful backup of a volume or another item.
+ */
 export async function lastGoodBackups(client: Client, destination: string): Promise<string[]> {
   const { items: volumes } = await client.listAll(persistentVolumeKind);
   const nonVolumeStatuses = parseItemStatuses(

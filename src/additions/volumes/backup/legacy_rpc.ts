@@ -1,8 +1,8 @@
 /**
- * Supports the "backup" RPC of older Wherry releases, which is needed while a cluster is being upgraded. A request in
- * that legacy format lists only volumes and images. The node itself decides which volumes to capture together, and runs
- * the database dump commands of all its pods. The current format instead has one job per "item": a volume, host path,
- * dump or image.
+ * Supports the "backup" RPC of earlier Wherry releases, which is needed while a cluster is being upgraded.
+ * - A legacy request lists only volumes and images. The node decides which volumes to capture together, and runs the
+ *   database dump commands of all its pods.
+ * - A current request has one job for each item to back up. An item is a volume, a host path, a dump or an image.
  */
 import { z } from "zod";
 import { describeError } from "../../../env/log.ts";
@@ -33,7 +33,7 @@ const LegacyRequest = z.object({
 export type LegacyRequest = z.infer<typeof LegacyRequest>;
 
 const LegacyResult = z.object({
-  /** "command" is the result of a pod's post-backup command. */
+  /** What this result describes. The kind "command" means a pod's post-backup command. */
   kind: z.enum(["volume", "dump", "image", "command", "node"]),
   /** The PersistentVolume's name, the pod's "NAMESPACE/NAME" or the image's tag. */
   name: z.string(),
@@ -75,7 +75,8 @@ export function jobsOfLegacyRequest({ volumes, images }: LegacyRequest, pods: re
   let groups = volumes.map((job): VolumeJob[] => [
     { ...job, kind: "volume", item: `volume/${job.volume}`, title: `volume ${job.claim ?? job.volume}` },
   ]);
-  // Merge the groups of volumes that one pod uses, so that they are captured together.
+  // Each volume starts in a separate group. If a pod writes to volumes in several groups, merge those groups, so that
+  // the volumes are captured together.
   for (const pod of pods.filter(({ status }) => status.phase !== "Succeeded" && status.phase !== "Failed")) {
     const podGroups = groups.filter((group) => group.some((job) => canWriteToJobStorage(pod, job)));
     if (podGroups.length > 1) groups = [...groups.filter((group) => !podGroups.includes(group)), podGroups.flat()];
@@ -91,7 +92,7 @@ export function jobsOfLegacyRequest({ volumes, images }: LegacyRequest, pods: re
   };
 }
 
-/** Runs the jobs on a node that runs an older Wherry release, and returns a result for every job. */
+/** Runs the jobs on a node that runs an earlier Wherry release, and returns a result for every job. */
 export async function saveOnLegacyNode(
   nodeRpc: NodeRpcClient,
   node: string,

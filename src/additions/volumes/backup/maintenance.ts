@@ -38,8 +38,10 @@ const checkIntervalMs = 20 * 3_600_000;
 const preflightTimeoutMs = 60_000;
 
 /**
- * The state of the integrity check. `checked` and `checkedPart` are the time and part number of the last successful
- * check. `checkProblem` is the error, if the latest check failed.
+ * The state of the integrity check:
+ * - `checked`: the time of the last successful check.
+ * - `checkedPart`: the number of the part that was read in that check.
+ * - `checkProblem`: the error, if the latest check failed.
  */
 export type CheckState = Pick<BackupState, "checked" | "checkedPart" | "checkProblem">;
 
@@ -88,7 +90,8 @@ export async function maintainDestination(
   try {
     const password = await findPassword(cluster.client);
     const repositoryExists = password !== undefined && (await hasRepository(destination, repositoryName(password)));
-    // Without a repository, clear the check state: the user has removed the repository and accepted the loss.
+    // If the repository is gone, forget the results of earlier checks. Removing a damaged repository is how a user
+    // accepts the loss and starts over.
     if (!repositoryExists) check = {};
     const openedRepository = repositoryExists
       ? await openRepository(cluster, { ...target, password }, retention.latestBackup, signal).catch(recordProblem)
@@ -116,8 +119,8 @@ export async function maintainDestination(
     if (remainingFiles.has(retention.latestBackup)) {
       await clearLastGoodBackups(cluster.client, target.to, (backup) => !remainingFiles.has(backup));
       const isExpired = (backup: string) => !remainingFiles.has(backup) && isManagedBySchedule(backup, retention);
-      // `restic prune` rewrites data, so it runs only after the daily integrity check. If the check is turned off,
-      // `restic prune` runs whenever a snapshot is removed.
+      // `restic prune` is expensive because it rewrites data, so it normally runs once a day, after the integrity
+      // check. If integrity checks are off, it runs whenever a snapshot is removed.
       const pruneMode = shouldCheck ? "always" : previousCheck === undefined ? "if-changed" : "never";
       const { released = [] } = retention.schedule;
       if (intactRepository !== undefined)

@@ -49,8 +49,8 @@ export interface NodeBackupEffects extends GroupEffects {
 export class NodeBackup {
   readonly #effects: NodeBackupEffects;
   /**
-   * Each of these two locks allows one restic process at a time, which limits restic's memory use on the node. A
-   * long-running dump moves to `#slowDumpLock`, so that it does not block other jobs.
+   * These two locks limit restic's memory use on the node: each allows one restic process at a time. Every job starts
+   * with `#resticLock`. A long-running dump switches to `#slowDumpLock`, so that it does not block other jobs.
    */
   readonly #resticLock = new Mutex();
   readonly #slowDumpLock = new Mutex();
@@ -160,8 +160,9 @@ export class NodeBackup {
   }
 
   /**
-   * `forget` names the backups whose snapshots have expired. The last good snapshot of each item is kept, unless the
-   * user has listed its backup in `released`.
+   * Checks the repository, removes expired snapshots and prunes unused data, as far as the request asks for each step.
+   * `forget` lists the expired backups. The last good snapshot of each volume, host path and dump is kept, unless its
+   * backup is also in `released`, which lists the backups that the user has allowed to be deleted completely.
    */
   maintain({ repository: repositoryConfig, check, forget, released, prune }: MaintenanceRequest, signal: AbortSignal) {
     return this.#withRepository(repositoryConfig, signal, async (repository) => {
@@ -174,7 +175,7 @@ export class NodeBackup {
     });
   }
 
-  /** Finds the parent snapshot for each volume, path, dump and image. Creates the repository if there is none. */
+  /** Finds the parent snapshot for each volume, host path, dump and image. Creates the repository if there is none. */
   async #findParentSnapshots(repository: ResticRepository, { backup, repository: { to } }: SaveRequest) {
     const { disk, nodeName } = this.#effects;
     // Check that this node sees the backup's archive file in the destination directory. The disk may have been
@@ -195,14 +196,16 @@ export class NodeBackup {
   }
 
   /**
-   * Runs the jobs of each namespace in sequence. The namespaces take turns to run restic.
+   * Saves all volume groups, dumps and images. The jobs of one namespace run in sequence, and the namespaces take turns
+   * to run restic.
    *
-   * Dumps and images are streamed to restic. They wait until the volume groups are saved, for two reasons:
+   * The volume groups of all namespaces are saved before the dumps and images, for two reasons:
    * - A dump occupies restic for as long as its command runs, which would delay the groups.
-   * - A stream cannot be retried if restic finds a stale lock, so it normally needs a `restic unlock` first. That extra
-   *   command is skipped after a group has been saved, because no stale lock can be left.
+   * - Dumps and images are streamed to restic, so they cannot be retried if the repository has a stale lock. Once a
+   *   group has been saved, no stale lock is left, so they need no extra `restic unlock`.
    *
-   * The exception is a namespace with slow backup commands: only its own dumps wait for its groups.
+   * If a namespace's backup commands turn out to be slow, the images and the dumps of other namespaces stop waiting for
+   * that namespace.
    */
   async #saveAll(
     request: SaveRequest,

@@ -40,8 +40,9 @@ export interface JobContext extends NodeBackupContext {
 }
 
 /**
- * Removes snapshots that were wrongly tagged as consistent. They are removed immediately, because the backup may be
- * interrupted before its final cleanup. If the removal fails, the final cleanup tries again.
+ * Removes bad snapshots that a restore would mistake for good ones, such as an incomplete database dump. This does not
+ * wait for the backup's final cleanup, because the backup may be interrupted before then. If the removal fails, the
+ * final cleanup tries again.
  */
 export async function discardSnapshots(
   { repository, snapshotIdsToForget }: NodeBackupContext,

@@ -10,12 +10,15 @@ import type { JobResult } from "./operations.ts";
 export type UnsavedReason = NonNullable<ManifestItem["gap"]>;
 
 /**
- * An item's outcome combines the item with the result from its node. The item has a good backup if `saved` is set and
- * `gap` is undefined.
+ * The result of backing up one item. The item has a good backup if it has a snapshot (`saved`) and no reported problem
+ * (`gap`).
  */
 export interface ItemOutcome extends Pick<JobResult, "saved" | "frozenMs"> {
   readonly item: Item;
-  /** Why the item has no good snapshot. The field has the same name in the backup's stored manifest. */
+  /**
+   * Why the item has no good snapshot, and therefore leaves a gap in the backup. The backup's manifest stores this
+   * value.
+   */
   readonly gap?: UnsavedReason | undefined;
   /** The item's own exclude patterns, and those that the node added. */
   readonly excludes: readonly string[];
@@ -28,8 +31,8 @@ export const hasFailed = ({ gap }: ItemOutcome): boolean => gap?.cause === "fail
 export const unsavedOutcome = (item: Item, gap: UnsavedReason): ItemOutcome => ({ item, gap, excludes: item.excludes });
 
 export function outcomeOf(item: Item, { saved, problem, skipped, frozenMs, excludes = [] }: JobResult): ItemOutcome {
-  // A node skips only paths that hold no workload data, such as system directories, so a skipped item gets the cause
-  // "system".
+  // The cause "system" means that the path holds no workload data, for example because it is a system directory. A node
+  // skips a path only for that reason.
   if (skipped !== undefined) return unsavedOutcome(item, { cause: "system", reason: skipped });
   const isGood = saved !== undefined && saved.consistency !== "inconsistent" && problem === undefined;
   const gap = isGood ? undefined : ({ cause: "failed", reason: problem ?? "its node gave no reason" } as const);

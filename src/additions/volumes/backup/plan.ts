@@ -79,8 +79,8 @@ function storageJob(item: Item, statuses: ItemStatuses): StorageJob {
       project: imageVolume.project,
       service: imageVolume.service,
     },
-    // Treat it as an error if a directory that had data is now empty, because its disk may not be mounted. A directory
-    // that Wherry provisioned is never such a mount point, so it is allowed to become empty.
+    // If a directory had data and is now empty, its disk may not be mounted, so its backup should fail. Directories
+    // that Wherry provisioned are exempt, because they are not mount points.
     mustHaveFiles: hadData && metadata.annotations?.[volumeAnnotations.provisionedBy] === undefined,
   };
 }

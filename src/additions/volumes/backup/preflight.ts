@@ -45,8 +45,8 @@ export async function checkNode(options: PreflightOptions, name: string, images:
     const resultWithImages = await requestPreflight(options, name, images);
     // Return if the check succeeded, or if the node needs setup, which a retry cannot fix. Other failures are retried.
     if (resultWithImages.nodeProblem?.needsSetup !== false) return resultWithImages;
-    // Try again without asking about images. A node with an older Wherry release fails the whole request if it has a
-    // problem with one image, but it can still back up its volumes.
+    // Try again without asking about images. An older Wherry release fails the whole request if it cannot check one
+    // image, although that node could still back up its volumes.
     const resultWithoutImages = images.length === 0 ? resultWithImages : await requestPreflight(options, name, []);
     if (resultWithoutImages.nodeProblem?.needsSetup === false && clock.monotonicMs() < deadlineMs) continue;
     // If the node responds now, the first failure may have been temporary, so request the images once more.
@@ -59,8 +59,8 @@ export async function checkNode(options: PreflightOptions, name: string, images:
 }
 
 /**
- * Checks that each node can see the destination directory, and returns the problems by node name. The backup has not
- * written anything there yet, so this function writes a temporary probe file for the nodes to find.
+ * Checks that each node can see the destination directory, and returns the problems by node name. The directory may
+ * still be empty, so this function writes a temporary probe file there and asks each node to look for it.
  */
 export async function checkSharedDirectory(options: PreflightOptions, nodes: readonly string[], directory: string) {
   const { destination, random } = options;

@@ -34,8 +34,8 @@ export interface VolumeBackupOptions extends PreflightOptions {
 
 export interface PreparedBackup {
   /**
-   * If true, `save` writes a key file (the encrypted restic password) and a manifest (the list of saved and missing
-   * items) beside the archive. The archive records this flag.
+   * If true, `save` writes two files beside the archive: a key file (the encrypted restic password) and a manifest (the
+   * list of saved and missing items). The caller must record this flag in the archive.
    */
   readonly hasVolumeData: boolean;
   /**

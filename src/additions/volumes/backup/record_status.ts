@@ -47,7 +47,8 @@ function lastAttemptResultOf({
 }: ItemOutcome): VolumeBackupStatus["lastAttempt"]["result"] | undefined {
   if (gap === undefined) return "good";
   if (gap.cause === "failed") return saved === undefined ? "failed" : "inconsistent";
-  // The item was meant to be saved, but its node found that it is a system directory, socket or device.
+  // The backup plan included the item, but the node skipped it because it is a system directory, socket or device. Such
+  // an item is recorded as excluded.
   const isSkippedByNode = gap.cause === "system" && item.coverage.action === "save";
   return isSkippedByNode || item.coverage.action === "excluded" ? "excluded" : undefined;
 }

@@ -40,7 +40,7 @@ export function repositoryLocation({ to, password }: Pick<Repository, "to" | "pa
   return `${to.replace(/\/+$/, "")}/${repositoryName(password)}`;
 }
 
-/** Stores the encrypted password next to the archive named `backup`, and verifies it by reading it back. */
+/** Stores the encrypted password next to the archive named `backupName`, and verifies it by reading it back. */
 export async function writeKeyFile(
   destination: Destination,
   backup: string,
@@ -63,7 +63,9 @@ export async function writeSmallFile(destination: Destination, name: string, byt
   });
 }
 
-/** Reads the repository's password. Returns undefined if the archive named `backup` was saved without volume data. */
+/**
+ * Reads the repository's password. Returns undefined if the archive named `backupName` was saved without volume data.
+ */
 export async function readKeyFile(
   destination: Destination,
   backup: string,

@@ -47,9 +47,9 @@ export class Mutex {
 }
 
 /**
- * While a job waits for a backup command in a pod, it keeps its restic lock for this long. Most commands finish within
- * this time, so the job can run restic without queueing again. That matters because a pre-backup command may leave a
- * database locked until restic has finished.
+ * How long a job keeps its restic lock while it waits for a backup command to finish in a pod. Releasing the lock right
+ * away would force the job to queue again, and a pre-backup command may keep a database locked until restic has run.
+ * Most commands finish within this time.
  */
 const commandGraceMs = 15_000;
 
@@ -82,7 +82,10 @@ export class ResticSlot {
     this.#signal = signal;
   }
 
-  /** Acquires the main lock, unless the job already holds it. Jobs that have started take priority over new jobs. */
+  /**
+   * Acquires the main lock, unless the job already holds a lock. A job that has held the lock before goes to the front
+   * of the queue.
+   */
   async acquire(): Promise<void> {
     this.#release ??= await this.#locks.main.acquire(this.#signal, this.#hasAcquiredBefore);
     this.#hasAcquiredBefore = true;

@@ -48,7 +48,7 @@ class SimulatedDestination {
   /** How many times the PVCs have been re-created. */
   claimGeneration = 0;
   imagesInUse = ["app:1"];
-  /** The backups that the user has released for deletion, even if they hold an item's last good copy. */
+  /** The backups that the user allows to be deleted, even if they hold an item's last good copy. */
   released: string[] = [];
   nowMs = Date.parse("2026-01-01T03:00Z");
   keptBeyondPolicy: ReturnType<typeof backupsKeptBeyondPolicy> = [];

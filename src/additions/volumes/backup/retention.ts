@@ -86,7 +86,7 @@ export function backupsKeptBeyondPolicy(
     retainedNames.add(backup);
     kept.set(backup, { backup, reason, namespace });
   };
-  // If the snapshots cannot be listed, it is unknown which backups are good, so skip the series. The
+  // If the snapshots cannot be listed, there is no way to tell which backups are good, so no series is checked. The
   // `whyContentsUnknown` loop below then keeps every backup that may have data.
   const series = contents.snapshots === undefined ? [] : seriesOf(backups);
   for (const one of series)
@@ -134,8 +134,8 @@ function readBackups(names: readonly string[], contents: DestinationContents): B
   const images = new Set(contents.imagesInUse.map((image) => normalizedTag(image) ?? image));
   const newestManifest = names.map((name) => contents.manifests.get(name)).find((manifest) => manifest !== undefined);
   const currentClaimUids = new Set(newestManifest?.items.map(({ claim }) => claim?.uid));
-  // Images and ephemeral volumes are a reason to keep a backup only while they are in use. Each rollout replaces them,
-  // so otherwise no backup would ever expire.
+  // Never keep a backup for the sake of an image or ephemeral volume that is no longer in use. Each rollout replaces
+  // these items, so every backup could hold the last copy of one, and none would ever expire.
   const isWorthKeeping = ({ item, isEphemeral, claimUid }: BackupEntry) => {
     if (isEphemeral === true) return currentClaimUids.has(claimUid);
     const image = /^image\/([^#]+)/.exec(item)?.[1];
@@ -198,8 +198,8 @@ function stateIn({ byKey }: Backup, { keys }: Series): BackupEntry["state"] | un
  * Applies the retention policy to the good backups of the series, and returns the names of those to keep. For example,
  * "keep 7" keeps seven good backups, however many failed in between.
  *
- * Once the item has been deleted, each new backup takes one of the seven places although it does not contain the item.
- * Otherwise, the backups of a deleted PVC would never expire.
+ * Backups that were taken after the item was deleted also count towards the seven, although they do not contain the
+ * item. Otherwise, the backups of a deleted PVC would never expire.
  */
 function retainedGoodBackups(series: Series, backups: readonly Backup[], policy: RetentionPolicy): string[] {
   const lastAttemptIndex = backups.findIndex((backup) => stateIn(backup, series) !== undefined);
@@ -280,9 +280,9 @@ function whyContentsUnknown({ name, hasKeyFile }: Backup, { files, manifests, sn
  * Returns the IDs of the snapshots that can be deleted along with the `expired` backups. `snapshots` must be sorted
  * oldest first.
  *
- * An item's last good snapshot is never returned, unless the item is an image or the user has released the backup. This
- * is a second safeguard. `backupsKeptBeyondPolicy` already keeps such a backup from expiring, but a user or an older
- * Wherry release may have deleted its archive.
+ * An item's last good snapshot is never returned, unless the item is an image or the user has released the backup.
+ * Normally, `backupsKeptBeyondPolicy` keeps the backup with that snapshot out of `expired`. The backup can still end up
+ * there if a user or an older Wherry release has deleted its archive.
  */
 export function expiredSnapshots(
   snapshots: readonly Snapshot[],

@@ -91,14 +91,14 @@ export interface ScheduleActions {
 }
 
 /**
- * The maximum length of `schedule.released`, the list of backups that the user has allowed to be deleted. Old entries
- * can be dropped, because the next scheduled backup deletes the listed backups.
+ * The maximum length of `schedule.released`, the list of backups whose deletion the user has approved. Old entries are
+ * safe to drop, because each scheduled backup run deletes the backups on the list.
  */
 const maxReleased = 1000;
 
 /**
- * Replaces `oldSchedule`, which makes the leader start a backup at once. The new schedule inherits the old schedule's
- * ID, so the existing backups continue to be pruned.
+ * Stores a schedule in place of `oldSchedule`. The leader then starts a backup at once. The new schedule inherits the
+ * old schedule's ID, so that it continues to prune the old schedule's backups.
  */
 export async function setSchedule(
   { client, clock, random }: { readonly client: Client; readonly clock: Clock; readonly random: Random },
@@ -139,8 +139,8 @@ export async function removeSchedule(client: Client): Promise<void> {
 
 /** Copies the schedule's settings and state into the destination's record, which outlives the schedule. */
 async function saveToHistory(client: Client, schedule: BackupSchedule): Promise<void> {
-  // `to` is the backup destination. `volumes` has the volume backup settings, which move to `pausedVolumes` while
-  // volume backups are off.
+  // `to` is the backup destination. The settings for volume backups are in `volumes`, or in `pausedVolumes` while
+  // volume backups are turned off.
   const { to, volumes, pausedVolumes } = schedule;
   const archive = await lastArchive(client, to);
   const settings = {

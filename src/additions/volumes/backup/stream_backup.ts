@@ -25,8 +25,9 @@ export interface StreamEffects extends CommandDependencies {
 
 const defaultDumpLimitBytes = 1024 ** 4;
 /**
- * How much of a dump is buffered before restic starts. A node runs only a limited number of restic processes. Without
- * the buffer, a dump command that hangs at the start would occupy one of them and block other jobs.
+ * How much of a dump is buffered before restic starts. Starting restic only after some output has arrived matters
+ * because a node runs a limited number of restic processes. A dump command that hangs at the start would otherwise tie
+ * up one of those processes and block other jobs.
  */
 const headBytes = 1024 * 1024;
 

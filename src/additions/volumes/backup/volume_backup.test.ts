@@ -1,9 +1,11 @@
 /**
  * Tests the backup coordinator together with the nodes, over the real RPC layer, with fake restic and Docker.
  *
- * Volumes that the same pods use form a "group". restic reads them in two passes: while the pods run ("inconsistent"),
- * and while they are paused ("frozen"). In the results, an item's `gap` is the reason why it has no good snapshot. The
- * "archive" is the backup's file of API objects.
+ * - Volumes that the same pods use form a "group".
+ * - restic reads a group in two passes: while the pods run ("inconsistent"), and while they are paused ("frozen"). A
+ *   volume that no pod uses needs only one pass ("unused").
+ * - An item's `gap` is the reason why it has no good snapshot.
+ * - The "archive" is the backup's file of API objects.
  */
 import { expect, test } from "bun:test";
 import { Client } from "../../../client/client.ts";

@@ -1,7 +1,7 @@
 /**
  * Coordinates the nodes during one volume backup, records the results, and writes the manifest (the list of saved and
  * missing items). An "item" is a volume, host path, dump or image. A "group" is a set of items that succeed or fail
- * together. The "archive" is the backup's file of API objects.
+ * together.
  */
 
 import { rfc3339 } from "../../../env/clock.ts";
@@ -173,7 +173,10 @@ export class VolumeBackup {
       await this.#saveOnLegacyNode(node, items, request);
   }
 
-  /** Runs the node's jobs. Returns whether the node supports this RPC, which older releases do not. Never throws. */
+  /**
+   * Runs the node's jobs and records their outcomes. Returns false only if the node's release is too old to support
+   * this RPC. Never throws.
+   */
   async #saveOnNode(node: string, items: readonly Item[], request: SaveRequest, onOpened: () => void) {
     const { nodeRpc, signal, onProgress } = this.#options;
     try {

@@ -1,12 +1,12 @@
 /**
  * Fences replicated volumes on their holder (the node that serves them), so that a standby can take over safely.
  *
- * The node renews a lease on each volume by reading the volume's "record" (the replication state in an annotation of
- * the PersistentVolume). It sends the expiry times ("orders") to the guard, a separate process that freezes pods whose
- * lease has expired.
+ * The holder has a lease on each volume. To renew the lease, it reads the volume's "record" (the replication state in
+ * an annotation of the PersistentVolume), which confirms that it is still the holder. It then sends the new expiry
+ * times as "instructions" to the guard, a separate process that freezes pods whose lease has expired.
  *
  * A volume is "armed" while the guard protects it. Only armed volumes fail over automatically. A volume's "epoch"
- * increases whenever the volume changes nodes.
+ * increases whenever its holder changes.
  */
 import type { Client } from "../../../client/client.ts";
 import type { EventRecorder } from "../../../client/events.ts";
@@ -66,7 +66,7 @@ export class Fence {
   readonly #leases = new Map<string, Lease>();
   /** The volumes that this node holds according to the informer cache. */
   readonly #observedHeldVolumeNames = new Set<string>();
-  /** The orders that the guard has confirmed, by pod UID. Undefined if the guard is not running. */
+  /** The instructions that the guard has confirmed, by pod UID. Undefined if the guard is not running. */
   #orders: ReadonlyMap<string, GuardOrder> | undefined;
   #guardFailure: { readonly message: string; readonly retryAtMs: number } | undefined;
   /** For each pod, the last monotonic time at which it was known to be frozen. */
@@ -88,8 +88,8 @@ export class Fence {
   }
 
   /**
-   * Restores the leases from the orders that a previous Wherry process sent to the guard. Call this before the kubelet
-   * starts.
+   * Restores the leases from the instructions that a previous Wherry process sent to the guard. Call this before the
+   * kubelet starts.
    */
   async recover(): Promise<void> {
     const orders = await this.#options.guard.readInheritedOrders();
@@ -238,8 +238,8 @@ export class Fence {
   async #runPass(): Promise<void> {
     if (this.#isIdle()) return;
     const { pods } = this.#options;
-    // Ignore a failure, so that leases are renewed even if Docker does not respond. This is safe, because no volume is
-    // newly armed until the discovery has succeeded (see `#shouldArm`).
+    // If Docker cannot list the existing pods, renew the leases anyway. This is safe, because no volume is newly armed
+    // until those pods are known (see `#shouldArm`).
     await this.#withTimeout(pods.discoverExisting()).catch(() => undefined);
     const names = new Set([...this.#observedHeldVolumeNames, ...this.#leases.keys(), ...pods.volumeNames()]);
     const heldVolumes = (await Promise.all([...names].map((name) => this.#renewLease(name)))).filter(

@@ -41,8 +41,9 @@ export function fencedRuntime(runtime: ContainerRuntime, options: FencedRuntimeO
       const volumeNames = await fencedVolumesOf(config.pod).catch(() => []);
       if (volumeNames.length === 0) return runtime.createPodSandbox(config);
       await fencedPods.discoverExisting();
-      // Record the volumes' epochs in a sandbox label. An epoch increases whenever its volume moves to another node, so
-      // the fence can use the label to detect a later move.
+      // Record each volume's "epoch" in a sandbox label. The epoch is a counter that increases whenever the volume
+      // moves to another node. By comparing the label with the current epoch, the fence can detect that the volume has
+      // moved.
       const epochs = await fence.acquire(volumeNames);
       const labels = { ...config.labels, [epochsLabel]: formatEpochs(epochs) };
       // Always pass limits, even empty ones, so that the pod gets a parent cgroup that the guard can freeze.

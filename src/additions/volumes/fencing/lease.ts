@@ -12,8 +12,8 @@ export const renewEveryMs = 2000;
 
 export interface Lease {
   /**
-   * The epoch (a counter that increases whenever the volume changes nodes) in which this node holds the volume. It is
-   * "lost" if this node does not hold the volume, and undefined until the record has been read.
+   * The volume's epoch, a counter that increases whenever the volume changes nodes. The value is "lost" if this node
+   * does not hold the volume, and undefined until the replica record has been read.
    */
   readonly epoch: number | "lost" | undefined;
   /** When the lease expires, in milliseconds since the host booted (see `Guard.nowMs`). */
@@ -32,7 +32,7 @@ export interface ReplicaRecordReadResult {
   readonly record: ReplicaRecord | undefined;
   /** When the request was sent. */
   readonly requestedAtMs: number;
-  /** False prevents this read from renewing the lease. This applies only if `Lease.mayBeArmed` is true. */
+  /** Whether this read is allowed to renew the lease. If `Lease.mayBeArmed` is false, this field is ignored. */
   readonly mayRenew: boolean;
 }
 
@@ -52,7 +52,7 @@ export function canFailOver({ standby, failoverBlocked }: ReplicaRecord): boolea
   return standby !== undefined && failoverBlocked === undefined;
 }
 
-/** Maps the name of each of a pod's PersistentVolumes to the epoch that it had when the pod's sandbox was created. */
+/** The epochs of a pod's volumes at the time when the pod's sandbox was created, by PersistentVolume name. */
 export type Epochs = ReadonlyMap<string, number>;
 
 export function formatEpochs(epochs: Epochs): string {

@@ -46,11 +46,11 @@ function willStandbyTakeOver(
 }
 
 /**
- * Returns the pods whose volumes are expected to reach the node before `groupVolumes` do, in order of arrival.
+ * Returns the pods that will move to the node ahead of the group `groupVolumes`, in order of arrival.
  *
- * A group must leave capacity on the node for these pods, so that two concurrent moves never count on the same free
- * capacity. This works because every group computes the same order, which depends only on the replication state in the
- * PersistentVolumes.
+ * To decide whether the group fits on the node, the caller must first set aside capacity for these pods. Otherwise two
+ * concurrent moves could count on the same free capacity. The order depends only on the replication state in the
+ * PersistentVolumes, so the checks for all groups agree on which group comes first.
  */
 export function expectedPods(
   objects: ClusterObjects,

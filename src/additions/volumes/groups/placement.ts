@@ -100,8 +100,8 @@ export class PlacementChecker {
     }
     const claims = group.items.flatMap(({ claim }) => claim?.metadata.name ?? []);
     // Wherry creates an "image volume" (a Docker volume) for each VOLUME instruction in a Compose service's image. The
-    // ComposeImageVolumes plugin pins the pod to the node that has these volumes now. Skip that plugin, because the
-    // volumes move with the group.
+    // ComposeImageVolumes plugin would reject every node except the one that currently stores these volumes. Skip that
+    // plugin, because the volumes will move to the target node with the group.
     const hasImageVolumes = group.items.some(({ kind }) => kind === "image-volume");
     const filterPlugins = this.#plugins.filter(({ name }) => !hasImageVolumes || name !== "ComposeImageVolumes");
     // Place the workloads in several rounds. A workload with a pod affinity may fit only after another workload has

@@ -34,8 +34,8 @@ export interface Writer {
 
 /**
  * Whether the workload may write to its volumes. An idle workload, such as a scaled-down Deployment, has no pod and
- * does not count. A CronJob always counts, because a CronJob that was saved between two runs would otherwise be
- * mistaken for a new writer when it next runs.
+ * does not count. CronJobs are an exception, because they are idle between runs. If a CronJob was idle when the objects
+ * were saved, its next run must not be mistaken for a new writer.
  */
 function mayWrite({ name, pod, isIdle }: Workload): boolean {
   return (!isIdle || name.startsWith("cronjob/")) && pod?.metadata.deletionTimestamp === undefined;
@@ -113,8 +113,8 @@ export async function secondWriterProblem(client: Client, toRestore: WorkloadsTo
   const hasPaths = savedWriters.some(({ storage }) => storage.startsWith("/"));
   const live: InventoryInput = await readInventoryInput(client, hasPaths ? undefined : namespace).catch(
     (error: unknown) => {
-      // Skip the check if the user has access to only one namespace. Such a user can restore that namespace, but cannot
-      // list PersistentVolumes.
+      // Skip the check if the read is forbidden. A user with access to only one namespace may restore that namespace,
+      // but cannot list PersistentVolumes.
       if (error instanceof StatusError && error.code === 403) return {};
       throw error;
     },

@@ -43,8 +43,8 @@ const healthOperation: Operation<object, NodeHealth> = {
 
 const timeoutMs = 3000;
 /**
- * How long a successful restic check is cached. Without the cache, restic would run every 30 s, when alerts request the
- * report.
+ * How long a successful restic check is cached. The alert loop requests this report every 30 s, and should not start
+ * restic each time.
  */
 const resticRecheckMs = 10 * 60_000;
 

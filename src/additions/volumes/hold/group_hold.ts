@@ -26,8 +26,8 @@ export interface MemberToHold extends GroupMember {
  * Puts a hold on every volume in the group, and then stops their pods. Afterwards, no container uses any of the volumes
  * until `releaseGroup` is called. Returns the names of the newly held volumes.
  *
- * If a pod must not be stopped, or another operation holds one of the volumes, this throws and leaves no new hold.
- * After any other failure, all volumes stay held.
+ * Throws without adding any hold if one of the pods is not allowed to be stopped, or if another operation holds one of
+ * the volumes. If stopping the pods fails, all volumes stay held.
  */
 export async function holdGroupAndStopPods(
   cluster: VolumeCluster,

@@ -34,8 +34,8 @@ export const needsRecreating = (pod: Observed<Pod>): boolean =>
   controllerOf(pod) === undefined && pod.metadata.deletionTimestamp === undefined;
 
 /**
- * Returns why the pod must not be stopped, or undefined if it may be. `force` allows stopping a running Job or run-once
- * pod.
+ * Returns why the pod must not be stopped, or undefined if it may be stopped. With `force`, a running pod may be
+ * stopped even if it belongs to a Job or has restartPolicy Never.
  */
 export function whyNotStoppable(pod: Observed<Pod>, claimName: string, force: boolean): string | undefined {
   const { metadata, spec, status } = pod;
@@ -56,7 +56,7 @@ export function whyNotStoppable(pod: Observed<Pod>, claimName: string, force: bo
   return undefined;
 }
 
-/** A manifest for re-creating the pod. It has no node name, because the volume may have moved. */
+/** The manifest has no node name, because the volume may have moved to another node. */
 export function manifestOf(pod: Observed<Pod>): Record<string, unknown> {
   const { metadata, spec } = mutableCopy(pod);
   const { name, namespace, labels, annotations, ownerReferences } = metadata;

@@ -12,9 +12,9 @@ export const volumeInUseOperation: Operation<{ volumeName: string }, { isInUse: 
 };
 
 /**
- * Registers the RPC handler. A pod that uses a volume has a marker file for it in the pod's directory, and the handler
- * looks for such a file. The marker is removed only after the pod's containers have exited, so even a force-deleted pod
- * is detected.
+ * Registers the RPC handler. Each pod's directory has a marker file for every local volume that the pod uses, and the
+ * handler looks for those files. A marker is removed only after the pod's containers have exited, so even a
+ * force-deleted pod is detected.
  */
 export function serveVolumeUse(handlers: OperationHandlers, files: PodFiles, podsDir: string): void {
   handlers.handle(volumeInUseOperation, async ({ volumeName }) => ({

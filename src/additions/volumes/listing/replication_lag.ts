@@ -29,8 +29,8 @@ export interface NonHolderCopy {
   /** The age of the node's newest snapshot of this volume alone, regardless of the other volumes in the group. */
   readonly ownAgeMs?: number | undefined;
   /**
-   * Set if the node is a former holder and failed to move its old data out of the way. Gives the location of that data
-   * and the cause of the failure.
+   * Set if the node used to be the holder and then failed to move its old files into a snapshot. `path` is where the
+   * files still are, and `reason` is the cause of the failure.
    */
   readonly stranded?: { readonly path: string; readonly reason: string } | undefined;
 }
@@ -61,18 +61,21 @@ export async function readReplicationLagMs(reader: StatusReader, volume: Volume)
     ({ ageMs }) => ageMs,
     () => {
       const recordedMs = estimateReplicationLagMs(record, reader.clock.now());
-      // The standby is unreachable, so estimate the lag from the volume's record. The holder sets `copiedAt` only after
-      // replication has stalled for `copyStallTimeoutMs`. Without `copiedAt`, the lag is therefore at most that time,
-      // plus the time spent waiting for the standby.
+      // The standby is unreachable, so estimate the lag from the volume's record. The holder writes `copiedAt` (the
+      // time of the last copy) only once replication has stalled for `copyStallTimeoutMs`. If the field is absent, the
+      // lag is therefore at most `copyStallTimeoutMs`, plus the `timeoutMs` that this query may have taken.
       return recordedMs !== undefined && record.copiedAt === undefined ? copyStallTimeoutMs + timeoutMs : recordedMs;
     },
   );
 }
 
 /**
- * Queries the node for its copy of each volume whose holder is not ready, or that has failed over from this node. The
- * node may have such a copy even if the volume's record does not list it. Returns undefined if the node does not
- * respond.
+ * Asks `node` which copies it has of these volumes:
+ * - Volumes whose holder is not ready.
+ * - Volumes that have failed over from `node` to another node.
+ *
+ * The node is asked even if a volume's record does not mention it, because it may still have a copy. Returns undefined
+ * if the node does not respond.
  */
 export async function readNonHolderCopies(
   reader: StatusReader,

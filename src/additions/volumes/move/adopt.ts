@@ -84,7 +84,8 @@ export async function adoptDirectory(
     const { operation, data } = holdOf(current) ?? {};
     return operation === "adopt" && data?.nodeName === nodeName && data.path === path;
   });
-  // Stop the pods again, because a pod that was scheduled to the old node in the meantime could never start there.
+  // Stop the pods again. A replacement pod may have been scheduled to the old node in the meantime, and could never
+  // start there.
   await holdVolumeAndStopPods(cluster, volumeName, holdRequest, { ...options, nodeName: undefined });
   await releaseHold(cluster, volumeName, "adopt");
   if (localPathLocation(volume) !== undefined && lastSegment(path) !== lastSegment(oldPath))
@@ -96,8 +97,8 @@ export async function adoptDirectory(
 }
 
 /**
- * Checks the volume's "group" (all volumes that the same pods use), and returns warnings. An adoption can split the
- * group across nodes. This function throws if the user could avoid the split by moving the group first.
+ * Returns warnings about the volume's "group", which consists of all volumes that the same pods use. Throws instead if
+ * the adoption would split the group across nodes, and the user can avoid that by moving the group first.
  */
 async function checkGroup(cluster: VolumeCluster, volume: Volume, nodeName: string, path: string): Promise<string[]> {
   const group = await readGroup(cluster.client, volume);
@@ -115,10 +116,10 @@ async function checkGroup(cluster: VolumeCluster, volume: Volume, nodeName: stri
     const verb = canMove ? "move" : "adopt";
     const command =
       item.volume && `wherry volume ${verb} ${volumeArguments(item.volume)} ${canMove ? "--to" : "--node"} ${nodeName}`;
-    // The adoption would split the group across nodes, and `wherry volume move` rejects a split group. So ask the user
-    // to move the group first, but only if that move can succeed:
-    // - This volume's data must still be at its old location.
-    // - The move must not write to the directory that is being adopted.
+    // The adoption would split the group across nodes, and `wherry volume move` cannot repair that, because it rejects
+    // a split group. So ask the user to move the group first, if both of these conditions hold:
+    // - This volume's data is still at its old location.
+    // - The move would not write to the directory that is being adopted.
     const shouldMoveGroupFirst =
       canMove &&
       locationOf(volume)?.nodeName === pinnedNode &&

@@ -1,6 +1,7 @@
 /**
- * Copies a directory between nodes in two passes: a full copy while pods run, then only the changes after they have
- * stopped. The source node calls the first three methods of `DirectoryCopier`, and the target node calls the others.
+ * Copies a directory between nodes in two passes: a full copy while the pods run, and then only the changes after the
+ * pods have stopped. The source node calls `recordBaseline` and `archive`. The target node calls `extract`, `prune`,
+ * `sync` and `rename`. Both nodes call `summarize`, so that their directories can be compared.
  */
 
 export type ByteStream = AsyncIterable<Uint8Array>;

@@ -7,7 +7,7 @@ import { labels } from "../../../node/container/names.ts";
 import { createVolume, ensureClaim } from "../../../node/image_volumes/records.ts";
 import type { ImageVolume } from "../../wherry_api/storage/image_volumes.ts";
 
-/** The key of the Docker volume label whose value is the UID of the cluster that owns the volume. */
+/** The label that marks a Docker volume as owned by a cluster. Its value is the cluster's UID. */
 export const clusterLabel = labels.cluster;
 
 /**

@@ -76,8 +76,7 @@ export async function moveVolume(
     (member) => locationOf(member) !== undefined && holdOf(member) === undefined,
   );
   const switchOverReplicated = async () => {
-    // Switch over only one volume, because `switchOver` also moves the group's other replicated volumes and reports
-    // their names.
+    // One call is enough, because `switchOver` moves all replicated volumes of the group.
     const switchoverVolume = isReplicated(volume) ? volume : replicated[0];
     if (switchoverVolume !== undefined)
       await switchOver(cluster, switchoverVolume.metadata.name, to, { force, onProgress: report });
@@ -145,8 +144,8 @@ export async function moveVolume(
 
 /**
  * Reads the volumes that move together: the volume's group, plus the volumes listed in the holds of an interrupted
- * move. The group alone may be incomplete, because it is derived from the pods, and the interrupted move may already
- * have deleted a pod that has no controller.
+ * move. The holds are needed because the group is derived from the pods. If the interrupted move deleted a pod that has
+ * no controller, that pod's other volumes may be missing from the group.
  */
 async function readMembers(client: Client, volumeName: string) {
   const group = await readGroup(client, await client.get(persistentVolumeKind, { name: volumeName }));
@@ -228,8 +227,8 @@ async function finishMove(
 }
 
 /**
- * Deletes the pods that were scheduled to the wrong node during the hold. Such a pod could never start there. Or, if
- * its data is in a Docker volume (from a VOLUME instruction), it would start with a new, empty volume.
+ * Deletes the pods that were scheduled to the wrong node during the hold. Most such pods could never start there. A pod
+ * whose data is in a Docker volume (from a VOLUME instruction) would start, but with a new, empty volume.
  */
 async function stopMisplacedPods(cluster: VolumeCluster, moving: readonly MovingVolume[], options: MoveOptions) {
   const { client } = cluster;

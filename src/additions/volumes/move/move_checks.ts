@@ -21,7 +21,8 @@ import { findNode } from "./relocate.ts";
 type Volume = Observed<PersistentVolume>;
 
 /**
- * The space that must stay free on the target node after the copy. The cluster store and other pods use the same disk.
+ * The space that must stay free on the target node after the copy, because the cluster's datastore and other pods use
+ * the same disk.
  */
 const reserveBytes = 200e6;
 
@@ -105,7 +106,10 @@ export async function checkDirectories(
   to: string,
 ): Promise<Transfer[]> {
   const transfers: Transfer[] = [];
-  /** The bytes needed on each file system of the target. The parent directory identifies the file system. */
+  /**
+   * The bytes needed on each file system of the target node. The key is the volume's parent directory, or "docker" for
+   * a Docker volume.
+   */
   const neededBytes = new Map<string, number>();
   for (const volume of volumes) {
     const { name: volumeName } = volume.metadata;

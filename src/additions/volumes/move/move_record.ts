@@ -21,8 +21,8 @@ const MoveRecord = z.object({
   /** The move's ID, which is the same for all volumes that move together. */
   id: z.string().optional(),
   /**
-   * Set when the move is cancelled. It is written before the target's copy is discarded, so that a concurrent command
-   * cannot point the volume at the discarded copy.
+   * Set when the move is cancelled, before the copy on the target node is discarded. This order stops a concurrent
+   * command from completing the move with a copy that no longer exists.
    */
   cancelled: z.literal("true").optional(),
 });

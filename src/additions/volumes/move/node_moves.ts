@@ -69,8 +69,8 @@ const moveRejectedError = (message: string) => new StatusError(409, "MoveRefused
 
 /**
  * Returns the staging directory, which is normally next to the volume's directory. The exception is an "image volume":
- * a Docker volume that was created for an image's VOLUME instruction. An image volume is staged in Docker's root
- * directory, because only Docker may add entries to the `volumes` directory.
+ * a Docker volume that was created for an image's VOLUME instruction. Its data is in DOCKER_ROOT/volumes/NAME/_data. It
+ * is staged directly in DOCKER_ROOT, because only Docker may add entries to DOCKER_ROOT/volumes.
  */
 function stagingDirectoryOf(path: string, volume: Volume): string {
   const base = imageVolumeOf(volume) === undefined ? parentOf(path) : parentOf(parentOf(parentOf(path)));
@@ -359,9 +359,9 @@ export class NodeMoves {
       );
     const group = isSource && move.id !== undefined ? `move-${move.id}` : undefined;
     const path = isSource ? move.fromPath : move.toPath;
-    // The trash entry includes the PersistentVolume, which points at the other node. For an image volume, change the
-    // stored PersistentVolume to point at this node, because `wherry undelete` re-creates an image volume on the node
-    // that has the trashed data.
+    // The trash entry stores a copy of the PersistentVolume, whose location is the other node. For an image volume,
+    // store this node as the location instead, because `wherry undelete` re-creates an image volume on the node that
+    // has the trashed data.
     const dockerVolumeRecord = imageVolumeOf(volume);
     await trash.put({
       path,

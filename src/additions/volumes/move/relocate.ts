@@ -1,6 +1,6 @@
 /**
- * Points a PersistentVolume at another node and directory, in a single update of that object. The volume must have a
- * hold, the annotation that keeps pods from using it.
+ * Points a PersistentVolume at another node and directory, in a single update of that object. The caller must first put
+ * a "hold" on the volume, which is an annotation that keeps pods from using it.
  */
 import type { Client } from "../../../client/client.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";

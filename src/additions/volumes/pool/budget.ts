@@ -32,7 +32,10 @@ export interface BudgetInput {
   readonly volumes: readonly LocalVolumeUsage[];
   /** Undefined if the pool has a fixed size and no image file. */
   readonly disk?: BackingDisk | undefined;
-  /** The minimum free space that the pool keeps inside its image file. Several other amounts scale with it. */
+  /**
+   * The minimum free space that the pool keeps inside its image file. The reserve and the thresholds for growing and
+   * shrinking are also derived from this value.
+   */
   readonly headroomBytes: number;
   /**
    * The bytes written by copies that are still being received. They do not count towards "nearly full", because the
@@ -66,8 +69,8 @@ export function growableBytes(disk: BackingDisk): number {
 }
 
 /**
- * Returns how many bytes the disk's free space is below a target. The target is the eviction threshold plus
- * `marginFraction` of the safety margin.
+ * Returns how many bytes must be freed on the disk to reach a target amount of free space. The target is the eviction
+ * threshold plus `marginFraction` of the safety margin.
  */
 function diskDeficitBytes(disk: BackingDisk, marginFraction: number): number {
   const { evictionBytes, marginBytes } = evictionLimitsOf(disk);
@@ -99,14 +102,14 @@ export function planBudget(input: BudgetInput): PoolBudget {
   const { space, volumes, disk, headroomBytes, incomingBytes = 0 } = input;
   const growable = disk === undefined ? 0 : growableBytes(disk);
   const [availableBytes, capacityBytes] = [space.freeBytes + growable, space.totalBytes + growable];
-  // Each volume may grow to its size limit. Count at least a quarter of that limit even for a full volume, because
-  // overwriting snapshotted data allocates new blocks.
+  // Estimate how much more space the volumes could use. Each volume may grow to its size limit. Even a full volume is
+  // assumed to need another quarter of its limit, because overwriting snapshotted data allocates new blocks.
   const demandBytes = volumes.reduce(
     (sum, each) => sum + Math.max(each.sizeBytes - each.usedBytes, each.sizeBytes / 4),
     0,
   );
-  // Do not reserve the entire demand, because the volumes' size limits may add up to more than the disk. If space runs
-  // low, the node deletes copies, so the reserve only has to absorb writes until that is done.
+  // Reserve only part of that space, because the volumes' size limits may add up to more than the disk. A small reserve
+  // is enough: it only has to last until the node has freed space by deleting its copies of other nodes' volumes.
   const reserveBytes = Math.min(demandBytes, Math.max(headroomBytes, capacityBytes / 20), capacityBytes / 2);
   const deficitBytes = disk === undefined ? 0 : diskDeficitBytes(disk, urgentMarginFraction);
   const unmetDeficitBytes = deficitBytes - Math.max(0, space.freeBytes - minPoolFreeBytes(input));

@@ -24,8 +24,8 @@ export function whyUnsupported({ spec }: Claim, parameters: Readonly<Record<stri
   const size = spec.resources?.requests?.storage;
   if (bytesOf(size) < minVolumeBytes)
     return `the size ${size} is too small, because it is enforced: request at least 8Mi`;
-  // The API server also validates the StorageClass parameters, but the class may have been created under an older
-  // Wherry release that did not.
+  // Validate the StorageClass parameters again, because the class may have been created before Wherry's API server
+  // validated them.
   if (checkReplicationParameters(parameters, "parameters").length === 0) return undefined;
   return `the class has unknown or invalid parameters ${JSON.stringify(parameters)}: it supports only the durations failoverAfter and maxLoss`;
 }

@@ -81,12 +81,12 @@ async function candidateOf({ pool, nodeName }: CopyDeletionOptions, volume: stri
  */
 async function deleteHolderSnapshot({ pool, clock, log }: CopyDeletionOptions, candidate: Candidate, minBytes: number) {
   const { volume, record, copies, bytes } = candidate;
-  // Keep the snapshots while replication is working, which means that the state is "Protected" and has not stalled.
-  // Despite its name, `copiedAt` is set only during a stall.
+  // Keep the snapshots while replication is working: the state is "Protected", and copying has not stalled. The record
+  // stores the time of the last copy (`copiedAt`) only during a stall.
   if (record.state === "Protected" && record.copiedAt === undefined) return false;
-  // Delete the newest snapshot first, because the oldest is the base for the next incremental transfer. `bytes` is the
-  // space that only the oldest snapshot uses. It is too low while newer snapshots share that snapshot's blocks, so it
-  // is compared with `minBytes` only when one snapshot is left.
+  // Delete the newest snapshot first, because the oldest is the base for the next incremental transfer. Apply
+  // `minBytes` only if a single snapshot is left. With several snapshots, `bytes` underestimates the space that can be
+  // freed, because it counts only the blocks that are exclusive to the oldest snapshot.
   const snapshotToDelete = copies.length > 1 || bytes >= minBytes ? copies.at(-1) : undefined;
   if (snapshotToDelete === undefined || clock.now() - snapshotToDelete.takenAtMs < minAgeMs) return false;
   await pool.deleteSnapshot(volume, snapshotToDelete.name);
@@ -104,8 +104,8 @@ async function deleteStandbyCopy(
   const { client, clock, pool, log, nodeName } = options;
   const { volume, record, copies, bytes } = candidate;
   if (bytes < minBytes) return false;
-  // Delete this node's snapshots only if the holder responds, reports no damage, and also has this node's newest
-  // snapshot. Otherwise this node's snapshots may contain data that exists nowhere else.
+  // Delete this node's snapshots only if the holder responds, reports no damage, and has the newest of these snapshots
+  // too. Otherwise they may contain data that exists nowhere else.
   const holderStatus = await readCopyStatus(options, record.holder, volume);
   const isRedundant =
     holderStatus.damage === undefined && holderStatus.copies.some(({ id }) => id === copies.at(-1)?.id);

@@ -31,9 +31,9 @@ const scrubCheckMs = 60_000;
 const scrubRetryMs = 3_600_000;
 const repeatWarningMs = 600_000;
 /**
- * How often a node without a pool checks whether it has one now. The interval can be long, because the wait ends early
- * as soon as the cluster has a replicated volume. The timer matters only in the rare case that a restore creates the
- * pool.
+ * How often a node without a pool checks whether a pool has been created. The interval can be long, because the node
+ * switches to frequent checks as soon as the cluster has a replicated volume. Without such a volume, only a restore
+ * creates a pool, which is rare.
  */
 const noPoolCheckMs = 600_000;
 
@@ -142,7 +142,7 @@ export class PoolMaintenance {
 
   async #adjustQuotas(): Promise<number> {
     const { pool, volumes, events, log } = this.#options;
-    // Ignore an unavailable pool, because `#checkSpace` reports it.
+    // If the pool is unavailable, do nothing here. `#checkSpace` reports that error.
     for (const poolVolume of (await pool.budget().catch(() => undefined))?.volumes ?? []) {
       const volume = volumes.byKey(poolVolume.name);
       if (volume === undefined) continue;

@@ -62,8 +62,8 @@ export interface PoolBudget {
   /** Whether copies must be deleted, to free space for this node's own volumes or to prevent pod evictions. */
   readonly isLowOnSpace: boolean;
   /**
-   * The minimum size of a copy that is worth deleting. Deleting a smaller copy would lose redundancy and free little
-   * space.
+   * Copies smaller than this are not deleted to free space, because the small gain would not justify the lost
+   * redundancy.
    */
   readonly minDeletableCopyBytes: number;
   readonly isNearlyFull: boolean;
@@ -137,8 +137,9 @@ export interface Pool {
   /** Sets the volume's size limit. Writes beyond it fail with EDQUOT. Snapshots do not count towards it. */
   setLimit(volume: string, limitBytes: number): Promise<void>;
   /**
-   * Sets the btrfs quota so that the volume can hold `sizeBytes` of files. The quota must be higher than that, because
-   * btrfs still counts the whole of an extent that was partly overwritten. The call is cheap if little has changed.
+   * Sets the btrfs quota so that the volume can hold `sizeBytes` of files. The quota must be higher than `sizeBytes`,
+   * because overwritten data can still count towards it: btrfs frees an extent only once all of it has been
+   * overwritten. The call is cheap if little has changed.
    */
   adjustQuota(volume: string, sizeBytes: number): Promise<void>;
   /** Returns the volume's space usage, which may lag behind the latest writes by 30 s. */
@@ -172,8 +173,8 @@ export interface Pool {
   sync(): Promise<void>;
   /**
    * Whether the data may have changed since the snapshot. Returns false only if the snapshot was taken from the current
-   * data subvolume and nothing has been written since. Unsynced writes count as changes. Checking an idle volume writes
-   * nothing to the disk.
+   * data subvolume and nothing has been written since. Unsynced writes count as changes. If the volume is idle, this
+   * check causes no disk writes.
    */
   hasChangedSince(volume: string, snapshot: string): Promise<boolean>;
 

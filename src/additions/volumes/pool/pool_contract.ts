@@ -194,7 +194,7 @@ export function poolContract(
     await a.pool.remove("large");
   });
 
-  // The epoch marker is a file that counts how often the volume has changed nodes.
+  // The epoch marker is a file that stores the volume's epoch, a counter that increases when the volume changes nodes.
   test("writing the epoch marker does not count as a change to the volume", async () => {
     const { a } = await volumeWithSnapshot("marked");
     await a.pool.writeEpoch("marked", 7);

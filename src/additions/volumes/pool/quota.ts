@@ -1,14 +1,14 @@
 /**
- * Computes the btrfs quota for a replicated volume, without any I/O. btrfs counts an extent in full while any part of
- * it is in use, so a file that is overwritten in place counts for more than its size. The quota is therefore raised by
- * that overhead, so that only the files' real size counts towards the volume's size.
+ * Computes the btrfs quota for a replicated volume, without any I/O. btrfs charges for a whole extent as long as any
+ * part of it is in use. A file that is overwritten in place therefore uses more quota than its size. The quota is
+ * raised by this overhead, so that the volume's size limits only the files' real size.
  */
 
 /** The maximum overhead that is exempt from the size limit, as a multiple of the volume's size. */
 const maxOverheadFactor = 2;
 /**
- * The quota includes an allowance for future overwrites. The allowance is capped at a tenth of the volume's size or at
- * this value, whichever is larger.
+ * The quota includes an allowance for future overwrites, which is normally capped at a tenth of the volume's size. For
+ * small volumes, the cap is raised to this value.
  */
 const minAllowanceCapBytes = 32 * 2 ** 20;
 
@@ -32,8 +32,8 @@ export function planQuota(input: QuotaInput): { quotaBytes: number; overheadByte
   const { sizeBytes, referencedBytes, fileBytes } = input;
   if (!needsLargerQuota(sizeBytes, referencedBytes)) return { quotaBytes: sizeBytes, overheadBytes: 0 };
   const overheadBytes = Math.max(0, Math.min(referencedBytes - fileBytes, maxOverheadFactor * sizeBytes));
-  // Allow extra space for overwrites until the next measurement. The allowance drops to zero as the files reach the
-  // volume's size, so that files cannot use it to exceed that size.
+  // Add an allowance for overwrites that happen before the next measurement. The allowance shrinks to zero as the
+  // volume fills up, so that it cannot be used to store more than `sizeBytes`.
   const allowanceCapBytes = Math.max(minAllowanceCapBytes, sizeBytes / 10);
   const allowanceBytes = Math.max(0, Math.min(fileBytes / 2, sizeBytes - fileBytes, allowanceCapBytes));
   // Never set the quota below the current usage, because the volume could then not even truncate a file.

@@ -24,8 +24,8 @@ const VisibleSnapshot = z.object({
   /** The ID of the "snapshot set": the snapshots of several volumes that were taken at the same instant. */
   set: z.string().optional(),
   /**
-   * True if the user did not ask for this volume. It was added to the set because a pod mounts it together with the
-   * requested PVC.
+   * True if the user did not ask for a snapshot of this volume. The volume was included in the set because a pod mounts
+   * it together with the PVC that the user named.
    */
   wasTakenAlong: z.boolean().optional(),
 });

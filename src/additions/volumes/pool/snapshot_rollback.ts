@@ -39,7 +39,10 @@ const operation = rollbackOperation.name;
 const conflictError = (message: string) => new StatusError(409, "Conflict", message);
 const namesOf = (members: readonly SnapshotMember[]) => members.map(({ volumeName }) => volumeName);
 
-/** Finds the volumes that still have the hold of an interrupted rollback, even if the workloads have changed since. */
+/**
+ * Finds the volumes that an interrupted rollback still holds. This includes volumes that have left the group since,
+ * because their workloads changed.
+ */
 function findInterruptedRollback({ target, otherMembers, namespaceVolumes }: SnapshotGroup): {
   hold?: VolumeHold;
   heldMembers: SnapshotMember[];
@@ -196,8 +199,8 @@ export async function cancelRollback(cluster: VolumeCluster, claim: ClaimName): 
   const { hold, heldMembers } = findInterruptedRollback(group);
   if (hold === undefined) return false;
   const keepAs = hold.data?.keepAs;
-  // Holds are released only after all volumes have been rolled back. So if any hold has been released, it is too late
-  // to cancel.
+  // A rollback starts releasing its holds only after it has replaced the data of all volumes. So if a volume has the
+  // `keepAs` snapshot but no hold, it is too late to cancel.
   const releasedMembers = [group.target, ...group.otherMembers].filter((member) => !heldMembers.includes(member));
   const rolledBackMembers =
     keepAs === undefined ? [] : await membersWithSnapshot(cluster, releasedMembers, { name: keepAs });

@@ -40,8 +40,8 @@ export interface CreatedSnapshot extends VisibleSnapshot {
 
 const listTimeoutMs = 15_000;
 /**
- * How long a repeated snapshot request returns the existing snapshot instead of an error. This supports scripts that
- * snapshot each PVC of a group in turn, although the first request already covers the whole group.
+ * For this long after a group's snapshot, a request for the same snapshot name on another PVC of the group succeeds and
+ * returns the existing snapshot. Otherwise, a script that snapshots each PVC in turn would fail on the second PVC.
  */
 const repeatedRequestWindowMs = 60_000;
 
@@ -99,9 +99,9 @@ export async function membersWithSnapshot(
   members: readonly SnapshotMember[],
   { name, set }: Pick<VisibleSnapshot, "name" | "set">,
 ): Promise<SnapshotMember[]> {
-  // Snapshots that were taken together share a `set` ID. Snapshots without that ID cannot be matched by name, because a
-  // user may have reused the name. The exception is "kept-" snapshots, which preserve replaced data and have generated
-  // names.
+  // Snapshots that were taken together share a `set` ID. If there is no ID, an equal name proves nothing, because a
+  // user may have reused the name. Only names that start with "kept-" can be trusted, because Wherry generates them
+  // when it preserves data that it replaces.
   if (set === undefined && !name.startsWith("kept-")) return [];
   const lists = await Promise.all(
     members.map(({ record, volumeName }) => snapshotsOn(cluster, record.holder, volumeName)),
@@ -158,8 +158,9 @@ export async function deleteSnapshot(
     const nodes = found.map((snapshot) => snapshot.nodeName).join(" and ");
     throw new StatusError(409, "Conflict", `snapshot "${name}" is on ${nodes}: choose a node with --node`);
   }
-  // Refuse if an interrupted rollback saved the volume's previous data in this snapshot, because cancelling that
-  // rollback needs the snapshot. The rollback records the name in its "hold" annotation on the volume.
+  // A rollback saves the volume's previous data as a snapshot, and records that snapshot's name as `keepAs` in its hold
+  // (a lock on the volume). The snapshot must not be deleted while the hold exists, because it is needed to cancel an
+  // interrupted rollback.
   if (target.hold?.data?.keepAs === name) throw volumeHeldError(target.volumeName, target.hold);
   await cluster.nodeRpc.call(chosen.nodeName, deleteSnapshotOperation, { volumeName: target.volumeName, name });
   return (await membersWithSnapshot(cluster, otherMembers, chosen).catch(() => [])).map(({ claimName }) => claimName);

@@ -1,7 +1,7 @@
 /**
- * The controller for replicated volumes. It runs on the leader. It reconciles groups: sets of replicated volumes that
- * the same pods use. It applies the decisions of `planGroup` (which node stores the standby copy, and when to fail
- * over) and `planPodDeletion` (which pods to delete).
+ * The controller for replicated volumes, which runs on the leader. It reconciles "groups", which are sets of volumes
+ * that the same pods use. `planGroup` decides which node stores the standby copy and when to fail over.
+ * `planPodDeletion` decides which pods to delete.
  *
  * A "record" is a volume's replication state, which is stored in an annotation of its PersistentVolume. Its `holder` is
  * the node that serves the volume, and its `epoch` increases whenever the holder changes.

@@ -11,15 +11,15 @@ export interface CopyRow {
   readonly node: string;
   /** "data" is the writable volume, "copy" is a standby node's replica, and "kept" is a snapshot of replaced data. */
   readonly kind: "data" | "copy" | "kept";
-  /** The volume's epoch on this node. The "epoch" is a counter that increases whenever the volume changes nodes. */
+  /** The volume's epoch as recorded on this node. The epoch increases whenever the volume moves to another node. */
   readonly epoch?: number | undefined;
   readonly snapshot?: string | undefined;
   readonly ageMs?: number | undefined;
   /** The path on the node at which the replaced data can be read. */
   readonly path?: string | undefined;
   /**
-   * Why the data is "stranded". After a volume moves, its previous node normally converts the outdated data to a
-   * snapshot. The data is stranded if that conversion fails.
+   * Why outdated data could not be converted to a snapshot. After a volume moves, its previous node normally preserves
+   * the old data as a snapshot. If that fails, the data is "stranded" at `path`.
    */
   readonly problem?: string | undefined;
 }

@@ -15,13 +15,15 @@ import { poolStorage } from "../trash/trash.ts";
 import type { NodeContext } from "./node_context.ts";
 
 /**
- * Handles a volume that is missing from the API. Moves this node's standby copy to the trash, but only if another node
- * has the volume in its trash, which proves that the volume was deleted. A missing PersistentVolume is not proof: the
- * cluster store may have been restored or re-created, and this copy may then be the last one. Returns false if the copy
- * stays for lack of proof, and true otherwise.
+ * Handles a volume whose PersistentVolume is missing. If another node has the volume in its trash, the volume was
+ * really deleted, so this node's standby copy moves to the trash too. Otherwise the copy stays, because the cluster
+ * store may have been restored or re-created, and this copy may be the last one.
+ *
+ * Returns false if the copy stays and the caller should check again later. Returns true if nothing is left to do.
  */
 export async function trashIfDeleted(context: NodeContext, name: string): Promise<boolean> {
   const { pool, client, nodeName } = context;
+  // Nothing is trashed if this node has no files of the volume, or has the writable data rather than a standby copy.
   if (!(await pool.volumes()).includes(name) || (await pool.hasData(name))) return true;
   // The "epoch" is a counter that increases whenever the volume changes nodes. A trash entry with a lower epoch is
   // older than this node's copy, and is ignored.

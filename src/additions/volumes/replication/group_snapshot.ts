@@ -16,9 +16,9 @@ export interface GroupSnapshotDependencies {
   /** The kubelet's directory of pods. */
   readonly podsDir: string;
   /**
-   * Whether the pod is fenced, which means that its cgroup is frozen because the node's lease on the volume expired. If
-   * all pods are fenced, the snapshots are taken without a Docker pause, because Docker could not unpause their
-   * containers on cgroups v1.
+   * Whether the pod is fenced: its cgroup was frozen because the node's lease on the volume expired. If all pods are
+   * fenced, their containers are not paused for the snapshots. On cgroups v1, Docker would be unable to unpause them
+   * afterwards.
    */
   readonly isFenced?: (podUid: string) => boolean;
 }

@@ -45,8 +45,8 @@ export interface ReplicaGroup extends Pick<Group, "items" | "workloads"> {
 
 /**
  * Returns the volumes that must change nodes together with the given volume. Two volumes belong together if a workload
- * uses both, or if the `group` field of a replica record links them. The field is needed because a failover deletes the
- * pods, which may be the only other link between the volumes.
+ * uses both, or if one volume's replica record lists the other in its `group` field. Looking at workloads is not
+ * enough: a failover deletes the pods, and afterwards there may be no object left that uses both volumes.
  */
 export function replicaGroupOf(inventory: readonly Item[], volumeName: string): ReplicaGroup {
   const groups = groupsOf(inventory).map((group) => {
@@ -96,8 +96,8 @@ export function volumesCopiedWith(
   find: (name: string) => Volume | undefined,
 ): GroupMember[] | undefined {
   const { group, holder, standby } = subject.record;
-  // A volume whose record has no `group` is copied alone. This also happens after an older Wherry release has rewritten
-  // the record, because that release drops the field.
+  // A volume is copied alone if its record has no `group` field. A volume that does belong to a group can lack the
+  // field too, because older Wherry releases drop the field when they rewrite the record.
   const members = (group ?? [subject.name])
     .flatMap((name) => (name === subject.name ? subject : (toGroupMember(find(name)) ?? [])))
     .filter((member) => member === subject || (member.record.holder === holder && member.record.group !== undefined));

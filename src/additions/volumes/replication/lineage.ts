@@ -1,6 +1,8 @@
 /**
- * A volume's lineage records the replication snapshots ("copies") from which its current data descends. A copy in the
- * lineage is just an older state of the data. A copy outside the lineage may contain writes that exist nowhere else.
+ * A volume's lineage lists the replication snapshots (type `Copy`) from which its current data descends. A snapshot in
+ * the lineage is just an older state of the data. A snapshot outside the lineage may contain writes that exist nowhere
+ * else.
+ *
  * The lineage is stored on the same file system as the data, so restoring the disk from an older image rolls both back
  * together.
  */
@@ -17,7 +19,7 @@ export const Lineage = z.object({
   spans: z.array(z.object({ epoch: z.number(), fromMs: z.number(), toMs: z.number() })),
   /**
    * The time at which the data was restored from a backup onto a node that had no data. The restored data takes
-   * precedence over every older copy.
+   * precedence over every older snapshot.
    */
   restoredAtMs: z.number().optional(),
 });
@@ -25,8 +27,8 @@ export type Lineage = z.infer<typeof Lineage>;
 
 type SnapshotPosition = Pick<Copy, "epoch" | "takenAtMs">;
 /**
- * The maximum number of spans to store. Dropping older spans loses no data, because a snapshot that is outside every
- * span is never deleted automatically.
+ * The maximum number of spans to store. It is safe to drop older spans: their snapshots then count as outside the
+ * lineage, and such snapshots are never deleted automatically.
  */
 const maxSpans = 64;
 
@@ -60,8 +62,8 @@ export function lineageAt(lineage: Lineage, source: SnapshotPosition): Lineage {
 }
 
 /**
- * Reads the volume's lineage. If the file is unreadable, or missing because an older Wherry release did not write it,
- * only the node's own `copies` count as ancestors.
+ * Reads the volume's lineage. The file may be unreadable, or missing because an older Wherry release did not write it.
+ * In that case, the result contains only `localSnapshots`, the snapshots that this node has.
  */
 export async function readLineage(pool: Pool, volume: string, copies: readonly SnapshotPosition[]): Promise<Lineage> {
   const text = await pool.readLineage(volume);

@@ -47,8 +47,10 @@ export function describeDisagreement(record: ReplicaRecord, nodeName: string, po
 
 /**
  * Returns a conflict message if another node's copy is newer than the holder's data, for example because the holder's
- * disk was restored from an older image. An older copy is never a conflict: if it contains writes that the holder
- * lacks, they are preserved in a snapshot.
+ * disk was restored from an older image.
+ *
+ * An older copy is never a conflict. Such a copy may have diverged and contain writes that the holder lacks, but those
+ * writes are not lost, because they are preserved in a snapshot.
  */
 export function describeNewerCopy(
   holder: {
@@ -63,6 +65,7 @@ export function describeNewerCopy(
   const newest = copies.at(-1);
   const copy = newest && parseCopyName(newest.name);
   if (copy?.epoch !== epoch || localCopies.some(({ id }) => id === newest?.id)) return undefined;
+  // The lineage is the history of the holder's data. Each of its spans is an unbroken series of snapshots.
   const spanEndsMs = lineage.spans.filter((span) => span.epoch === epoch).map(({ toMs }) => toMs);
   if (copy.takenAtMs <= Math.max(lineage.restoredAtMs ?? 0, ...spanEndsMs)) return undefined;
   return `node ${nodeName} has a copy from ${formatTime(copy.takenAtMs)}, which is newer than the data on the holder`;
@@ -81,8 +84,9 @@ export function nextNodeAction(record: ReplicaRecord, nodeName: string, pool: Po
   if (pool.epoch === undefined || pool.epoch > record.epoch) return "nothing";
   const hasDataOrCopies = pool.hasData || pool.copies.length > 0;
   if (pool.epoch < record.epoch && hasDataOrCopies) return "step down";
-  // A former standby may have the only copy, so keep that copy until the new standby is up to date. The new standby is
-  // up to date if the state is Protected and copying has not stalled (`copiedAt` is set only during a stall).
+  // A former standby may have the only copy, so keep that copy until the new standby is up to date. The record then has
+  // the state Protected and no `copiedAt`. That field is written only when copying stalls, to record the time of the
+  // last copy.
   const isReplacedAsStandby =
     record.standby !== nodeName && record.state === "Protected" && record.copiedAt === undefined;
   return isReplacedAsStandby && hasDataOrCopies ? "remove copies" : "nothing";

@@ -140,9 +140,9 @@ export class NodeReplicas {
   }
 
   /**
-   * Whether this node may renew its lease on the volume. Returns false if the standby's copy is too old, but the record
-   * does not show that yet. A failover could then lose too many writes. Without renewal, the lease expires and the
-   * volume's pods are frozen, so they stop writing.
+   * Whether this node may renew its lease on the volume, which is its time-limited permission to write. Returns false
+   * if the standby's copy is too old while the record still says Protected, because an automatic failover would then
+   * lose too many writes. The lease then expires, and the volume's pods are frozen so that they stop writing.
    */
   mayRenewLease(name: string): boolean {
     const volume = this.#volumes.get(undefined, name);
@@ -151,8 +151,9 @@ export class NodeReplicas {
   }
 
   /**
-   * Whether automatic failover may be enabled for the volume. This process must first have sent a fresh copy to the
-   * standby. A copy from before Wherry's restart may be far behind, because pods keep writing while Wherry is stopped.
+   * Whether automatic failover may be enabled for the volume. It may be enabled only after this process has sent a
+   * fresh copy to the standby. A copy from before Wherry's last restart does not count, because pods keep writing while
+   * Wherry is stopped.
    */
   mayEnableFailover(name: string): boolean {
     return this.#senders.get(name)?.hasFreshCopy === true;
@@ -294,8 +295,8 @@ export class NodeReplicas {
       return existingSender.step(members, signal);
     for (const { name } of members) this.#senders.delete(name);
     for (const { name, record } of members) {
-      // Treat an unreadable pool as empty, so that the sender still runs. The sender then sets the volume's state to
-      // Behind, which means that the standby has no current copy.
+      // If the pool cannot be read, treat it as empty instead of failing here. The sender must still run, because it
+      // sets the volume's state to Behind, which shows that the standby has no current copy.
       const state = await this.#poolState(name).catch((): PoolState => ({ hasData: false, copies: [] }));
       if (nextNodeAction(record, context.nodeName, state) === "conflict") return this.#changeRole(name, state);
       if (state.hasData) await ensureEpochMarker(context, name, record.epoch);
@@ -320,8 +321,8 @@ export class NodeReplicas {
         await this.#markConflict(name, (record) => describeDisagreement(record, context.nodeName, state));
         return undefined;
       case "take over":
-        // Mark the epoch as verified, so that `beforeMount` does not query the other nodes. The promotion to holder has
-        // already checked their data, and the former holder may be dead.
+        // Mark the epoch as verified, so that `checkSafeToMount` does not query the other nodes. The promotion to
+        // holder has already checked their data, and the former holder may be dead.
         this.#verifiedEpochs.set(name, member.record.epoch);
         return (await takeOver(context, member)) ? undefined : takeOverPollMs;
       case "step down":

@@ -60,7 +60,7 @@ interface History {
    * volume, so the holder cannot have failed before this time.
    */
   readonly armedAtMs: number | undefined;
-  /** The time since which each node has been unable to run the group's workloads, by node name. */
+  /** Maps each node that cannot run the group's workloads to the time when that was first observed. */
   readonly unschedulableSinceMs: Map<string, number>;
 }
 
@@ -200,9 +200,10 @@ export class Observer {
 
   #memberState(member: GroupMember, { items, workloads, members }: ReplicaGroup): MemberState {
     const { name, volume, record } = member;
-    // A group normally follows the workloads that use its volumes. It keeps its current members in two cases:
+    // A group's members are normally recomputed from the workloads that use its volumes. The current members are kept
+    // in two cases:
     // - No workload uses the volumes. Their data was written together, so the volumes still belong together.
-    // - All pods are terminating. Otherwise the group would shrink to the volumes of whichever pod stops last.
+    // - All pods are terminating. Recomputing would shrink the group to the volumes of whichever pod stops last.
     const wantedMembers = workloads.every(({ pod }) => pod?.metadata.deletionTimestamp !== undefined)
       ? members
       : (groupOfVolume(items, name)?.items ?? []).flatMap((item) => toGroupMember(item.volume) ?? []);
@@ -255,8 +256,8 @@ export class Observer {
   }
 
   /**
-   * Estimates the time since the node failed, including the delay until the failure was detected. The estimate never
-   * reaches back past a volume's `armedAtMs`.
+   * Estimates the time since the node failed, including the delay until the failure was detected. The estimate is
+   * capped at the time since a volume was last armed, because the holder was still running at that moment.
    */
   #sinceFailureMs(nodeName: string, lostForMs: number, { members }: ReplicaGroup): number {
     const armedForMs = members.flatMap((member) => this.#elapsed(this.#historyOf(member).armedAtMs) ?? []);

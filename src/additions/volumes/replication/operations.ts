@@ -17,15 +17,19 @@ export const CopyStatus = z.object({
   hasData: z.boolean(),
   /** Whether the node's trash has the deleted volume. */
   inTrash: z.boolean(),
-  /** The replication snapshots ("copies"), oldest first. A copy includes all writes made more than `ageMs` ago. */
+  /**
+   * The snapshots taken for replication ("copies"), oldest first. `ageMs` is how far a copy may lag behind the volume:
+   * only writes from the last `ageMs` can be missing.
+   */
   copies: z.array(z.object({ name: z.string(), id: z.string(), ageMs: z.number().optional() })),
   /** The `ageMs` of the newest copy. Absent if there is no copy. */
   ageMs: z.number().optional(),
   /** Snapshots of the data as it was before a failover or a rollback replaced it. */
   kept: z.array(z.object({ name: z.string(), createdAtMs: z.number(), path: z.string() })),
   /**
-   * The snapshots that the node's data descends from. Older Wherry releases omit this field. Its absence therefore
-   * tells the holder that the node is too old to keep the copies of several volumes consistent with each other.
+   * The snapshots that the node's data descends from. The holder also uses this field to detect an older Wherry
+   * release, which omits it. A standby with such a release cannot keep the copies of several volumes consistent with
+   * each other.
    */
   lineage: Lineage.optional(),
   /**
@@ -60,7 +64,10 @@ const SyncRequest = z.object({
   holder: z.string(),
   snapshot: z.object({ name: Name, id: z.string() }),
   parent: Name.optional(),
-  /** How long ago the volume last matched the snapshot. It is a duration, so that the nodes' clocks need not agree. */
+  /**
+   * The time since the snapshot was last known to be up to date. A duration is sent instead of a timestamp, so that the
+   * nodes' clocks need not agree.
+   */
   ageMs: z.number().nonnegative(),
   /** The earlier snapshots that this snapshot descends from. */
   lineage: Lineage.optional(),

@@ -167,8 +167,8 @@ test("rejects a StorageClass with an unknown parameter or an invalid duration", 
 test("does not fail over to a copy that is missing more than maxLoss of writes", () => {
   const status = { ...standbyStatus, ageMs: 100_000 };
   for (const state of ["Protected", "Fencing"] as const) {
-    // The data loss is the copy's age (100 s) minus the time since the failure. `idleCopy` names a copy that has all of
-    // the data, regardless of its age.
+    // The data loss is the copy's age (100 s) minus the time since the failure. `idleCopy` names a copy after which the
+    // holder wrote nothing, so a failover to that copy loses no data.
     const recordAfterFailure = (sinceFailureMs: number, idleCopy?: string) =>
       nextRecord(
         { state, copiedAt, idleCopy },
@@ -208,6 +208,7 @@ test("a group is promoted from its newest set of snapshots taken at the same ins
   };
   const { data = {}, wal } = failOver(withCopies("copy-1-05", "copy-1-06"), withCopies("copy-1-05"));
   for (const record of [data, wal]) expect(record).toMatchObject({ holder: "b", promotion: { snapshot: "copy-1-05" } });
+  // If only the record of `data` was promoted, the next plan completes the same promotion for `wal`.
   expect(plannedRecords({ data, wal: { state: "Fencing" } }, {})).toMatchObject({ wal: wal ?? baseRecord });
   // A snapshot's name ends in its time. A leading zero, as in "05", means that the group's volumes were snapshotted
   // together. An older Wherry release snapshots each volume separately and omits the zero. Such snapshots do not allow

@@ -44,6 +44,8 @@ const switchingToProtected = (state: ReplicaRecord["state"]) => (state === "Swit
 
 export function planGroup(observed: Observation): Plan {
   const { members } = observed;
+  // If a promotion was committed but only some of its volumes' records were updated, update the remaining records
+  // first.
   const changes = members.flatMap(({ record }) => remainingPromotionRecords(record, members));
   if (changes.length > 0) return { action: "write", changes };
   const plans = [...Map.groupBy(members, ({ record }) => record.holder)].map(([holder, holderVolumes]) =>
@@ -64,8 +66,8 @@ function planForHolder(observation: HolderObservation): Plan {
   if (records.some(({ state }) => state === "Promoting")) return wait;
   const conflict = records.find(({ state }) => state === "Conflict");
   if (conflict !== undefined) {
-    // Spread the conflict to the group's other volumes. Skip records without a `group` field, because those volumes
-    // have just been restored.
+    // Spread the conflict to the group's other volumes. A volume that has just been restored has no `group` field yet,
+    // and does not inherit the conflict.
     const isAffected = ({ state, group }: ReplicaRecord) =>
       state !== "Conflict" && group !== undefined && isSameGroup(group, conflict.group);
     const fields = { state: "Conflict", reason: conflict.reason, requested: undefined, copiedAt: undefined } as const;
@@ -82,8 +84,8 @@ function planForHolder(observation: HolderObservation): Plan {
 
 /**
  * Updates each record's `group` field, which lists the volumes in the group. The list can shrink only if
- * `mayRemoveVolumes` is true. Pass false during a switchover or failover: groups are derived from pods, and those
- * operations delete the pods, so the group would seem to have split.
+ * `mayRemoveVolumes` is true. Pass false during a switchover or failover, because those operations delete the pods.
+ * Volumes are grouped by the pods that use them, so a group without pods would seem to have split.
  */
 function planGroupUpdate({ members, holderVolumes }: HolderObservation, mayRemoveVolumes: boolean): Plan | undefined {
   const allNames = groupField(members.map(({ name }) => name));
@@ -153,8 +155,8 @@ function planLiveHolder(observation: HolderObservation, holder: NodeState): Plan
     canRunWorkloads(standby) &&
     !holderVolumes.some(({ isOnHold }) => isOnHold) &&
     records.every((record) => record.standby === standbyName && switchingToProtected(record.state) === "Protected");
-  // When a switchover starts or is cancelled, the records must be written in the order of `holderVolumes`. The first
-  // record decides the outcome for the whole group, because the holder commits the switchover by updating that record.
+  // The holder commits a switchover by updating the first volume's record, so that record decides the outcome for the
+  // whole group. Starting or cancelling a switchover must therefore write the records in the order of `holderVolumes`.
   if (shouldSwitch) return planRecordUpdate(holderVolumes, () => ({ state: "Switching", requested })) ?? wait;
   if (isSwitching)
     return planRecordUpdate(holderVolumes, ({ state }) => ({ state: switchingToProtected(state) })) ?? wait;
@@ -253,8 +255,9 @@ export function planPodDeletion(
   if (pod.nodeName === undefined) return undefined;
   const gracefulAction = pod.isTerminating ? undefined : "delete";
   if (state === "Switching" && requested !== undefined && pod.nodeName === holder) return gracefulAction;
-  // The remaining cases delete pods that are left over from before a promotion. A newer pod is never deleted: it can
-  // only be on the wrong node if it bypassed the scheduler, and then its controller would re-create it on that node.
+  // The remaining cases delete only pods that were created before the last promotion. A newer pod can be on the wrong
+  // node only if it bypassed the scheduler. Deleting such a pod would not help, because its controller would re-create
+  // it on the same node.
   if (promotion === undefined || state === "Conflict" || pod.createdAtMs > Date.parse(promotion.at)) return undefined;
   if (pod.nodeName !== holder) return isNodeLost ? "force" : gracefulAction;
   // Delete a pod on the holder only if its data is about to be replaced by a snapshot that the user selected (a

@@ -1,11 +1,12 @@
 /**
- * Plans failovers and user-requested promotions of replicated volumes. These functions do no I/O.
- *
- * Volumes that the same pods use fail over together, as a group. The holder is the node that serves them, and the
- * standby stores their copy. A promotion makes another node the holder. Before a promotion, the old holder is fenced:
- * the planner waits long enough to be sure that the old holder has stopped writing. A "record" is a volume's
- * replication state, which is stored in an annotation of its PersistentVolume. Its state is Protected while the
- * standby's copy is current, and Behind if the copy is too old.
+ * Plans failovers and user-requested promotions of replicated volumes. These functions do no I/O. Terms:
+ * - group: the volumes that the same pods use. They fail over together.
+ * - holder, standby: the node that serves the volumes, and the node that stores their copy.
+ * - promotion: making another node the holder.
+ * - armed: the holder stops writing to the volume if its lease expires. Automatic failover requires this.
+ * - fencing: waiting before a promotion until the old holder has certainly stopped writing.
+ * - record: a volume's replication state, which is stored in an annotation of its PersistentVolume. The state is
+ *   Protected while the standby's copy is current, and Behind if the copy is too old.
  */
 import { formatTime } from "../../../kinds/meta/timestamp.ts";
 import { fencingMs, type ReplicaRecord } from "../../../kinds/storage/replicated.ts";
@@ -25,8 +26,8 @@ import { newestRound } from "./rounds.ts";
 const wait: Plan = { action: "wait" };
 
 /**
- * Returns the reason why the group cannot fail over now, or undefined. The caller must separately check each volume's
- * replication state, and that the volume is "armed" (has automatic failover enabled).
+ * Returns the reason why the group cannot fail over now, or undefined. The caller must also check each volume's
+ * replication state, and that each volume is armed.
  */
 function whyCannotFailOver(observation: HolderObservation): string | undefined {
   const { members, holderVolumes, holder, toleratesServerFailure } = observation;
@@ -192,8 +193,8 @@ export function planRequestedPromotion(
   }
 
   const armedVolumes = movingVolumes.filter(({ record }) => record.armed);
-  // Armed volumes must be fenced. A group of several volumes is fenced even if none is armed, because its records are
-  // updated one by one, and no pod may start in between.
+  // Armed volumes must be fenced. If several volumes move, they enter the Fencing state even if none is armed. That
+  // state keeps pods from starting while the volumes' records are updated one by one.
   const fencingPlan =
     (armedVolumes.length > 0 || movingVolumes.length > 1) &&
     planRecordUpdate(movingVolumes, () => ({ state: "Fencing", requested: request }));
@@ -204,8 +205,9 @@ export function planRequestedPromotion(
     snapshot === undefined &&
     movingVolumes.every(({ record }) => record.standby === node) &&
     movingVolumes.some(({ record }) => afterEpoch <= record.epoch);
-  // A source is the data to promote. "kept" is a user-selected snapshot, which was saved when the volume's data was
-  // replaced. "copy" is a replication snapshot.
+  // Choose the snapshot to promote for each volume. A "kept" source is a snapshot that the user selected, so it is
+  // always named. A "copy" (a replication snapshot) is named only if several volumes must come from one instant. A
+  // single volume uses its newest copy.
   const snapshots = sources
     .filter((source) => source !== undefined)
     .map((source) =>

@@ -28,8 +28,8 @@ export interface PreparedPromotion {
   readonly record: ReplicaRecord;
   readonly node: string;
   /**
-   * The volumes that change their holder, each with the data that it will use. The volume that the user specified is
-   * first.
+   * The volumes to promote, starting with the one that the user specified. `source` is the data on `node` from which a
+   * volume will continue.
    */
   readonly members: readonly (GroupMember & { readonly source: PromotionSource })[];
   /** Describes the risk that the user accepted with `allowMixed`. Undefined if there is none. */
@@ -126,8 +126,8 @@ export async function preparePromotion(
 }
 
 /**
- * For this long after a promotion, a request to promote another volume of the same group succeeds without doing
- * anything. This supports scripts that promote the volumes one by one.
+ * Promoting one volume also promotes the other volumes that the same pods use, but a script may still request them one
+ * by one. For this long after a promotion, such a request succeeds without doing anything.
  */
 const repeatedRequestWindowMs = 10 * 60_000;
 

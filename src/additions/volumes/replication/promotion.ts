@@ -1,7 +1,7 @@
 /**
- * Computes a promotion, in which another node becomes the holder of a group of replicated volumes (the node that serves
- * them). It chooses the snapshot that each volume continues from, and builds the replica records for the next epoch.
- * The epoch is a number that increases with each change of the holder. These functions do no I/O.
+ * Computes promotions, without any I/O. The "holder" of a group of replicated volumes is the node that serves them. A
+ * promotion makes another node the holder, and increases a counter called the "epoch". These functions choose the
+ * snapshot that each volume continues from, and build the volumes' new replica records.
  */
 import { formatTime } from "../../../kinds/meta/timestamp.ts";
 import type { ReplicaRecord } from "../../../kinds/storage/replicated.ts";
@@ -71,8 +71,10 @@ export function remainingPromotionRecords(committed: ReplicaRecord, members: rea
 }
 
 /**
- * The data that a promoted volume starts from: a replication snapshot ("copy"), the node's writable volume ("data"), or
- * a snapshot of data that was replaced earlier ("kept").
+ * The data that a promoted volume starts from:
+ * - "copy": a snapshot that was replicated to the node.
+ * - "data": the writable volume that the node already has.
+ * - "kept": a snapshot that the node preserved when its data was replaced.
  */
 export type PromotionSource =
   | { readonly kind: "copy"; readonly snapshot: string; readonly ageMs: number }
@@ -90,8 +92,8 @@ export interface PromotionSources {
 }
 
 /**
- * Returns the data that each volume would use if it were promoted on a node. `statuses` are from that node, and
- * `chosenSnapshot` is the name of a preserved ("kept") snapshot that the user selected, if any.
+ * Returns the data that each volume would start from if a given node became the holder. `statuses` has that node's
+ * status for each volume. `chosenSnapshot` is the name of a "kept" snapshot, if the user selected one.
  */
 export function choosePromotionSources(
   statuses: readonly CopyStatus[],

@@ -26,8 +26,8 @@ export async function pruneCopies(
     const reason = whyKeep({
       target: { timeMs: copy.takenAtMs, isGood: true },
       remainingCopies: [],
-      // After a planned move, the old node turns its data into a copy with the special `epoch` 0. That copy can always
-      // be deleted, because the new node received the same data.
+      // Epoch 0 marks the copy that a node makes of its own data after the volume was moved to another node as planned.
+      // Such a copy contains no lost writes, because the new node received the same data.
       replacement: { timeMs: replacedAtMs, isGood: true, isDerivedFromTarget: copy.epoch === 0 || descendsFrom(copy) },
     });
     if (reason === undefined) {

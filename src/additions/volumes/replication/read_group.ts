@@ -1,6 +1,6 @@
 /**
- * Helpers for CLI commands that move a replicated volume. Volumes that the same pods use form a group, which moves as a
- * whole.
+ * Helpers for CLI commands that move a replicated volume. If a pod uses several volumes, they form a group and move
+ * together.
  */
 import type { Client } from "../../../client/client.ts";
 import type { Clock } from "../../../env/clock.ts";

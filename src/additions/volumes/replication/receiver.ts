@@ -20,9 +20,10 @@ export function isAddressedTo(nodeName: string, request: SyncRequest, record: Re
 }
 
 /**
- * Whether `copy` is an ancestor of the new snapshot. The request's `lineage` normally lists the ancestors, but older
- * Wherry releases do not send it. In that case, every copy up to and including a base snapshot counts as an ancestor.
- * The base is the parent of the incremental stream, or the new snapshot itself if this node already had it.
+ * Whether `copy` is an ancestor of the new snapshot. The request's `lineage` normally lists the ancestors.
+ *
+ * Older Wherry releases send no lineage. In that case, the ancestors are assumed to be the incremental stream's parent
+ * and all older copies. If this node already had the new snapshot, that snapshot takes the place of the parent.
  */
 function isAncestor(copy: Copy, { lineage, parent, snapshot }: SyncRequest, alreadyHadSnapshot: boolean): boolean {
   if (lineage !== undefined) return descendsFrom(lineage, copy);

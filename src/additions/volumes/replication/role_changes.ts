@@ -32,8 +32,8 @@ async function keptSnapshotName({ pool, clock }: NodeContext, { name, record }: 
   const sharedName = record.promotion && keptDataSnapshotName(epoch, Date.parse(record.promotion.at));
   const isFree =
     sharedName !== undefined && !(await pool.snapshots(name)).some((snapshot) => snapshot.name === sharedName);
-  // If an interrupted attempt already used the shared name, generate a name from the current time. Add one second,
-  // because names contain only whole seconds, and the promotion may have happened within the current second.
+  // An interrupted attempt may already have used the shared name. In that case, build the name from the current time
+  // plus one second. Names have one-second resolution, so the current time alone could give the shared name again.
   return isFree ? sharedName : keptDataSnapshotName(epoch, clock.now() + 1000);
 }
 
@@ -68,8 +68,8 @@ export async function takeOver(context: NodeContext, member: GroupMember): Promi
     await updateRecordIfPromoting((current) => ({ ...current, reason: current.reason ?? describeError(error) }));
     throw error;
   }
-  // The leader updates the records of the group's other volumes only while this record is Promoting. Stay in that state
-  // until they are all updated.
+  // Stay in the Promoting state until the leader has updated the records of the group's other volumes, because the
+  // leader stops updating them once this record leaves that state.
   if (remainingPromotionRecords(record, await readCoPromotedMembers(context, record)).length > 0) return false;
   await cancelInterruptedRollback(context, member);
   await updateRecordIfPromoting((current) => ({
@@ -153,7 +153,8 @@ export async function stepDown(context: NodeContext, member: GroupMember): Promi
     const commonSnapshot = (source ?? copies.at(-2) ?? copies.at(-1))?.name;
     await pruneAncestorCopies(context, name, commonSnapshot);
     if (kind === "switchover" && from === nodeName && source && !(await pool.hasChangedSince(name, source.name))) {
-      // The new holder has all of this data. Epoch 0 in the snapshot's name marks it as safe to delete.
+      // After a planned move, the new holder has all of this data. Turn the data into a copy with the special epoch 0,
+      // which the pruning below may always delete.
       await pool.convertDataToSnapshot(name, copyName(0, clock.now()));
       await pruneAncestorCopies(context, name, commonSnapshot);
     } else {
@@ -163,7 +164,8 @@ export async function stepDown(context: NodeContext, member: GroupMember): Promi
       log.warn("another node has taken over a volume; this node's data is kept", fields);
     }
   } else if (kind === "chosen" && snapshot?.startsWith(snapshotPrefixes.kept)) {
-    // The user chose older data, so preserve every copy. They may be all that is left of the former holder's data.
+    // The user promoted an older, "kept-" snapshot. Preserve this node's copies as "kept-" snapshots too, because they
+    // may be all that is left of the former holder's newer data.
     await pruneCopies(context, name, { namesToKeep: [], replacedAtMs: clock.now(), descendsFrom: () => false });
   }
   // Update the marker last. If this node had the current epoch while it still had live data, it would look like a
@@ -172,7 +174,10 @@ export async function stepDown(context: NodeContext, member: GroupMember): Promi
   return true;
 }
 
-/** Ensures that the holder's data has the current epoch marker. Only a restore leaves data without a marker. */
+/**
+ * Raises the holder's epoch marker to `epoch`. If there is no marker, the data must have been restored from a backup,
+ * so its lineage (the history of the copies that it derives from) is reset.
+ */
 export async function ensureEpochMarker({ pool, clock }: NodeContext, name: string, epoch: number): Promise<void> {
   const marker = await pool.readEpoch(name);
   if (marker !== undefined && marker >= epoch) return;

@@ -67,8 +67,9 @@ export class RoundCopier {
   }
 
   /**
-   * Takes a round and sends it to the standby. Resolves once the standby has every write that was made before this
-   * call. `isBlockedByRestore` reports whether a restore or rollback of the volumes is in progress.
+   * Snapshots all volumes of the group, and sends this round to the standby. Resolves once the standby has every write
+   * that was made before this call. `isBlockedByRestore` reports whether a restore or rollback of the volumes is in
+   * progress.
    */
   async run(isBlockedByRestore: () => boolean, signal: AbortSignal): Promise<ConfirmedRound> {
     const { clock } = this.#context;
@@ -118,6 +119,7 @@ export class RoundCopier {
     const states = this.#volumeStates;
     const volumes = states.map(({ volume }) => volume);
     const statuses = await readGroupStatus(this.#context, this.#standby, volumes);
+    // Releases that keep complete rounds also report a lineage.
     this.standbyKeepsRounds = statuses.every(({ lineage }) => lineage !== undefined);
     // Ignore volumes that have no copy on the standby, because they have just joined the group.
     const completeRoundSnapshots = newestRound(statuses.filter(({ copies }) => copies.length > 0))?.snapshots ?? [];
@@ -182,8 +184,8 @@ export class RoundCopier {
       parent: isIncremental ? parent.name : undefined,
       ageMs: clock.monotonicMs() - atMs,
       lineage,
-      // The standby must always have one complete round, so it retains each volume's previous copy until the new round
-      // is complete. The last volume's transfer completes the new round, so its previous copy is not needed.
+      // The standby must always have one complete round, so it retains the previous round until the new round has
+      // arrived. Sending the last volume completes the new round, so nothing needs to be retained for that volume.
       retain: state === this.#volumeStates.at(-1) ? undefined : state.copyToRetain,
     };
     try {

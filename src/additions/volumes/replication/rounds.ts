@@ -10,8 +10,8 @@ export interface Round {
   /** One snapshot name per volume, in the same order as the `statuses` passed to `newestRound`. */
   readonly snapshots: readonly string[];
   /**
-   * The round contains every write that was made more than `ageMs` milliseconds ago. After the node restarts, this
-   * value may be too high, because the node then knows only when the snapshots were taken.
+   * How far the round lags behind the live volumes: only writes from the last `ageMs` milliseconds can be missing. A
+   * node that has restarted knows only when the snapshots were taken, so it may overestimate the lag.
    */
   readonly ageMs: number;
 }

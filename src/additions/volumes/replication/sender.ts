@@ -25,8 +25,8 @@ import { type ConfirmedRound, RoundCopier, StandbyIsNewerError } from "./round_c
 import { copiesOf } from "./snapshot_names.ts";
 
 /**
- * The state is set to Behind this long before `maxLoss` is reached, so that the record update can commit in time. If
- * the update is late, the node stops renewing its lease on the volume, and the pods are frozen.
+ * The state is set to Behind this long before the copy's age reaches `maxLoss`, to leave time for writing the record.
+ * If the write is late, the node stops renewing its lease on the volume, and the pods are frozen.
  */
 const commitMarginMs = 5000;
 /** The poll interval while a switchover waits for the pods to stop. */
@@ -210,9 +210,9 @@ export class Sender {
     const nowMs = this.#context.clock.now();
     const fieldsOf = ({ group }: ReplicaRecord, { volume }: GroupMember, index: number) => {
       const copy = copies[index];
-      // An idle volume gets no new snapshots, so its copy grows old although it has all the data. Shortly before the
-      // copy's age reaches `maxLoss`, name it in `idleCopy`. This tells the leader that a failover to the copy loses
-      // nothing.
+      // An idle volume gets no new snapshots, so the standby's copy grows old although it has all the data. Shortly
+      // before the copy's age reaches `maxLoss`, store the copy's name in `idleCopy`. This tells the leader that a
+      // failover to the copy loses nothing.
       const isIdle = copy !== undefined && nowMs - copy.takenAtMs > this.#maxLossMs - commitMarginMs;
       return {
         copiedAt: this.#msUntilStalled() > 0 ? undefined : this.#lastCopyTimestamp(),
@@ -239,9 +239,10 @@ export class Sender {
   /** Makes the standby the holder and this node the standby, unless anything was written after the last round. */
   async #handOver({ copies }: ConfirmedRound): Promise<void> {
     const { pool, client, clock, log } = this.#context;
-    // This no-op update reads the latest records. The code below checks that the volumes are unused and unchanged. That
-    // stays true while the records are in Switching, because no pod can start in that state. The first record always
-    // leaves Switching before the others, so the commit only has to verify that the first record is unchanged.
+    // Read the latest records by making a no-op update, and then check that the volumes are unused and unchanged. No
+    // pod can start while the records are in Switching, so the checks stay valid as long as that state lasts. The first
+    // volume's record always leaves Switching first, so the handover below only requires that this record has not
+    // changed.
     const records = await this.#updateRecords((record) => record);
     if (!records?.every(({ record }) => record.state === "Switching") || !(await this.#areAllVolumesUnused())) return;
     const snapshots = copies.map(({ name }) => name);
@@ -281,8 +282,8 @@ export class Sender {
       !isNewlyFull(record) &&
       (record.reason === reason || isReasonRecent);
     if (cachedMembers?.every(isMarkedBehind)) return;
-    // If the time of the standby's copy is unknown, use the time of the oldest local snapshot. The standby's copy
-    // cannot be older than that, because this node keeps a snapshot until the standby has confirmed a newer one.
+    // The oldest local snapshot is the fallback for `copiedAt`. The standby's copy is at least as new as that snapshot,
+    // because this node keeps each snapshot until the standby has confirmed a newer one.
     const [oldest] = await copiesOf(pool, this.#members[0]?.name ?? "").catch(() => []);
     const stored = await this.#updateRecords((record) => ({
       ...record,

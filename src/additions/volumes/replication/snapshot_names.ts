@@ -14,9 +14,9 @@ export interface Copy extends Snapshot {
 }
 
 /**
- * Returns the name of a replication snapshot. If the snapshot is part of a round, its time gets a leading zero, which
- * distinguishes the round from unrelated snapshots with the same time. The mark is a zero so that older Wherry releases
- * can still parse the name.
+ * Returns the name of a replication snapshot. If the snapshot is part of a round, its time gets a leading zero, as in
+ * "copy-3-01767323045678". Without this marker, unrelated snapshots that happen to have the same time would look like a
+ * round. A zero is used because older Wherry releases still parse the result as the same number.
  */
 export const copyName = (epoch: number, takenAtMs: number, isPartOfRound = false) =>
   `${snapshotPrefixes.replication}${epoch}-${isPartOfRound ? "0" : ""}${Math.floor(takenAtMs)}`;

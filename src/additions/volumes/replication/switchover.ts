@@ -1,9 +1,13 @@
 /**
- * Requests a switchover and waits for it. A switchover moves a group of replicated volumes (those that the same pods
- * use) to another server without losing data. The leader and the two nodes do the actual work. The "holder" is the node
- * that serves the volumes, and the "standby" stores their copy. The "epoch" increases when the holder changes.
+ * Requests a switchover and waits for it to finish. A switchover moves replicated volumes to another server without
+ * losing data. The cluster's leader and the two nodes involved perform the move.
  *
- * A "record" is a volume's replication state, which is stored in an annotation of its PersistentVolume.
+ * Terms:
+ * - Group: the volumes that the same pods use. They move together.
+ * - Holder: the node that serves the volumes.
+ * - Standby: the node that stores a copy of the volumes.
+ * - Epoch: a counter that increases when the holder changes.
+ * - Record: a volume's replication state, stored in an annotation of its PersistentVolume.
  */
 import type { Client } from "../../../client/client.ts";
 import { keyOf } from "../../../client/object.ts";
@@ -28,9 +32,9 @@ export interface RecordReader {
 
 export interface WaitOptions {
   readonly signal?: AbortSignal | undefined;
-  /** Called with a sentence whenever the state changes. */
+  /** Called with a progress message whenever the replication state changes. */
   readonly onProgress?: ((message: string) => void) | undefined;
-  /** The timeout for each replication state (default: five minutes, or a day for the initial copy). */
+  /** How long a volume may stay in one replication state (default: five minutes, or a day for the initial copy). */
   readonly timeoutMs?: number | undefined;
 }
 
@@ -130,8 +134,8 @@ export async function switchOver(
   const otherTitles = membersToMove.filter(({ name }) => name !== volumeName).map(displayNameOf);
   if (otherTitles.length > 0)
     options.onProgress?.(`Also moving ${otherTitles.join(", ")}, which the same workload uses`);
-  // The first request moves all of the group's volumes that are on the same holder. Later iterations only wait for that
-  // move, unless the group is split across nodes.
+  // A switchover request for one volume moves all volumes of the group that have the same holder. So the first
+  // iteration normally starts the entire move, and the later iterations only wait for it.
   for (const member of membersToMove) await moveMember(reader, member, toNode, options);
   return true;
 }
@@ -164,14 +168,16 @@ async function moveMember(
   if (updatedRecord === undefined) throw new Error(`volume ${name} no longer has a readable record`);
   const failureReason = (record: ReplicaRecord) =>
     record.requested?.node === toNode ? undefined : (record.reason ?? "the move was cancelled");
-  // If an earlier request has moved this volume, its epoch has already increased. Subtract 1 to avoid waiting for
-  // another increase.
+  // The volume may already have moved along with another volume of its group. In that case, pass the previous epoch, so
+  // that `waitForNextEpoch` does not wait for a second move.
   const epoch = updatedRecord.holder === toNode ? updatedRecord.epoch - 1 : updatedRecord.epoch;
   const { holder } = await waitForNextEpoch(reader, name, epoch, failureReason, options);
   if (holder !== toNode) throw new Error(`volume ${name} was taken over by node ${holder} during the move`);
 }
 
-/** Makes `toNode` the group's standby and waits for its copy, so that a `switchOver` that follows is brief. */
+/**
+ * Makes `toNode` the group's standby, and waits until it has a full copy. A later `switchOver` then has little to send.
+ */
 export async function prepareStandby(
   reader: RecordReader & StatusReader,
   volumeName: string,

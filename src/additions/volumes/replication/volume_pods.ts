@@ -4,9 +4,10 @@ import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 
 /**
- * Returns the PVCs that a pod uses, as "NAMESPACE/NAME". A finished pod uses none, unless it is terminating. A
- * terminating pod still counts, because it stays terminating forever if its node is lost, and a StatefulSet cannot
- * replace the pod until it is gone.
+ * Returns the PVCs that a pod uses, as "NAMESPACE/NAME". Returns none for a finished pod that is not being deleted.
+ *
+ * A pod that is being deleted always counts as using its PVCs, because it can block a failover. If its node is lost,
+ * the pod stays Terminating forever, and a StatefulSet cannot create a replacement.
  */
 export function claimKeysOfPod({ metadata, spec, status }: Observed<Pod>): string[] {
   const hasFinished = status.phase === "Succeeded" || status.phase === "Failed";
@@ -28,8 +29,8 @@ export function claimKeyOfVolume({ spec: { claimRef }, status }: Observed<Persis
 }
 
 /**
- * Whether the provisioner is moving the volume's data to the trash. That starts once the volume is deleted and no
- * longer bound.
+ * Whether the volume has a deletionTimestamp and is no longer bound. In that state, the provisioner moves the volume's
+ * data to the trash.
  */
 export function isBeingDeleted(volume: Observed<PersistentVolume>): boolean {
   return volume.metadata.deletionTimestamp !== undefined && claimKeyOfVolume(volume) === undefined;

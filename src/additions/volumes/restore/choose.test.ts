@@ -7,8 +7,8 @@ import { describeProgress } from "./progress.ts";
 const backupOnDay = (day: number, ownerSuffix = "") => `wherry-2026110${day}T030000Z${ownerSuffix}.tar.gz.age`;
 
 /**
- * Runs `chooseBackup`. `clusters` stands in for decrypting a manual backup, whose file name does not identify its
- * cluster: it maps the file name to the cluster's UID. A manual backup without an entry counts as undecryptable.
+ * Runs `chooseBackup` with fake decryption. A manual backup must be decrypted to find out which cluster it belongs to.
+ * The fake looks up the file in `clusterUidsByFile` instead, and treats a file that is not listed as undecryptable.
  */
 const choose = (files: string[], clusters: Record<string, string>, clusterUid?: string, at?: string) =>
   chooseBackup(

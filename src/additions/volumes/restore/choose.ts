@@ -36,7 +36,8 @@ const maxArchivesToCompare = 5;
 
 /**
  * Returns this cluster's latest backup that was taken at or before `atMs`. If `source` has no backup of this cluster,
- * uses another cluster's backups instead, but throws if there is more than one cluster to choose from.
+ * the backup is chosen from those of another cluster. In that case, `source` must hold the backups of only one cluster,
+ * or this function throws.
  */
 export async function chooseBackup(query: BackupQuery, reader: ArchiveReader): Promise<BackupChoice> {
   const { source, atMs, clusterUid } = query;
@@ -56,7 +57,8 @@ export async function chooseBackup(query: BackupQuery, reader: ArchiveReader): P
   const candidates = backups.filter(isEarlyEnough);
   const [newest] = candidates;
   if (newest === undefined) throw allBackupsTooNewError(backups.at(-1));
-  // A tag identifies the cluster that wrote an archive. If the file name has no tag, `tagOf` reads the archive.
+  // Maps each archive name to its cluster tag, a short ID of the cluster that wrote the archive. The tag normally comes
+  // from the file name. If the name has none, `tagOf` reads the archive.
   const tags = new Map(backups.flatMap(({ name, owner }) => (owner ? [[name, owner.cluster] as const] : [])));
   const undecryptableNames = new Set<string>();
   const tagOf = async (name: string) => {

@@ -1,6 +1,6 @@
 /**
- * Chooses which saved data a restore of the whole cluster uses for each volume and host path in the backup, and
- * describes the choice to the user. These functions do no I/O.
+ * Plans the data for a full cluster restore: chooses a saved snapshot for each volume and host path, and describes that
+ * choice to the user. These functions do no I/O.
  */
 
 import { isReplicated } from "../../../kinds/storage/replicated.ts";
@@ -27,8 +27,8 @@ const isNodeLocalVolume = ({ volume }: Item) =>
   (isReplicated(volume) || volume.spec.local !== undefined) &&
   volume.spec.volumeMode !== "Block";
 /**
- * Whether the item is a host path that backups are meant to save. A path with the action "invalid" counts too: it
- * should be saved, but is misconfigured.
+ * Whether the item is a host path that backups are meant to save. This includes a path whose `coverage.action` is
+ * "invalid", which means that it should be saved but is misconfigured.
  */
 const isPathMeantForBackup = (item: Item) =>
   isHostPath(item) && (item.coverage.action === "save" || item.coverage.action === "invalid");
@@ -93,8 +93,9 @@ export function describeSourceBackups({ volumes, paths }: Pick<ClusterPlan, "vol
 
 /**
  * Returns the host paths that cannot be restored because they conflict. `targetNodeOf` maps each node in the backup to
- * the node that receives its data. Two entries conflict if they have the same path and the same target node, but come
- * from different nodes. An entry that stays on its original node wins. Otherwise the first entry wins.
+ * the node that receives its data. A conflict arises if several nodes had the same path and are mapped to one target
+ * node. Only one node's data is restored there: the target node's own data if it had the path, and otherwise the first
+ * entry in `paths`.
  */
 export function findConflictingPaths(
   paths: readonly PendingPath[],

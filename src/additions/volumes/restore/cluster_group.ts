@@ -94,16 +94,17 @@ interface Member {
   /** The volume as it will be on the group's node. Absent for a path. */
   readonly volume?: Volume;
   /**
-   * True if the node already has data for the member. An empty directory counts as data only if the member has no
-   * backup and is still on its original host.
+   * True if the node already has data for the member. An empty directory normally does not count. The exception is a
+   * member that has no backup and is still on its original host: its empty directory is kept as it is.
    */
   readonly hasData: boolean;
   /** Updates the API objects to describe the data that the node already has. The member keeps its hold. */
   adopt(): Promise<void>;
   stage(source: { repository: Repository; snapshot: Snapshot }, listener: RestoreListener): Promise<StagedMember>;
   /**
-   * Handles a member for which neither the node nor the backup has data. If releasing the hold would let its pods start
-   * with an empty directory, the hold stays and gets a reason. Otherwise the hold is released.
+   * Handles a member for which neither the node nor the backup has data. If only the hold keeps its pods from starting
+   * with an empty directory, the hold stays, and its reason is updated to explain the problem. Otherwise the hold is
+   * released.
    */
   leaveWithoutData(): Promise<void>;
   releaseHold(): Promise<void>;
@@ -114,8 +115,8 @@ interface Member {
 const logProgressEveryMs = 10_000;
 
 /**
- * Whether the hold still belongs to the cluster restore. If a user's restore command takes over the hold, it adds a
- * `runId` or replaces `data`.
+ * Whether the hold still belongs to the cluster restore. It no longer does once a user's restore command has taken it
+ * over. Such a command either sets `data.runId` or replaces `data` entirely.
  */
 const isClusterRestoreHold = (hold: VolumeHold | undefined): boolean =>
   hold?.data?.scope === clusterHoldData.scope && hold.data.runId === undefined;
@@ -333,8 +334,8 @@ async function checkNoOrphanedPods({ nodeRpc, signal }: GroupContext, nodeName: 
 }
 
 /**
- * Moves the host paths of a deleted node to this server, and puts holds on them here. If a group cannot move to this
- * server, its paths are returned.
+ * Moves the host paths of a deleted node to this server, and puts holds on them here. Returns the paths of the groups
+ * that could not be moved.
  */
 export async function takeOverPathsOf(context: GroupContext, groups: readonly PendingGroup[], deletedNode: string) {
   const { takeover } = context;
@@ -371,8 +372,8 @@ async function pendingVolumes({ client, takeover }: GroupContext, group: Pending
     const current = await getIfExists(client, persistentVolumeKind, { name: pending.volume.metadata.name });
     if (current === undefined) continue;
     const hold = holdOf(current);
-    // A volume without a backup does not always get a hold. If its node was replaced, include the volume anyway. The
-    // replacement may be the same host under a new name, and may still have the volume's directory.
+    // One kind of volume is included even without a hold: a volume that got none because it has no backup, and whose
+    // node was replaced. The new node may be the same host under a new name, and may still have the volume's directory.
     const mayBeOnRenamedHost =
       !needsHold(pending, takeover) &&
       !isReplicated(current) &&
@@ -434,8 +435,8 @@ async function takeOverPaths(
 }
 
 /**
- * Throws if the group would mix current data with older data from the backup. Members with an empty snapshot are
- * ignored, because their directories may have been empty all along rather than lost.
+ * Throws if some members would keep their current data while others get older data from the backup. A member whose
+ * snapshot is empty does not count as getting older data, because its directory may simply have stayed empty.
  */
 function checkNotPartlyRestored(kept: readonly Member[], toRestore: readonly Member[], nodeName: string): void {
   const present = kept.filter(({ pending }) => pending.snapshot !== undefined);

@@ -1,6 +1,6 @@
 /**
- * Checks on which node a cluster restore can put a group of volumes, if no node has their data yet. A group is a set of
- * volumes that the same pods use. The node must be able to run those pods, according to the scheduler's filters.
+ * Checks where a cluster restore can place a group of volumes whose data is not on any node yet. A group is a set of
+ * volumes that the same pods use. The chosen node must pass the scheduler's filters for those pods.
  */
 
 import { nodeKind, type Taint } from "../../../kinds/core/node.ts";

@@ -16,8 +16,7 @@ const StringMap = z.record(z.string(), z.string());
 const Manifests = z.array(z.record(z.string(), z.unknown()));
 
 /**
- * The fields shared by volumes and paths. In a plan from an older Wherry release, `snapshot` is the only optional field
- * that can be present.
+ * The fields shared by volumes and paths. Plans from older Wherry releases lack all optional fields except `snapshot`.
  */
 const PendingItem = z.object({
   /** The node that had the item when the backup was taken. */
@@ -101,8 +100,8 @@ export const ClusterPlan = z.object({
       /** The manifests of pods that ran on replaced nodes and have no controller to re-create them. */
       pods: Manifests,
       /**
-       * The nodes that are expected to rejoin, by name. If the user deletes such a node instead, this server takes over
-       * its labels and bare pods.
+       * The nodes that are expected to rejoin, by name. If the user deletes such a node before it rejoins, this server
+       * takes over the node's labels and bare pods.
        */
       expected: z.record(z.string(), ExpectedNode).default({}),
       /** The workloads that select a replaced node by name, and must be updated to select its replacement. */
@@ -112,7 +111,7 @@ export const ClusterPlan = z.object({
        * path, and one node replaces both of them.
        */
       collisions: z.array(z.string()).default([]),
-      /** True once these changes have been written to the cluster. */
+      /** True once the takeover has been written to the cluster. */
       isApplied: z.boolean(),
     })
     .optional(),

@@ -73,14 +73,15 @@ export async function completeClusterRestore(
       const name = await resolveReadyNode(context, wanted);
       const { [wanted]: deletedNode, ...expected } = plan.takeover?.expected ?? {};
       if (name === wanted || deletedNode === undefined) return name;
-      // The user has deleted the node `wanted`, so this server replaces it. `takeOverPathsOf` must run first, because
-      // it blocks pods from using that node's host paths here. Otherwise the node's workloads could start on this
-      // server before their data is restored.
+      // The user has deleted the node `wanted`, so this server replaces it. First, `takeOverPathsOf` assigns the
+      // deleted node's host paths to this server, and blocks pods from using them. Without that block, the deleted
+      // node's workloads could start on this server before their data is restored.
       await replaceDeletedNode(context, takeover, wanted, await takeOverPathsOf(context, groupsIn(plan), wanted));
       plan = { ...plan, takeover: { ...takeover, ...plan.takeover, expected } };
       await save(plan);
       return name;
     },
+    // To "commit" a volume or path is to move its restored data into place.
     hasCommitStarted: (item) => plan.begun.includes(item),
     commitNodeOf: (item) => plan.begunOn?.[item],
     async recordCommitStart(item, node) {
@@ -178,9 +179,9 @@ function stepsOf(context: Context): Step[] {
       reportProblem: (problem) => recordProblemInHolds(context, group, problem),
     }),
   );
-  // Add a step that waits for each node that is expected to rejoin, because the plan file is deleted once all steps are
-  // done. If the user deletes such a node instead, this server needs the plan to take over the node's labels and pods.
-  // Nodes with nothing to take over get no step. `isNamed` means that a workload selects the node by name.
+  // Add a step that waits for each node that is expected to rejoin. These steps keep the plan file from being deleted
+  // too early: if the user deletes such a node, this server needs the plan to take over the node's labels and pods. A
+  // node with nothing to take over gets no step. `isNamed` means that a workload selects the node by name.
   const nodeSteps = Object.entries(takeover.expected)
     .filter(([, { labels, pods, isNamed }]) => isNamed || pods.length > 0 || Object.keys(labels).length > 0)
     .map(

@@ -142,9 +142,9 @@ export class BackupContents {
     const copies = new Map(items.map((item) => [item, this.#snapshots.filter((saved) => this.#isUsable(item, saved))]));
     const copiesInBackup = (backup: string) =>
       [...copies.values()].flatMap((all) => all.find(isFromBackup(backup)) ?? []);
-    // Prefer the backup that has the most items. Among equals, prefer a consistent backup, and then the newest.
-    // Consistency is ignored if the backups have only one item, because a recent inconsistent copy is then more useful
-    // than an old consistent copy.
+    // Prefer the backup that has the most items. Break a tie by preferring a consistent backup, and then the newest. A
+    // backup that has only one of the items gets no bonus for consistency. For a single item, a recent inconsistent
+    // copy is more useful than an old consistent copy.
     const score = (members: readonly SavedSnapshot[]) =>
       members.length * 2 + Number(members.length > 1 && members.every(isReliable));
     const backups = [...new Set(this.#snapshots.map(({ backup }) => backup))];
@@ -237,8 +237,9 @@ export class BackupContents {
       const members = this.#entriesOf(backup)?.filter(({ group }) => group === entry.group) ?? [];
       if (members.length > 1) return { backup, members };
       const { consistency } = entry.snapshot ?? {};
-      // The volume is alone in this backup. If a pod was using it at the time ("frozen" or "inconsistent"), it was last
-      // used alone. Otherwise it may already have been unused, so try the earlier backups.
+      // In this backup, the volume has no other group members. "frozen" and "inconsistent" both mean that a pod was
+      // using the volume during the backup, so the volume was last used alone. With any other value, the volume may
+      // already have been unused, so continue with the earlier backups.
       if (consistency === "frozen" || consistency === "inconsistent") return undefined;
     }
     return undefined;

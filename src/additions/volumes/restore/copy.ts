@@ -27,8 +27,9 @@ export function movedToNamespace({ plural, object }: RestorableObject, from: str
 }
 
 /**
- * The keys of a pod volume that do not refer to shared storage: "name", and the volume types that are private to a pod
- * or its namespace. PVCs count as private, because a copied PVC never binds to the original's volume.
+ * If a pod volume has any key besides these, it refers to storage that the copy would share with the original. The set
+ * has "name" and the volume types that are private to a pod or a namespace. PVCs count as private, because a copied PVC
+ * never binds to the original's volume.
  */
 const privateVolumeKeys = new Set([
   ...["name", "configMap", "secret", "downwardAPI", "projected", "image", "gitRepo"],

@@ -21,7 +21,8 @@ export interface GroupNode {
   readonly node: string;
   readonly warning?: string;
   /**
-   * An error message. Set only if the user chose this node, the workloads cannot run on it, and another node would fit.
+   * The error message with which to reject the restore. Set only if the workloads cannot run on the node that the user
+   * chose, but could run on another node.
    */
   readonly rejection?: string;
 }
@@ -151,8 +152,8 @@ function workloadsOf(members: readonly ChosenMember[], namespace: string): Workl
   const names = new Set([...live].map(({ name }) => name));
   const saved = [...new Set(members.flatMap((member) => member.saved?.workloads ?? []))]
     .filter(({ name }) => !names.has(name))
-    // The placement check treats the resources of `pod` as free, because the workload replaces that pod. Omit `pod`
-    // when restoring into another namespace, because the original pod then keeps running.
+    // A restored workload normally replaces its original `pod`, so the placement check counts that pod's resources as
+    // free. In a restore to another namespace, the original pod keeps running, so omit `pod`.
     .map(({ pod, ...workload }) => ({
       ...workload,
       ...(pod && workload.namespace === namespace && { pod }),

@@ -26,8 +26,8 @@ export interface KeepExcludedOptions {
 export async function planExcluded(files: RestoreFiles, { liveRoot, stagedRoot, excludes, path }: KeepExcludedOptions) {
   const kept: string[] = [];
   for (const entry of await findExcluded(files, liveRoot, excludes)) {
-    // Skip an empty excluded directory if the backup has that path. The backup may hold files from before the exclusion
-    // was added, and the empty directory would replace them.
+    // If the live volume's excluded directory is empty and the backup has the same path, use the backup's version. It
+    // may contain files that were saved before the directory was excluded.
     const isEmpty =
       (await files.kindOf(`${liveRoot}/${entry}`)) === "directory" &&
       (await files.list(`${liveRoot}/${entry}`)).length === 0;

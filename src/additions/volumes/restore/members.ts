@@ -64,9 +64,9 @@ export function matchMembers(saved: readonly Item[], state: LiveState): Member[]
 }
 
 /**
- * Partitions the members into groups. Two members are in the same group if a pod uses both, in either the backup or the
- * cluster. If a pod in the cluster also uses an item that is not among the members, that item is added to the group,
- * because its data must stay consistent with theirs.
+ * Partitions the members into groups. Two members are in the same group if a pod uses both, either in the backup or in
+ * the cluster. If a pod in the cluster uses a member and also some other item, that item joins the group, because all
+ * of a pod's data must stay consistent.
  */
 export function partitionIntoGroups(members: readonly Member[], state: LiveState): Member[][] {
   const matched = new Set(members.map(({ live }) => live));
@@ -94,14 +94,14 @@ export function memberDisplayName({ saved, live, claimName }: Member): string {
 }
 
 /**
- * Chooses the slot for a restored image volume. An "image volume" is the Docker volume behind a VOLUME path of a
- * Compose service's image. A "slot" is an ID that the image volumes of one replica share. Slots sort by age.
+ * Chooses the slot for a restored image volume. An "image volume" is the Docker volume that backs a Dockerfile's VOLUME
+ * path in a Compose service. All image volumes of one replica share an ID, called a "slot". Older slots sort first.
  *
  * Returns the replica's current slot if it has one, or else a new slot that sorts last. Returns undefined if the
  * service has no image volumes now.
  *
- * The slot from the backup is not reused, because a starting pod takes the oldest slot. An old slot from the backup
- * could make a running replica switch volumes at its next restart.
+ * The slot from the backup is not reused, because a starting pod takes the oldest slot. A running replica could then
+ * switch to the restored volumes at its next restart.
  */
 export function slotFor(saved: Item, { namespace, items }: LiveState): string | undefined {
   const replicaOf = (id: string) => id.split("/").slice(0, 4).join("/");

@@ -27,11 +27,12 @@ const isReady = ({ status }: Observed<Node>) =>
 type Context = VolumeCluster & { readonly signal: AbortSignal };
 
 /**
- * Searches the ready nodes for a newer version of this volume's data, and returns each match as "PATH on NODE". Data is
- * skipped if it belongs to an existing PersistentVolume or to one of `restoredVolumes`.
+ * Searches the ready nodes for a newer version of this volume's data, and returns each match as "PATH on NODE". Only
+ * orphaned data can match, which is data that belongs neither to an existing PersistentVolume nor to one of
+ * `restoredVolumes`.
  *
- * Local directories are matched by name. Replicated data cannot be matched that way, because nodes do not record its
- * PVC. For a replicated volume, any data in a node's storage pool therefore counts as a match, unless it is skipped.
+ * A local directory matches by its name. For a replicated volume, all orphaned data in a node's storage pool matches,
+ * because nodes do not record which PVC that data belonged to.
  */
 export async function findNewerData(
   context: Context,
@@ -113,12 +114,13 @@ function identityOf(volume: Volume): string {
 }
 
 /**
- * Finds the node to which the volumes were moved. Returns undefined if any of their directories still exists on
- * `targetNode`.
+ * Finds the node to which the volumes were moved after the backup. `targetNode` is the node that they are about to be
+ * restored on. Returns undefined if any of their directories still exists there.
  *
- * A node that is not ready cannot be searched. If there is such a node and a move is likely, this function throws so
- * that the caller retries later. A move is likely if the directories have vanished from their original host, or if the
- * trash has a "moved" entry for them.
+ * If no ready node has the data, it may be on a node that is not ready and so cannot be searched. This function then
+ * throws, so that the caller retries later, but only if there is a sign of a move:
+ * - The restore runs on the volumes' original host, yet their directories are gone.
+ * - The trash has an entry for one of the volumes, with the reason "moved".
  */
 export async function findMovedData(
   context: Context & { readonly takeover: Takeover; resolveReadyNode(wanted: string): Promise<string> },

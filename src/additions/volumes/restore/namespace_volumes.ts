@@ -77,9 +77,9 @@ export class NamespaceVolumeRestorer {
   }
 
   /**
-   * Reserves every surviving volume before any claim is created, so that an unrelated claim cannot bind to it. The
-   * volume's `claimRef` names the claim but has no UID. It therefore still matches if an interrupted restore is run
-   * again.
+   * Reserves each volume that still exists for its claim, so that an unrelated claim cannot bind to it. Runs before any
+   * claim is created. The reservation is a `claimRef` with the claim's name but no UID, so it stays valid if the
+   * restore is interrupted and run again.
    */
   async reserve(storage: BackedUpStorage, allowEmpty: boolean): Promise<void> {
     const { claims } = storage;
@@ -152,8 +152,8 @@ export class NamespaceVolumeRestorer {
     const metadata = isRecord(restorable.metadata) ? restorable.metadata : {};
     const annotations = {
       ...(isRecord(metadata.annotations) ? metadata.annotations : {}),
-      // Keep the annotation that records that the PV controller, not the user, chose the volume. Without it, a later
-      // restore would treat the volume as the user's choice, and would not provision a replacement.
+      // The `boundByController` annotation records that the PV controller chose the volume. Without it, a later restore
+      // would assume that the user chose the volume, and would not provision a replacement if the volume is gone.
       ...(volumeName && (!original.spec.volumeName || original.metadata.annotations?.[boundByController])
         ? { [boundByController]: "yes" }
         : {}),

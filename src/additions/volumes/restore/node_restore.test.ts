@@ -246,8 +246,8 @@ describe.skipIf(Bun.which("restic") === null)("from a repository (needs restic)"
     await expect(restore({ repository, snapshot: { ...snapshot, id: "0".repeat(64) } })).rejects.toThrow("00000000");
     const damaged = copyRepositoryWithPassword(repository.password);
     const data = join(repositoryLocation(damaged), "data");
-    // Corrupt restic's smallest pack file. It holds the file contents, so restic fails only after it has begun to
-    // write.
+    // Corrupt restic's smallest pack file, which in this repository holds the file contents. The metadata stays intact,
+    // so restic starts writing files before it fails.
     const [pack = ""] = Object.keys(readTree(data))
       .map((name) => join(data, name))
       .sort((a, b) => fs.statSync(a).size - fs.statSync(b).size);

@@ -91,12 +91,13 @@ export class NodeRestore {
       try {
         const directory = await this.#createStage(target, bytes);
         const id = Buffer.from(random.bytes(8)).toString("hex");
-        // Restore into a subdirectory with a random name. In the pool, the files are later moved up into `directory`,
-        // so the subdirectory's name must not collide with any of them.
+        // Restore into a subdirectory with a random name. For a replicated volume, the commit moves the restored files
+        // up into `directory`, where a fixed name could collide with one of them.
         const output = `${directory}/${id}`;
         const root = `${output}/${snapshot.root}`;
         await files.makeDirectory(root);
-        // Files belong to a project quota only if it was set before they were created.
+        // Set the quota before restoring, because a project quota counts only the files that are created after it is
+        // set.
         if (target.directory !== undefined && target.limitBytes !== undefined && path === undefined)
           await directories.setQuota(root, target.limitBytes);
         await withProgress(this.#options, directory, bytes, context, (onProgress) =>
@@ -185,9 +186,9 @@ export class NodeRestore {
       // Overwrite an empty directory instead of trashing it. Otherwise `wherry undelete` could bring back the empty
       // directory instead of the real data.
       const isEmpty = (await files.list(directory)).length === 0;
-      // With exclude patterns, the staged data now also contains the volume's excluded files, which are in no backup.
-      // They must survive a crash between trashing the old directory and renaming the new one. The staging directory is
-      // deleted after a crash, so first move the data out of it.
+      // Move the new data out of the staging directory if it includes excluded files. Those files are in no backup, and
+      // the staging directory is deleted after a crash. A crash between trashing the old directory and renaming the new
+      // one would otherwise lose them.
       const source = stage.excludes.length === 0 ? stage.root : incomingDirectory(stage.target.volume, directory);
       if (source !== stage.root) await files.rename(stage.root, source);
       // If an earlier commit was interrupted, the workload's original data is already in the trash, and this directory

@@ -12,6 +12,7 @@ export const Snapshot = z.object({
   id: z.string().regex(/^[0-9a-f]+$/),
   time: z.string(),
   tags: z.array(z.string()).readonly(),
+  // The name of the snapshot's only top-level entry, such as the volume's directory.
   root: z.string().regex(/^(?!\.\.?$)[^/\0]+$/),
 });
 
@@ -118,7 +119,10 @@ const StageRequest = z.object({
   snapshot: Snapshot,
   target: Target,
   path: RelativePath.optional(),
-  /** The exclude patterns. Matching files in the target are preserved by the commit. */
+  /**
+   * Patterns for files that are excluded from the restore. If the target has matching files, the commit step keeps
+   * them.
+   */
   excludes: z.array(z.string()).readonly().optional(),
 });
 export type StageRequest = z.infer<typeof StageRequest>;
@@ -147,7 +151,8 @@ const CommitRequest = z.object({
   volume: TrashEntry.shape.volume,
   backupTimeMs: z.number().optional(),
   /**
-   * An ID shared by all volumes that are restored together, so that their replaced data can be brought back together.
+   * An ID shared by all volumes of one restore. It groups the data that the restore replaces, so that the user can
+   * recover that data for all volumes at once.
    */
   runId: z
     .string()

@@ -69,8 +69,10 @@ export function planGroup<T extends ChosenMember & { readonly presence: Presence
   otherClusterUid: string | undefined,
 ): (T & PlannedMember)[] {
   const { inPlace = false, allowMixed = false, fromOtherCluster = false, path } = options;
-  // A member is intact if it needs no restore. That includes an empty host path (a member without `claimName`) that was
-  // also empty in the backup.
+  // There is nothing to restore for a member in three cases:
+  // - The backup has no data for it.
+  // - Its data is present in the cluster.
+  // - It is a host path (it has no `claimName`) that is empty both now and in the backup.
   const isIntact = ({ claimName, data, presence }: T) =>
     data === undefined || presence === "present" || (presence === "absent" && claimName === undefined && data.isEmpty);
   const isInUse = members.some(({ data, presence, live }) => data && (presence === "present" || live !== undefined));

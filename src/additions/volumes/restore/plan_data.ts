@@ -95,7 +95,8 @@ export interface DataPlan {
 export interface SavedClaims {
   readonly restorable: ReadonlySet<string>;
   /**
-   * The PVCs that no longer exist, but whose volume still has their data. The restore binds them to that volume again.
+   * The PVCs that have been deleted while their PersistentVolume and its data still exist. The restore binds each of
+   * these PVCs to its old volume again.
    */
   readonly surviving: ReadonlySet<string>;
 }
@@ -127,7 +128,8 @@ export async function planDataRestore(
   const isCopy = namespace !== request.namespace;
   const saved = backupReader.readNamespace(request.namespace, request.revision);
   const input = await readInventoryInput(context.client, namespace);
-  // When restoring under a new namespace name, skip host paths, because they still belong to the original.
+  // When restoring into a different namespace, skip the host paths, because they still belong to the original
+  // namespace.
   const shouldRestore = (item: Item) => isRestorableItem(item) && !(isCopy && isHostPath(item));
   const live = { namespace, input, items: takeInventory(input).filter(shouldRestore), claims: input.claims ?? [] };
   const items = saved.items.filter(
@@ -269,9 +271,9 @@ async function prepareGroup(
 }
 
 /**
- * Corrects the `isEmpty` flag of a host path's snapshot by listing its files, and returns the updated member. Until
- * then, the flag only means that the size is zero, but such a snapshot can still contain directories, symbolic links
- * and empty files.
+ * Returns the member with an accurate `data.isEmpty` flag. Initially, the flag only means that the snapshot's size is
+ * zero. Such a snapshot can still contain directories, symbolic links and empty files, so for a host path this function
+ * lists the snapshot's entries.
  */
 async function withEmptinessChecked(
   planning: PlanningContext,
@@ -291,9 +293,10 @@ async function withEmptinessChecked(
 }
 
 /**
- * Returns a warning if the workload that used the member no longer mounts it. If the workload now mounts other storage
- * in its place, an in-place restore of a namespace throws instead, because the workload would never see the restored
- * data.
+ * Returns a warning if the workload that used this volume or path no longer mounts it.
+ *
+ * Throws instead if an entire namespace is being restored in place and the workload has switched to other storage,
+ * because the workload would never see the restored data. With --allow-mixed, this case is also just a warning.
  */
 function checkStillMounted({ request, live }: PlanningContext, member: PlannedMember): string[] {
   const usedBy = formerConsumerOf(member, workloadsOf(live.input));
@@ -307,8 +310,9 @@ function checkStillMounted({ request, live }: PlanningContext, member: PlannedMe
 }
 
 /**
- * Returns a warning or throws if this backup lacks the bind mounts that were last used together with the volume. A
- * backup lacks them if their Compose project was down when the backup was taken.
+ * Checks whether this backup lacks the bind mounts that were last used together with the volume. That happens if their
+ * Compose project was down during the backup. Throws if the restore would replace the volume's data without
+ * --allow-mixed, and otherwise returns a warning.
  */
 function checkFormerPaths({ request, saved, live }: PlanningContext, member: PlannedMember): string[] {
   const isCopy = live.namespace !== request.namespace || member.claimName === request.newName;
@@ -327,8 +331,8 @@ function checkFormerPaths({ request, saved, live }: PlanningContext, member: Pla
 }
 
 /**
- * Determines whether the cluster has the member's data. `backupHasData` is whether the backup has data for any member
- * of the group. If not, most checks are skipped.
+ * Determines whether the cluster has the member's data. Most checks are skipped if the backup has no data for any
+ * member of the group.
  */
 async function presenceOf(
   planning: PlanningContext,

@@ -1,6 +1,7 @@
 /**
- * Checks for ownership conflicts when a namespace is restored from a backup or from the trash. Other users may now have
- * a namespace of the same name, and other namespaces may have taken its Ingress hosts or load balancer ports.
+ * Checks for ownership conflicts when a namespace is restored from a backup or from the trash. In the meantime, other
+ * users may have created a namespace with the same name. Other namespaces may also have taken the Ingress hosts or load
+ * balancer ports that the old namespace used.
  */
 
 import type { Client } from "../../../client/client.ts";
@@ -52,9 +53,10 @@ function subjectsOnlyInFirst(bindings: readonly Observed<RoleBinding>[], others:
 }
 
 /**
- * Returns an error message if a namespace of this name now belongs to different users, because restoring into it would
- * expose data. The check compares RoleBinding subjects. A changed namespace UID alone proves nothing, because a
- * reinstall, a restore and an interrupted undelete all re-create the namespace.
+ * Returns an error message if a namespace with this name exists and now belongs to different users, because restoring
+ * into it would expose data. The check compares the subjects of the saved and the current RoleBindings. Comparing the
+ * namespace UIDs is not enough: the same users also get a new UID after a reinstall, a restore or an interrupted
+ * undelete.
  */
 export async function describeUserConflict(
   client: Client,
@@ -129,9 +131,9 @@ async function describeHostConflicts(client: Client, namespace: string): Promise
     });
   return namespaceIngresses.flatMap(({ metadata, spec }) =>
     [...new Set(spec.rules?.flatMap(({ host }) => host ?? []))].flatMap((host) => {
-      // Each Namespace records its role for every host that it may use. With a role such as "owner" or "guest", there
-      // is no conflict. The role "fallback" is treated like no role, because it does not allow rules that name the
-      // host.
+      // An annotation on each Namespace lists the hosts that it may use, each with a role such as "owner" or "guest".
+      // If this namespace has a role for the host, there is no conflict. The exception is the role "fallback", which
+      // allows only wildcard rules, hostless rules and the default backend.
       if ((hostRolesByNamespace.get(namespace)?.get(host) ?? "fallback") !== "fallback") return [];
       const owner = [...hostRolesByNamespace].find(([, roles]) => roles?.get(host) === "owner")?.[0];
       if (owner === undefined || isShared(host, owner)) return [];

@@ -1,13 +1,13 @@
 /**
  * Replaces one file or directory inside a volume. This runs as root on files that a pod controls, so it never follows a
- * symbolic link. The checks cannot race, because the volume's pods are stopped.
+ * symbolic link. The volume's pods are stopped, so they cannot create a link after a path has been checked.
  */
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { RestoreFiles } from "./files.ts";
 
 /**
- * The error reason for a path whose parent is a symbolic link or a file. It means that nothing was changed, so the
- * volume's pods may start again.
+ * The error reason for a path whose parent is a symbolic link or a file. An error with this reason guarantees that
+ * nothing was changed, so the caller may restart the volume's pods.
  */
 export const unsafePathReason = "UnsafePath";
 
@@ -38,8 +38,8 @@ export interface PathReplacement {
   readonly volumeRoot: string;
   readonly path: string;
   /**
-   * A new directory in which to keep the file or directory that is replaced, under the same relative path. If unset,
-   * the replaced data is deleted.
+   * A new directory in which to preserve the old data, which is moved to `replacedDirectory/path`. If unset, the old
+   * data is deleted.
    */
   readonly replacedDirectory?: string;
 }

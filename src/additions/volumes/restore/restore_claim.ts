@@ -42,14 +42,11 @@ export interface ClaimRestoreRequest {
   readonly nodeName: string;
   readonly path?: string | undefined;
   /**
-   * If true, the data is restored as an ordinary volume, which the Compose service does not mount. This option applies
-   * only if the volume was created for a VOLUME instruction in the service's image.
+   * Applies only to an "image volume", which Wherry creates for a VOLUME instruction in a Compose service's image. If
+   * true, the data is restored as an ordinary volume, which the service does not mount.
    */
   readonly isDetached: boolean;
-  /**
-   * The ID of the service replica that mounts the restored volume. Applies only to a Dockerfile VOLUME path, and only
-   * if `isDetached` is false.
-   */
+  /** The ID of the service replica that mounts the restored image volume. Ignored if `isDetached` is true. */
   readonly slot?: string | undefined;
 }
 
@@ -109,9 +106,9 @@ export async function prepareClaim(cluster: VolumeCluster, request: ClaimRestore
 }
 
 /**
- * Finds the volume that an interrupted restore created for the claim. Such a volume is reserved for the claim, and
- * still has the restore's hold (a lock annotation) with `isNew` set. Checking the reservation alone is not enough,
- * because an administrator may have reserved a volume that contains other data.
+ * Finds the volume that an interrupted restore created for the claim. Such a volume is pre-bound to the claim. It also
+ * still has the annotation with which a restore locks a volume (the "restore hold"), with `isNew` set. Both conditions
+ * are needed, because an administrator may have pre-bound a volume that contains other data.
  */
 async function findLeftoverVolume(
   client: Client,

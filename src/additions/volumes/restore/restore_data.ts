@@ -35,8 +35,7 @@ export class BackupDataReader {
   readonly nodeMap: NodeMap;
   /**
    * The backup's contents, for looking up images and database dumps. For volumes, use `readNamespace(...).contents`
-   * instead, which also knows the namespace's creation time. That time is needed to skip data from an earlier namespace
-   * of the same name.
+   * instead, which skips data that belongs to an earlier namespace of the same name.
    */
   readonly contents: BackupContents;
   readonly #context: RestoreContext;
@@ -79,14 +78,14 @@ export class BackupDataReader {
     const input = savedInventoryInput(this.source.backup, [namespace], revision, this.#context.random);
     const contents = new BackupContents(this.source, this.#openRepository.snapshots, input.namespaces);
     const items = takeInventory(input).filter((item) => item.namespace === namespace);
-    // Volumes that the same pods use form a group. If their Compose project was down during this backup, no pod links
-    // them, so take their group from an earlier backup.
+    // Volumes that the same pods use form a group. If a Compose project was down during this backup, there were no pods
+    // to derive its groups from, so use the groups from an earlier backup.
     const unusedItemIds = new Set(items.flatMap(({ id, workloads }) => (workloads.length === 0 ? [id] : [])));
     const groupOf = (item: Item) => contents.formerGroupOf(item)?.members.find(({ id }) => unusedItemIds.has(id))?.id;
     return { input, items: items.map((item) => ({ ...item, group: groupOf(item) ?? item.group })), contents };
   }
 
-  /** If this backup lacks the namespace or claim, returns the newest earlier backup that has its data. */
+  /** If this backup lacks the namespace, claim or host path, returns the newest earlier backup that has its data. */
   earlierBackupFor(namespace: string, claim: string | undefined, revision?: number): string | undefined {
     const hasNamespace = namesIn(this.source.backup, "namespaces", revision).includes(namespace);
     if (hasNamespace && claim?.startsWith("/"))
@@ -97,7 +96,8 @@ export class BackupDataReader {
   }
 
   /**
-   * Lists the namespace's host paths that only earlier backups have, for example because its Compose project was down.
+   * Lists the namespace's host paths that are in earlier backups but not in this backup. That can happen if a Compose
+   * project was down during this backup.
    */
   pathsOnlyInEarlierBackups(
     namespace: string,

@@ -1,6 +1,6 @@
 /**
- * Restores a group (the volumes and host paths that the same pods use) as a unit, so that no pod starts on a mix of old
- * and restored data. The steps are:
+ * A group is the set of volumes and host paths (its "members") that the same pods use. A group is restored as a unit,
+ * so that no pod starts on a mix of old and restored data. The steps are:
  * 1. Write each member's data to a staging location.
  * 2. Put a hold on every member. A hold is a lock that keeps new pods from mounting the member.
  * 3. Stop the pods.
@@ -47,8 +47,8 @@ export async function restoreGroup(
     for (const member of staged) restored.push({ ...(await member.commit()), bytes: member.bytes });
   } catch (error) {
     for (const member of staged.slice(restored.length)) await member.discard().catch(() => undefined);
-    // A node reports `unsafePathReason` (for example, for a symbolic link) before it changes any data. If the first
-    // commit fails with that reason, the group is untouched, so it is safe to release the holds.
+    // A node rejects an unsafe path, such as a symbolic link, before it changes any data. If the very first commit is
+    // rejected in this way, no member has changed, so it is safe to release the holds.
     const wasRejectedWithoutChanges =
       restored.length === 0 && error instanceof StatusError && error.reason === unsafePathReason;
     if (isCommitting && !wasRejectedWithoutChanges) await onLeftOnHold?.();

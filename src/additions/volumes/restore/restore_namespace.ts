@@ -116,8 +116,8 @@ export async function planNamespaceRestore(
 }
 
 /**
- * Throws if the restore would leave two workloads writing to the same data. That happens if another workload started
- * writing to a restored workload's data after the backup was taken.
+ * Throws if the restore would leave two workloads writing to the same data. For example, the backup contains a workload
+ * that writes to a directory, and a different workload has started writing to that directory since the backup.
  */
 async function checkNoSecondWriter(
   { client, random }: RestoreContext,

@@ -69,8 +69,9 @@ export interface VolumeRestoreRequest {
   /** Restore only this path. An existing volume keeps its other files, and a new volume contains only this path. */
   readonly path?: string | undefined;
   /**
-   * The new epoch of a replicated volume. The epoch increases whenever the volume moves to another node. Setting this
-   * field also resets replication, so that `nodeName` serves the volume without a standby.
+   * For a replicated volume, its new epoch: a counter that increases whenever the volume moves to another node. If this
+   * is set, the restore also resets replication, so that `nodeName` serves the volume and there is no standby replica
+   * yet.
    */
   readonly epoch?: number | undefined;
   /** The command that finishes this restore if it is interrupted. */
@@ -233,7 +234,10 @@ async function putHold(
   return isNewHold;
 }
 
-/** Throws if the volume was moved during staging, which can take hours and runs without a hold. */
+/**
+ * Throws if the volume was moved to another node while its data was being staged. That is possible because staging can
+ * take hours, and the volume has no hold during that time.
+ */
 async function checkUnmoved(client: Client, before: Volume): Promise<void> {
   const { name, uid } = before.metadata;
   const latest = await client.get(persistentVolumeKind, { name });
@@ -263,8 +267,8 @@ export async function withDirectoryOnNode(
 }
 
 /**
- * Creates or updates the PersistentVolume to point at the restored data, in one write. An existing volume must have a
- * hold.
+ * Creates or updates the PersistentVolume to point at the restored data, in one write. If the volume exists, the caller
+ * must have put a hold on it.
  */
 export async function createOrUpdateVolume(
   { client, clock }: VolumeCluster,
@@ -282,8 +286,8 @@ export async function createOrUpdateVolume(
     await client.create(persistentVolumeKind, { ...manifest, metadata: { ...manifest.metadata, annotations } });
   } else if (record !== undefined)
     await changeVolume(client, name, (latest) => {
-      // `promotion` records how the volume came to this node. The kind "chosen" means that a user selected this data.
-      // The other nodes then keep their replicas as snapshots, because those may be newer.
+      // `promotion` records why this node now serves the volume. The kind "chosen" means that a user selected this
+      // data, so it is not necessarily the newest. The other nodes therefore keep their replicas as snapshots.
       const promotion = { from: nodeOfVolume(latest) ?? record.holder, at: record.since, kind: "chosen" } as const;
       return replicaRecordPatch(latest, { ...record, promotion }, clock.now());
     });

@@ -1,6 +1,6 @@
 /**
- * After a cluster is restored from a backup, records that backup as the cluster's last successful one. A backup cannot
- * contain its own result, because it saves the cluster's state before it finishes.
+ * After a cluster is restored from a backup, records that backup as the cluster's last successful one. The restored
+ * objects do not show this yet, because they were saved before the backup had finished.
  */
 
 import type { Client } from "../../../client/client.ts";

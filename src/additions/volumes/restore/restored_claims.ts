@@ -59,7 +59,7 @@ export function planRestoredClaim(claim: Claim, state: ClaimPlanInput): ClaimPla
   const wasBound = hasAnnotation(claim, volumeAnnotations.bindCompleted) || laterBoundVolume !== undefined;
   const backedUpVolume = backedUpVolumes.find(({ metadata }) => metadata.name === volumeName);
   const volume = existingVolumes.find(({ metadata }) => metadata.name === volumeName);
-  // Decide by the volume's claimRef whether the volume belonged to this claim. The claim's volumeName and annotations
+  // Use the volume's claimRef to find out which claim owned the volume. The claim's own volumeName and annotations
   // prove nothing, because the user who creates a claim can set them to any value.
   const belongedToOtherClaim =
     backedUpVolume?.spec.claimRef !== undefined &&

@@ -1,9 +1,9 @@
 /**
  * Shows the user a plan for restoring volumes and host paths (see plan_data.ts), and executes it one group at a time.
  *
- * A group consists of the volumes and paths that the same pods use. For each of these "members", `saved` describes it
- * in the backup, and `live` describes it in the cluster. Data is first staged (written next to its target) and then
- * committed (moved into place).
+ * A group is the volumes and host paths that the same pods use. Each volume or path is a "member" of its group.
+ * `member.saved` is its entry in the backup, and `member.live` is its current state in the cluster. Data is first
+ * staged (written next to its target) and then committed (moved into place).
  */
 
 import type { Client } from "../../../client/client.ts";
@@ -34,7 +34,10 @@ export function readClusterUid(client: Client): Promise<string | undefined> {
 }
 
 export interface BackupOrigin {
-  /** The UID of the cluster that the backup was taken from. Undefined if that is known to be the running cluster. */
+  /**
+   * The UID of the cluster that the backup was taken from. Undefined if the backup is known to come from the running
+   * cluster.
+   */
   readonly otherClusterUid: string | undefined;
   readonly text: string;
 }
@@ -91,8 +94,9 @@ export function describePlan(plan: DataPlan): string[] {
 const shellQuote = (text: string) => (/^[\w./:=@-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`);
 
 /**
- * Returns the command that resumes the restore if it is interrupted while restoring `groupMembers`. If possible, the
- * command names one volume of this group, so that finished groups are not restored again.
+ * Returns the command that the user must run to finish the restore if it is interrupted at this group. If possible, the
+ * command selects only this group, by naming one of its volumes. Groups that are already done are then not restored
+ * again.
  */
 function resumeCommandFor(
   { source, nodeMap }: BackupDataReader,
@@ -136,9 +140,9 @@ function newRunId({ clock, random }: RestoreContext): string {
 }
 
 /**
- * Returns the ID of an interrupted restore of the group, if there was one. The ID is read from that restore's holds
- * (markers that keep pods off the data). The new attempt reuses the ID, so that the trash treats the data replaced by
- * both attempts as one set.
+ * If an earlier restore of the group was interrupted, returns its ID. An interrupted restore leaves holds behind
+ * (markers that keep pods off the data), and each hold records the ID. The new attempt reuses the ID, so that the data
+ * that both attempts replaced stays together in the trash.
  */
 async function interruptedRunId({ client }: RestoreContext, group: readonly ReadyMember[]) {
   for (const { live, saved, claimName, write } of group) {
@@ -151,8 +155,10 @@ async function interruptedRunId({ client }: RestoreContext, group: readonly Read
 }
 
 /**
- * Prepares a group's restore. In the result, `writes` lists the members whose data will be written. `stages` has one
- * function per member, which stages the data on its first call and caches the result in `staged`.
+ * Prepares a group's restore. The result includes:
+ * - `writes`: the members whose data will be written.
+ * - `stages`: one function for each of these members. It stages the member's data, unless it has already done so.
+ * - `staged`: the results of the functions that have run so far.
  */
 async function prepareRun(
   context: RestoreContext,
@@ -185,8 +191,9 @@ const haveOverlappingPaths = (first: GroupRun, second: GroupRun) =>
   first.paths.some((a) => second.paths.some((b) => isWithin(a, b) || isWithin(b, a)));
 
 /**
- * Executes the plan. Groups are staged before any group is committed, so that a damaged backup or a full disk stops the
- * restore before it changes any data.
+ * Executes the plan. It first stages the groups and only then commits them, so that a damaged backup or a full disk
+ * stops the restore before any data changes. As an exception, a group whose paths overlap an earlier group's is staged
+ * just before its own commit.
  */
 export async function runPlan(context: RestoreContext, data: BackupDataReader, plan: DataPlan): Promise<void> {
   const runs: GroupRun[] = [];
@@ -227,7 +234,8 @@ export async function runPlan(context: RestoreContext, data: BackupDataReader, p
       await context.warn(`Not restored: ${labels}. To continue, run: ${finishCommand}`);
     throw error;
   }
-  // Wait until the new data of each replicated volume has been copied from its primary node (`holder`) to its standby.
+  // For each replicated volume, wait until the restored data has reached the standby node. `holder` is the node that
+  // serves the volume.
   const replacedVolumes = plan.groups
     .flat()
     .flatMap(({ live, write }) =>

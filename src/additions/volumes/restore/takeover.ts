@@ -72,8 +72,8 @@ export function planTakeover(
   const conflictingPaths = findConflictingPaths(paths, (node) => successorOf({ nodeName, nodeMap }, node));
   const nodeMapFor = createNodeMapLookup(nodeMap, conflictingPaths);
   const labels: Takeover["labels"] = {};
-  // Holds an entry for each node that is expected to rejoin. If the user deletes that node instead, this server
-  // inherits the labels and pods in its entry.
+  // For each node that is expected to rejoin, this records its user labels, its pods without a controller, and whether
+  // a workload selects it by name. If the user deletes the node instead, this server inherits those labels and pods.
   const expected: Takeover["expected"] = {};
   const pods: Takeover["pods"] = [];
   for (const { metadata } of nodes.filter((node) => node.metadata.name !== nodeName)) {
@@ -91,7 +91,7 @@ export function planTakeover(
       pods.push(...barePods.map((manifest) => repinnedPod(manifest, nodeMapFor)));
     }
   }
-  // A "repin" changes the node name that a workload selects to the name of the replacement node.
+  // A "repin" updates a workload that is pinned to a replaced node, so that it is pinned to the replacement node.
   const [repins, collisions] = [planRepins(objects, nodeMapFor), conflictingPaths.map(({ id }) => id)];
   return { nodeName, isSameHost, nodeMap, labels, pods, expected, repins, collisions, isApplied: false };
 }
@@ -100,9 +100,9 @@ type NodeMapLookup = (spec: DeepReadonly<PodSpec>) => NodeMap;
 type Manifest = Takeover["pods"][number];
 
 /**
- * Returns a function that gives the node map (old node name to new name) to apply to a pod spec. A spec that mounts one
- * of `conflictingPaths` gets an empty map, so its pod is not moved. On the new node, that path contains another
- * workload's data.
+ * Returns a function that chooses the node map (old node name to new name) for a pod spec. The result is normally
+ * `nodeMap`. If the pod mounts one of `conflictingPaths`, the result is an empty map, which leaves the pod pinned to
+ * its old node. The pod must not move, because it would find another workload's data at that path on the new node.
  */
 const createNodeMapLookup =
   (nodeMap: NodeMap, conflictingPaths: readonly PendingPath[]): NodeMapLookup =>
@@ -140,7 +140,10 @@ function replacedNodes({ nodeName, nodeMap }: Pick<Takeover, "nodeName" | "nodeM
   return Object.keys(nodeMap).filter((name) => !remainingNodes.includes(name));
 }
 
-/** Identifies the holds that a cluster restore creates. A later restore of a single volume may take them over. */
+/**
+ * The `data` of every hold that a cluster restore creates. It tells a later restore of a single volume that it may
+ * replace the hold with its own.
+ */
 export const clusterHoldData = { scope: "cluster" };
 
 /**

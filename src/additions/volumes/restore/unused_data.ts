@@ -32,7 +32,8 @@ export function formerConsumerOf(
   for (const savedWorkload of saved.workloads) {
     const current = liveWorkloads.filter(({ name }) => name === savedWorkload.name);
     if (current.length === 0 || current.some(usesData)) continue;
-    // `names` holds the volume's name, its host path and its mount paths. Only the mount paths matter here.
+    // `names` mixes the volume's name, its host path and its mount paths. The list is compared with the current mount
+    // paths below, to see whether something else is now mounted in the same place.
     const formerMountNames = mountsOf(savedWorkload).flatMap(({ names }) => names);
     const mounts = current.flatMap(({ spec }) => spec.containers.flatMap(({ volumeMounts = [] }) => volumeMounts));
     return {

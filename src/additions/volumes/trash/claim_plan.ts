@@ -93,7 +93,8 @@ export type ClaimDataPlan =
   /** Bind the claim to the existing PersistentVolume, which was retained or was created by an earlier undelete. */
   | { readonly action: "rebind"; readonly volume: Volume; readonly recovery: Recovery | undefined }
   /**
-   * Keep the current claim and volume, and swap in the old data. `entry` is undefined if that has already been done.
+   * Keep the current claim and volume, and replace the volume's data with the data in `entry`. `entry` is undefined if
+   * the data has already been replaced.
    */
   | { readonly action: "swap"; readonly volume: Volume; readonly entry: NodeTrashEntry | undefined }
   /** Wait, because the volume's data is still being moved to the trash. */
@@ -211,9 +212,10 @@ function planForExistingVolume(
     return { action: "wait", why: `its volume ${name} is still being deleted` };
   if (currentClaim?.spec.volumeName === name && currentClaim.metadata.deletionTimestamp !== undefined)
     return { action: "wait", why: "it is still being deleted, which finishes when no pod uses it" };
-  // If the current claim has the deleted claim's UID, a cluster restore has re-created it, because nothing else reuses
-  // a UID. The restored volume then only appears to have the deleted data. The real data may still be in the trash
-  // under that UID, because a restore does not update every trash entry (for example, entries on other nodes).
+  // Check whether a cluster restore has re-created the claim. Only a cluster restore gives a new claim the deleted
+  // claim's UID. Because the UIDs match, `hasDataOf` accepts the restored volume, although that volume contains the
+  // backup's data. The deleted data may still be in the trash under the same UID, because a restore does not update
+  // every trash entry (for example, entries on other nodes).
   const isFromClusterRestore = currentClaim?.metadata.uid === state.key;
   const leftoverEntry = entry ?? deletion.entries.find((each) => isFromClusterRestore && dataKeyOf(each) === state.key);
   if (leftoverEntry !== undefined && leftoverEntry.id !== recovery?.id)
@@ -305,6 +307,7 @@ function planFromFallback(
   const [fallbackCopy] = [...fallbacks, ...state.untrashedCopies].sort((a, b) => b.timeMs - a.timeMs);
   if (oldVolume === undefined || record === undefined || fallbackCopy === undefined) return undefined;
   const { holder } = record;
+  // `copiedAt` is set only if copying has stalled.
   const isProtected = record.state === "Protected" && record.copiedAt === undefined;
   const isFallbackUpToDate =
     fallbackCopy.snapshot === undefined && fallbackCopy.nodeName === record.standby && isProtected;
@@ -338,9 +341,10 @@ function planFromFallback(
 }
 
 /**
- * Chooses which of the entry's copies to recover. Volumes that the same pods use form a group, and are copied at the
- * same instant in "rounds". This returns the copy from the newest complete round. A round is complete if this node has
- * its copy for every deleted volume of the group. If no round is complete, it returns the entry's newest copy.
+ * Chooses which of the entry's copies to recover, so that volumes that the same pods use (a group) stay consistent with
+ * each other. A group's volumes are copied at the same instant, and each such set of copies is a "round". Prefers the
+ * newest round from which the entry's node has a copy of every deleted volume in the group. If there is no such round,
+ * returns the entry's newest copy.
  */
 function newestConsistentCopy(
   { nodeName, volume, pool }: NodeTrashEntry,
@@ -441,8 +445,8 @@ export function claimFor({ volume }: NodeTrashEntry): Claim {
 }
 
 /**
- * Whether the volume satisfies the size and modes that `currentClaim` requests. Replacing an incompatible claim would
- * not be enough, because a StatefulSet may re-create it with the same spec.
+ * Whether the volume satisfies the size and modes that `currentClaim` requests. If it does not, the undelete fails. The
+ * undelete cannot simply replace that claim, because a StatefulSet may re-create the claim with the same spec.
  */
 export function wouldBind(currentClaim: Claim, { spec }: PersistentVolume | Volume): boolean {
   const requestedSize = parseQuantity(currentClaim.spec.resources?.requests?.storage ?? "0");

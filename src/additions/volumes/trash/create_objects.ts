@@ -34,7 +34,6 @@ export async function createObjects(
 ): Promise<boolean> {
   const { client } = context;
   const originalMetadata = new Map(originals.map((each) => [keyOf(each), metadataOf(each.object)]));
-  /** Maps each object's old UID to its current UID. */
   const uids = new Map<string, string>();
   const objectsWithoutOwners: RestorableObject[] = [];
   let isComplete = true;

@@ -41,7 +41,7 @@ const maxRecordBytes = 8 * 2 ** 20;
 /** The maximum compressed size of all saved deletions. It is limited because the store keeps them in memory. */
 const maxTotalBytes = 24 * 2 ** 20;
 const maxRecords = 200;
-/** If saving the objects keeps failing for this long, they are deleted without being saved. */
+/** If saving keeps failing for this long, the deletion goes ahead, and the objects that could not be saved are lost. */
 const retryForMs = 30_000;
 const expireEveryMs = 3_600_000;
 const skippedResources = new Set([
@@ -223,7 +223,7 @@ function recordsToDrop(summaries: readonly DeletionSummary[], newBytes: number):
   const dropped: DeletionSummary[] = [];
   while (remaining.length >= maxRecords) dropped.push(...remaining.splice(0, 1));
   while (remaining.length > 0 && totalBytes() > maxTotalBytes) {
-    // Small records free almost nothing, so they are not dropped to make space for a large one.
+    // Drop a large record first if there is one, because dropping small records would free almost no space.
     const largeIndex = remaining.findIndex(({ bytes }) => bytes > maxTotalBytes / maxRecords);
     dropped.push(...remaining.splice(Math.max(largeIndex, 0), 1));
   }

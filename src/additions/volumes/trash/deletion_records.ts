@@ -31,8 +31,8 @@ const Summary = z.object({
   /** The objects that could not be saved, and why. */
   omitted: z.array(z.string()),
   /**
-   * An ID that is shared by all volumes and paths that one operation, such as a restore, replaced. Set only in a resume
-   * record.
+   * The ID of the operation (such as a restore) that replaced this data. All volumes and paths that the operation
+   * replaced have the same ID. Set only in a resume record.
    */
   group: z.string().optional(),
   /** The node whose trash had the data. Set only in a resume record. */
@@ -133,8 +133,8 @@ export async function readDeletionRecord(client: Client, { id, parts }: Deletion
 }
 
 /**
- * Deletes a record. The Secret with the summary sorts first and is deleted first, so a partly deleted record counts as
- * incomplete.
+ * Deletes a record's Secrets in order of name, which puts the Secret with the summary first. If the deletion is
+ * interrupted, the record has no summary, and so counts as incomplete.
  */
 export function removeDeletionRecord(client: Client, id: string): Promise<void> {
   return client.deleteCollection(secretKind, { namespace, labelSelector: `${idLabel}=${id}` });

@@ -17,9 +17,9 @@ import { separateDeletions } from "./repeated_deletions.ts";
 export type NodeTrashEntry = TrashListing["entries"][number] & {
   readonly nodeName: string;
   /**
-   * Set if the entry's claim was deleted again later, which is possible because a cluster restore brings a claim back
-   * with its old UID. Entries are normally grouped by claim UID. The entries of the earlier deletion are grouped by
-   * this key instead, so that the two deletions stay separate.
+   * Overrides the key by which entries are grouped into deletions, which is normally the claim's UID. The same UID can
+   * be deleted twice, because a cluster restore brings a claim back with its old UID. The entries of the earlier
+   * deletion then get this key, so that the two deletions stay separate.
    */
   readonly ownKey?: string;
   /** Why the entry is exempt from expiry and from purging under disk pressure. Absent if it is not exempt. */
@@ -35,7 +35,7 @@ export interface Deletion {
   /** Why the data is in the trash (a TrashReason value). */
   readonly reason: string;
   readonly deletedAtMs: number;
-  /** When the deletion expires. This does not apply to the data if `keptBecause` is set. */
+  /** When the deletion expires. If `keptBecause` is set, only the saved API objects expire, and the data stays. */
   readonly expiresAtMs: number;
   readonly keptBecause: KeepReason | undefined;
   /** An ID shared by the volumes and paths that one operation, such as a restore, replaced together. */
@@ -139,10 +139,11 @@ export async function listDeletions(
 }
 
 /**
- * Clears a deletion's `group` if an older deletion has the same name and group. This happens if an operation such as a
- * restore was interrupted and then repeated. The first attempt moved the workload's data to the trash. The second
- * attempt trashed only what the first had written, so its deletion does not belong in the group. `all` must be sorted
- * newest first.
+ * Clears a deletion's `group` if an older deletion has the same name and group. `all` must be sorted newest first.
+ *
+ * Such duplicates appear if a restore or similar operation is interrupted and then repeated. The older deletion holds
+ * the workload's original data. The newer one holds only what the interrupted attempt wrote, so it does not belong in
+ * the group.
  */
 function ungroupIfRepeated(deletion: Deletion, index: number, all: readonly Deletion[]): Deletion {
   const { group, namespace, name } = deletion;

@@ -2,9 +2,9 @@
 import type { Clock } from "../../../env/clock.ts";
 
 /**
- * The minimum time to keep an item after this process first sees it, unless the retention period is shorter. If the
- * wall clock is ahead at startup, items look older than they are. This delay leaves time to correct the clock before
- * they are deleted.
+ * The minimum time to keep an item after this process first sees it. If the wall clock is ahead at startup, items look
+ * older than they are, and this delay leaves time to correct the clock before they are deleted. The delay never exceeds
+ * the retention period.
  */
 const graceMs = 12 * 3_600_000;
 

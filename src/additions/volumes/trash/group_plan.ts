@@ -97,8 +97,8 @@ function successorsOf({ oldVolume, deletion }: DeletedClaim, { items, workloads 
     (originOf(volume)?.deletedAtMs ?? Number.POSITIVE_INFINITY) > createdAtMsOf(oldVolume);
   const rank = (item: Item) =>
     imageVolumeInfoOf(item.volume)?.slot === deletedImageVolume.slot ? 0 : isOfConcurrentReplica(item) ? 2 : 1;
-  // Normally, a volume that belongs to another replica must not be replaced. The exception is when every pod already
-  // has a volume: unless one of those volumes is replaced, no pod would mount the undeleted data until a restart.
+  // Exclude the volumes of other replicas, unless every pod already has a volume. In that case, the undeleted volume
+  // has to replace an existing volume, or no pod would mount it until a restart.
   return samePathVolumes
     .filter((item) => (podCount > 0 && samePathVolumes.length >= podCount) || !isOfConcurrentReplica(item))
     .sort((a, b) => rank(a) - rank(b));
@@ -113,7 +113,10 @@ export interface RelatedClaim {
 export interface GroupPlan {
   /** The claims that were deleted together with the requested data, and must be restored with it. */
   readonly additionalClaims: readonly RelatedClaim[];
-  /** Other claims that stay in the trash although a pod needs them. The pod waits until they are undeleted too. */
+  /**
+   * Other claims that a pod needs, but that this undelete leaves in the trash. The pod waits until the user undeletes
+   * them too.
+   */
   readonly awaitedClaims: readonly RelatedClaim[];
   /** Existing volumes and paths that the same pods use. Their data is from a different time than the requested data. */
   readonly mismatchedItems: readonly Item[];
@@ -210,8 +213,8 @@ export function planGroup(
       else if (successor !== undefined || (volume !== undefined && isFromAnotherTime(volume, state)))
         mismatchedItems.add(item);
     }
-    // If no workload uses the claim any more, fall back to the annotation that lists the claims mounted together with
-    // it.
+    // If no workload uses the claim any more, find the related claims through the old volume's annotation, which lists
+    // the claims that were mounted together with that volume.
     const annotatedClaimNames = consumers.length === 0 ? oldVolume && claimsUsedWith(oldVolume) : undefined;
     for (const name of annotatedClaimNames ?? []) {
       if (claimsToRestore.some((each) => each.claim.metadata.name === name)) continue;

@@ -19,8 +19,8 @@ export interface EntryState {
 type HolderState = "hasData" | "lacksData" | "unreachable";
 
 /**
- * Whether the entry is a secondary copy of a deleted replicated volume: a standby copy or snapshots on a node other
- * than the holder. Such entries are stored with the reason "replaced".
+ * Whether the entry is a secondary copy of a deleted replicated volume. A secondary copy is the data (a standby replica
+ * or snapshots) on any node other than the holder. Its stored reason is "replaced", even though the volume was deleted.
  */
 export const isSecondaryCopy = ({ reason, storage }: TrashEntry): boolean =>
   reason === "replaced" && storage === poolStorage;
@@ -62,10 +62,12 @@ export function holderStateOf(secondaryCopy: TrashEntry, holderTrash: readonly T
 }
 
 /**
- * Returns the data that replaced this entry (`replacement`), and the ID of the operation that replaced it (`group`).
+ * Returns a description of the data that replaced this entry's data (`replacement`), and the ID of the operation that
+ * did so (`group`).
  *
- * Most operations store these fields in the trash entry. `wherry undelete` stores them in an annotation on the volume
- * instead, because it does not create the entry itself: it only deletes the claim.
+ * Most operations store these fields in the trash entry. `wherry undelete` cannot, because it only deletes the claim
+ * that is in its way, and the node creates the entry later. It stores the fields in an annotation on the volume
+ * instead.
  */
 export function replacementInfoOf(entry: TrashEntry): Pick<TrashEntry, "replacement" | "group"> {
   return (
@@ -74,8 +76,9 @@ export function replacementInfoOf(entry: TrashEntry): Pick<TrashEntry, "replacem
 }
 
 /**
- * Describes the purge of an entry, so that `whyKeep` can decide whether it is safe. `target` stands for the entry.
- * `isDeletionRequested` means that the user chose to delete the data, so even its last copy may be purged.
+ * Builds the input from which `whyKeep` decides whether purging the entry is safe. In the result, `target` is the data
+ * to be purged. `isDeletionRequested` means that the user chose to delete the data, so even its last copy may be
+ * purged.
  */
 function plannedDeletionOf(entry: TrashEntry, { isEmpty, holder }: EntryState): PlannedDeletion {
   const target = { timeMs: entry.trashedAtMs, isGood: true };
@@ -89,11 +92,15 @@ function plannedDeletionOf(entry: TrashEntry, { isEmpty, holder }: EntryState): 
   if (isEmpty === true || entry.reason === "moved") return replacedBy(target.timeMs, true);
   const { replacement } = replacementInfoOf(entry);
   if (replacement !== undefined) return replacedBy(replacement.timeMs, false);
-  // The data was replaced, but the entry has no details of the replacement. This happens, for example, after a restore
-  // by an older Wherry release. Keep the entry, because it may have writes that the new data lacks.
+  // Keep data that was replaced by something unknown, because it may have writes that the new data lacks. There are two
+  // cases:
+  // - `hasKeptData`: the entry includes data that a failover, a rollback or a restore set aside.
+  // - The entry was replaced without a record of the replacement, for example by a restore in an older Wherry release.
   if (entry.pool?.hasKeptData || (entry.reason !== "deleted" && !isSecondaryCopy(entry)))
     return replacedBy(target.timeMs, false);
   if (!isSecondaryCopy(entry)) return { target, remainingCopies: [], isDeletionRequested: true };
+  // The entry is a secondary copy. It is redundant if the holder has the data and this copy has no snapshots. While the
+  // holder is unreachable, this may be the only usable copy, so it is kept despite the user's deletion.
   const hasNoSnapshots = entry.pool?.snapshot === undefined;
   return {
     target,

@@ -19,7 +19,10 @@ export const recoveryAnnotation = "wherry.io/undeleting";
 const Recovery = z.object({ nodeName: z.string(), id: z.string(), path: z.string() });
 export type Recovery = z.infer<typeof Recovery>;
 
-/** Set on a volume whose data came out of the trash. It identifies that data, because volume names can be reused. */
+/**
+ * Set on a volume whose data came out of the trash. The annotation records which data that was. The volume's name is
+ * not enough for this, because names can be reused.
+ */
 export const originAnnotation = "wherry.io/undeleted";
 const Origin = z.object({
   /**
@@ -32,8 +35,8 @@ const Origin = z.object({
   createdAtMs: z.number(),
   deletedAtMs: z.number(),
   /**
-   * Set only if the user asked to undelete a different claim, and this volume was undeleted along with it. `name` is
-   * the claim that the user asked for. `id` identifies the deletion of this volume, not of that claim.
+   * Set if this volume was undeleted only because it is used together with the claim that the user asked for. `name` is
+   * the name of that claim. `id` is the ID of the deletion from which this volume was recovered.
    */
   along: z.object({ name: z.string(), id: z.string() }).optional(),
 });

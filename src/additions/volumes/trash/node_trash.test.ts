@@ -183,8 +183,8 @@ test("under disk pressure, purges redundant data first and never purges replaced
       const volume = { metadata: { name }, spec: {} } as TrashItem["volume"];
       await complete(trash.put({ path: `${base}/${name}`, volume, ...item }));
     };
-    // The reason "restored" marks old data that a restore replaced. The reason "moved" marks redundant data, which now
-    // also exists elsewhere.
+    // `reason` says why the data is in the trash. "restored" means that a restore replaced the data. "moved" means that
+    // the volume has moved, so the data also exists elsewhere.
     await put("restored", { reason: "restored", replacement: { timeMs: 0 } });
     await put("legacy", { reason: "restored" });
     await put("deleted", { reason: "deleted" });

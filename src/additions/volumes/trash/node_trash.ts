@@ -42,7 +42,8 @@ export interface NodeTrashOptions {
   readonly diskStats: DiskStats;
   readonly dataDir: string;
   /**
-   * The default directory of local volumes. Its trash is always searched, even if the index file in `dataDir` was lost.
+   * The default directory of local volumes. Its `.trash` is always searched, even if the index of trash directories
+   * (`trashIndexName`) was lost.
    */
   readonly baseDirectory: string;
   /**
@@ -55,7 +56,7 @@ export interface NodeTrashOptions {
   readonly listOnNode?: ((nodeName: string) => Promise<readonly TrashEntry[]>) | undefined;
   /** Whether a cluster restore has brought back the entry's claim. Throws if the API is unavailable. */
   readonly isClaimRestored?: ((entry: TrashEntry) => Promise<boolean>) | undefined;
-  /** Called after data was deleted before its retention had passed, because its disk is short of space. */
+  /** Called after an entry was purged before it expired, because its disk is short of space. */
   readonly onPurgedEarly?: ((entry: TrashEntry, hasOtherCopy: boolean) => void) | undefined;
 }
 
@@ -66,7 +67,7 @@ export const TrashIndex = z.object({ version: z.literal(1), baseDirectories: z.a
 
 const checkEveryMs = 60_000;
 const claimTimeoutMs = 5000;
-/** The threshold for purging that applies even if eviction is turned off. */
+/** Entries are purged early if free space falls below this threshold, even if the kubelet's eviction is turned off. */
 const fallbackThreshold: Threshold = { signal: "nodefs.available", minAvailable: { percent: 1 }, graceMs: 0 };
 
 const nameOf = (path: string) => path.slice(path.lastIndexOf("/") + 1);
@@ -85,7 +86,7 @@ const placeholderFor = (path: string) =>
 export class NodeTrash implements Trash {
   readonly #options: NodeTrashOptions;
   readonly #storages = new Map<string, TrashStorage>();
-  /** The lock keys are entry IDs, and "index" for the index file. */
+  /** Each entry is locked by its ID. The index file is locked by the key "index". */
   readonly #mutex = new KeyedMutex();
   readonly #expiry: ExpiryTracker;
   /** Aborted by `put` to wake the `run` loop, which sleeps much longer while the trash is empty. */
@@ -174,7 +175,9 @@ export class NodeTrash implements Trash {
     return entry;
   }
 
-  /** Whether the entry is an empty directory. For example, a re-created claim may never have been used. */
+  /**
+   * Whether the entry's data is an empty directory, such as the volume of a claim that was re-created but never used.
+   */
   async isEmpty({ path, storage, hostPath }: TrashEntry): Promise<boolean> {
     if (storage === poolStorage || hostPath !== undefined) return false;
     return this.#options.directories.list(path).then(
@@ -184,7 +187,8 @@ export class NodeTrash implements Trash {
   }
 
   async #stateOf(entry: TrashEntry): Promise<EntryState> {
-    // A replica may be the last copy of its volume, so check the trash of the volume's primary node (the "holder").
+    // If the entry is a replica, it may be the last copy of the volume. To find out, look for another copy in the trash
+    // of the node that had the primary copy (the "holder").
     const holder = isSecondaryCopy(entry) ? replicaRecordOf(entry.volume)?.holder : undefined;
     if (holder === undefined) return { isEmpty: await this.isEmpty(entry) };
     return { holder: holderStateOf(entry, await this.#options.listOnNode?.(holder).catch(() => undefined)) };
@@ -315,8 +319,8 @@ export class NodeTrash implements Trash {
   /** The entries that may be purged early, in the order in which to purge them. */
   async #purgeCandidates(entries: readonly TrashEntry[]) {
     const ranked = entries.map(async (entry) => {
-      // An "unknown" result (the API is unavailable) does not protect the entry, because the full disk may be what made
-      // the API unavailable.
+      // Never purge the data of a restored claim. If that cannot be checked because the API is unavailable, allow the
+      // purge: the full disk may be the reason why the API is down.
       if ((await this.#markIfRestored(entry)) === "restored") return [];
       const rank = purgeRank(entry, await this.#stateOf(entry));
       const purge = async () => {
@@ -366,7 +370,8 @@ export class NodeTrash implements Trash {
             await this.#runAndLogErrors(() => this.#purge(entry, "expired"));
           else isLowOnSpace ||= await this.#isLowOnSpace(entry, thresholds);
         }
-        // Wait for a second check before purging, so that the kubelet can first free space by removing unused images.
+        // Purge only if space is low in two consecutive checks. This gives the kubelet time to free space by removing
+        // unused images first.
         if (isLowOnSpace && wasLowOnSpace) for (const threshold of thresholds) await this.reclaimDiskSpace(threshold);
         wasLowOnSpace = isLowOnSpace;
       });
@@ -388,8 +393,8 @@ export class NodeTrash implements Trash {
       const hasData = await this.#exists(entry.path);
       if (hasData) {
         if (cause === "leftover") return true;
-        // Rename the data before deleting it, so that `wherry undelete` can never restore half-deleted data. If the
-        // disk is too full for the rename, remove the record before the data, which gives the same guarantee.
+        // `wherry undelete` must never restore half-deleted data, so hide the data by renaming it before deleting it.
+        // If the disk is too full for the rename, hide the data by removing its record instead.
         await directories.move(entry.path, purgingPathOf(entry)).catch(async (error: unknown) => {
           if (codeOf(error) !== "ENOSPC") throw error;
           await disk.remove(recordPathOf(entry));
@@ -409,7 +414,8 @@ export class NodeTrash implements Trash {
     if (stats === undefined) return false;
     const bytes = { available: stats.availableBytes, capacity: stats.sizeBytes };
     const inodes = { available: stats.freeInodes, capacity: stats.inodes };
-    // With the argument `true`, space counts as low until it reaches the threshold plus its `minimumReclaim`.
+    // The last argument of `isMet` adds `minimumReclaim` to the threshold, so purging goes on until that much extra
+    // space is free.
     return thresholds.some((threshold) =>
       threshold.signal.endsWith(".inodesFree")
         ? stats.inodes > 0 && isMet(threshold, inodes, true)

@@ -63,8 +63,8 @@ export const locateTrash: Operation<Pick<TrashEntry, "volume">, object> = {
 };
 
 /**
- * Records on a deleted claim's trash entries that the claim has been restored from a backup. Entries with this mark do
- * not expire.
+ * Tells the node that a deleted claim has been restored from a backup. The node marks that claim's trash entries, so
+ * that they do not expire.
  */
 export const markRestoredInTrash: Operation<{ readonly claimUid: string }, object> = {
   name: "trash-mark-restored",

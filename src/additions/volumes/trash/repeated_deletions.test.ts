@@ -27,8 +27,8 @@ const deletionSummary = (deletedMinute: number): DeletionSummary => ({
   claims: [{ name: "data", uid: "uid", volumeName: "v" }],
 });
 
-// The last column lists the expected group key of each entry. Entries from the latest deletion get the claim's UID.
-// Entries from an earlier deletion all get the ID of one of those entries.
+// The last column lists the expected group key of each entry. For the latest deletion, the key is the claim's UID. For
+// an earlier deletion, the key is the ID of one of that deletion's entries.
 test.each([
   [
     "one deletion, with wrong node clocks",

@@ -14,9 +14,10 @@ import type { TrashEntry } from "./trash.ts";
 const timeOf = (entry: TrashEntry) => releasedAtMsOf(entry) ?? entry.trashedAtMs;
 
 /**
- * Trash entries are normally grouped by their PVC's UID, which would merge repeated deletions. This function sets
- * `ownKey` on the entries of every deletion except the latest, so that they are grouped by that key instead. The key is
- * the ID of the deletion's primary copy, or the entry's own ID if no primary copy is found.
+ * Trash entries are normally grouped by their PVC's UID, which would merge repeated deletions. This function leaves the
+ * latest deletion under the UID, and gives the entries of each earlier deletion a different grouping key, `ownKey`.
+ * That key is the ID of the deletion's primary copy. A secondary copy whose primary copy is not found gets its own ID
+ * as the key.
  */
 export function separateDeletions<Entry extends TrashEntry>(
   entries: readonly Entry[],

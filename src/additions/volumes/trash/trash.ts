@@ -25,7 +25,8 @@ export const Replacement = z.object({
   /** The point in time that the new data is from, such as when its backup was taken. */
   timeMs: z.number(),
   /**
-   * If the data was replaced because several PVCs were undeleted together, the name of the PVC that the user asked for.
+   * Undeleting one PVC can also replace the data of other PVCs that belong with it. In that case, this is the name of
+   * the PVC that the user asked to undelete.
    */
   along: z.string().optional(),
 });
@@ -122,8 +123,8 @@ export interface Trash {
   /**
    * Durably renames the data into the trash, and returns its entry. Returns undefined in two cases:
    * - `path` does not exist. This makes it safe to repeat an interrupted call.
-   * - The data was deleted immediately, because the trash is turned off or the disk is full. This never happens to data
-   *   that would be exempt from expiry in the trash.
+   * - The data was deleted immediately, because the trash is turned off or the disk is full. Data that the trash would
+   *   keep indefinitely is never deleted in this way.
    *
    * Throws without moving the data if something is mounted at or below `path`.
    */

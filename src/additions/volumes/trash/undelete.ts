@@ -174,7 +174,7 @@ async function executePlan(context: UndeleteContext, plan: UndeletePlan, request
     group,
     replacement: {
       timeMs: source.deletion.deletedAtMs,
-      // The name that the user requested. Set only if other claims are undeleted along with it.
+      // If several claims are undeleted together, `along` names the one that the user asked for.
       along: request.kind === "namespace" ? undefined : requestedName,
     },
   });
@@ -200,7 +200,7 @@ async function executePlan(context: UndeleteContext, plan: UndeletePlan, request
   for (const each of swaps) await swapData(context, each, replacedAnnotationFor(each));
   for (const { staged, nodeName, id, path } of paths) {
     await staged?.commit();
-    // Purge the entry, because its files are now only hard links to the restored files.
+    // Purge the trash entry. It is redundant now, because its files are hard links to the restored files.
     await context.nodeRpc.call(nodeName, purgeFromTrash, { id });
     await context.print(`${path} on node ${nodeName} has its old data`);
   }
@@ -268,8 +268,8 @@ async function waitForPendingDeletion(
       );
     const claim = await undefinedIfNotFound(client.get(persistentVolumeClaimKind, { namespace, name }));
     if (claim?.metadata.deletionTimestamp === undefined) return undefined;
-    // An interrupted undelete may have deleted this claim. In that case, do not wait: the deletion cannot finish until
-    // this undelete stops the claim's pods.
+    // Do not wait if an earlier, interrupted undelete deleted this claim in order to replace it. That deletion cannot
+    // finish until the current undelete stops the claim's pods.
     const { volumeName } = claim.spec;
     const volume = volumeName
       ? await undefinedIfNotFound(client.get(persistentVolumeKind, { name: volumeName }))

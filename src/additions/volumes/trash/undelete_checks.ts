@@ -9,7 +9,10 @@ import { undeleteOperation } from "./marks.ts";
 import type { UndeleteRequest } from "./undelete_context.ts";
 import type { PlannedClaim, UndeletePlan } from "./undelete_plan.ts";
 
-/** Whether a new claim has taken the deleted claim's place, and is not bound to the volume that is being restored. */
+/**
+ * Whether a new claim has replaced the deleted claim. A new claim that is already bound to the volume being restored
+ * does not count as a conflict.
+ */
 export const hasConflictingClaim = ({ currentClaim, plan }: PlannedClaim): boolean =>
   currentClaim !== undefined &&
   (plan.action === "recover" || plan.action === "rebind") &&
@@ -40,16 +43,18 @@ export function checkPlan(plan: UndeletePlan, request: UndeleteRequest): string[
         `nothing was undeleted: ${deletion.name} has other data now. To restart its pods on the old data and move its data to the trash, add --replace`,
       );
 
-  // `plan.mismatchedItems` lists the pods' other volumes and paths whose data is from a different point in time. Such
-  // an item blocks the undelete. An item that is excluded from backups causes only a warning in two cases:
-  // - It is a host path, such as a media library. It could never be restored with the other data.
-  // - It is a claim, and this undelete undoes a restore. That restore did not change the claim.
+  // The pods that use the undeleted data may also use other volumes and paths. `plan.mismatchedItems` lists those whose
+  // data is from a different point in time. Such an item normally blocks the undelete. It causes only a warning if it
+  // is excluded from backups and one of these applies:
+  // - The item is a host path, such as a media library. It could never be restored with the other data.
+  // - The item is a claim, and this undelete reverts a `wherry restore`, which did not change that claim.
   const isUndoingRestore = plan.sources[0].deletion.reason === "restored";
   const warningOnlyItems = plan.mismatchedItems.filter(
     ({ volume, coverage }) => (!volume || isUndoingRestore) && coverage.action === "excluded",
   );
   const blockingItems = plan.mismatchedItems.filter((item) => !warningOnlyItems.includes(item));
-  // Missing claims are safe when undeleting a namespace, because its re-created pods wait for them.
+  // `plan.lostClaimNames` lists related claims that cannot be restored from the same point in time. They do not block
+  // the undelete of a namespace, because the re-created pods do not start without those claims.
   const lostVolumeTitles =
     request.kind === "namespace" ? [] : plan.lostClaimNames.map((name) => `volume ${request.namespace}/${name}`);
   const mismatchedTitles = [
@@ -88,8 +93,9 @@ function describePossiblyRelated(names: readonly string[]): string[] {
 }
 
 /**
- * A claim whose latest data is lost is restored from a fallback copy (an older replica). This returns the display names
- * of the workload's other volumes whose data is from a different time than that copy.
+ * Returns the display names of the volumes that would be out of step with a fallback copy. A fallback copy is an older
+ * replica, which is used if a claim's latest data is lost. A volume is out of step if the same workload uses it, but
+ * its data is from a different time.
  */
 function volumesMismatchingFallback({ claims, namespaceState, sources }: UndeletePlan): string[] {
   const objects = sources.flatMap((source) => source.objects);
@@ -123,8 +129,8 @@ function volumesMismatchingFallback({ claims, namespaceState, sources }: Undelet
 }
 
 /**
- * Checks that the current claim, which took the deleted one's place, can be replaced without losing data. Throws if it
- * cannot. Otherwise, returns the warnings to show.
+ * If a new claim was created after the deletion, checks that the undelete can replace that claim without losing data.
+ * Throws if it cannot. Otherwise, returns the warnings to show.
  */
 function checkReplaceable(
   planned: PlannedClaim,

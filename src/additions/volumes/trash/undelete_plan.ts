@@ -37,8 +37,8 @@ import { claimsIn, isClaim, metadataOf } from "./undeleted_objects.ts";
 export type PlannedClaim = ClaimState & { readonly plan: ClaimDataPlan };
 
 /**
- * One thing to restore from the trash: an entire deletion (a trashed namespace, claim or path), or one claim of a
- * deleted namespace.
+ * One thing to restore from the trash. It is either everything that one deletion removed (a namespace, a claim or a
+ * path), or a single claim from a deleted namespace.
  */
 export interface UndeleteSource {
   readonly deletion: Deletion;
@@ -49,7 +49,10 @@ export interface UndeleteSource {
 }
 
 export interface UndeletePlan extends Omit<GroupPlan, "additionalClaims"> {
-  /** The first source is the one that the user requested. The others are data that the same pods used. */
+  /**
+   * The first source is what the user asked to undelete. The other sources are restored with it, for example because
+   * the same pods used their data.
+   */
   readonly sources: readonly [UndeleteSource, ...UndeleteSource[]];
   readonly claims: readonly PlannedClaim[];
   readonly trash: TrashContents;
@@ -70,8 +73,8 @@ export async function planUndelete(context: UndeleteContext, request: UndeleteRe
   ];
   for (const other of replacedTogetherWith(deletion, deletions))
     sources.push(await readSource(context, other, undefined));
-  // An interrupted undelete may already have moved the data of some claims out of the trash. It has then left a hold
-  // (an annotation that keeps pods off a volume) for each of these claims. Add the claims that the holds name.
+  // If an earlier undelete was interrupted, finish the claims that it was restoring. Their data may have left the trash
+  // already, so find them through the holds that it left. A hold is an annotation that keeps pods off a volume.
   for (const { deletion: id, claim } of undeleteHoldsOf(deletion, initialState.volumes)) {
     const other = deletions.find((each) => each.id === id);
     const isKnown = sources.some(({ deletedClaims }) =>
@@ -136,8 +139,8 @@ async function readState(context: UndeleteContext, namespace: string) {
 }
 
 /**
- * Finds the holds left by an interrupted undelete of this deletion. Returns the `data` field of each hold, which names
- * a claim and the deletion that the claim was being restored from.
+ * Lists the claims that an interrupted undelete of this deletion was restoring, as recorded in the volumes' holds. Each
+ * result has the claim's name and the ID of the deletion that contains the claim.
  */
 const undeleteHoldsOf = ({ id }: Deletion, volumes: readonly Volume[]) =>
   volumes
@@ -179,8 +182,9 @@ function chooseDeletion(
     );
     throw new Error(`${subject} is in the trash ${matches.length} times. Choose one:\n  ${lines.join("\n  ")}`);
   }
-  // Reject the request if this claim was already restored when the user undeleted another claim (named by `along`). The
-  // trash entry then contains the data that the earlier undelete replaced, so restoring it would undo that undelete.
+  // Undeleting claim A can also restore a related claim B, and move B's newer data to the trash. That trash entry names
+  // A in `along`. If the user then undeletes B, the newer data would be swapped back in by accident. So reject the
+  // request unless it has an explicit ID.
   const undeletedWith = first.entries.map((entry) => replacementInfoOf(entry).replacement?.along).find(Boolean);
   if (id === undefined && undeletedWith !== undefined && undeletedWith !== name && first.kind === kind)
     throw new NotInTrashError(
@@ -190,8 +194,8 @@ function chooseDeletion(
 }
 
 /**
- * If `deletion` is data that an operation such as a restore replaced, returns the other volumes and paths that the
- * operation replaced.
+ * An operation such as a restore moves the data that it replaces to the trash. If `deletion` is such data, this returns
+ * the other volumes and paths that the same operation replaced.
  */
 function replacedTogetherWith(deletion: Deletion, deletions: readonly Deletion[]): Deletion[] {
   return deletions
@@ -234,8 +238,9 @@ async function readSource(
   const deletedClaims = claimsIn(objects)
     .filter(({ spec }) => spec.volumeName)
     .map((claim) => {
-      // A claim's data is normally identified by the claim's recorded UID. The exception is an undelete that an older
-      // Wherry release began: the deletion then has the same ID as a trash entry, and that entry provides the key.
+      // `key` identifies the claim's data in the trash. It is normally the claim's recorded UID. But if an older Wherry
+      // release began to undelete the claim, the deletion has the same ID as one of its trash entries. The key then
+      // comes from that entry.
       const entry = kind === "pvc" ? deletion.entries.find(({ id }) => id === deletion.id) : undefined;
       const recordedUid =
         recordSummary.claims.find(({ name }) => name === claim.metadata.name)?.uid ?? claim.metadata.uid;

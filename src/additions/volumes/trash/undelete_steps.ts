@@ -51,9 +51,9 @@ export async function restoreVolume(context: UndeleteContext, planned: PlannedCl
     // without a PersistentVolume. No pod can start in between, because the volume's directory does not exist yet.
     const volume = { ...plan.volume, metadata: { ...plan.volume.metadata, annotations } };
     await client.create(persistentVolumeKind, volume).catch(async (error: unknown) => {
-      // Ignore AlreadyExists if the existing volume was created for the same data. This happens if an earlier undelete
-      // was killed while its create request was in flight, and the request completed after this undelete listed the
-      // volumes.
+      // Ignore AlreadyExists if the existing volume was created for the same data. An earlier undelete may have been
+      // killed while its create request was in flight. That request can still complete after the current undelete has
+      // listed the volumes.
       const existingVolume = isAlreadyExists(error) ? await client.get(persistentVolumeKind, { name }) : undefined;
       if (existingVolume === undefined || originOf(existingVolume)?.keys[0] !== planned.key) throw error;
     });
@@ -102,8 +102,8 @@ export async function swapData(
 }
 
 /**
- * Deletes the existing claims that have taken the place of the claims being undeleted, and then deletes the pods that
- * use them. The existing claims' data moves to the trash.
+ * Deletes the current claims, which have taken the place of the claims that are being undeleted. Then deletes the pods
+ * that use the current claims. The data of the current claims moves to the trash.
  */
 export async function removeCurrentClaims(
   context: UndeleteContext,
@@ -111,9 +111,9 @@ export async function removeCurrentClaims(
   replacementInfoFor: (conflict: PlannedClaim) => ReplacementInfo,
 ): Promise<void> {
   const { client } = context;
-  // First wait until the PV controller has seen each restored volume. If a StatefulSet then re-creates a claim, the
-  // controller binds the claim to that volume.
-  // The callback returns the reason to keep waiting, or undefined when the wait is over.
+  // First wait until the PV controller has seen each restored volume. A StatefulSet may re-create a claim as soon as it
+  // is deleted below, and the controller must then bind the new claim to the restored volume. The callback returns the
+  // reason to keep waiting, or undefined when the wait is over.
   for (const conflict of conflicts)
     await waitOrThrow(context, async () => {
       const { metadata, status } = await client.get(persistentVolumeKind, { name: volumeNameOf(conflict) });

@@ -1,5 +1,5 @@
 /**
- * Decides which API objects of a deletion are saved for `wherry undelete`, and in which form they are re-created. These
+ * Decides which deleted API objects are saved for `wherry undelete`, and in which form they are re-created. These
  * functions do no I/O.
  */
 
@@ -30,9 +30,9 @@ function withoutMetadataFields({ plural, object }: RestorableObject, ...fields: 
 }
 
 /**
- * Returns the objects to create, in order. This includes two kinds of objects that a restore from a backup skips:
- * - Secrets with ownerReferences. Otherwise their controller would generate new passwords and certificates.
- * - Claims that were terminating. Otherwise their StatefulSet would create empty claims.
+ * Returns the objects to create, in order. Unlike a restore from a backup, an undelete also re-creates:
+ * - Secrets with ownerReferences, so that their controller does not generate new passwords and certificates;
+ * - claims that were terminating, so that their StatefulSet does not create empty claims.
  */
 export function objectsToCreate(objects: readonly RestorableObject[]): RestorableObject[] {
   const isEphemeral = ({ object }: RestorableObject) =>

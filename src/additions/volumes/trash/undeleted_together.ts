@@ -1,6 +1,7 @@
 /**
- * `wherry undelete` restores not only the requested PVC, but also the other PVCs of the same pods. A script may still
- * undelete those PVCs one by one. This file lets such later commands succeed without changing anything.
+ * When `wherry undelete` restores a PVC, it also restores the other PVCs that the same pods used. A script may then try
+ * to undelete each of those other PVCs, although they are already restored. This file makes those commands succeed
+ * without changing anything.
  */
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";

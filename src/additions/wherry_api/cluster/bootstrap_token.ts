@@ -1,7 +1,7 @@
 /**
- * Join tokens: Secrets of type bootstrap.kubernetes.io/token in kube-system, and the string that a user copies to the
- * new server. The string also contains the hash of the cluster CA, so the new server can verify the cluster before it
- * sends anything.
+ * Join tokens. The cluster stores each token as a Secret of type bootstrap.kubernetes.io/token in kube-system. The user
+ * copies the token to the new node as a string. That string also contains the hash of the cluster CA, so the new node
+ * can verify the cluster before it sends anything.
  */
 import { createHash, timingSafeEqual } from "node:crypto";
 import type { Secret } from "../../../kinds/core/secret.ts";

@@ -17,9 +17,10 @@ interface Container {
 
 /**
  * Whether a Compose service is a long-running server, for which even exit code 0 is a failure. A service counts as a
- * server if the cluster built its image and the service has a port. The container's `ports` lists only published ports,
- * so a port that is merely exposed has to be inferred. A service with an exposed port gets a probe and
- * `minReadySeconds` if it uses rolling updates. That combination is therefore taken as evidence of a port.
+ * server if the cluster built its image and the service has a port. There are two signs of a port:
+ * - A published port is listed in the container's `ports`.
+ * - A port that is only exposed is not listed there. But if such a service uses rolling updates, Wherry gives it both a
+ *   probe and `minReadySeconds`, so this function looks for those two settings.
  */
 export const mustKeepRunning = (minReadySeconds: unknown, containers: readonly Container[]): boolean =>
   containers.some(

@@ -26,7 +26,7 @@ export const stoppedKey = "compose.wherry.io/stopped";
  * Labels a pod that only pulls images for a deploy. The pod is not an app, and its containers are not meant to start.
  */
 export const imagePullLabel = "wherry.io/image-pull";
-/** The waiting reason of an image-pull pod's container after its node has pulled the image. */
+/** The `state.waiting.reason` that a container in an image-pull pod reports once its image has been pulled. */
 export const imagePulledReason = "ImagePulled";
 /**
  * Labels a `compose run` pod with the name of its Compose service. The pod lacks the service's usual label, so that it
@@ -44,8 +44,8 @@ interface Labelled {
 }
 
 /**
- * Whether the PVC was created for a VOLUME instruction in the image of the workload (the second argument). The
- * workload's pod spec does not list such a PVC.
+ * Whether Wherry created the PVC for a VOLUME instruction in a workload's image. The second argument is the workload's
+ * metadata. The match is by name and labels, because the pod spec does not list such a PVC.
  */
 export function isImageVolumeOf(claim: Labelled, { name, labels }: Labelled): boolean {
   const isSameProject = claim.labels?.[composeProjectLabel] === labels?.[composeProjectLabel];

@@ -45,8 +45,8 @@ const ContainerSettings = z.object({
   /** If set, the image's HEALTHCHECK is used, with these overrides. */
   imageHealthCheck: HealthTiming.optional(),
   /**
-   * Prevents restarts. With "on-success", the container is not restarted after exit code 0. With "always", it is not
-   * restarted after any exit.
+   * Specifies when the container is left stopped instead of being restarted: after exit code 0 ("on-success"), or after
+   * any exit ("always").
    */
   staysExited: z.enum(["on-success", "always"]).optional(),
   /**
@@ -90,9 +90,11 @@ const defaultUlimits: Readonly<Record<string, number>> = {
 };
 
 /**
- * Whether the settings grant something that would otherwise require a capability or a device. The node applies such
- * settings only if the pod has a hostPath volume. That volume proves that the pod may access the host: the baseline Pod
- * Security level would have rejected it. The settings therefore cannot be used to bypass Pod Security.
+ * Whether the settings grant something that would otherwise require a capability or a device.
+ *
+ * Pod Security admission does not check the annotation. To prevent a bypass, the node applies such settings only if the
+ * pod also has a hostPath volume. The baseline and restricted levels reject hostPath volumes, so a pod that was
+ * admitted with one is allowed to access the host.
  */
 export function needsHostAccess({ ulimits = [], deviceRequests = [], deviceCgroupRules = [] }: ContainerSettings) {
   const isRaised = ({ name, hard }: Ulimit) => (hard < 0 ? Infinity : hard) > (defaultUlimits[name] ?? Infinity);
@@ -137,8 +139,8 @@ export function composeSettingsOf(pod: Annotated): ComposeSettings | undefined {
 export function healthProbes(command: readonly string[], timing: HealthTiming, forceStartupProbe = false) {
   const { periodSeconds = 30, startIntervalSeconds = 5, timeoutSeconds = 30, retries = 3 } = timing;
   const check = { exec: { command: [...command] }, timeoutSeconds };
-  // The startup probe runs more often than the readiness probe, so that the pod becomes ready sooner. Without it,
-  // "interval: 5m" would delay dependent services by five minutes.
+  // The startup probe runs more often than the readiness probe, so that the pod becomes ready sooner. Without the
+  // startup probe, "interval: 5m" would delay dependent services by five minutes.
   const startupProbe = {
     ...check,
     periodSeconds: Math.min(startIntervalSeconds, periodSeconds),

@@ -9,8 +9,8 @@ export const forecastPath = "/wherry/v1/forecast";
 export const timeSeriesPath = "/wherry/v1/timeseries";
 
 /**
- * The old URL path for forecasts, served by the API and by each kubelet. Servers and the web console still request it,
- * because older releases do not serve `forecastPath`.
+ * The old URL path for forecasts. The API and each kubelet serve it. Servers and the web console still use this path,
+ * because they may be talking to an older release that does not serve `forecastPath`.
  */
 export const legacyForecastPath = "/wherry/v1/outlook";
 
@@ -44,7 +44,8 @@ export interface Forecast {
     readonly name: string;
     /**
      * The clock skew: positive if the node's clock is ahead of the API server's clock, and negative if it is behind.
-     * The real skew may be larger, because any difference that request latency could explain is left out.
+     * The value includes only the part of the difference that request latency cannot explain, so the real skew may be
+     * larger.
      */
     readonly clockAheadMs: number;
   })[];

@@ -43,7 +43,7 @@ export interface TrafficFlow {
   readonly from: TrafficPeer;
   readonly to: TrafficPeer;
   /**
-   * The number of connections in the last two minutes. HTTP traffic through an Ingress uses `requestsPerSecond`
+   * The number of connections in the last two minutes. For HTTP traffic through an Ingress, see `requestsPerSecond`
    * instead.
    */
   readonly connections: number;

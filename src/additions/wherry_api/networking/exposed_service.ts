@@ -27,8 +27,8 @@ export function exposedService({ name, labels, selector, ports, targetPort }: Ex
 }
 
 /**
- * Adds a TCP port to a Service's ports. The Services of a Docker Compose project accept traffic on every port, but an
- * Ingress can route only to a port that the Service lists.
+ * Returns the ports with one more TCP port. An Ingress can route only to a port that its Service lists, so the port
+ * must be added even to a Compose project's Service, which already forwards all ports.
  */
 export const withTcpPort = (existingPorts: readonly NamedPort[], port: number) => [
   ...existingPorts,

@@ -15,8 +15,8 @@ export const heldPortsCondition = "PortsHeld";
 export const portsAvailableCondition = "PortsAvailable";
 
 /**
- * The `kubernetes` Service, whose record lists Wherry's own ports. The leader writes this record last, so its presence
- * shows that the records of all Services are complete.
+ * The `kubernetes` Service. Its PortsHeld condition lists Wherry's own ports. The leader updates this Service last, so
+ * once it has the condition, the ports of all other Services have been recorded.
  */
 export const kubernetesService = { namespace: "default", name: "kubernetes" } as const;
 export const isKubernetesService = ({ metadata }: Observed<Service>): boolean =>

@@ -31,7 +31,8 @@ export const hostReleaseMinutes = 2;
 /**
  * The roles that a namespace can have for a host, strongest first:
  * - "owner": the namespace controls the host.
- * - "kept": the namespace was already using the host, and may continue until the owner sets `shareHostsAnnotation`.
+ * - "kept": the namespace has no permission from the owner, but was already using the host (for example, before an
+ *   upgrade). It may continue until the owner sets `shareHostsAnnotation`.
  * - "guest": the namespace uses the host with the owner's permission.
  * - "fallback": like "kept", but covers only the namespace's wildcard rules, hostless rules and default backend.
  */

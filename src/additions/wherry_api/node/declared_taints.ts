@@ -30,12 +30,12 @@ export function isSystemTaint(keyOrText: string): boolean {
 }
 
 /**
- * Returns the entries that stay in the declared-taints annotation after a write to the Node. An entry is dropped if its
- * taint is no longer in the spec. Such a stale entry would let the node remove the same taint if an administrator added
- * it later.
+ * Returns the entries that stay in the declared-taints annotation after a write to the Node. An entry is stale if its
+ * taint is not in the Node's spec. Stale entries are dropped, because an administrator might add the same taint later,
+ * and the entry would then allow the node to remove that taint.
  *
- * Older Wherry releases left stale entries behind. So an entry is also dropped if it was already stale in `before`, the
- * Node before the write. If the node itself is the writer, pass undefined for `before` to skip that check.
+ * An entry is also dropped if it was stale in `before` (the Node before the write), because older Wherry releases left
+ * stale entries behind. If the node itself is the writer, pass undefined for `before` to skip that check.
  */
 export function remainingDeclarations(updated: DeepReadonly<Node>, before: DeepReadonly<Node> | undefined): string[] {
   const hasTaint = ({ spec }: DeepReadonly<Node>, text: string) =>

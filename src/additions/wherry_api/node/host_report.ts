@@ -37,8 +37,8 @@ export function hostReportOf({ metadata: { annotations = {} } }: Observed<Node>)
 export const tunnelPorts = { vxlan: 4789, wireguard: 51_820 } as const;
 
 /**
- * Whether an overlay network tunnel on the node uses `port` (such as "4789/UDP"). A tunnel takes precedence over a
- * Service that already has the port, because all cross-node pod traffic depends on the tunnel.
+ * Whether one of the node's overlay network tunnels uses `port` (such as "4789/UDP"). The tunnel gets its port even if
+ * a Service claimed the port first, because all cross-node pod traffic depends on the tunnel.
  */
 export const isTunnelPort = (node: Observed<Node>, port: string): boolean =>
   Object.values(tunnelPorts).some((one) => `${one}/UDP` === port) && hostReportOf(node)?.ports.includes(port) === true;

@@ -40,9 +40,10 @@ export interface VolumeSummary {
   readonly replication?:
     | {
         readonly state: string;
+        /** The node that holds the standby copy. */
         readonly standby?: string | undefined;
         readonly copyAgeSeconds?: number | undefined;
-        /** The reason for `state`, or the reason why the volume cannot fail over. */
+        /** Explains the current `state`, or why the volume cannot fail over. */
         readonly reason?: string | undefined;
       }
     | undefined;
@@ -55,7 +56,7 @@ export interface TrashItem {
   readonly kind: "namespace" | "pvc" | "path";
   readonly namespace: string;
   readonly name: string;
-  /** "deleted", or the operation that replaced the data. */
+  /** Why the item is in the trash: "deleted", or the name of the operation that replaced the data. */
   readonly reason: string;
   readonly deletedAt: string;
   readonly expiresAt: string;
@@ -87,6 +88,7 @@ export interface Retention {
 
 /** A backup schedule, without its credentials. */
 export interface ScheduleSummary {
+  /** A cron expression. */
   readonly schedule: string;
   /** The backup destination. */
   readonly to: string;
@@ -96,8 +98,8 @@ export interface ScheduleSummary {
   /** Whether bind mounts are backed up too. Applies only if `volumes` is true. */
   readonly bindMounts?: boolean | undefined;
   /**
-   * The public keys that backups are encrypted to. Absent if backups are encrypted with a passphrase, which the cluster
-   * stores.
+   * The public keys that backups are encrypted to. Absent if backups are instead encrypted with a passphrase that is
+   * stored in the cluster.
    */
   readonly recipients?: readonly string[] | undefined;
   readonly s3?: { readonly endpoint: string; readonly region: string; readonly accessKeyId: string } | undefined;

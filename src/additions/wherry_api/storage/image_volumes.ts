@@ -68,9 +68,11 @@ export function isClaimed({ metadata, spec, status }: Observed<PersistentVolume>
 }
 
 /**
- * Whether the volume is left over from a deleted namespace with the same name as `namespace`, which must not get that
- * data. This can be true only for a volume that was never bound, because such a volume refers to its claim by name
- * alone. Once bound, a volume refers to its claim by UID, which no new claim can match.
+ * Whether the volume is left over from an earlier, deleted namespace that had the same name as `namespace`. The new
+ * namespace must not get that volume's data.
+ *
+ * Always false for a volume that has been bound. Such a volume refers to its claim by UID, so no new claim can match it
+ * anyway. A volume that was never bound refers to its claim only by name.
  */
 export function isFromDeletedNamespace(
   { metadata, spec }: Observed<PersistentVolume>,
@@ -81,7 +83,7 @@ export function isFromDeletedNamespace(
   );
 }
 
-/** Maps a pod's UID to its replica ID (`slot`). A pod is included if it was the last to use one of the volumes. */
+/** Maps the UID of the pod that last used each volume to that volume's replica ID (`slot`). Skips unclaimed volumes. */
 export function slotsByPod(volumes: readonly Observed<PersistentVolume>[]): Map<string, string> {
   return new Map(
     volumes.flatMap((volume) => {

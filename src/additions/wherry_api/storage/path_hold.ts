@@ -23,9 +23,9 @@ export function parsePathHolds(data: Readonly<Record<string, string>> | undefine
     try {
       holds.set(key, PathHold.parse(JSON.parse(text)));
     } catch {
-      // Skip a hold that cannot be parsed. Its path is unknown, and blocking every path on the node would stop
-      // unrelated pods. Skipping is safe, because the restore that owns the hold cannot parse it either, and then
-      // changes no data.
+      // Skip a hold that cannot be parsed. Its path is unknown, so the only alternative is to block every path on the
+      // node, which would stop unrelated pods. Skipping is safe, because a restore changes no data unless it can parse
+      // its own hold.
     }
   return holds;
 }
@@ -39,8 +39,8 @@ const holdMessagePattern =
   /(the host path (.+?) is held because .+?)\. If no restore is running, finish it with: (.+?)(?:\. To use the path as it is, run: (.+))?$/s;
 
 /**
- * Extracts a hold's details from an Event message that `describePathHold` produced. Some users may read Events but not
- * the ConfigMap.
+ * Extracts a hold's details from an Event message that `describePathHold` produced. This is for users who are allowed
+ * to read Events, but not the ConfigMap.
  */
 export function readPathHoldMessage(message: string) {
   const [, summary, path, finish, cancel] = holdMessagePattern.exec(message) ?? [];

@@ -43,8 +43,8 @@ export function policyOf(labels: Labels): Policy {
   };
   const enforce: Standard = { level: levelOf("enforce") ?? "privileged", minor: minorVersionOf("enforce") ?? "latest" };
   const isEnforceInvalid = errors.some(({ field }) => field.includes("enforce]"));
-  // The audit and warn modes default to the enforce level. A workload thus gets a warning if its pods would be
-  // rejected.
+  // If the audit or warn mode has no label, it uses the enforce level. A user who creates a Deployment is therefore
+  // warned if its pods would be rejected.
   const standardFor = (mode: Mode): Standard => {
     const [level, minor] = [levelOf(mode), minorVersionOf(mode)];
     const inheritsFromEnforce = level === undefined && !isEnforceInvalid;

@@ -28,8 +28,8 @@ export class PolicySource<Policy extends PolicySpec, Binding extends BindingSpec
   readonly #bindings: SpecCache<Binding>;
   #boundPolicies: readonly BoundPolicy<Policy, Binding>[] = [];
   /**
-   * The combined versions of the policy watch and the binding watch from which `#boundPolicies` was built. Initially
-   * "".
+   * The versions of the policy watch and the binding watch when `#boundPolicies` was last built, or "" before the first
+   * build.
    */
   #cachedVersion = "";
 

@@ -11,7 +11,8 @@ function wantsPretty(url: URL): boolean {
 /** Indents a JSON response if the client requested it. Other responses are returned unchanged. */
 export async function prettyPrinted(url: URL, pendingResponse: Response | Promise<Response>): Promise<Response> {
   const response = await pendingResponse;
-  // Check the URL before accessing `response.body`, because the access converts a buffered response into a stream.
+  // Return before touching `response.body` if the client did not ask for indentation. Merely reading that property
+  // converts a buffered response into a stream.
   if (!wantsPretty(url)) return response;
   if (response.headers.get("content-type") !== "application/json" || response.body === null) return response;
   const headers = new Headers(response.headers);
@@ -41,8 +42,8 @@ export class JsonIndenter {
   #isEscaped = false;
 
   indent(chunk: Uint8Array): Uint8Array<ArrayBuffer> {
-    // Each input byte produces at most two output bytes, not counting inserted line breaks. `startNewLine` grows the
-    // buffer for those.
+    // Apart from line breaks and indentation, each input byte produces at most two output bytes (":" becomes ": "). So
+    // only `startNewLine` has to check the buffer's capacity and grow it.
     let output = new Uint8Array(chunk.length * 3);
     let outputOffset = 0;
     let inputOffset = 0;

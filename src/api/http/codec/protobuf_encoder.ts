@@ -14,7 +14,10 @@ import { schemaOf } from "./wire_kinds.ts";
 const magic = Uint8Array.of(0x6b, 0x38, 0x73, 0x00);
 const partialMetadataSchema = message("PartialObjectMetadata", { metadata: optional(1, ObjectMeta) });
 
-/** Encodes the `k8s\0` prefix and the runtime.Unknown envelope, which specifies the object's kind. */
+/**
+ * Encodes an object as the `k8s\0` prefix followed by a runtime.Unknown envelope, which holds the object's kind and
+ * content.
+ */
 export function encodeObject(kinds: KindRegistry, object: unknown): Uint8Array<ArrayBuffer> {
   const [apiVersion, kind] = ["apiVersion", "kind"].map((name) => (isRecord(object) ? stringAt(object, name) : ""));
   const schema = schemaFor(kinds, apiVersion ?? "", kind ?? "");
@@ -27,7 +30,10 @@ export function encodeObject(kinds: KindRegistry, object: unknown): Uint8Array<A
   ]);
 }
 
-/** Encodes a WatchEvent with a four-byte length prefix. Only the object inside it has an envelope. */
+/**
+ * Encodes a WatchEvent with a four-byte length prefix. The event's object is wrapped in a runtime.Unknown envelope, but
+ * the event itself is not.
+ */
 export function encodeWatchFrame(kinds: KindRegistry, type: string, object: unknown): Uint8Array {
   const event = concatBytes([
     lengthDelimitedField(1, type),

@@ -91,8 +91,8 @@ function encodeMessage(message: Message, value: unknown): Uint8Array {
     if (descriptor === undefined || first === undefined) return [];
     const last = nestedNumbers.pop();
     // A field of an embedded Go struct is inlined in JSON, but nested in protobuf. So wrap the field in its enclosing
-    // messages. Each sibling field gets separate wrappers, which is valid because a decoder merges repeated occurrences
-    // of a message.
+    // messages. If the struct has several fields, its message is written once for each field. That is valid, because a
+    // decoder merges repeated occurrences of a message.
     const bytes = encodeField(last ?? first, fieldType(descriptor), member);
     return [
       [...(last === undefined ? [] : [first, ...nestedNumbers])].reduceRight(

@@ -160,8 +160,8 @@ export function parseWithFullParser(text: string): ParsedYaml {
  */
 const maxLexemes = 200_000;
 /**
- * The limit for (number of aliases) x (number of lexemes), which estimates the cost of resolving aliases. Each alias
- * requires a search of the entire document, and can expand to the size of the document.
+ * The limit for the number of aliases multiplied by the number of lexemes. This product estimates the cost of resolving
+ * aliases, because each alias requires a search of the entire document, and can expand to the size of the document.
  */
 const maxAliasWork = 10_000_000;
 
@@ -223,8 +223,8 @@ class DocumentChecker {
   }
 
   /**
-   * Returns the value of a map key. Throws if the key is a list or a map. Converting such a key is very slow if it is
-   * deeply nested, because the library serializes it to a string again at each level.
+   * Returns the value of a map key. Throws if the key is a list or a map, because the YAML library is very slow on such
+   * a key if it is deeply nested: it serializes the key to a string again at each level.
    */
   #keyOf(key: unknown): unknown {
     this.#recordAnchor(key);

@@ -110,9 +110,9 @@ export class OpenApiRoutes {
   }
 
   /**
-   * Hashes a document, and caches the hash. The descriptions are left out to make this cheap, because the index needs
-   * the hashes of all documents at once. Leaving them out is safe: they change only with a new release, whose version
-   * changes the hash anyway.
+   * Hashes a document without its field descriptions, and caches the hash. Omitting the descriptions keeps /openapi/v3
+   * fast, which lists the hashes of all documents. It is safe because descriptions change only with a new release, and
+   * the release's version number is part of the hashed document.
    */
   #computeHash({ group, version, kinds, path }: GroupVersion) {
     const document = openApiDocument(this.#kinds, group, version, kinds, this.#productVersion);

@@ -45,7 +45,7 @@ export const openApiV3Dialect: OpenApiDialect = {
 
 /**
  * OpenAPI v2 has no oneOf, so Quantity and IntOrString are declared as strings. That works because v2 clients also
- * accept a number for a string. A schema without a type accepts any value.
+ * accept a number for a string. `any` is an empty schema, which accepts every value.
  */
 export const openApiV2Dialect: OpenApiDialect = {
   referencePrefix: "#/definitions/",
@@ -98,8 +98,9 @@ function withEnum(schema: JsonSchema, values: readonly string[]): JsonSchema {
 }
 
 /**
- * Returns a message's required fields according to Wherry's own schema. This is the fallback for types that are not in
- * Kubernetes' OpenAPI, such as the types of the metrics API.
+ * Returns a struct type's required fields according to Wherry's own schema. This is the fallback for types that are not
+ * in Kubernetes' OpenAPI, such as those of the metrics API. Types named "io.k8s.api.*" get no fallback, because
+ * `requiredFields` covers them.
  */
 function requiredFieldsFromSchema({ name, fields }: Message): string[] {
   if (name.startsWith("io.k8s.api.")) return [];
@@ -116,7 +117,7 @@ function definitionName({ custom, schema, group, version, kind }: AnyKind): stri
 }
 
 /**
- * Collects the definitions of one OpenAPI document. A message is the schema of a struct type. Adding a message also
+ * Collects the definitions of one OpenAPI document. As in protobuf, a "message" is a struct type. Adding a message also
  * adds the messages that it refers to.
  */
 export class SchemaCollection {

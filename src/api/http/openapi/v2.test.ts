@@ -62,8 +62,8 @@ test("the protobuf document matches the JSON document for every kind and list", 
   const { definitions, ...rest } = decodeMessage(Document, new Uint8Array(await response.arrayBuffer()));
   expect(rest).toEqual({ swagger: "2.0", info: asJson.info });
   const decoded = toJsonSchemas(definitions);
-  // The protobuf document omits `properties` if it is empty, because clients would take that to mean that no fields are
-  // allowed. Remove it from the JSON document too before comparing.
+  // Remove empty `properties` from the JSON document before comparing. The protobuf document omits them, because
+  // clients would read an empty `properties` as "no fields are allowed".
   for (const schema of Object.values<Record<string, unknown>>(asJson.definitions))
     if (isRecord(schema.properties) && Object.keys(schema.properties).length === 0) delete schema.properties;
   expect(decoded).toEqual(asJson.definitions);

@@ -63,7 +63,8 @@ export class OpenApiV2Documents {
         ? {}
         : mergeWithUniqueNames(new Set([...names, ...Object.keys(custom)]), extensionDefinitions);
     const encodedExtras = encoding.encodeDefinitions({ ...custom, ...fromExtensions });
-    // To avoid hashing the large built-in part again, hash a smaller document that contains `builtInHash` instead.
+    // Avoid hashing the large built-in part again. Instead, hash a small stand-in document, in which `builtInHash`
+    // represents that part.
     const hash = hashOf(encoding.assembleDocument(`${this.#version} ${builtInHash}`, [encodedExtras]));
     if (generation === this.#generation && extensionDefinitions.length === 0) this.#hashes.set(encoding, hash);
     return { bytes: encoding.assembleDocument(this.#version, [encoded, encodedExtras]), hash };

@@ -22,8 +22,8 @@ import { acceptChannels, logProtocols, streamBodyOverWebSocket, withBase64Varian
 /**
  * Upgrades an exec, attach, port-forward or log request to WebSocket or SPDY.
  *
- * If a WebSocket handshake is rejected, kubectl retries over SPDY and prints only the second error. That error should
- * show the real problem, so the request is validated before the subprotocol is negotiated.
+ * If a WebSocket handshake is rejected, kubectl retries over SPDY and prints only the retry's error. The request is
+ * therefore validated before any protocol is negotiated, so that both attempts report the real problem.
  */
 export async function upgradePodStream(
   options: HttpOptions,

@@ -10,8 +10,8 @@ export interface PullStreamOptions<T> {
 }
 
 /**
- * Creates a response body that reads from its source only on demand. A watch or a followed log usually ends because the
- * client disconnects while a read is pending. The result of that read is discarded.
+ * Creates a response body that reads from its source only on demand. If the client disconnects while a read is pending,
+ * the result of that read is discarded. This is how a watch or a followed log usually ends.
  */
 export function pullStream<T>({
   source,

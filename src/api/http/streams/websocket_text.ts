@@ -1,7 +1,7 @@
 /**
- * Kubernetes' WebSocket text frames for browsers. They are used for watches and for the base64 variants of the pod
- * stream protocols. In the base64 variants, a frame is the channel number as an ASCII digit followed by the base64
- * payload.
+ * Supports the WebSocket text frames that Kubernetes offers to browsers. Watches use text frames, and so do the base64
+ * variants of the pod stream protocols. In the base64 variants, a frame is the channel number as an ASCII digit
+ * followed by the base64 payload.
  */
 import {
   notifyWritten,
@@ -35,7 +35,7 @@ export function streamBodyOverWebSocket(
     async serve(connection) {
       setResponseAborter(response, () => connection.close(1013, "the client is not reading"));
       void drain(connection.messages);
-      // When the connection closes, the request's signal ends this loop.
+      // When the connection closes, the request is aborted. That ends the response body, and with it this loop.
       for await (const chunk of response.body ?? []) {
         const piece = chunk.subarray(skipBytes);
         await connection.send(isBase64 ? encoder.encode(piece.toBase64()) : piece);

@@ -8,7 +8,7 @@ import { jsonResponse, pathNotFound } from "../respond.ts";
 /**
  * Serves this node's container images to other nodes. A server (control-plane node) can download any image. An agent
  * (worker node) can download only the images that its pods use. All other users are rejected regardless of RBAC,
- * because an image may contain data that its running pods do not expose.
+ * because downloading an image could reveal data that they cannot get through its running pods.
  */
 export async function serveImage(options: HttpOptions, identity: Identity, request: Request): Promise<Response> {
   const query = new URL(request.url).searchParams;

@@ -20,8 +20,8 @@ import { dynamicBand, type NumberRange, serviceAddresses } from "./address_range
 
 /**
  * The key prefix of IPAddress objects. In this file, a "claim" is a store key that reserves one IP address or node
- * port. For an IP address, the claim is the key of its IPAddress object. A Service therefore cannot take an address
- * that already has an IPAddress object.
+ * port. The claim for an IP address is simply the key of its IPAddress object, so a Service cannot take an address for
+ * which such an object exists.
  */
 const addressPrefix = collectionPrefix({ group: ipAddressKind.group, plural: ipAddressKind.plural });
 const portPrefix = "/claims/nodeports/";

@@ -10,9 +10,10 @@ const emptyPlan: AllocationPlan = { compare: [], extraOperations: [] };
 
 /**
  * Prevents the deletion of an IPAddress object that belongs to an existing Service, because that object reserves the
- * ClusterIP (see DESIGN.md). Kubernetes instead allows the deletion and re-creates the object, but another Service
- * could take the IP in between. This class allocates nothing: it implements ValueAllocator only to be called on
- * deletions.
+ * ClusterIP (see DESIGN.md). Kubernetes allows the deletion and then re-creates the object, which leaves a gap in which
+ * another Service could take the IP.
+ *
+ * This class allocates nothing. It implements ValueAllocator only because the registry calls allocators on deletions.
  */
 export class IpAddressGuard implements ValueAllocator {
   readonly #storage: ObjectStorage;

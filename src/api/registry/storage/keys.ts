@@ -16,8 +16,8 @@ export function keyText(key: Uint8Array): string {
 }
 
 /**
- * Converts a key to the form that the store uses internally, which the store calls a "name". That form has one
- * character for each UTF-8 byte of the key, so an ASCII key is unchanged.
+ * Converts a key to its "store name", the string by which the store identifies the key internally. This is unrelated to
+ * an object's name. The string has one character for each UTF-8 byte of the key, so an ASCII key is unchanged.
  */
 export function storeName(key: string): string {
   return isAscii(key) ? key : nameText(keyBytes(key));
@@ -35,7 +35,8 @@ const isAscii = (text: string) => /^[\0-\x7f]*$/.test(text);
 
 /** The key prefix of a resource's objects, optionally in one namespace. The prefix is the same for all API versions. */
 export function collectionPrefix(resource: ResourceName, namespace?: string): string {
-  // If the resource has several API versions, `versions` holds the canonical group and plural that they share.
+  // Despite its name, `resource.versions` is not a list. It is the canonical group and plural of a resource that is
+  // served in several API versions.
   const { group, plural } = resource.versions ?? resource;
   const prefix = `/registry/${group === "" ? "core" : group}/${plural}/`;
   return namespace === undefined ? prefix : `${prefix}${namespace}/`;

@@ -23,8 +23,8 @@ interface Renewal {
  * Keeps node Lease renewals in memory instead of writing each one to the store (see DESIGN.md for the consequences). An
  * in-memory renewal is the stored Lease with a newer spec.renewTime and the same resourceVersion.
  *
- * Each server is also a node. This server cannot see the renewals of another server's node, because they are in that
- * server's memory. Instead, it reports such a Lease as just renewed for as long as that server is connected.
+ * The kubelet on a server renews its Lease in that server's memory, where the other servers cannot see it. So while
+ * another server is connected, this server reports the Lease of that server's node as just renewed.
  */
 export class LeaseRenewals {
   readonly #clock: Clock;

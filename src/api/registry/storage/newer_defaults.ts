@@ -10,7 +10,10 @@ import { isRecord } from "../../../lib/record.ts";
 
 type Fields = Record<string, unknown>;
 
-/** Returns a shallow copy of the object without these defaults, or the object itself if it has none. */
+/**
+ * Returns a shallow copy of the object without the defaults that older releases do not know. Returns the object itself
+ * if there is nothing to remove.
+ */
 export function withoutNewerDefaults(object: Fields): Fields {
   const { apiVersion, kind, spec, status } = object;
   if (apiVersion !== "storage.k8s.io/v1") return object;

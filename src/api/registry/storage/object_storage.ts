@@ -131,7 +131,7 @@ export class ObjectStorage {
     return kv && this.entryOf(kv);
   }
 
-  /** The object and the store's revision when it was read. */
+  /** Reads the object at `revision` (0 for the newest). Also returns the revision that was read. */
   async getAt(
     key: string,
     revision = 0,

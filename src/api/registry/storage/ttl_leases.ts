@@ -1,7 +1,7 @@
 import type { Clock } from "../../../env/clock.ts";
 import type { Store } from "../../../store/store.ts";
 
-/** A TTL is divided into this many time buckets. Objects written in the same bucket share a lease. */
+/** Objects written in the same time bucket share a lease. A bucket's length is the TTL divided by this number. */
 const bucketsPerTtl = 12;
 
 interface Bucket {

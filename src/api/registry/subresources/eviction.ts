@@ -59,9 +59,8 @@ export async function evictPod(registry: Registry, scope: RequestScope, request:
     const pod = await getObject(registry, scope, name, {});
     const isBudgetDecremented =
       !isExemptFromBudgets(pod) && (await decrementBudget(registry, scope, pod, deleteRequest));
-    // If the budget was not decremented (for example, because the pod is not ready), delete the pod only if it has not
-    // changed since it was read. Otherwise, a pod that became ready in the meantime would be evicted without counting
-    // against the budget.
+    // If the budget was not decremented, for example because the pod is not ready, add a resourceVersion precondition.
+    // Without it, a pod that became ready after the check would be evicted without counting against the budget.
     const { resourceVersion = isBudgetDecremented ? undefined : pod.metadata.resourceVersion } = deleteRequest;
     try {
       await markAndDelete(registry, scope, name, { ...deleteRequest, resourceVersion });

@@ -9,7 +9,7 @@ import { type AdmissionView, copyPreconditions } from "../verbs/update.ts";
 type ScaleAccessor = NonNullable<AnyKind["scale"]>;
 
 /**
- * The only metadata fields that are kept when a Scale is sent by server-side apply. They are needed to identify the
+ * The only metadata fields that are kept from a Scale in a server-side apply request. They are needed to identify the
  * object and to validate the request.
  */
 const keptMetadataFields: ReadonlySet<string> = new Set([
@@ -63,7 +63,10 @@ export function toParentApplyConfiguration(kind: AnyKind, accessor: ScaleAccesso
   return config;
 }
 
-/** Discards the metadata of an applied Scale, because access to /scale grants no access to the parent's metadata. */
+/**
+ * Replaces the metadata of `applied` with that of the stored object, keeping only its preconditions. Permission to
+ * write /scale must not let a client change the parent's metadata.
+ */
 export function withStoredMetadata(old: StoredObject, applied: ApiObject): ApiObject {
   const desired = { ...applied, metadata: draftOf(old).metadata };
   copyPreconditions(desired, applied);

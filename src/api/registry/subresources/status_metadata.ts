@@ -17,7 +17,10 @@ interface StatusMetadataRule {
 
 const allWritable: StatusMetadataRule = { resetFields: [], unownedFields: [] };
 const noneWritable: StatusMetadataRule = { resetFields: writableMetadata, unownedFields: writableMetadata };
-/** The write changes no metadata, but managedFields still attributes the fields to the writer. */
+/**
+ * A status write cannot change any metadata, but managedFields still records the writer as an owner of the metadata
+ * fields that it sent.
+ */
 const noneWritableButOwned: StatusMetadataRule = { resetFields: writableMetadata, unownedFields: [] };
 
 /**

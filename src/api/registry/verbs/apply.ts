@@ -98,7 +98,8 @@ export async function applyConfiguration(
     } catch (error) {
       if (!isNotFound(error) || subresource !== undefined) throw error;
     }
-    // The apply will create the object, but so far the client has been authorized only to patch.
+    // The object does not exist, so the apply will create it. That needs the "create" permission, and only "patch" has
+    // been checked so far.
     const { identity, namespace } = scope;
     const { group, plural: resource } = kind;
     authorize(registry.authorizer, { identity, verb: "create", group, resource, namespace, name });
@@ -114,7 +115,6 @@ export async function applyConfiguration(
       const body = checkBody(kind, copyJson(object), "Ignore", [], []);
       body.metadata.name = name;
       body.metadata.managedFields = toManagedFields(managerEntries);
-      // `true` keeps the managedFields that were set above.
       return { object: await createObject(registry, scope, body, options, warnings, true), created: true };
     } catch (error) {
       // Another request created the object concurrently, so retry as an update.

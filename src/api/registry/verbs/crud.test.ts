@@ -181,7 +181,8 @@ describe("a warning about a pod spec", () => {
     replicationcontrollers: (image) => ({ spec: { template: template(image) } }),
     podtemplates: (image) => ({ template: template(image) }),
     cronjobs: (image) => ({ spec: { schedule: "@daily", jobTemplate: job(image) } }),
-    // A Job's template is immutable, so its image stays "a". Passing "b" changes the spec by setting `suspend` instead.
+    // A Job's pod template is immutable, so the test cannot change its image. To get a spec change anyway, this builder
+    // suspends the Job when it is called with the image "b".
     jobs: (image) => ({ spec: { ...job("a").spec, suspend: image === "b" } }),
     pods: (image) => ({ spec: podSpec(image) }),
   };

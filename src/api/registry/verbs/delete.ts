@@ -49,7 +49,10 @@ const maxGraceSeconds = 100 * 365 * 86_400;
 const orphanFinalizer = "orphan";
 const foregroundFinalizer = "foregroundDeletion";
 
-/** Reads DeleteOptions from the body, where `kind` is optional, and from the query. Throws StatusError 400 or 422. */
+/**
+ * Reads DeleteOptions from the request body and the query string. The body may omit `kind`. Throws StatusError 400 or
+ * 422.
+ */
 export function parseDeleteOptions(body: unknown, query: Query): DeleteRequest {
   const options = parseBodyOptions(body);
   const dryRun = options.dryRun?.[0] ?? query.dryRun ?? "";

@@ -132,10 +132,11 @@ function handleSubresource(call: CallContext, subresource: string): Promise<Core
 }
 
 /**
- * Handles a subresource that returns the full object but can change only a part of it. `part` selects what can change:
- * - "status": the status.
- * - "main": everything except the status.
- * - "verbatim": whatever `discardDisallowedChanges` lets through. The result is stored without validation.
+ * Handles a subresource whose requests contain the full object, but may change only some of its fields.
+ * `discardDisallowedChanges` filters the request's changes. `part` selects how the result is stored:
+ * - "status": only the status is updated.
+ * - "main": everything except the status is updated.
+ * - "verbatim": the result is stored as it is, without validation.
  */
 async function handlePartialUpdate(
   call: CallContext,

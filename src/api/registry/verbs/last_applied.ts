@@ -8,9 +8,9 @@ import type { ManagerEntry } from "../../fields/managers.ts";
 import { type ApiObject, copyJson, type Fields } from "../object.ts";
 
 /**
- * The annotation in which client-side `kubectl apply` records its configuration. Server-side apply reads it so that
- * users can switch to `kubectl apply --server-side`. If a field still has the recorded value, kubectl can take it over
- * from another manager without a conflict.
+ * The annotation in which client-side `kubectl apply` records its configuration. Server-side apply also reads it, so
+ * that users can switch to `kubectl apply --server-side`. If a field's live value equals its value in the annotation,
+ * that command takes ownership of the field without a conflict.
  */
 export const lastAppliedAnnotation = "kubectl.kubernetes.io/last-applied-configuration";
 /** The maximum total size of an object's annotations, in bytes. */
@@ -47,7 +47,10 @@ function lastAppliedConfigOf({ metadata }: Readonly<Fields>): Fields | undefined
   }
 }
 
-/** Updates the annotation, if the object has it, so that client-side `kubectl apply` can be used again. */
+/**
+ * After a server-side apply, records `config` in the last-applied annotation, so that the user can switch back to
+ * client-side `kubectl apply`. Does nothing if the object does not have the annotation.
+ */
 export function updateLastApplied(object: ApiObject, config: ApiObject): void {
   const { annotations } = object.metadata;
   if (annotations?.[lastAppliedAnnotation] === undefined) return;

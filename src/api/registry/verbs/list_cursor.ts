@@ -31,8 +31,8 @@ export interface ListCursor {
 const tokenLifetimeSeconds = 300;
 
 /**
- * Whether the continue token has expired. Unlike in Kubernetes, a token expires after a fixed time and not only through
- * compaction. This is needed because an idle store never compacts, to avoid disk writes.
+ * Whether the continue token has reached its maximum age. Kubernetes relies on compaction to expire tokens. That is not
+ * enough here, because an idle store skips compaction to avoid disk writes.
  */
 export function isTokenExpired({ issuedAt }: ListCursor, nowMs: number): boolean {
   return issuedAt !== undefined && Math.floor(nowMs / 1000) - issuedAt > tokenLifetimeSeconds;

@@ -22,8 +22,8 @@ export interface Patch {
 /** Applies the patch to `old` and checks the result's types. Throws StatusError 400, 415 or 422. */
 export function patchedObject(kind: AnyKind, old: StoredObject, patch: Patch, warnings: string[]): ApiObject {
   if (kind.custom && patch.type === "application/strategic-merge-patch+json") throw unknownPatchTypeError(false);
-  // A JSON patch needs a full copy, because it mutates nested values in place. The other patch types get a cheaper
-  // copy, which shares the large managedFields with the stored object.
+  // Copy the stored object before patching it. A JSON patch gets a full copy, because it mutates nested values in
+  // place. The other patch types get a cheaper copy, which shares the large managedFields with the stored object.
   const document = patch.type === "application/json-patch+json" ? copyJson<unknown>(old) : draftOf(old);
   const result = applyPatch(kind.schema, document, patch);
   let object: ApiObject;
@@ -31,16 +31,18 @@ export function patchedObject(kind: AnyKind, old: StoredObject, patch: Patch, wa
     object = checkBody(kind, result, patch.fieldValidation, patch.decodeProblems, warnings);
   } catch (error) {
     if (!(error instanceof StatusError)) throw error;
-    // A newer release may have stored fields that this release does not recognize. The client is not at fault, so retry
-    // on the stored object without those fields.
+    // The check may have failed because a newer release stored fields that this release does not recognize. That is not
+    // the client's fault, so drop those fields from the stored object and apply the patch again.
     const stored = kind.custom ? undefined : checkObject(kind, old);
     // Safe cast: the check removes only unknown fields.
     if (stored?.problems.length) return patchedObject(kind, stored.object as StoredObject, patch, warnings);
     throw invalid(kind, old.metadata.name, [invalidValue("patch", patch.body, error.message)]);
   }
-  // Remove a resourceVersion that equals the stored one, so that a concurrent write causes a retry instead of a
-  // conflict. This is also safe if the patch itself sets the resourceVersion as a precondition. The retry applies the
-  // patch to the newer object, whose resourceVersion differs. The patch's value is then kept, and causes a conflict.
+  // The patched object inherits the stored resourceVersion. Remove it, so that a concurrent write makes the server
+  // retry the patch instead of returning a conflict.
+  //
+  // A resourceVersion that the patch sets as a precondition still works. On the retry, it no longer equals the stored
+  // value, so it is kept and causes a conflict.
   if (object.metadata.resourceVersion === old.metadata.resourceVersion) delete object.metadata.resourceVersion;
   return object;
 }

@@ -91,9 +91,9 @@ export async function listWithStreaming(
 const expiredListKey = keyBytes("/wherry/expired-list");
 
 /**
- * Advances the store's revision with a dummy write, unless the store is already past `revision`. This imitates
- * Kubernetes, where a continue token expires through compaction, which is itself a write. Clients therefore expect a
- * newer resourceVersion when they resume an expired list, even if the cluster is idle.
+ * Advances the store's revision with a dummy write, unless the store is already past `revision`. Clients expect a newer
+ * resourceVersion when they resume an expired list, even if the cluster is idle. In Kubernetes they always get one,
+ * because a continue token expires through compaction, and compaction is itself a write.
  */
 async function advanceRevisionPast({ storage: { store }, log }: Registry, revision: number): Promise<void> {
   if (store.status().revision !== revision) return;

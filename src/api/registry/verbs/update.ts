@@ -21,8 +21,8 @@ import { type FieldManager, isUnchanged, managedFieldsAfterUpdate, managedFields
 import { admissionOptions, type WriteOptions } from "./query.ts";
 
 /**
- * If an update has no resourceVersion, it is retried when it conflicts with a concurrent write. This limits the
- * attempts.
+ * The maximum number of attempts for an update. An update without a resourceVersion is retried if it conflicts with a
+ * concurrent write.
  */
 const maxAttempts = 50;
 export const objectModifiedMessage =

@@ -74,9 +74,9 @@ export class ChangeFeed implements PacedListener {
 
   #onConverted(event: HubEvent): void {
     this.#enqueue(event);
-    // The subscription pauses while this feed is full, and normally resumes when the client empties its queue. If the
-    // filter drops every converted event, the client has nothing to read and so never triggers that. Therefore also
-    // resume after the last pending conversion. `queuedCount` is 1 then, because it still includes this event.
+    // Resume a paused subscription after the last pending conversion (`queuedCount` still includes this event).
+    // Normally the client triggers the resume by emptying its queue. But if the filter has dropped every converted
+    // event, the client has nothing to read, and the subscription would stay paused.
     if (this.#converter?.queuedCount === 1) this.resume();
   }
 

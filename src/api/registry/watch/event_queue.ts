@@ -3,7 +3,8 @@ import type { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { CoreEvent } from "../../core.ts";
 
 /**
- * The size limits of one client's queue. They can be exceeded, because all events of one revision are queued together.
+ * Soft limits on the size of one client's queue. The queue can grow beyond them, because all events of one revision are
+ * queued together.
  */
 const maxQueuedEvents = 500;
 const maxQueuedBytes = 4 << 20;
@@ -80,7 +81,10 @@ export class WatchEventQueue {
     });
   }
 
-  /** Requests a bookmark. It is created only once the queue is empty, so that it never overtakes a change. */
+  /**
+   * Requests a bookmark. The bookmark is created only once the queue is empty, so that the client receives all earlier
+   * events first.
+   */
   requestBookmark(create: () => CoreEvent): void {
     this.#pendingBookmark = create;
     this.#settleReader();

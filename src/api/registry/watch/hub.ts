@@ -166,8 +166,8 @@ export class WatchHub {
       const feed = this.#feeds.get(resourcePrefixOf(storeNameOf(storeEvent.kv)));
       if (feed === undefined) {
         // No client watches this resource, but a deleted object must still be evicted from the cache of decoded
-        // objects. For example, the store deletes expired Kubernetes Events without an API request, so they would
-        // otherwise stay cached.
+        // objects. Some deletions are seen only here: for example, the store deletes expired Events without an API
+        // request.
         if (storeEvent.type === "delete") this.#storage.evictFromCache(storeEvent.kv);
         continue;
       }

@@ -29,8 +29,8 @@ export interface FollowOptions {
  * Keeps an `ObjectView` in sync with the given resources in this server's store, like an informer. Authorization uses
  * such views, because it cannot wait for a store read.
  *
- * A permission change made through this server takes effect here immediately, because the store notifies watchers
- * before it acknowledges a write. Other changes take effect when this server receives them from the Raft leader.
+ * A write through this server is in the view by the time the client gets its response, because the store notifies
+ * watchers first. A write through another server reaches the view when Raft has replicated it to this server.
  */
 export class ObjectFollower {
   /** Resolves when the initial list is complete. */

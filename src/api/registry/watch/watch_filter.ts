@@ -45,8 +45,9 @@ export class WatchFilter {
  */
 export class WatchFilters {
   /**
-   * The filters and their reference counts. The key is the kind object rather than its name. A CRD update creates a new
-   * kind object and so gets new filters, which it needs because its selectable fields may have changed.
+   * The filters and their reference counts, keyed by the kind object rather than its name. Updating a CRD creates a new
+   * kind object, so later watches do not reuse the old filters. This matters because the update may have changed the
+   * selectable fields.
    */
   readonly #byKind = new WeakMap<AnyKind, Map<string, { readonly filter: WatchFilter; referenceCount: number }>>();
 

@@ -52,7 +52,6 @@ export function define(cli: Cli) {
       if (beforeInstall === true)
         return checkBeforeInstall(cli, dataDir, flags.dockerHost, { fix, yes, bundle, output });
       const hostInfo = await inspectHostIfInstalled(cli, dataDir, flags.dockerHost);
-      // If the cluster cannot be read, `cluster` is the error message (a string).
       const cluster = await readClusterInfo(cli).catch((error: unknown) => formatError(error));
       const canListObjects = typeof cluster !== "string" && cluster.servers?.hasQuorum !== false;
       // `agent` is set if this host is an agent (a worker node) and has no kubeconfig. Only local checks are possible

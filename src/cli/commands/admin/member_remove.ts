@@ -52,9 +52,9 @@ async function volumeWarning(cli: Cli, node: string): Promise<string | undefined
     const volumesOnNode = (input.volumes ?? []).filter((volume) => replicaRecordOf(volume)?.holder === node);
     const nodes = volumesOnNode.length === 0 ? [] : (await cluster.client.list(nodeKind)).items;
     const otherNodes = nodes.map(({ metadata }) => metadata.name).filter((name) => name !== node);
-    // Lists the replicas on another node. A replica is "mixed" if the node has no snapshots of all the workload's
-    // volumes from one instant. The node then reports no `ageMs` for the set, so use `ownAgeMs`, the age of this
-    // volume's newest snapshot.
+    // Lists the replicas on another node. `ageMs` is set only if that node has a consistent set of snapshots, taken of
+    // all the workload's volumes at one instant. Otherwise, fall back to `ownAgeMs`, the age of this volume's newest
+    // snapshot.
     const replicasOn = async (other: string) =>
       ((await readNonHolderCopies(cluster, other, otherNodes, volumesOnNode)) ?? []).flatMap(
         ({ volume, ageMs, ownAgeMs }) =>

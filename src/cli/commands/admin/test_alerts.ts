@@ -36,8 +36,8 @@ export function define(cli: Cli) {
       const requestedAt = new Date(clock.now()).toISOString();
       const body = { metadata: { annotations: { [testAlertAnnotation]: requestedAt } } };
       await api.json({ method: "PATCH", path, contentType: "application/merge-patch+json", body });
-      // The annotation tells the leader to send a test message through the normal alerting path. Poll for the result,
-      // whose `requestId` is the annotation's timestamp.
+      // The annotation tells the leader to send a test message through the normal alerting path. The leader copies the
+      // annotation's value into its result as `requestId`. Poll until that result appears.
       for (const sinceMs = clock.monotonicMs(); clock.monotonicMs() - sinceMs < timeoutMs; ) {
         await sleep(clock, pollIntervalMs);
         const testReport = (await findAlertReport(api))?.testResult;

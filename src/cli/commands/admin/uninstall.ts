@@ -32,8 +32,8 @@ export function define(cli: Cli) {
       if (dataDir === undefined && environment.WHERRY_DATA_DIR === "")
         throw new UsageError("WHERRY_DATA_DIR is empty: specify the node's data directory, or unset the variable");
       const requestedDataDir = dataDir ?? environment.WHERRY_DATA_DIR;
-      // Pass only `disk` and `environment`. With the full `cli.env`, `findLocalNode` would prefer a running `wherry up`
-      // process, which may use a different data directory than the installed service.
+      // Hide the rest of `cli.env` from `findLocalNode`, so that it finds the installed service. Otherwise it would
+      // prefer a running `wherry up` process, which may use a different data directory.
       const localNode = await findLocalNode(
         { disk, environment },
         { dataDir: requestedDataDir && absolutePath(workingDirectory, requestedDataDir), dockerHost },

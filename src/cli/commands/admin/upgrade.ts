@@ -91,8 +91,7 @@ async function verifiedArchives(cli: Cli, archivePaths: readonly string[], sha25
     throw new UsageError("--sha256 applies to one archive: list several in a SHA256SUMS file beside them");
   const archives: LocalArchive[] = [];
   for (const file of files) archives.push(await verifyArchive(cli, file, sha256));
-  // Sort the amd64 archive last, so that it is uploaded last. A server that runs an older Wherry release keeps only the
-  // most recent upload, and it needs the amd64 archive, because those releases exist only for amd64.
+  // Upload the amd64 archive last. Older Wherry releases keep only the most recent upload, and they run only on amd64.
   const uploadOrder = ({ path }: LocalArchive) => Number(/amd64[^/]*$/.test(path));
   return archives.sort((a, b) => uploadOrder(a) - uploadOrder(b));
 }

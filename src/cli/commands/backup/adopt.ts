@@ -8,9 +8,9 @@ import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 
 /**
- * The part of the /wherry/v1/members response that has the cluster ID. This command saves the ID with the adoption, and
- * the adoption is valid only while the ID matches. A restored cluster has a new ID, so it may not prune the adopted
- * backups.
+ * The part of the /wherry/v1/members response that has the cluster ID. This command stores the ID next to the list of
+ * adopted backups, and only the cluster with that ID may prune them. A cluster that is restored from a backup gets a
+ * new ID, so it cannot prune the backups that the original cluster adopted.
  */
 const ClusterIdResponse = z.object({ clusterId: z.string() });
 

@@ -38,8 +38,9 @@ export function define(cli: Cli) {
       await cli.print(alignTabs(["NAME\tSIZE\tAGE", ...lines].join("\n"), kubectlDescribeTabStops));
       const keptBackupsNote = schedule && keptBackupsText(await findBackupState((await cli.session()).api));
       if (keptBackupsNote !== undefined) await cli.warn(`\n${keptBackupsNote}`);
-      // Skip the volumes' backup ages if the user named a destination, because that form of the command must work
-      // without a cluster. Otherwise print them to stderr, because scripts parse stdout.
+      // Print the age of each volume's last backup to stderr, because scripts parse stdout. Skip this if the user named
+      // a destination, because the ages come from the cluster, and that form of the command must work without a
+      // cluster.
       const table = destinationArgument === undefined ? await readVolumeAges() : undefined;
       if (table !== undefined) await cli.warn(`\n${table}`);
       else if (destinationArgument !== undefined && cli.env.terminal.outputIsTerminal)

@@ -58,7 +58,8 @@ test("--off warns that other flags have no effect", async () => {
 });
 
 test("adopted backups are forgotten if the cluster ID or the destination changes", async () => {
-  // Adopting a backup allows the schedule to prune it.
+  // A schedule prunes only its own backups and those that the user has "adopted". This schedule adopted a file under
+  // the cluster ID "c0", but the fake cluster's ID is now "c1".
   const { run, schedule } = fakeCluster({ ...legacySchedule, adopted: { clusterId: "c0", files: ["inherited"] } });
   expect((await run(["adopt", `/elsewhere/${manualBackup}`])).err).toContain("is not in the schedule's destination");
   expect((await run(["adopt", "notes.txt"])).err).toContain("is not the name of a backup");

@@ -144,7 +144,8 @@ function checkValues(schedule: string | undefined, retention: Readonly<Record<st
 
 /**
  * Reads the S3 settings from the environment, and lists the bucket so that a mistake is reported before the first
- * backup. There is no such check for a directory destination, because the directory is on the servers.
+ * backup. A directory destination cannot be tested like this, because it is on the servers and the CLI may run
+ * elsewhere.
  */
 async function checkedBucketAccess(cli: Cli, to: string, previous: BackupSchedule | undefined) {
   const environmentAccess = await s3AccessOf(cli);
@@ -169,10 +170,10 @@ async function checkedBucketAccess(cli: Cli, to: string, previous: BackupSchedul
 /**
  * Returns the new encryption key, or undefined to keep the current key.
  *
- * WHERRY_BACKUP_PASSPHRASE may have been set for another command, so it replaces an existing key only if both
- * conditions are met:
+ * The user may have set WHERRY_BACKUP_PASSPHRASE for another command, without meaning to change the key. The variable
+ * therefore replaces an existing key only if both conditions are met:
  * - The existing key is a passphrase.
- * - The command line has both a cron expression and a destination.
+ * - The command line defines a complete schedule, with a cron expression and a destination.
  */
 async function readNewEncryptionKey(
   cli: Cli,
@@ -194,8 +195,9 @@ async function readNewEncryptionKey(
 }
 
 /**
- * Validates an argument of --release, and returns the backup's name. --release applies only to a backup that is being
- * kept for longer than the retention policy requires, for example because it has the last copy of a volume.
+ * Validates an argument of --release, and returns the backup's name. Some backups are kept for longer than the
+ * retention policy requires, for example because they have the last copy of a volume. Only such a backup can be
+ * released, which lets it be deleted.
  */
 function keptBackupName(cli: Cli, to: string, state: BackupState | undefined, file: string): string {
   const name = backupNameIn(cli, to, file);

@@ -52,9 +52,10 @@ export function define(cli: Cli) {
 type ServerAddress = Pick<MergeOptions, "host" | "port" | "serverName">;
 
 /**
- * Returns the API server addresses to try, in order. Without --server, the SSH hostname is tried first. That hostname
- * may be an alias that only ssh can resolve, so an empty entry (`{}`) follows. The empty entry stands for the IP
- * address on which the server accepted the SSH connection.
+ * Returns the API server addresses to try, in order. Without --server, there are two:
+ * 1. The SSH hostname. This fails if the name is an alias that only ssh can resolve.
+ * 2. The IP address on which the server accepted the SSH connection. That address is not known yet, so an empty object
+ *    stands for it.
  */
 function candidateAddresses(target: string, server: string | undefined): ServerAddress[] {
   const normalizeHost = (host: string) => host.replace(/^\[|\]$/g, "").toLowerCase();

@@ -71,8 +71,8 @@ export function define(cli: Cli) {
       const containers = await projectContainers(cli, name);
       const target = await loadProjectFiles(cli, name, flags, containers);
       const store = new ImportRecordStore(cli, target);
-      // The record stores the phase that an earlier import reached. An import copies the volumes ("copying"), starts
-      // the services ("starting"), and is then "done". While it is being undone, the phase is "reverting".
+      // The import record stores how far an earlier import got. Its phase is "copying" (the volumes), then "starting"
+      // (the services), then "done". While an import is being undone, the phase is "reverting".
       const record = await store.read();
       const interrupt = new AbortController();
       const options: ImportOptions = {
@@ -84,6 +84,8 @@ export function define(cli: Cli) {
         allow: flags.allow,
       };
       const existsInCluster = await projectExists(cli, target);
+      // Resume the earlier import if its copied volumes still exist. `record.copies` is the number of volumes that it
+      // copied.
       if (record?.phase === "starting" && (await importedClaims(cli, target, record.claims)).length >= record.copies) {
         if (
           !(await confirmPlan([

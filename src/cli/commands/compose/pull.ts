@@ -44,8 +44,8 @@ export function define(cli: Cli) {
       }
       const options = { isQuiet: flags.quiet === true, onlyMissing: flags.policy === "missing" };
       const failedImages = await pullImages(cli, await nodeDockerHosts(cli, flags.to), images, options);
-      // If a service was built in the cluster before, forget that build, so that the next `up` uses the pulled image.
-      // Passing `{}` to `recordBuilds` clears the stored result.
+      // If the cluster has built a service's image before, the next `up` must use the pulled image instead. Clear the
+      // stored build result by passing `{}` to `recordBuilds`.
       const buildsReplacedByPull = buildsOf(project).filter(
         ({ image }) => images.includes(image) && !failedImages.includes(image),
       );

@@ -41,7 +41,7 @@ function createRunCommand() {
   return composeCommand(
     "Start a service's dependencies, run a command in a new container of the service, and exit with its exit code",
     unsupportedFlags,
-    // Free -p for --publish. In other Compose commands, -p means --project-name.
+    // In this command, -p means --publish. In other Compose commands, it means --project-name.
     { overridesShortP: true },
   )
     .passThroughOptions()

@@ -12,6 +12,7 @@ export function define(cli: Cli) {
     .addHelpText("after", "\nExample:\n  wherry compose stop worker")
     .action(async (serviceArguments, flags) => {
       const target = await findTarget(cli, flags);
+      // If no services are named, stop only the services that the Compose file enables.
       const services = await findServices(cli, target, serviceArguments, { isLimitedToFile: true });
       await warnAboutSharedPods(cli, services);
       const workloads = services.selectedWorkloads;

@@ -151,7 +151,7 @@ export function define(cli: Cli) {
 
     const options = {
       allow: flags.allow,
-      // The deploy does not apply these workloads, but other services may still wait for them.
+      // Workloads that --no-recreate skips are not applied, but the services that depend on them still wait for them.
       awaited: plan.workloads.filter(({ name }) => isLeftUnchanged(name)),
       prunes: removesOrphans,
     };

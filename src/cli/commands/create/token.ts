@@ -25,7 +25,8 @@ export function define(cli: Cli) {
       const path = resourcePath(serviceAccountKind, namespace, name, "token");
       const body = { apiVersion: "authentication.k8s.io/v1", kind: "TokenRequest", spec };
       const response = anyObject(await api.json({ method: "POST", path, body }));
-      // The "text" formats, such as -o json and -o yaml, print the whole TokenRequest.
+      // Output formats such as -o json and -o yaml have the type "text". They print the entire TokenRequest, not only
+      // the token.
       if (format.type === "text") return cli.env.terminal.write(await format.render(response));
       const { status } = response;
       if (!isRecord(status) || typeof status.token !== "string")

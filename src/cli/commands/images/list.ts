@@ -13,8 +13,7 @@ interface Row {
   readonly sizeBytes: number;
   readonly nodes: readonly string[];
   /**
-   * The number of containers that use the image. The key is still `pods`, because renaming it would change the JSON
-   * output.
+   * The number of containers that use the image. The key is named `pods` for compatibility with existing JSON output.
    */
   readonly pods: number;
 }

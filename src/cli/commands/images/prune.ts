@@ -58,7 +58,7 @@ export function define(cli: Cli) {
 }
 
 /**
- * Removes an image by removing its tags. If the image now has a tag that is not in `names`, this function keeps the
+ * Removes an image by removing its tags. If the image has gained a tag since it was listed, this function keeps the
  * image and returns false.
  */
 async function remove(host: DockerHost, { id, names }: NodeImage): Promise<boolean> {

@@ -76,8 +76,9 @@ export function define(cli: Cli) {
           ignoreDaemonSets: flags.ignoreDaemonsets === true,
           deleteEmptyDirData: flags.deleteEmptydirData === true,
         });
-        // Replicated volumes must move to another node with their pods, so first make sure that an up-to-date copy
-        // exists there. `stayingVolumes` lists the volumes that do not need to move.
+        // An evicted pod can restart elsewhere only if its replicated volumes move with it. So first make sure that
+        // another node has an up-to-date copy of each volume. `stayingVolumes` lists the volumes that can stay on this
+        // node.
         const shouldCheckVolumes = dryRunSuffix === "" && plan.errors.length === 0 && flags.allowDowntime !== true;
         const { errors, stayingVolumes } = shouldCheckVolumes
           ? await prepareVolumeMoves(cli, name, plan.toEvict, options.remainingMs)

@@ -92,9 +92,9 @@ export function define(cli: Cli) {
           ? applyServerSide(cli, manifest, writeOptions, flags.forceConflicts === true)
           : applyObject(await deployContext(cli), manifest, {
               ...writeOptions,
-              // An object that is not in `manifests` comes from a Compose file. If a user has switched one of its
-              // environment variables between `value` and `valueFrom`, restore the file's version instead of failing as
-              // kubectl does.
+              // Set only for the objects of a Compose project, which are not in `manifests`. A user may have switched
+              // an environment variable of the live object between `value` and `valueFrom`. kubectl would then fail,
+              // but this option restores the Compose file's definition.
               resetsEnvSources: !manifests.includes(manifest),
             });
       const show = async ({ object, operation }: ApplyObjectResult) => {

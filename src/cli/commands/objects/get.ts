@@ -92,8 +92,8 @@ export function define(cli: Cli) {
         withNamespace: flags.allNamespaces === true,
         showLabels: flags.showLabels === true,
         labelColumns: (flags.labelColumns ?? "").split(",").filter((label) => label !== ""),
-        // "yes" is a placeholder. `printTables` and `watch` replace any non-empty value with the kind's prefix, such as
-        // "pod/".
+        // At this point, `prefix` only records whether --show-kind is set. `printTables` and `watch` replace "yes" with
+        // the real prefix, such as "pod/".
         prefix: flags.showKind === true ? "yes" : "",
         colour: useColour(cli),
       };
@@ -124,9 +124,9 @@ interface TargetFlags {
 }
 
 /**
- * Replaces each manifest's object with the live object, so that -l can match the live labels. If a read fails, the
- * error is ignored and the object from the file is kept. If that object matches the selector, the command reads it
- * again later and reports the error then.
+ * Replaces each manifest's object with the live object, so that -l can match the live labels. If a live object cannot
+ * be read, the manifest is left unchanged. The error need not be reported here, because the command reads every
+ * selected object again.
  */
 async function withLiveObjects({ api }: Session, manifests: readonly Manifest[]): Promise<Manifest[]> {
   const result: Manifest[] = [];

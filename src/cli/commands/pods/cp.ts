@@ -118,8 +118,7 @@ export async function copyIn(
 }
 
 /**
- * An archive entry. `relativeParts` holds the segments of its path, relative to the source of the copy. No segment is
- * "..".
+ * An archive entry. `relativeParts` is its path relative to the copied directory, split at "/". It never contains "..".
  */
 export type CopiedEntry = ReadEntry & {
   readonly relativeParts: readonly string[];

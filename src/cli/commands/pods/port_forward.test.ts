@@ -22,10 +22,11 @@ const respond: Responder = ({ path }) => {
 };
 
 /**
- * Fakes a local TCP server, a client and a pod. As soon as the command listens on a port, the client makes two
- * connections in turn and sends `request` on each. The pod responds to the first with `frames`. The second fails with
- * 404, as if the pod had been deleted, which ends the command. If `clientDisconnects` is set, writes to the client
- * fail.
+ * Fakes a local TCP server, a client and a pod. As soon as the command listens on a port, the client connects twice and
+ * sends `request` each time:
+ * 1. On the first connection, the pod responds with `frames`.
+ * 2. On the second connection, the API returns 404, as if the pod had been deleted. This ends the command.
+ * If `clientDisconnects` is set, writes to the client fail.
  */
 function fakeNetwork(
   request: string,

@@ -71,7 +71,7 @@ export function define(cli: Cli) {
               }
             warnings.push(...unresolved.sort());
           }
-          // --list changes nothing, so return an empty patch. `notes` holds the lines to print.
+          // --list changes nothing, so return an empty patch.
           return { ...containersPatch(object, kind, [], ""), notes, warnings };
         }
         const updatedContainers = containers.map((container) => {

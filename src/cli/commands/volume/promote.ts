@@ -44,9 +44,9 @@ export function define(cli: Cli) {
 }
 
 /**
- * Describes the data that a volume will have after the promotion. `source` is a writable volume that the node already
- * has ("data"), the node's standby copy ("copy"), or a snapshot. The epoch is a counter that increases whenever the
- * volume moves to another node.
+ * Describes the data that a volume will have after the promotion. `source.kind` says where the data comes from: a
+ * writable volume that the node already has ("data"), the node's standby copy ("copy"), or a snapshot. `source.epoch`
+ * is a counter that increases whenever the volume moves to another node.
  */
 function describeSource({ source }: PreparedPromotion["members"][number], node: string, nowMs: number): string {
   if (source.kind === "data")

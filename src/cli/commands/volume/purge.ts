@@ -45,8 +45,8 @@ export function define(cli: Cli) {
         await purgeDeletion(cluster, deletion);
         await cli.print(`${deletion.kind}/${deletion.name} purged (${deletion.id})`);
       }
-      // Only reachable nodes were purged. Data may remain on an unreachable node if the user asked to purge everything,
-      // or if the reachable nodes did not have all the data of the selected deletions.
+      // Unreachable nodes were not purged. They may still hold data that the user wanted to purge in two cases: with
+      // --all, or if some of the selected data was not found on any reachable node.
       const dataMayRemain = all || matchingDeletions.some(isMissingPrimaryData);
       if (trash.unreachableNodes.size > 0 && dataMayRemain)
         throw new Error(

@@ -75,9 +75,9 @@ async function warnAboutDataLoss(cli: Cli, object: AnyObject, replicas: number):
     replicas > 1 && labels?.[composeProjectLabel] !== undefined
       ? await readList(api, persistentVolumeClaimKind, namespace, { labelSelector: imageVolumeKey }).catch(() => [])
       : [];
-  // Check only built-in kinds, because a custom resource can have any schema.
+  // Warn only for built-in kinds, because a custom resource may lack the fields that `scaleWarning` reads.
   const isBuiltIn = object.apiVersion === "apps/v1" || object.apiVersion === "v1";
-  // Safe cast: every built-in kind with a scale subresource has these fields.
+  // Safe cast: every built-in kind with a scale subresource has the fields of `Scalable`.
   const warning = isBuiltIn ? scaleWarning(object as Scalable, replicas, claims) : undefined;
   if (warning !== undefined) await cli.warn(`Warning: ${warning}`);
 }

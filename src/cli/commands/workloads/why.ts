@@ -28,8 +28,9 @@ export function define(cli: Cli) {
           const name = args.at(-1)?.split("/").at(-1) ?? "";
           const nowMs = cli.env.clock.now();
           const volumes = await readList(api, persistentVolumeKind, undefined).catch(() => []);
-          // The target was not found. A volume operation may have deleted the pod temporarily and saved its manifest on
-          // the PersistentVolume, so check that first. Then look for a deleted object in the event history.
+          // The target was not found, so it may have been deleted. First check whether a volume operation deleted the
+          // pod temporarily, in which case its manifest is saved on the PersistentVolume. Then search the event
+          // history.
           const deletedTargetDiagnosis =
             diagnosePodDeletedByHold(name, namespace, volumes) ??
             diagnoseDeleted(name, namespace, await readPastEvents(api, namespace, nowMs), nowMs);

@@ -80,8 +80,9 @@ function fallbackReasonFromFiles(
 }
 
 /**
- * Returns why the local Docker should retry the build. Returns undefined after a failed step or an exceeded resource
- * limit, because repeating that build without limits could take the node down.
+ * Returns why the local Docker should retry a build that failed in the cluster, or undefined if it should not. A build
+ * is not retried if one of its steps failed or it exceeded a resource limit. The local Docker has no such limits, so
+ * the retry could take the node down.
  */
 function fallbackReasonFromError(error: unknown): string | undefined {
   if (error instanceof BuildFailed) {

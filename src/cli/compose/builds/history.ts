@@ -43,8 +43,8 @@ const historyKey = "builds.json";
 const maxEntriesPerService = 6;
 
 /**
- * The name of the ConfigMap that stores the history. It has no project label, so `compose down` does not delete it. The
- * images in the history are not garbage-collected.
+ * The name of the ConfigMap that stores the history. The ConfigMap has no project label, so `compose down` does not
+ * delete it. An image is not garbage-collected while the history lists it.
  */
 const configMapName = ({ name }: ProjectRef) => `wherry-builds.${objectName(name)}`;
 const pathOf = (project: ProjectRef) => resourcePath(configMapKind, project.namespace, configMapName(project));
@@ -111,9 +111,10 @@ export function recordBuilds(
 }
 
 /**
- * Marks the builds that are now deployed, by clearing their `replaces` field. Call this after a deploy. Otherwise,
- * after a rollback to the replaced image, the build would look as if it had never been deployed, and the next `up`
- * would deploy it again.
+ * Marks the builds that are now deployed, by clearing their `replaces` field. Call this after a deploy.
+ *
+ * A build counts as not yet deployed while the service runs the image in `replaces`. If the field stayed set and the
+ * user rolled back to that image, the next `up` would undo the rollback.
  */
 export function markDeployedBuilds(api: RestClient, project: ProjectRef): Promise<void> {
   return update(api, project, ({ entries, deployedImage }) =>
@@ -124,9 +125,11 @@ export function markDeployedBuilds(api: RestClient, project: ProjectRef): Promis
 }
 
 /**
- * Moves each service's current image to the front of the history. Call this before services are removed. After a
- * rollback, only the deploy record shows that a service runs an older build, and removing the service also removes it
- * from that record.
+ * Moves each service's current image to the front of the history, so that a later `up` uses the same image. Call this
+ * before services are removed.
+ *
+ * This matters after a rollback, when a service runs an older build. Only the deployment record says which build that
+ * is, and the record loses this information when the service is removed.
  */
 export function rememberCurrentImages(api: RestClient, project: ProjectRef): Promise<void> {
   return update(api, project, (history) =>

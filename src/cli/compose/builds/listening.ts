@@ -1,6 +1,6 @@
 /**
- * Checks whether services that run a built image actually listen on the port that they declare. A rolling update may
- * wait for that port only if they do.
+ * Checks whether the services that are built from source actually listen on the port that they declare. A rolling
+ * update waits for that port to open, so it would never finish for a service that does not listen.
  */
 
 import type { Bundle } from "../../../additions/deploy/bundle.ts";
@@ -34,8 +34,8 @@ export async function findListeningWorkloads(
 }
 
 /**
- * Sends a request through the pod's `proxy` subresource. A port-forward would be misleading: it also reaches a server
- * that listens only on loopback, where a probe would fail.
+ * Sends a request through the pod's `proxy` subresource, which connects to the pod's IP address as a probe does. A
+ * port-forward is not used, because it would also succeed for a server that listens only on loopback.
  */
 async function respondsToHttp(cli: Cli, { pod: { metadata } }: Container, port: number): Promise<boolean> {
   const { api } = await cli.session();

@@ -11,8 +11,8 @@ export function buildsOf(project: Project): ServiceBuild[] {
 }
 
 /**
- * Returns the builds of `services` and of their base images, with the base images first. A build names a base image as
- * `service:NAME` in `additional_contexts`.
+ * Returns the builds of `services`, each preceded by the builds that it depends on. A build depends on the service NAME
+ * if its `additional_contexts` contains `service:NAME`.
  */
 export function withBaseBuilds(builds: readonly ServiceBuild[], services: readonly string[]): ServiceBuild[] {
   const unvisited = new Map(builds.map((build) => [build.service, build]));

@@ -67,8 +67,10 @@ export function namedVolumes(fullProject: Project) {
 
 /**
  * Checks that each service's image name still refers to the image that its containers run. Otherwise the import would
- * start a newer image, which could migrate the data. If a service builds its image and no image has the expected name,
- * the image of its container must be tagged with that name. Returns those tags for the caller to create.
+ * start a newer image, which could migrate the data.
+ *
+ * Returns the tags that the caller must create. If a service has `build` and no image has the name that Wherry expects,
+ * the image that its container runs gets that name.
  */
 export async function checkImages(
   cli: Cli,
@@ -118,10 +120,11 @@ export async function checkSettings(
       "--format={{json .Config}}",
       imageId,
     )
-      // The image may have been replaced, which checkImages reports.
+      // The container's image may no longer exist. `checkImages` reports that, so fall back to the container's own
+      // config.
       .catch(() => JSON.stringify(container.config));
     const imageConfig = DockerConfig.parse(JSON.parse(text) ?? {});
-    // Ignore a different restart policy if an earlier import changed it.
+    // After an earlier import, ignore the restart policy, because an import sets it to "no" on the original containers.
     for (const { key, values } of differencesOf(project, spec, container, imageConfig))
       if (key !== "restart" || !wasImported)
         hazards.push({

@@ -7,8 +7,8 @@ import { containersIn } from "../workload_fields.ts";
 import type { DockerContainer } from "./docker_project.ts";
 
 /**
- * The target of a copy. It is either a PersistentVolumeClaim, or the anonymous volume that one replica of a workload
- * mounts at a path that its image declares with VOLUME.
+ * The target of a copy: either a PersistentVolumeClaim or an anonymous volume. Each replica of a workload gets an
+ * anonymous volume for each VOLUME path of its image.
  */
 export type Destination =
   | { readonly claim: string }

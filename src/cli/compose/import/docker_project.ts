@@ -150,8 +150,8 @@ export const projectVolumeNames = async (cli: Cli, project: string) =>
   );
 
 /**
- * Warns if Docker Compose has a project of the same name on this host. The first `wherry compose up` calls this because
- * it creates empty volumes, and the user might think that the Docker project's data was lost.
+ * Warns if Docker Compose has a project of the same name on this host. A project's first `wherry compose up` creates
+ * empty volumes, so without the warning the user might think that the Docker project's data was lost.
  */
 export async function warnOfDockerProject(cli: Cli, project: string): Promise<void> {
   if ((await cli.env.runningNodeDataDir()) === undefined) return;

@@ -42,7 +42,7 @@ export interface ImportPlan {
   readonly copies: readonly SizedVolumeCopy[];
   /** The claims to create. */
   readonly claims: readonly AnyObject[];
-  /** Locally built images to tag, because Docker does not have them under the name that the Compose file specifies. */
+  /** The tags to add to locally built images, so that each image has the name that the Compose file specifies. */
   readonly tags: readonly ImageTag[];
   /** The workloads that must be healthy after the import, because their containers are healthy now. */
   readonly healthyWorkloads: readonly string[];

@@ -18,7 +18,10 @@ import type { TargetProject } from "../target.ts";
 
 export type { ImportRecord };
 
-/** Reads and writes the record. A write fails if another command has changed the record since the last access. */
+/**
+ * Reads and writes the record. A write fails if another command has changed the record since this store last read or
+ * wrote it.
+ */
 export class ImportRecordStore {
   readonly #cli: Cli;
   readonly #target: TargetProject;

@@ -84,7 +84,7 @@ export interface ContainerSettings {
 export interface Difference {
   /** The key in the Compose file. */
   readonly key: string;
-  /** Undefined for settings that may contain a password. */
+  /** The container's value and the file's value. Undefined for settings that may contain a password. */
   readonly values: { readonly running: string; readonly file: string } | undefined;
 }
 

@@ -163,9 +163,9 @@ export async function revertImport(
   target: TargetProject,
   record: ImportRecord,
 ): Promise<void> {
-  // Record that the import is being reverted. In the "copying" phase there are no pods to remove, so the Docker
-  // containers can be restarted even if the cluster is down. A failed write is therefore ignored in that phase. A
-  // conflict is never ignored, because it means that another command has changed the record.
+  // Save the "reverting" phase. If the import was still copying, a failed write is ignored: there are no pods to remove
+  // yet, so the Docker containers can be restarted even while the cluster is down. A conflict is never ignored, because
+  // it means that another command has changed the record.
   const mayHavePods = record.phase !== "copying";
   await store.write({ ...record, phase: "reverting" }).catch((error: unknown) => {
     if (mayHavePods || isConflict(error)) throw error;
@@ -190,8 +190,8 @@ export async function revertImport(
       failures.push(error);
     }
   if (failures.length > 0) throw failures[0];
-  // Write the record again to check that this import still owns it. If another import has taken over, the write fails
-  // before the next line can discard that import's volumes.
+  // Write the record again to detect whether another import has replaced it. If so, the write fails with a conflict,
+  // which keeps `discardVolumes` from deleting the other import's volumes.
   await store.write({ ...record, phase: "reverting" });
   await discardVolumes(cli, target, record.claims);
   await store.delete();

@@ -69,8 +69,9 @@ export async function createVolumes(
     return readObject(api, persistentVolumeKind, undefined, volumeName);
   };
   const { client } = await connectVolumeCluster(cli);
-  // Each replica has its own set of image volumes, identified by a "slot". A slot starts with a timestamp, so that
-  // newer slots sort after older slots.
+  // An "image volume" stores a path that the image declares as a VOLUME. Each replica has its own set of image volumes,
+  // and the ID of that set is called a "slot". A slot starts with a timestamp, so that newer slots sort after older
+  // slots.
   const slotPrefix = Math.floor(clock.now()).toString(36);
   const created: EmptyVolume[] = [];
   for (const plannedCopy of plan.copies) {
@@ -147,7 +148,8 @@ export async function discardVolumes(cli: Cli, target: TargetProject, claimNames
   const { api } = await cli.session();
   const context = await composeContext(cli);
   await performRemoval(context, { namespace, project: target.name, volumes: true });
-  // `performRemoval` skips external volumes. Delete them here, because they are only copies that this import created.
+  // `performRemoval` skips volumes that the Compose file marks as `external`. Delete their PVCs here, because these
+  // PVCs hold only the copies that this import made.
   for (const name of await importedClaims(cli, target, claimNames)) {
     await removeAndWait(context, { kind: persistentVolumeClaimKind, namespace, name });
     await reportStep(cli, "Volume", name, "Removed");

@@ -28,8 +28,8 @@ export interface Overrides {
   /** An empty list removes the entrypoint. If undefined, the service's entrypoint is used. */
   readonly entrypoint: readonly string[] | undefined;
   /**
-   * True if the Compose file has `entrypoint: []`. The container's `command` field then holds the service's command,
-   * not its entrypoint.
+   * True if the Compose file has `entrypoint: []`. Normally, the container's `command` field holds the Compose
+   * entrypoint. Without an entrypoint, that field holds the Compose command instead.
    */
   readonly hasNoEntrypoint: boolean;
   readonly variables: Readonly<Record<string, string>>;
@@ -164,8 +164,8 @@ export function oneOffPod(workload: AnyObject, service: string, overrides: Overr
 }
 
 /**
- * Copies the service's NetworkPolicy for the `compose run` pod, because the original does not select that pod. Only the
- * pod's published ports are open to all sources.
+ * Copies the service's NetworkPolicy for the `compose run` pod, because the original does not select that pod. In the
+ * copy, the ports that are open to all sources are the pod's published ports instead of the service's.
  */
 export function oneOffPolicy(policy: AnyObject, { name, ports }: Pick<Overrides, "name" | "ports">): AnyObject {
   const rulesWithPeers = [fieldOf(policy, "spec", "ingress") ?? []].flat().filter((rule) => fieldOf(rule, "from"));

@@ -119,8 +119,8 @@ async function planRun(cli: Cli, fullDeployment: ComposeDeployment, request: Run
   const networkPolicy = fullDeployment.bundle.manifests.find(
     ({ kind, object }) => kind.kind === "NetworkPolicy" && selects(object, serviceWorkload.object),
   );
-  // An egress policy exists only if all of the service's networks are internal. Docker publishes no ports for such a
-  // service.
+  // Docker publishes no ports for a service that has only internal networks. Only such a service has a NetworkPolicy
+  // that restricts egress.
   const ports = networkPolicy !== undefined && isolatesDirection(networkPolicy.object, "Egress") ? [] : request.ports;
   const needsThisHost = request.volumes.some(({ type }) => type === "bind") || ports.some(hasSpecificHostIp);
   const node = needsThisHost ? await localNodeName(cli) : undefined;

@@ -94,9 +94,9 @@ export const awaitStarted = (cli: Cli, oneOff: OneOffPod, signal: AbortSignal) =
   pollDuringStartup(cli, oneOff, signal, async (container) => (container.state === "created" ? undefined : container));
 
 /**
- * Attaches to the container, or returns undefined if attaching is not possible yet. The node reports a failed attach in
- * the stream's first message, so this function briefly waits for that message before it returns the connection.
- * Otherwise, the caller could send stdin on a failed connection, and that input would be lost.
+ * Attaches to the container, or returns undefined if attaching is not possible yet. The WebSocket opens even if the
+ * attach fails, and the node then sends the error as the first message. This function waits briefly for such an error,
+ * because stdin that is sent on a failed connection would be lost.
  */
 async function tryAttach(cli: Cli, { namespace, name, container }: OneOffPod, options: StreamOptions) {
   const { api } = await cli.session();

@@ -17,8 +17,9 @@ const Backoff = z.object({
   count: z.number(),
   notBeforeMs: z.number(),
   /**
-   * The retry tokens that have already been used. A token is derived from the value of an Ingress's retry annotation. A
-   * user can end a back-off early by changing that value, because an unused token allows one immediate attempt.
+   * The retry requests that have already been acted on. A user requests a retry by changing the value of an Ingress's
+   * retry annotation, and each value gives a different token. A token that is not in this list allows one attempt
+   * despite the back-off.
    */
   retryTokens: z.array(z.string()),
 });
@@ -51,7 +52,8 @@ export function nextBackoff(
   const count = before?.kind === kind ? before.count + 1 : 1;
   const { firstMs, maxMs } = delays[kind];
   const delayMs = Math.max(backoffDelayMs(count - 1, firstMs, maxMs), Math.min(retryAfterMs, maxRetryAfterMs));
-  // Keep the last 20 earlier tokens as well, because they may belong to other Ingresses that share the hostname.
+  // Also remember up to 20 used tokens that are not in `retryTokens`. They may belong to other Ingresses with the same
+  // hostname, and would allow another attempt if they were forgotten.
   const otherTokens = (before?.retryTokens ?? []).filter((token) => !retryTokens.includes(token)).slice(-20);
   return { kind, message, count, notBeforeMs: nowMs + delayMs, retryTokens: [...otherTokens, ...retryTokens] };
 }

@@ -104,9 +104,9 @@ export class AcmeIssuer {
     for (const host of spec.hosts) this.#hostsInFlight.add(host);
     try {
       const isSameCa = secret?.metadata.annotations?.[directoryAnnotation] === this.#options.directoryUrl;
-      // If a host has a problem, `#attemptOrder` may postpone the order and keep the current certificate. That must not
-      // happen if `renewAtMs` is 0, which means "replace now" (for example, the certificate is from another CA). In
-      // that case, act as if there were no current certificate.
+      // A `renewAtMs` of 0 means that the certificate must be replaced now, for example because it is from another CA.
+      // In that case, do not pass the current certificate. Given one, `#attemptOrder` may postpone the order while a
+      // host has a problem.
       const waitMs = await this.#attemptOrder(
         spec,
         renewAtMs === 0 ? undefined : state.current,
@@ -176,8 +176,8 @@ export class AcmeIssuer {
     for (const host of records.keys())
       if (isBackingOff(this.#hostBackoffKey(host))) problems.push({ host, lacksDnsRecords: false });
     const hosts = hostsToOrder(spec.hosts, problems, current, isRenewalDue, clock.now());
-    // While a host has a problem, the renewal may be postponed. Close to expiry, the certificate is renewed without
-    // that host (a "partial renewal"), so reconcile again by then.
+    // The renewal may be postponed while a host has a problem, but only until the certificate is close to expiry. It is
+    // then renewed without that host (a "partial renewal"). Schedule the next reconcile no later than that time.
     const untilPartialRenewalMs = current === undefined ? 0 : partialRenewalTimeMs(current) - clock.now();
     if (hosts.length === 0) return untilPartialRenewalMs > 0 ? Math.min(waitMs, untilPartialRenewalMs) : waitMs;
     if (isBackingOff(this.#orderBackoffKey(hosts))) return waitMs;
@@ -218,8 +218,8 @@ export class AcmeIssuer {
       const message =
         typeof addressesOrError === "string" ? addressesOrError : dnsProblem(host, addressesOrError, nodeAddresses);
       if (message !== undefined) {
-        // Only a host without DNS records can safely be dropped from the certificate. A host that resolves elsewhere
-        // may still reach the cluster through a proxy.
+        // Record whether the host has no DNS records at all, because only then can it safely be dropped from the
+        // certificate. A host that resolves elsewhere may still reach the cluster through a proxy.
         problems.push({ host, lacksDnsRecords: typeof addressesOrError !== "string" && addressesOrError.length === 0 });
         this.#events.reportState(spec, "Warning", "CertificateWaits", message);
       } else if (typeof addressesOrError !== "string") records.set(host, addressesOrError);

@@ -55,9 +55,9 @@ async function createOrder({ session, hosts, replacedCertificateId }: OrderOptio
     try {
       return await session.post(newOrder, { identifiers, replaces: replacedCertificateId }, hosts);
     } catch (error) {
-      // Retry without `replaces`, which the CA may have rejected because the old certificate is unknown, already
-      // replaced or from another account. CAs report this with different errors, so retry after every ACME error except
-      // those that tell the client to wait.
+      // Retry without `replaces`. The CA may reject that field if the old certificate is unknown, was already replaced
+      // or belongs to another account. Each CA reports this with a different error, so retry after any ACME error,
+      // unless the error tells the client to wait.
       if (!(error instanceof AcmeError) || error.type === "rateLimited" || error.retryAfterMs !== undefined)
         throw error;
     }

@@ -97,9 +97,8 @@ export interface Ipv6Problem {
   readonly host: string;
   readonly message: string;
   /**
-   * True if the AAAA record is known to be wrong, because a server outside this cluster responded. False if the address
-   * did not respond. In that case, the record may still be correct, because this node may simply lack IPv6
-   * connectivity.
+   * True if another server responded at the address, which proves that the AAAA record is wrong. False if nothing
+   * responded, which proves nothing, because this node may lack IPv6 connectivity.
    */
   readonly isConfirmed: boolean;
 }

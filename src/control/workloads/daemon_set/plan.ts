@@ -152,8 +152,8 @@ function isAvailable({ set, nowMs }: DaemonSetView, pod: ObservedPod): boolean {
 }
 
 /**
- * Deletes old pods for as long as no more than `maxUnavailable` nodes lack an available pod. An old pod that is already
- * unavailable is deleted regardless of that limit. A later reconcile creates the replacements.
+ * Deletes outdated pods, but leaves at most `maxUnavailable` nodes without an available pod. An outdated pod that is
+ * already unavailable is always deleted. A later reconcile creates the replacements.
  */
 function updateWithoutSurge(
   view: DaemonSetView,

@@ -68,6 +68,7 @@ export function runDeploymentController(context: ControlContext, signal: AbortSi
       return;
     }
     const ownership = planOwnership(deployment, selector, replicaSetsFor(deployment));
+    // Stop if a ReplicaSet had to be adopted or released. Its watch event triggers another reconcile.
     if (await applyOwnershipPlan(client, deploymentKind, deployment, replicaSetKind, ownership)) return;
     const plan = planDeployment({
       deployment,

@@ -184,8 +184,9 @@ function highestRevision(drafts: readonly ReplicaSetDraft[]): bigint {
 }
 
 /**
- * Returns the revision for the new ReplicaSet, meaning the one that matches the Deployment's template. It must have the
- * highest revision, so an old ReplicaSet is renumbered when a rollback reuses it.
+ * Returns the revision of the new ReplicaSet, which is the one that matches the Deployment's template. The new
+ * ReplicaSet must have the highest revision. So if a rollback reuses an earlier ReplicaSet, that ReplicaSet is
+ * renumbered.
  */
 function revisionForNewReplicaSet(newDraft: ReplicaSetDraft, old: readonly ReplicaSetDraft[]): string {
   const next = highestRevision(old) + 1n;

@@ -16,8 +16,8 @@ export interface PodFailure {
 
 /**
  * Returns the most recent pod failures since the last success. Pass the result of the previous call as `previous`, so
- * that a failure is remembered after its pod is deleted. After a leader change, `previous` is empty, so only the pods
- * that still exist are counted.
+ * that a failure is remembered after its pod is deleted. That result is kept only in memory, so a new leader counts
+ * only the pods that still exist.
  */
 export function consecutiveFailures(
   job: Observed<Job>,
@@ -29,8 +29,8 @@ export function consecutiveFailures(
   const failures = new Map(previous.map((failure) => [failure.uid, failure]));
   for (const pod of pods) {
     const { uid, deletionTimestamp } = pod.metadata;
-    // Do not count a pod that the Job controller deleted on suspension or scale-down. Such a pod is recognised by its
-    // missing tracking finalizer.
+    // Do not count a pod that the Job controller itself deleted on suspension or scale-down. The controller removes the
+    // tracking finalizer from such a pod, which is how it is recognised here.
     const isDeletedByJob = deletionTimestamp !== undefined && !hasTrackingFinalizer(pod);
     if (!failures.has(uid) && hasFailed(job, pod) && !isDeletedByJob)
       failures.set(uid, { uid, atMs: finishedAtMs(pod) });

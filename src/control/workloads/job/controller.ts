@@ -67,6 +67,7 @@ export function runJobController(context: ControlContext, signal: AbortSignal): 
     }
     const isPodListComplete = await podControl.areExpectationsSatisfied(key);
     const ownership = planOwnership(cachedJob, cachedJob.spec.selector, claimablePodsOf(cachedJob));
+    // If any pod was adopted or released, stop here. Its watch event triggers the next reconcile.
     if (await applyOwnershipPlan(client, jobKind, cachedJob, podKind, ownership, trackingFinalizer)) return;
     // Read the Job from the API instead of the cache, so that its status is at least as new as the pod list. Otherwise,
     // a succeeded pod of an Indexed Job could be gone from the list while the cached status does not count it yet. Its

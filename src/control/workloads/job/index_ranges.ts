@@ -4,7 +4,7 @@
  */
 export type IndexRanges = readonly (readonly [first: number, last: number])[];
 
-/** Parses the status format. Malformed parts and indexes of `completions` or higher are ignored. */
+/** Parses text such as "1,3-5,7". Ignores malformed parts, and indexes that are not below `completions`. */
 export function parseIndexes(text: string | undefined, completions: number): IndexRanges {
   const ranges: [number, number][] = [];
   for (const part of (text ?? "").split(",")) {

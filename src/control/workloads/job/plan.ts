@@ -37,8 +37,9 @@ export interface JobView {
 /** The actions to take now. status.ts computes the resulting status. */
 export interface JobPlan {
   /**
-   * The Job's success or failure, set only in the reconcile that decides it. A later reconcile deletes the remaining
-   * pods, once the verdict is stored in the status. Otherwise, a new leader could count the deleted pods as failures.
+   * Whether the Job has succeeded or failed. Set only in the reconcile that reaches this verdict. The remaining pods
+   * are deleted in a later reconcile, after the verdict is stored in the status. If they were deleted first, a new
+   * leader could count them as failures.
    */
   readonly verdict?: JobVerdict;
   readonly create: readonly Pod[];

@@ -23,7 +23,7 @@ export interface ReconciledJob {
   readonly createdCount: number;
   /** The decision that the Job has succeeded or failed. Set only by the reconcile that makes the decision. */
   readonly verdict?: JobVerdict | undefined;
-  /** Whether `pods` is complete, apart from the pods that were just created. */
+  /** Whether `pods` lists all of the Job's pods, apart from those that were just created. */
   readonly isPodListComplete: boolean;
   readonly nowMs: number;
 }
@@ -81,6 +81,7 @@ export function planJobStatus({
     const index = completionIndex(job, pod);
     const isDone = phase === "Succeeded" || hasFailed(job, pod) || (storedVerdict !== undefined && !isPodActive(pod));
     if (!hasTrackingFinalizer(pod) || !(isDone || isDeleted)) continue;
+    // A failed pod keeps its finalizer until it is replaced, because the replacement inherits its failure count.
     if (storedVerdict === undefined && index !== undefined && tally.failedPodsToReplace.get(index) === pod) continue;
     podsToUntrack.push(pod);
     if (uncounted.succeeded.includes(uid) || uncounted.failed.includes(uid)) continue;

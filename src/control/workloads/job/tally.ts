@@ -6,7 +6,9 @@ import { matchFailurePolicy } from "./failure_policy.ts";
 import { countIndexes, hasIndex, type IndexRanges, parseIndexes, withIndexes } from "./index_ranges.ts";
 import { completionIndex, earlierFailures, finishedAtMs, hasFailed, hasTrackingFinalizer, isIndexed } from "./pod.ts";
 
-/** A Job's current counts: those in its status, plus the pods that are not counted yet. */
+/**
+ * A Job's up-to-date pod counts: the counts in its status, plus the finished pods that the status does not include yet.
+ */
 export interface JobTally {
   readonly active: readonly ObservedPod[];
   readonly succeeded: number;

@@ -25,9 +25,9 @@ export interface ReplicaSetView {
   /** The number of pods per node, including those of the owning Deployment's other ReplicaSets. */
   relatedPodCountByNode(): ReadonlyMap<string, number>;
   /**
-   * Returns each pod's "slot", by pod UID. Only the pods of a Compose service whose image declares VOLUME paths have a
-   * slot. Each of these replicas has its own set of volumes, and the slot identifies that set. Newer slots sort after
-   * older slots.
+   * Returns each pod's "slot", by pod UID. If a Compose service's image declares VOLUME paths, each replica gets its
+   * own set of volumes, and the slot is the ID of that set. Other pods have no slot. Newer slots sort after older
+   * slots.
    */
   slots?(): ReadonlyMap<string, string>;
 }

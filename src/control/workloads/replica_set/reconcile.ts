@@ -84,8 +84,8 @@ export function runReplicaController<T extends KubeObject>(
         replicaSet,
         pods: ownership.owned.filter(({ metadata }) => !expectations.isBeingDeleted(metadata.uid)),
         relatedPodCountByNode: () => countRelatedPodsByNode(replicaSet),
-        // If the replicas of a Docker Compose service have their own volumes, each replica has an ID, called a slot.
-        // Scaling down deletes the pod with the newest slot first.
+        // A "slot" is the ID of a Docker Compose replica that has its own volumes. Scaling down deletes the pod with
+        // the newest slot first.
         slots: () => slotsByPod(volumes.list()),
       });
       try {

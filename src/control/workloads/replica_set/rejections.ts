@@ -12,8 +12,8 @@ const [firstDelayMs, maxDelayMs] = [2000, 5 * 60_000];
 const rejectionWindowMs = 60 * 60_000;
 
 /**
- * Whether a node rejected the pod. A Compose service's pod also counts as rejected if it failed without a
- * `status.reason`, which happens when its containers exit and are not restarted.
+ * Whether a node rejected the pod. For a Compose service, this also includes a pod that failed because its containers
+ * exited and were not restarted. Such a pod has no `status.reason`.
  */
 function isRejected(pod: ObservedPod): boolean {
   const { phase, reason, message = "" } = pod.status;

@@ -3,7 +3,10 @@ import { mutableCopy } from "../../../kinds/kind.ts";
 import type { ControlContext } from "../../context.ts";
 import { runReplicaController } from "./reconcile.ts";
 
-/** A ReplicationController is a ReplicaSet whose selector is a map of labels. */
+/**
+ * Runs the ReplicaSet logic for ReplicationControllers, which differ mainly in that their selector is a plain map of
+ * labels.
+ */
 export function runReplicationController(context: ControlContext, signal: AbortSignal): Promise<void> {
   return runReplicaController(
     {

@@ -143,10 +143,10 @@ function planScaleDown(
 }
 
 /**
- * Replaces outdated pods from the highest ordinal down to the partition, at most `maxUnavailable` at a time. An
- * available pod is deleted only while fewer than `maxUnavailable` pods are unavailable. An outdated pod that is already
- * unavailable can be deleted even when that many pods are unavailable. Otherwise, the pods of a broken revision could
- * never be replaced.
+ * Replaces outdated pods from the highest ordinal down to the partition, at most `maxUnavailable` at a time.
+ *
+ * Once `maxUnavailable` pods are unavailable, no available pod is deleted. Outdated pods that are already unavailable
+ * are still deleted, because otherwise the pods of a broken revision could never be replaced.
  */
 function planRollingUpdate(view: StatefulSetView, replicas: readonly Replica[], steps: Steps): void {
   const { partition = 0, maxUnavailable = 1 } = view.set.spec.updateStrategy?.rollingUpdate ?? {};

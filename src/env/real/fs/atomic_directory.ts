@@ -28,8 +28,8 @@ const dataLink = "..data";
 
 /**
  * Atomically replaces the contents of `directory` with `files`, like the kubelet's AtomicWriter. The files are written
- * to a new subdirectory, the link `..data` is switched to it, and each top-level name is a link through `..data`.
- * Nothing is changed if the files are already up to date.
+ * to a new subdirectory, and the symbolic link `..data` is then switched to that subdirectory. Each top-level entry
+ * NAME is a link to `..data/NAME`. Nothing is changed if the files are already up to date.
  */
 export async function writeDirectory(
   directory: string,

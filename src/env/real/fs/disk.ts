@@ -3,9 +3,9 @@ import { dirname } from "node:path";
 import { type Disk, DiskError, type DiskFile } from "../../disk.ts";
 
 /**
- * Writes up to this size are synchronous. They only copy to the page cache, which takes a few microseconds, compared
- * with about 100 microseconds through the thread pool. Operations that wait for the device (fdatasync, large writes)
- * always use the thread pool.
+ * Writes up to this size run on the main thread. They only copy to the page cache, which takes a few microseconds,
+ * whereas a call through the thread pool takes about 100 microseconds. Operations that wait for the device (fdatasync,
+ * large writes) always use the thread pool.
  */
 const maxSynchronousWriteBytes = 64 * 1024;
 /**
@@ -89,8 +89,8 @@ class RealFile implements DiskFile {
   }
 
   /**
-   * Preallocates by writing zeros, because node:fs has no fallocate. This also has an advantage: overwriting the zeros
-   * needs no file system metadata update, whereas the first write to a block reserved by fallocate does.
+   * Preallocates by writing zeros, because node:fs has no fallocate. This also makes later writes cheaper. The first
+   * write to a block that fallocate reserved must update file system metadata, but overwriting zeros does not.
    */
   async allocate(length: number): Promise<void> {
     const originalSize = await this.size();

@@ -18,9 +18,8 @@ export async function applyFsGroup(path: string, group: number, onlyIfRootDiffer
 }
 
 /**
- * Applies the group to a tree. Each directory is changed after its contents, so the root is changed last. An
- * interrupted run therefore leaves the root unchanged, and the OnRootMismatch policy does not skip the unfinished tree
- * next time.
+ * Applies the group to a tree, changing each directory after its contents. The root must be changed last, because the
+ * OnRootMismatch policy checks only the root, and would otherwise skip a tree whose last run was interrupted.
  */
 async function applyRecursively(path: string, group: number): Promise<void> {
   const { gid, mode, ...stats } = await lstat(path);

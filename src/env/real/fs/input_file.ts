@@ -9,7 +9,7 @@ const directories = ["/dev/shm", "/run", tmpdir()];
 let fileCount = 0;
 
 /**
- * Writes `text` to a temporary file, unlinks the file, and calls `start` with its descriptor, for use as a child
+ * Writes `text` to a temporary file, unlinks the file, and calls `startProcess` with its descriptor, for use as a child
  * process's standard input.
  *
  * A pipe would not work for nft 0.9.8 (Debian 11), which reads its input by opening /dev/stdin. Bun implements pipes as

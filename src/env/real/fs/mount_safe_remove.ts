@@ -25,10 +25,11 @@ export async function removeUnlessMounted(path: string): Promise<void> {
 }
 
 /**
- * Finds a mount point at or below `directory` by calling rmdir(2), which fails with EBUSY on a mount point and with
- * ENOTEMPTY on other non-empty directories. As a side effect, empty directories are removed. The mount table alone is
- * not reliable: a read can miss an entry while other mounts are changing, and a mount may be listed under a different
- * path.
+ * Finds a mount point at or below `directory` without using the mount table. The table is not reliable: a read can miss
+ * an entry while other mounts are changing, and a mount may be listed under a different path.
+ *
+ * Instead, this function calls rmdir(2), which fails with EBUSY on a mount point and with ENOTEMPTY on other non-empty
+ * directories. As a side effect, empty directories are removed.
  */
 export async function findMountPoint(directory: string): Promise<string | undefined> {
   const code = await rmdir(directory).then(() => undefined, codeOf);

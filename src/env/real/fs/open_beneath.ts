@@ -73,7 +73,8 @@ async function openOrCreate(entryPath: string, { mode, group }: NewDirectoryOpti
   }
   await mkdir(entryPath, { mode: 0o700 });
   const created = await open(entryPath, pathOnlyFlags);
-  // Another process may have replaced the new directory, so change permissions only through the descriptor.
+  // Another process may have replaced the new directory, for example with a symbolic link. So check that the opened
+  // entry is a directory, and change its permissions through the descriptor instead of the path.
   if (!(await created.stat()).isDirectory()) return created;
   if (group !== undefined) await chown(pathOfDescriptor(created), -1, group);
   // Set the mode explicitly, because mkdir applies the umask.

@@ -34,8 +34,8 @@ test("shareMounts makes a directory a shared mount, and is idempotent (needs roo
     await realPodFiles.shareMounts(directory);
     await realPodFiles.shareMounts(directory);
     await realPodFiles.shareMounts(join(directory, "pods"));
-    // Moving a missing directory into the shared mount must not fail. The node attempts this move on every start, to
-    // migrate old pod directories.
+    // On every start, the node moves the pod directories from their old location into the shared mount. The move must
+    // not fail if the old location does not exist.
     await realPodFiles.moveDirectory(join(tempDir, "none"), join(directory, "pods"));
     expect(mountsAt(directory)).toHaveLength(1);
     expect(mountsAt(directory)[0]).toContain(" shared:");

@@ -200,8 +200,8 @@ export const realPodFiles = {
   async unmount(path: string): Promise<void> {
     await unmountAll(path);
     const stats = await lstat(path).catch(() => undefined);
-    // rmdir fails if the directory is still a mount point or is not empty, so no data is deleted. An empty file is the
-    // leftover mount point of a device.
+    // Remove the mount point, which is a directory or, for a device, an empty file. This cannot delete data, because
+    // rmdir fails if the directory is still mounted or is not empty.
     if (stats?.isDirectory()) await rmdir(path);
     else if (stats?.isFile() && stats.size === 0) await unlink(path);
   },

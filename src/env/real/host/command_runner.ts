@@ -3,7 +3,7 @@ import { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import type { CommandRunner } from "../../command_runner.ts";
 
-/** Returns an output stream without data. Reading it throws the error with which `exited` rejects. */
+/** Returns an output stream for a command that could not be started. Reading it throws the error from `exited`. */
 const failingOutput = (exited: Promise<unknown>): AsyncIterable<Uint8Array> => ({
   [Symbol.asyncIterator]: () => ({ next: () => exited.then(() => ({ done: true, value: undefined })) }),
 });

@@ -12,8 +12,8 @@ export interface ProcessMemory {
 
 const checkEveryMs = 5000;
 /**
- * The process counts as idle if it uses at most this much CPU time between two checks. An idle node uses 20 ms, or 130
- * ms on an overloaded host.
+ * The process counts as idle if it uses at most this much CPU time between two checks. For comparison, an idle node
+ * uses about 20 ms in that interval, or 130 ms on an overloaded host.
  */
 const idleCpuMs = 250;
 /**
@@ -26,7 +26,10 @@ const idleChecksAfterStart = 1;
  * does not discard compiled code.
  */
 const idleChecksAfterWork = 12;
-/** The minimum CPU time spent on work before the next shrink. Less work leaves too little garbage to be worth it. */
+/**
+ * The process shrinks again only after it has used this much CPU time while busy. Less work than that leaves too little
+ * garbage to be worth collecting.
+ */
 const minWorkMs = 500;
 /**
  * Heaps above this size are not shrunk, because shrinking pauses the process, and the pause grows with the heap. For a
@@ -43,10 +46,12 @@ const extraShrinks = 5;
 const idleChecksPerExtraShrink = 30;
 
 /**
- * Releases unused memory once the process has been idle for a few seconds after startup, or for a minute after later
- * work. Startup and bursts of work leave 10 to 25 MB of unused compiled code and garbage, which is not collected while
- * nothing is allocated. The cost is recompilation: when work resumes, the process starts at a quarter of its normal
- * speed and takes a second to reach full speed.
+ * Releases unused memory when the process is idle. The first release needs only a few idle seconds after startup, and
+ * later releases need an idle minute.
+ *
+ * Startup and bursts of work leave 10 to 25 MB of unused compiled code and garbage. An idle process would keep that
+ * memory, because only allocations trigger the garbage collector. The cost is recompilation: when work resumes, the
+ * process runs at a quarter of its normal speed, and takes a second to reach full speed.
  */
 export function releaseMemoryWhenIdle(clock: Clock, memory = processMemory): void {
   if (memory === undefined) return;

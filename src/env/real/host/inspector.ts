@@ -162,8 +162,8 @@ function inspectUnits(): HostDiagnostics["units"] {
 }
 
 /**
- * Finds the listening processes and the highest per-user count of inotify instances, by scanning the open files of all
- * processes.
+ * Scans the open files of all processes. Returns the listening ports with their programs, and the number of inotify
+ * instances of the user who has the most.
  */
 async function inspectListenersAndInotify(): Promise<Pick<HostDiagnostics, "listening" | "inotify">> {
   const programBySocketInode = new Map<string, string>();

@@ -6,8 +6,8 @@ import type { Clock } from "../../clock.ts";
  */
 const jitDelayMs = 3000;
 /**
- * The factor by which the JIT's execution-count thresholds are raised. Very little startup code reaches the raised
- * thresholds.
+ * The JIT compiles a function after it has run a certain number of times. During startup, that number is multiplied by
+ * this factor, so that very little code is compiled.
  */
 const jitThresholdFactor = 20;
 

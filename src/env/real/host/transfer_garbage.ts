@@ -18,8 +18,8 @@ const processHeap: Heap = {
  * MB of these copies accumulate before it runs a full collection. Call the returned function with the size of each
  * chunk, and it collects garbage every few megabytes.
  *
- * A collection pauses the process for longer if the heap is larger. A larger heap is therefore collected less often,
- * and a heap above `maxHeapBytes` is not collected by this function at all.
+ * The larger the heap, the longer a collection pauses the process. So this function collects less often as the heap
+ * grows, and stops collecting above `maxHeapBytesForForcedGc`.
  */
 export function transferGarbageCollector(heap = processHeap): (transferredBytes: number) => void {
   let bytesUntilNextCollection = minBytesBetweenCollections;

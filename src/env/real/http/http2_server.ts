@@ -42,8 +42,8 @@ const streamWindowBytes = 256 << 10;
 const connectionWindowBytes = 1 << 20;
 const noBytes = new Uint8Array();
 /**
- * Chunks of a request body are merged up to this size. Below it, a Uint8Array's memory overhead exceeds the size of its
- * data.
+ * Small chunks of a request body are merged until they reach this size. For smaller chunks, the memory overhead of a
+ * Uint8Array exceeds the size of its data.
  */
 const maxMergedChunkBytes = 256;
 

@@ -25,8 +25,8 @@ import { acceptWebSocket } from "./websocket_server.ts";
 const keepAliveMs = 30_000;
 
 /**
- * Serves HTTP/1.1 and HTTP/2 on one port. It uses node:tls, which supports client certificates, raw upgrades, and
- * certificate renewal without closing connections on Bun, Deno and Node alike.
+ * Serves HTTP/1.1 and HTTP/2 on one port. It is built on node:tls, because that module offers three features on all of
+ * Bun, Deno and Node: client certificates, raw upgrades, and certificate renewal without closing connections.
  */
 export function realHttpServer(log: Log, timeouts = defaultTimeouts): HttpServer {
   return {
@@ -263,8 +263,8 @@ function toRequest(incoming: IncomingMessage, signal: AbortSignal, body = new Re
 class RequestBody {
   readonly #incoming: IncomingMessage;
   /**
-   * Whether the body is large. If so, backpressure pauses the socket too, because a paused IncomingMessage alone keeps
-   * buffering incoming data.
+   * Whether the body is large or of unknown length. For such a body, backpressure pauses the socket as well as the
+   * IncomingMessage, because a paused IncomingMessage keeps buffering the data that arrives.
    */
   readonly #isLarge: boolean;
   #controller: ReadableStreamDefaultController<Uint8Array> | undefined;
@@ -328,7 +328,7 @@ class RequestBody {
   }
 }
 
-/** Writes the headers at once, then streams the body with backpressure. */
+/** Sends the headers immediately, then streams the body with backpressure. */
 async function writeResponse(response: Response, incoming: IncomingMessage, outgoing: ServerResponse): Promise<void> {
   const headers: Record<string, string | string[]> = {};
   for (const [name, value] of response.headers) {

@@ -7,8 +7,8 @@ import { realClock } from "../clock.ts";
 import { realWebSocketClient } from "./websocket_client.ts";
 
 /**
- * The headers to test with. The second set takes a different code path on Bun, whose built-in client cannot repeat a
- * header.
+ * The headers to test with. The second set has a header with two values. Bun's built-in client cannot send a header
+ * twice, so this set exercises a different code path.
  */
 const headerSets = [{}, { "impersonate-group": joinHeaderValues(["crew", "cooks"]) }];
 

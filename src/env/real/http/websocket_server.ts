@@ -98,7 +98,7 @@ function connectionOf(webSocket: WebSocket, { protocol, sendsText = false }: Web
         });
       }),
     close(code, reason) {
-      // A paused connection would never read the peer's close frame.
+      // Resume reading first, because a paused connection would never receive the peer's close frame.
       if (webSocket.isPaused) webSocket.resume();
       webSocket.close(code, reason);
     },

@@ -15,9 +15,10 @@ const lifetimeSeconds = "10";
 const renewEveryMs = 3000;
 const readInterfacesEveryMs = 2000;
 /**
- * The script of the guard, a watchdog process that removes the address if Wherry crashes or stalls. The guard removes
- * the address when its standard input closes, or when no line arrives for 1.2 s. The line "stay" makes the guard exit
- * and leave the address in place. The script needs bash, because dash's `read` has no timeout.
+ * The script for the "guard", a watchdog process that removes the address if Wherry crashes or stalls. Wherry writes a
+ * line to the guard's standard input as a heartbeat. If the input closes, or no line arrives for 1.2 s, the guard
+ * removes the address. If the line is "stay", the guard exits without touching the address. The script needs bash,
+ * because dash's `read` has no timeout.
  */
 const guardScript = `trap "" TERM INT HUP
 while read -r -t 1.2 word; do [ "$word" = stay ] && exit; done
@@ -135,6 +136,7 @@ export class FloatingAddress {
           "dev",
           name.slice(0, -addressLabel.length - 1),
         ]);
+    // The address is already removed, so tell the guard to exit without running `ip address del`.
     this.#guard?.stdin?.end("stay\n");
     this.#guard = undefined;
   }

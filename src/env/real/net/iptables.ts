@@ -2,8 +2,8 @@ import { readFile } from "node:fs/promises";
 import { batchInput, run, runOrThrow } from "../host/run_tool.ts";
 
 /**
- * An iptables command. Current iptables uses the nftables backend. The legacy commands are also needed, because rules
- * created by iptables-legacy, or by software that bundles it, are in separate tables.
+ * The name of an iptables binary. On current systems, `iptables` stores its rules in nftables. It cannot see the rules
+ * that other software created with `iptables-legacy`, so the legacy binaries are needed too.
  */
 export type IptablesTool = "iptables" | "iptables-legacy" | "ip6tables" | "ip6tables-legacy";
 
@@ -41,9 +41,9 @@ export function chainForAcceptRules(ruleDump: string): "DOCKER-USER" | "FORWARD"
   const foreignRules = ruleDump
     .split("\n")
     .filter((line) => line.startsWith("-A FORWARD ") && !/--comment "?wherry/.test(line));
-  // Prefer DOCKER-USER, the chain that Docker reserves for other software. Docker moves the jump to this chain to the
-  // top of FORWARD at every start, so the chain always runs first. The chain may be missing, because firewalld removes
-  // Docker's chains if firewalld starts after Docker.
+  // Prefer DOCKER-USER, the chain that Docker reserves for other software. It always runs first, because Docker puts
+  // "-j DOCKER-USER" at the top of FORWARD whenever it starts. The chain may be missing, though: firewalld removes
+  // Docker's chains if it starts after Docker.
   if (foreignRules[0] === "-A FORWARD -j DOCKER-USER") return "DOCKER-USER";
   return foreignRules.length > 0 || /^:FORWARD DROP/m.test(ruleDump) ? "FORWARD" : undefined;
 }

@@ -12,7 +12,8 @@ import { readKernelRoutes } from "./kernel_routes.ts";
 interface AssignedAddress {
   readonly address: string;
   /**
-   * Whether another host may take over the address. Such an address is removed from this host when this process exits.
+   * Whether another host is standing by to take over the address. If true, the address is removed from this host when
+   * this process exits.
    */
   readonly hasStandby: boolean;
 }
@@ -81,7 +82,7 @@ export function defaultGateways(): string[] {
 export class LoadBalancerAddresses {
   readonly #log: Log;
   #socket: ArpSocket | undefined;
-  /** The guard: a shell process that removes the `hasStandby` addresses if this process dies. */
+  /** A shell process that outlives this one, and then removes the addresses that another host may take over. */
   #guard: ChildProcess | undefined;
   #arpUnavailable = false;
 
@@ -103,8 +104,7 @@ export class LoadBalancerAddresses {
     const addCommand = (assignment: string) =>
       `address add ${assignment} label ${assignment.replace(/.* dev /, "")}:${addressLabel}`;
     const lines = [...stale.map((assignment) => `address del ${assignment}`), ...missing.map(addCommand)];
-    // Start the guard (the cleanup process) before adding the addresses, so that a crash in between cannot leave them
-    // behind.
+    // Start the cleanup process before adding the addresses, so that a crash in between cannot leave them behind.
     this.#replaceGuard(addresses.filter(({ hasStandby }) => hasStandby).map(formatAssignment));
     if (lines.length > 0) await runOrThrow("ip", ["-batch", "-"], batchInput(lines));
     await this.#openArpSocket();
@@ -137,9 +137,9 @@ export class LoadBalancerAddresses {
   }
 
   /**
-   * Starts a new guard for these addresses, and stops the previous one. The guard removes the addresses when this
-   * process exits or is killed, so that another host can take them over. It is a shell script, which needs less than a
-   * megabyte of memory.
+   * Starts a new cleanup process for these addresses, and stops the previous one. When Wherry exits or is killed, the
+   * cleanup process removes the addresses, so that another host can take them over. It is a shell script, because that
+   * needs less than a megabyte of memory.
    */
   #replaceGuard(assignments: readonly string[]): void {
     const previousGuard = this.#guard;
@@ -159,7 +159,7 @@ export class LoadBalancerAddresses {
       guard.unref();
       this.#guard = guard;
     }
-    // "stay" makes the previous guard exit without removing its addresses.
+    // "stay" makes the previous cleanup process exit without removing its addresses.
     previousGuard?.stdin?.end("stay\n");
   }
 
@@ -172,7 +172,7 @@ export class LoadBalancerAddresses {
    * Sends ARP probes for `targets`. If `neighbours` is given, those hosts and the default gateways are probed too.
    * Returns:
    * - `repliedAddresses`: the sender IPs of the ARP packets received from other hosts since the last call.
-   * - `probed`: the IPs for which this call sent a probe.
+   * - `probedAddresses`: the IPs for which this call sent a probe.
    */
   async poll(
     targets: readonly string[],

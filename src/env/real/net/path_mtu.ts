@@ -70,7 +70,7 @@ export async function measurePathMtu(address: string, linkMtu: number): Promise<
     for (let probeSize = linkMtu; smallestLost - largestArrived > 1; ) {
       const result = await probe(probeSize);
       if (result === true) largestArrived = probeSize;
-      // If a router reported an MTU, try it next instead of bisecting.
+      // If a router reported its MTU, treat every larger size as lost. The next probe then tries exactly that MTU.
       else
         smallestLost =
           typeof result === "number" && result > largestArrived && result < probeSize ? result + 1 : probeSize;

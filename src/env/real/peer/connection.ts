@@ -164,7 +164,8 @@ export class PeerConnection {
       if (this.#ticks >= lingerTicks) this.#socket.destroy();
       return;
     }
-    // Count quiet ticks during setup too, so that the silence timeout does not restart when the connection is chosen.
+    // Count quiet ticks even before the connection is active, so that silence during setup counts towards
+    // `closeAfterQuietTicks`.
     this.#quietTicks++;
     if (this.#state !== "active") {
       if (this.#ticks >= setupTimeoutTicks)
@@ -208,9 +209,9 @@ export class PeerConnection {
       const [firstMessage] = messages;
       this.#socket.write(messages.length === 1 && firstMessage ? firstMessage : Buffer.concat(messages, bytes), () => {
         this.#writingBytes -= bytes;
-        // If the queue is backed up, a write completes only because the peer is reading. Count that as a heartbeat,
-        // since pings are stuck in the queue. Otherwise, a completed write proves nothing, because the kernel accepts
-        // data even if the peer is down.
+        // While the queue is backed up, our pings are stuck in it and get no pongs. A write can then complete only if
+        // the peer is reading, so the write counts as a heartbeat. If the queue is not backed up, a completed write
+        // proves nothing, because the kernel accepts data even if the peer is down.
         if (this.#isBackedUp) this.#quietTicks = 0;
         if (this.#sendQueue.length > 0) this.#flush();
         else if (this.#state === "closed") this.#socket.end();

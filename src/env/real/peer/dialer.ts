@@ -44,8 +44,9 @@ export class Dialer {
   /** The reason for the last failure at each address. */
   readonly #lastFailures = new Map<string, string>();
   /**
-   * The failures that have been logged, as "ADDRESS REASON". Each is logged only once until the peer reconnects. This
-   * is a set because one outage, such as an unplugged cable, can produce several reasons in alternation.
+   * The failures that have been logged, as "ADDRESS REASON". Each is logged only once until the peer reconnects.
+   * Remembering only the last failure would not be enough, because one outage, such as an unplugged cable, can
+   * alternate between several reasons.
    */
   readonly #loggedFailures = new Set<string>();
 
@@ -61,8 +62,8 @@ export class Dialer {
   }
 
   /**
-   * Whether there is an address whose latest attempt failed with `reason`. One address is enough, because the peer may
-   * reject the connection at one address and be unreachable at the others.
+   * Whether the latest attempt at any of the peer's addresses failed with `reason`. The addresses can differ: the peer
+   * may reject the connection at one address and be unreachable at the others.
    */
   hasFailedWith(reason: string): boolean {
     return [...this.#lastFailures.values()].includes(reason);

@@ -1,6 +1,6 @@
 /**
- * Fixtures for the real peer link's tests: raw peers, a connection that can be interrupted, a manual heartbeat clock,
- * and a key forger.
+ * Fixtures for the tests of the real peer link: a raw TLS client, a connection that can be interrupted, a manual
+ * heartbeat clock, and a peer with a forged key.
  */
 
 import { spawn, spawnSync } from "node:child_process";
@@ -185,8 +185,8 @@ export class InterruptibleProxy {
 }
 
 /**
- * True if Node.js is installed, which the forger needs. A forged private key embeds a public key that does not belong
- * to it. Bun's TLS rejects such a key, but Node.js's OpenSSL accepts it.
+ * True if Node.js is installed. `startForger` needs Node.js, because it uses a private key that embeds another key's
+ * public key. Bun's TLS refuses to load such a key, but Node.js's OpenSSL accepts it.
  */
 export const canForgeKeys = spawnSync("node", ["--version"]).status === 0;
 

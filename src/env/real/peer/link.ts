@@ -165,8 +165,6 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
       return {
         publicKey,
         connected: connection !== undefined,
-        // `deniedAdmission`: the peer does not admit this member. `hasOurKey`: the peer is connected to a clone of this
-        // member.
         deniedAdmission: connection === undefined && this.#dialers.get(publicKey)?.hasFailedWith(notAdmitted) === true,
         ...(this.#wasRejectedAsClone(publicKey) ? { hasOurKey: true } : {}),
         ...(clone && { clone: { address: clone.address, agoMs: this.monotonicMs() - clone.atMs } }),
@@ -335,9 +333,9 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
         const build = hello?.build === "" ? undefined : hello?.build;
         this.#effects.log.info("peer connected", { peer: this.#nameOf(key), address, build });
         this.#loggedRejections.delete(key);
-        // Do not reset the dial back-off if the peer has recently rejected this process as a clone. If the clone is the
-        // side that chooses the connection, every attempt looks successful at this point, because the peer's rejection
-        // arrives later.
+        // Reset the dial back-off, unless the peer has recently rejected this process as a clone. In that case,
+        // reaching this point does not prove success: this process can choose a connection before the peer's rejection
+        // arrives.
         if (!this.#wasRejectedAsClone(key)) this.#dialers.get(key)?.recordSuccess();
         this.#handler.connected?.(key);
       },

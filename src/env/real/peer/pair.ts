@@ -137,9 +137,10 @@ export class Pair<C extends Candidate> {
   }
 
   /**
-   * Drops the connection and returns true if it comes from a suspected clone. Called only if the peer is the deciding
-   * side. A clone then decides too, so it would choose this connection and start sending data at once. Dropping is safe
-   * even if the suspicion is wrong: a peer that has moved to another host simply dials again.
+   * Drops the connection and returns true if it comes from a suspected clone. This is used only if the peer is the
+   * deciding side. A clone has the peer's key, so it would also act as the deciding side: it would choose its own
+   * connection and start sending data at once. Dropping is safe even if the suspicion is wrong, because a peer that has
+   * moved to another host simply dials again.
    */
   #rejectIfSuspectedClone(connection: C): boolean {
     if (!this.#recordIfSuspectedClone(connection)) return false;

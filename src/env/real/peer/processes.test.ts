@@ -82,6 +82,7 @@ describe.skipIf(!existsSync(deno))("on Deno (needs Deno)", () => {
     const client = await startForger(bunIdentity, (await startDenoPeer([])).port);
     closers.push(() => client.stop());
     await until(() => wasForgerRejected("client", client), "the forged client to be rejected");
+    // This forger is used only as a server, so its client side gets a dummy port.
     const server = await startForger(bunIdentity, 1);
     closers.push(() => server.stop());
     await startDenoPeer([server.address]);

@@ -8,7 +8,7 @@ const dayMs = 86_400_000;
 const clockSkewMs = 5 * 60_000;
 const algorithm = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
 
-/** The fixed notBefore date of every CA certificate. The date predates Wherry, so a new CA is always valid already. */
+/** The fixed notBefore date of every CA certificate. It is in the past, so a new CA is valid immediately. */
 const caNotBefore = new Date(Date.UTC(2025, 0, 1));
 
 /** A validity period that never expires. In RFC 5280, 4.1.2.5, 99991231235959Z means that there is no expiry date. */

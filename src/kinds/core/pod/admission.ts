@@ -27,9 +27,11 @@ export function isMirrorPod({ metadata }: Pick<NewPod, "metadata">): boolean {
 }
 
 /**
- * Sets a new pod's initial status. Also sets the ServiceAccount name, the default priority and the default tolerations,
- * as Kubernetes' admission plugins do. Pod templates do not get these fields. The token volume is not added here. The
- * API server adds it separately, because that step must read the ServiceAccount.
+ * Sets a new pod's initial status, and the defaults that Kubernetes' admission plugins add to pods but not to pod
+ * templates: the ServiceAccount name, the priority and the tolerations.
+ *
+ * The API server adds the ServiceAccount's token volume in a separate step, because that step must read the
+ * ServiceAccount.
  */
 export function preparePod(pod: NewPod): void {
   const spec = pod.spec;

@@ -91,7 +91,10 @@ export function validateContainerSecurity(
 const sysctlNamePattern = "([a-z0-9]([-_a-z0-9]*[a-z0-9])?[\\./])*[a-z0-9]([-_a-z0-9]*[a-z0-9])?";
 const sysctlRegExp = new RegExp(`^${sysctlNamePattern}$`);
 
-/** The pod fields that select the host's network and IPC namespaces. A pod may not set sysctls in a host namespace. */
+/**
+ * For each Linux namespace, the pod field that makes the pod share that namespace with the host. A pod may not set
+ * sysctls in a namespace that it shares with the host.
+ */
 const hostNamespaceFields = { network: "hostNetwork", ipc: "hostIPC" } as const;
 
 export function validatePodSecurity(spec: DeepReadonly<PodSpec>, path: string): Errors {

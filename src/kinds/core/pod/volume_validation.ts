@@ -185,7 +185,8 @@ function validateCertificateSources(
     const at = `${path}.clusterTrustBundle`;
     errors.push(
       ...ratcheted(validateBundleProjection(clusterTrustBundle, at)),
-      // Path errors always reject a new object, even one that is restored from a backup.
+      // A restore from a backup is normally exempt from ratcheted rules. The path check protects the node, so it is
+      // enforced even then.
       ...ratchetedExceptOnCreate(checkFilePath(clusterTrustBundle.path, `${at}.path`)),
     );
   }

@@ -28,8 +28,8 @@ export function podWarnings(pod: PodOrTemplate, old?: unknown): string[] {
 }
 
 /**
- * Warns on create if the object's name is not a DNS label. `usage` describes where the name is used, for the warning
- * text.
+ * Warns on create if the object's name is not a DNS label. `usedIn` completes the warning's phrase "this is used in
+ * ...".
  */
 export function hostNameWarnings({ metadata }: NamedObject, old: unknown, usage = "Pod names and hostnames"): string[] {
   const name = metadata?.name;
@@ -89,8 +89,9 @@ export function podTemplateWarnings({ metadata, spec }: PodOrTemplate, path: str
       const { name, securityContext } = container;
       if (securityContext?.seccompProfile === undefined)
         warnings.push(...annotationWarnings(`${containerSeccompPrefix}${name}`, seccompText));
-      // Warn about the deprecated AppArmor annotation if the appArmorProfile field is missing. Also warn if the field
-      // matches the annotation, because the field may have been filled in from the annotation automatically.
+      // Warn about the deprecated AppArmor annotation, unless the user has also set the appArmorProfile field. If the
+      // field matches the annotation, it may have been copied from the annotation automatically, so warn in that case
+      // too.
       const annotatedProfile = profileOfAnnotation(annotations[appArmorAnnotationPrefix + name] ?? "");
       if (
         securityContext?.appArmorProfile === undefined ||

@@ -244,9 +244,9 @@ export function missingResourcesMessage(names: readonly string[], spec: DeepRead
 }
 
 /**
- * Returns the time at which a terminating pod stops counting against quota, so that a pod on a lost node does not block
- * its replacement. `deletionTimestamp` marks the end of the pod's grace period. This function adds a second grace
- * period, and one minute for clock skew between servers.
+ * Returns the time at which a terminating pod stops counting against quota. Without such a deadline, a pod on a lost
+ * node would block its replacement forever. The time is `deletionTimestamp` (the end of the grace period), plus a
+ * second grace period, plus one minute for clock skew between servers.
  */
 export function quotaReleaseTimeMs({ metadata }: { readonly metadata?: DeepReadonly<ObjectMeta> | undefined }): number {
   const { deletionTimestamp, deletionGracePeriodSeconds = 0 } = metadata ?? {};

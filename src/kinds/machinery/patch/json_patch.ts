@@ -8,7 +8,7 @@ import { PatchError } from "./patch_error.ts";
 const operationLimit = 10_000;
 const copiedBytesLimit = 3 << 20;
 /**
- * Inserting or removing a list item shifts all items after it. This limits the total number of shifted items per patch.
+ * The maximum number of list items that one patch may shift. Each insertion or removal shifts all the items after it.
  */
 const shiftedItemsLimit = 500_000_000;
 

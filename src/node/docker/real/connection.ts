@@ -9,8 +9,9 @@ import { Version } from "../responses.ts";
  * The minor number of the newest Docker API version that this code was checked against. With an older Docker, the
  * daemon's own API version is used.
  *
- * Keep this at 53 or higher, because only API 1.53 and later report whether an image was pulled or built. Checking for
- * a digest is no substitute, because the containerd image store (the default in Docker 29) gives every image a digest.
+ * Keep this at 53 or higher, because only API 1.53 and later report whether an image was pulled or built. Wherry cannot
+ * infer this from whether the image has a digest: the containerd image store (the default in Docker 29) gives built
+ * images a digest too.
  */
 const newestApiMinor = 54;
 /** The minor number of the oldest supported API version, which is that of Docker 20.10. */

@@ -117,9 +117,9 @@ export class ContainerList {
   }
 
   /**
-   * Returns the IDs of the containers that should appear in Docker's list. Any that do not appear are treated as
-   * hidden. So call this before requesting the list, or a container created during the request would wrongly count as
-   * hidden.
+   * Returns the IDs of the containers that should appear in Docker's list. A container that is expected but not listed
+   * is treated as hidden. Call this method before requesting the list. Otherwise a container that is created during the
+   * request could be expected but not listed.
    */
   #expectedIds(podUids: readonly string[] | undefined): string[] {
     if (podUids === undefined) return this.#options.hiddenContainers?.trackedIds() ?? [];
@@ -167,8 +167,9 @@ export class ContainerList {
 
   /**
    * Inspects a container in the "created" state. Docker blocks this request while the container starts, and a start can
-   * hang, for example on an NFS mount. To avoid delaying other pods, this method times out and returns a result built
-   * from `summary`. It cannot omit the container instead, because the kubelet would then replace it.
+   * hang, for example on an NFS mount. To avoid delaying other pods, this method gives up after a timeout and builds
+   * its result from `summary`. The container must stay in the list, because the kubelet would replace a container that
+   * is missing.
    */
   #inspectCreated(summary: ContainerSummary): Promise<InspectedContainer | undefined> {
     const { Id: id } = summary;

@@ -118,8 +118,8 @@ test("if a container's start hangs, only the first list call is delayed, and the
 
 test("an image's source repositories are read with the newest API version that Docker supports", async () => {
   const image = { RepoTags: ["app:latest"], RepoDigests: ["app@sha256:2"], Id: "sha256:2", Size: 1 };
-  // Like Docker, return the fields that describe an image's origin only for API 1.53 or later. `Config` is empty in
-  // that response, because API 1.52 and later omit unset fields.
+  // Imitate Docker, which reports where an image came from only in API 1.53 or later. The fake also returns an empty
+  // `Config` for those versions, because Docker has omitted unset fields since API 1.52.
   const imageResponder = (originFields: object) => (request: IncomingMessage) =>
     Number(/^\/v1\.(\d+)\//.exec(request.url ?? "")?.[1]) >= 53 ? { ...image, Config: {}, ...originFields } : image;
   apiVersion = "1.55";
@@ -130,7 +130,8 @@ test("an image's source repositories are read with the newest API version that D
   expect(await sources()).toEqual(["docker.io/library/app"]);
   respond = imageResponder({ Descriptor: { digest: "sha256:2" } });
   expect(await sources()).toEqual([]);
-  // In the classic image store, the image ID differs from the manifest's digest, and only pulled images have a digest.
+  // An image ID that differs from the manifest digest indicates Docker's classic image store. In that store, only
+  // pulled images have RepoDigests, so RepoDigests shows where the image came from.
   respond = imageResponder({ Id: "sha256:1" });
   expect(await sources()).toEqual(["app"]);
   apiVersion = "1.47";

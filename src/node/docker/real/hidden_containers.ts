@@ -1,10 +1,11 @@
 /**
  * Terminates "hidden" containers: those that are still running although Docker no longer lists them. This happens with
  * live-restore if Docker is restarted with a different image store or data root. If the kubelet started a replacement,
- * both containers would write to the pod's volumes. To detect hidden containers, an empty marker file is created before
- * each container starts, and is deleted when Docker confirms the container's removal. The markers are stored in /run
- * for three reasons: /run is cleared by a reboot, it stays writable when the disk is full, and it is not copied along
- * with the data directory.
+ * both containers would write to the pod's volumes.
+ *
+ * To detect hidden containers, an empty marker file is created before each container starts, and is deleted when Docker
+ * confirms the container's removal. The markers are stored in /run for three reasons: /run is cleared by a reboot, it
+ * stays writable when the disk is full, and it is not copied along with the data directory.
  */
 import { createHash } from "node:crypto";
 import { mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
@@ -99,8 +100,8 @@ export class HiddenContainers {
   }
 
   /**
-   * Terminates the expected containers that Docker no longer lists. Also starts tracking running containers that have
-   * no marker, such as those started by an earlier Wherry release.
+   * Terminates the containers in `expectedIds` that Docker no longer lists. Also starts tracking running containers
+   * that have no marker, such as those started by an earlier Wherry release.
    */
   async reconcile(expectedIds: readonly string[], listedByDocker: readonly ContainerSummary[]): Promise<void> {
     const ids = new Set(listedByDocker.map(({ Id }) => Id));

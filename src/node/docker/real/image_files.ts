@@ -16,8 +16,8 @@ import { type ContainerSummary, CreateResponse } from "../responses.ts";
 import { unpackExport } from "./unpack.ts";
 
 /**
- * The timeout for reading files. It is as long as the timeout for starting a container, because on a slow host Docker
- * may be busy with other pods' sandboxes.
+ * The timeout for reading files. It equals the timeout for starting a container, because on a slow host the read may
+ * have to wait while Docker starts other pods.
  */
 const requestTimeoutMs = 180_000;
 const unpackTimeoutMs = 3_600_000;
@@ -42,7 +42,7 @@ export interface DockerImageFilesOptions {
 
 export class DockerImageFiles {
   readonly #options: DockerImageFilesOptions;
-  /** Cached accounts by image ID, oldest first. */
+  /** The cached contents of /etc/passwd and /etc/group, by image ID, oldest first. */
   readonly #cache = new Map<string, Promise<ImageAccounts>>();
   /** The `imageReader` label values of the reader containers that are in use. */
   readonly #activeReaders = new Set<string>();

@@ -32,8 +32,7 @@ function processCgroupDir(procCgroupText: string): string {
 }
 
 /**
- * Runs systemctl. Wherry's container image does not include systemctl, so the fallback runs the host's binary in the
- * host's mount namespace.
+ * Runs systemctl. If it is not installed, as in Wherry's container image, runs the host's systemctl through nsenter.
  */
 async function systemctl(...args: string[]): Promise<void> {
   const run = (program: string, programArgs: readonly string[]) =>

@@ -132,8 +132,8 @@ const runtimeOf = (clusterUid: string, host = dockerHost) =>
 describe.skipIf(!isDockerAvailable)("a real runtime (needs Docker)", () => {
   const clusterUids: string[] = [];
   beforeAll(async () => {
-    // Build the test images only if they are missing. The build downloads a package, which fails in an isolated network
-    // namespace.
+    // Skip the image build if the test images exist, because the build downloads a package and would fail in an
+    // isolated network namespace.
     if ((await docker.listImages({ filters: { reference: ["busybox:latest"] } })).length > 0) return;
     const script = join(import.meta.dirname, "..", "..", "..", "..", "scripts", "test_images.ts");
     const build = spawnSync(process.execPath, [script], { encoding: "utf8" });
@@ -319,7 +319,8 @@ describe.skipIf(!isDockerAvailable)("a real runtime (needs Docker)", () => {
           .flatMap((directory) => names.map((name) => `${directory}/${name}`))
           .filter((file) => existsSync(file))
           .map((file) => readFileSync(file, "utf8").trim());
-      // Skip this check with the systemd cgroup driver, which names the directories differently.
+      // The directories are not found under the systemd cgroup driver, which names them differently. Skip the check in
+      // that case.
       if (existingCgroups().length > 0) {
         expect(read("memory.max", "memory.limit_in_bytes")).toEqual([String(limits.memoryBytes)]);
         expect(read("cpu.max", "cpu.cfs_quota_us")[0]).toMatch(/^20000/);

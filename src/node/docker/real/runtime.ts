@@ -78,9 +78,9 @@ class DockerRuntime implements ContainerRuntime {
   #cachedHostRestrictions: HostRestrictions | undefined;
   #cachedCgroupDriver: RuntimeVersion["cgroupDriver"] | undefined;
   /**
-   * The Git commit that containerd was built from, as Docker last reported it. Containers that share one containerd
-   * shim form a "shim group". Group names are derived from this commit, so that an upgraded containerd does not reuse
-   * old shims.
+   * The version of containerd as a Git commit, as Docker last reported it. It is part of the name of each shim group
+   * (the containers that share one containerd shim). After a containerd upgrade, new containers therefore get new
+   * shims.
    */
   #containerdCommit: string | undefined;
   #applyReservationsResult: Promise<boolean> | undefined;
@@ -298,8 +298,8 @@ class DockerRuntime implements ContainerRuntime {
     if (inspected?.State.Status === "running") this.#containerList.recordRunning(sandboxId, inspected);
     const limits = inspected?.Config.Labels[labels.podLimits];
     const cgroupParent = inspected?.HostConfig.CgroupParent ?? "";
-    // `setPodLimits` throws if Wherry cannot see the host's cgroups. Call it even for a pod without limits, because
-    // --system-reserved and --kube-reserved also depend on access to those cgroups.
+    // Call `setPodLimits` even for a pod without limits, because it also checks that Wherry can see the host's cgroups,
+    // and throws otherwise. Without that access, --system-reserved and --kube-reserved would not be enforced.
     if (cgroupParent !== "") await setPodLimits(pid, cgroupParent, JSON.parse(limits ?? "{}"));
     return { pid };
   }

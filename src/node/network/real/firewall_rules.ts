@@ -1,6 +1,6 @@
 /**
- * Finds and removes Wherry's rules in the host's firewalls by their comment. Shared by pod_firewall.ts and
- * tunnel_firewall.ts.
+ * Finds and removes Wherry's rules in the host's firewalls. The rules are identified by their comment. Shared by
+ * pod_firewall.ts and tunnel_firewall.ts.
  */
 
 import { run } from "../../../env/real/host/run_tool.ts";

@@ -1,6 +1,6 @@
 /**
- * Configures firewalld through firewall-cmd, as Docker does. Editing firewalld's nftables table directly is not
- * possible since firewalld 2.2. Wherry changes only firewalld's runtime configuration, so a reload drops the changes.
+ * Configures firewalld through firewall-cmd, as Docker does, because firewalld 2.2 and later do not let other programs
+ * edit their nftables table. Wherry changes only firewalld's runtime configuration, so a reload drops the changes.
  * network_repair.ts then applies them again.
  */
 import { run } from "../../../env/real/host/run_tool.ts";

@@ -132,8 +132,8 @@ async function addForwardRules(tool: IptablesTool, ruleDump: string): Promise<bo
  */
 async function areLegacyTablesUnreadable(): Promise<boolean> {
   if (!(await hasLegacyTables()) || (await dumpFilterTable("iptables-legacy")) !== undefined) return false;
-  // `iptables-legacy` could not read the tables, but plain `iptables` may be the legacy tool, as it always was before
-  // version 1.8. It is the legacy tool unless its version string contains "nf_tables".
+  // `iptables-legacy` could not read the tables. Plain `iptables` can read them if it uses the legacy backend, as all
+  // versions before 1.8 do. If it uses the nftables backend instead, its version string contains "nf_tables".
   const version = await run("iptables", ["--version"]).catch(() => undefined);
   return version === undefined || version.stdout.includes("nf_tables");
 }

@@ -73,7 +73,7 @@ class LinuxPodNetwork implements PodNetwork {
   readonly #routes: PodRoutes;
   readonly #keyFile: string;
   readonly #pods = new Map<string, AttachedPod>();
-  /** The sysctls that this host does not let Wherry set. `restore` does not report them as missing. */
+  /** The sysctls that Wherry failed to write on this host. `restore` ignores their values. */
   readonly #unwritableSysctls = new Set<string>();
   #rulesWatcher: Promise<RulesGeneration | RulesMonitor> | undefined;
   #restoreCount = 0;
@@ -142,8 +142,8 @@ class LinuxPodNetwork implements PodNetwork {
         await writeFile(`/proc/sys/${path}`, value);
         this.#unwritableSysctls.delete(path);
       } catch (error) {
-        // Only warn, because /proc/sys may be read-only in a container. If forwarding is really off, the pod's first
-        // probe or request fails.
+        // Only warn, because /proc/sys may be read-only in a container, where the sysctl may already have the right
+        // value. If IP forwarding really is off, the problem shows when a pod's first probe or request fails.
         if (!this.#unwritableSysctls.has(path))
           this.#log.warn("cannot set a sysctl", { path, value, error: describeError(error) });
         this.#unwritableSysctls.add(path);

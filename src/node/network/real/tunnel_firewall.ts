@@ -40,8 +40,8 @@ const vxlanPeersOf = (nodePaths: readonly NodePath[]) =>
   nodePaths.filter(({ kind }) => kind === "vxlan").map(({ via }) => via);
 
 /**
- * Drops VXLAN packets with Wherry's VNI unless they come from these nodes. Other software's tunnels have different
- * VNIs.
+ * Returns an nftables script that drops VXLAN packets unless they come from one of the given nodes. The rule matches
+ * only Wherry's VNI, so other software's tunnels are not affected.
  */
 function vxlanFilterRules(nodePaths: readonly NodePath[]): string {
   const peers = vxlanPeersOf(nodePaths);

@@ -72,7 +72,7 @@ try {
   assert.ok(reaches(web, "10.42.0.3"), "the web pod can still connect to other pods and receive replies");
   assert.match(spawnSync("bash", ["-c", "echo > /dev/tcp/10.42.0.2/80"], { encoding: "utf8" }).stderr, /refused/);
 
-  // Switching between sets of policies uses only incremental changes.
+  // A policy change must update the nft table in place, so the forward chain must keep its handle.
   const forwardChainHandle = () =>
     /chain forward \{ # handle (\d+)/.exec(run("nft", "-a", "list", "table", "ip", "wherry-policy"))?.[1];
   const originalHandle = forwardChainHandle();
@@ -115,6 +115,7 @@ try {
   run("nft", `add rule ip node prerouting ip daddr { 192.0.2.1, 192.0.2.2 } tcp dport 80 dnat to ${proxyAddress}:80`);
   run("nft", "add rule ip node prerouting ip daddr 192.0.2.80 tcp dport 80 dnat to 192.0.2.1:30080");
   run("nft", "add rule ip node prerouting ip daddr 192.0.2.81 tcp dport 80 dnat to 10.42.0.3:80");
+  // Applies an egress rule to the web pod. Returns the last octet of each address that the pod can then reach.
   const reachableHosts = async (rule: NetworkPolicyEgressRule) => {
     await kernel.apply(view(pods, { podSelector, policyTypes: ["Egress"], egress: [rule] }));
     const hosts = [1, 2, 7, 80, 81];

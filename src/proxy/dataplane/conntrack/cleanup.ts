@@ -71,10 +71,9 @@ async function deleteWithTool(filterArgs: readonly string[]): Promise<void> {
 const replyGraceMs = 200;
 
 /**
- * Deletes the conntrack entries of unanswered TCP connection attempts to removed endpoints. Usually the endpoint did
- * not answer because its node is down. Without the deletion, the kernel would keep sending retransmitted SYNs to that
- * endpoint. For two minutes, new connections with the same source port would also go there. The deletion runs in the
- * background.
+ * Deletes, in the background, the conntrack entries of unanswered TCP connection attempts to removed endpoints (usually
+ * on a node that is down). Such an entry would otherwise last for two minutes. During that time, the kernel would send
+ * retransmitted SYNs, and new connections with the same source port, to the removed endpoint.
  */
 export class UnrepliedConnectionCleaner {
   readonly #netlink: Netlink;

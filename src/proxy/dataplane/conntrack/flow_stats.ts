@@ -1,6 +1,6 @@
 /**
- * Reads connection statistics from conntrack, on request only. Between requests, the only cost is that the kernel
- * updates two counters per packet.
+ * Reads connection statistics from conntrack on demand. While no statistics are requested, the only overhead is that
+ * the kernel updates two counters per packet.
  */
 import { readFile, writeFile } from "node:fs/promises";
 import { type Netlink, openNetlink } from "../../../env/real/net/netlink.ts";

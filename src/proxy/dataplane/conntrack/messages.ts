@@ -54,6 +54,8 @@ export function parseFlow({ payload }: NetlinkMessage, protocol: keyof typeof pr
 
 function parseTuple(tuple: Uint8Array, protocolNumber: number) {
   const parts = attributesIn(tuple);
+  // In a tuple, attribute 1 (CTA_TUPLE_IP) holds the addresses. Attribute 2 (CTA_TUPLE_PROTO) holds the protocol
+  // number, the source port and the destination port, as its attributes 1 to 3.
   const protocol = attributesIn(parts.get(2) ?? new Uint8Array());
   if (protocol.get(1)?.[0] !== protocolNumber) return undefined;
   const addresses = attributesIn(parts.get(1) ?? new Uint8Array());

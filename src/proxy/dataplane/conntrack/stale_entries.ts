@@ -63,7 +63,8 @@ function staleFlowsToListedPorts({ added, removed, changedGroups }: ElementChang
   for (const element of removed.filter(isUdpDestination))
     if (!currentIds.has(idOf(element)))
       stale.set(idOf(element), { ...frontendOf(element), endpoint: endpointOf(element, proxyAddress) });
-  // A flow that started before the frontend existed was not translated, so it would keep bypassing the Service.
+  // A flow that started before its Service port was added has a conntrack entry without DNAT, so it would keep
+  // bypassing the Service.
   for (const element of added.filter(isUdpDestination))
     if (!previousFrontends.has(frontendId(element))) stale.set(frontendId(element), frontendOf(element));
   return [...stale.values()];
@@ -81,9 +82,9 @@ export function removedTcpEndpoints({ removed, changedGroups }: ElementChange): 
 }
 
 /**
- * Returns a predicate for checking UDP flows at startup, when the previous nftables table is unknown. The predicate is
- * true if a flow's destination matches the current table, or if the flow is unrelated to Services. Its `address` and
- * `port` are the flow's original destination.
+ * Returns a predicate that decides which UDP flows to keep at startup, when the previous nftables table is unknown. The
+ * predicate takes a flow's original `address` and `port`, and the `endpoint` that the flow is sent to. It returns true
+ * if `table` allows that endpoint, or if the flow is unrelated to Services.
  */
 export function validFlowPredicate(table: TableSpec): (address: string, port: number, endpoint: string) => boolean {
   const destinations = new Map<string, Set<string>>();

@@ -11,7 +11,7 @@ import {
   ProtocolError,
 } from "./validation.ts";
 
-/** Validates the fields that the ingress proxy relies on. The other fields are optional and are passed on unchanged. */
+/** Validates the required fields of the ingress proxy's state. Other fields are passed on unchecked. */
 export function checkHttp(value: unknown, at: string): HttpState {
   const { listeners, certificates } = checkObject(value, at);
   checkEach(listeners, `${at}.listeners`, checkListener);

@@ -142,8 +142,9 @@ describe("the link to the proxy", () => {
       const record = (message: string) => void messages.push(message);
       const log = { ...silentLog, warn: record, error: record };
       let isClosed = false;
-      // Close the link while a new proxy is starting. The link logs that it lost the old proxy, spawns a new one, and
-      // then reads the clock. So the first clock read after a log message is the right moment.
+      // Use the clock as a hook to close the link while a new proxy is starting. The link first logs that it lost the
+      // old proxy, then spawns a new proxy, and then reads the clock. The first clock read after a log message
+      // therefore happens during the new proxy's startup.
       const monotonicMs = () => {
         if (messages.length > 0) {
           link?.close();

@@ -1,7 +1,7 @@
 /**
- * Computes and applies the difference between two proxy states. This way, adding one endpoint among thousands of
- * Services sends and stores only that change, not the full state. Both sides hold full states, and a change is applied
- * only to the exact state that it was computed from. Does no I/O.
+ * Computes and applies the difference between two proxy states. If one endpoint is added among thousands of Services,
+ * only that change has to be sent and stored. The sender and the receiving proxy each hold the full state, and a change
+ * is applied only to the exact state that it was computed from. Does no I/O.
  */
 import type { ClusterRecords, DnsService } from "../../../dns/cluster_records.ts";
 import type { Listener, ProxyState } from "../../state.ts";
@@ -28,7 +28,10 @@ export interface ListChange<T> {
 }
 
 const listenerKey = ({ key }: Listener) => key;
-/** Returns the sort key of a Service's DNS records. The trailing colon makes these keys sort like listener keys. */
+/**
+ * Returns the sort key of a Service's DNS records. Listener keys also start with "NAMESPACE/NAME:", so both kinds of
+ * key put Services in the same order.
+ */
 const dnsServiceKey = ({ namespace, name }: DnsService) => `${namespace}/${name}:`;
 
 const isSame = (a: unknown, b: unknown) => a === b || JSON.stringify(a) === JSON.stringify(b);

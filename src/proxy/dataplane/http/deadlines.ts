@@ -10,9 +10,10 @@ export interface DeadlineItem {
 }
 
 /**
- * Tracks many deadlines with a single timer, which runs only while items are watched. Every request adds and removes an
- * item, so the items are in an array rather than a Set: JavaScriptCore's Set retains deleted entries until the next
- * full garbage collection.
+ * Tracks many deadlines with a single timer, which runs only while items are watched.
+ *
+ * The items are kept in an array rather than a Set. Every request adds and removes an item, and JavaScriptCore's Set
+ * would retain all removed items until the next full garbage collection.
  */
 export class Deadlines {
   readonly #clock: Clock;

@@ -76,8 +76,9 @@ export function routeRequest(
   }
 
   const ownFilters = [...(route.filters ?? emptyList), ...(backend?.config.filters ?? emptyList)];
-  // A backend may interpret an ambiguous path such as "/admin/../x" as belonging to another route. So the request also
-  // inherits that route's access filters (guards).
+  // The proxy and the backend may disagree about an ambiguous path: "/admin/../x" may match the route for "/x" here,
+  // while the backend treats it as a path under "/admin". The request must therefore also pass the access filters
+  // (guards) of the route for "/admin". These filters are called "inherited" below.
   const inheritedFilters = inheritedGuards(match);
   const filters = [...ownFilters, ...inheritedFilters.map(({ filter }) => filter)];
   const plan = new RequestPlan(client, request, match, dependencies.randomFraction);

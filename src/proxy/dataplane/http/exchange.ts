@@ -241,8 +241,10 @@ export class Exchange implements ClientEvents, UpstreamEvents, ConnectCallbacks,
   }
 
   /**
-   * Whether the limits in `route.retries` allow another attempt. A route with a Gateway API `retryPolicy` ignores those
-   * limits, and `#retryByPolicy` limits its attempts instead.
+   * Whether another attempt is allowed. A route has two kinds of retry settings:
+   * - `retryPolicy` comes from the Gateway API. If it is set, this method returns true, because `#retryByPolicy`
+   *   enforces the policy.
+   * - `retries` applies otherwise, and is checked here.
    */
   #mayAttempt(): boolean {
     if (this.#triedEndpoints === undefined || this.#route?.retryPolicy !== undefined) return true;
@@ -268,8 +270,9 @@ export class Exchange implements ClientEvents, UpstreamEvents, ConnectCallbacks,
     this.#isBackendBackpressured = false;
     for (const part of this.#replayBody ?? [])
       this.#isBackendBackpressured = !upstreamRequest.send(part, 0, part.length);
-    // From here on, the backend may act on the request even if it never responds. So a non-idempotent request is resent
-    // only if the backend responds with a status that the retry policy lists.
+    // Once the request is sent, the backend may act on it even without responding. A non-idempotent request is
+    // therefore resent only for a response status that the retry policy lists. If there are no such statuses, the
+    // buffered body is no longer needed.
     if (!idempotentMethods.has(this.#request.method) && !this.#route?.retryPolicy?.codes.length)
       this.#replayBody = undefined;
     this.#restartTimeout();
@@ -298,7 +301,8 @@ export class Exchange implements ClientEvents, UpstreamEvents, ConnectCallbacks,
       this.#abort();
       return;
     }
-    // A reused connection may just have been stale, so its endpoint is tried again.
+    // A failure on a reused connection does not count against the endpoint, because the connection may just have been
+    // stale.
     if (!this.#isConnectionReused) {
       this.#markEndpointFailed();
       this.#failedSends++;

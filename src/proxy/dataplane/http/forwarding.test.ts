@@ -167,7 +167,8 @@ describe("input from a backend", () => {
     const backend = await startRawBackend(fixture);
     await fixture.apply({ a: [{ to: [backend], protocol: "h2c" }] });
     const client = dial(fixture).send("POST / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n");
-    // The proxy adds "te: trailers" to the request's headers, so that word shows that the request has arrived.
+    // Wait until the request reaches the backend. The request contains "trailers", because the proxy adds the header
+    // "te: trailers".
     (await waitForBackendToReceive(backend, "trailers")).send(
       Buffer.concat([frame(frameType.settings, 0, 0), ...frames]),
     );

@@ -38,8 +38,8 @@ describe.each([
     const hosts = { "": [{ to: [backend] }] };
     await fixture.apply(hosts);
     expect(await fixture.fetchText("any", "/")).toBe("pod");
-    // `restrictedFrontends` lists the Service ports whose pods a NetworkPolicy restricts: "ADDRESS:PORT" pairs in
-    // `addressed`, and node ports in `nodePorts`. Here the backend poses as a restricted node port.
+    // The proxy must not connect to a Service port whose pods a NetworkPolicy restricts. `restrictedFrontends` lists
+    // those ports. The test lists the backend's own address and port there, as if they were a node port.
     const restrictedFrontends = { addressed: [], nodePorts: [backend.port], nodeAddresses: [backend.address] };
     await fixture.apply(hosts, [], { restrictedFrontends });
     expect((await fixture.request("any", "/")).status).toBe(502);

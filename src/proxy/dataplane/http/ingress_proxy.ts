@@ -137,7 +137,7 @@ export class IngressProxy implements HttpServer {
 
   /**
    * Applies a state. Routes, certificates and endpoints take effect immediately. Returns:
-   * - `lastPickMs`: the last time at which the proxy may have picked a now-removed endpoint for a request.
+   * - `lastPickMs`: the latest time at which a request may have been sent to an endpoint that this state removes.
    * - `opened`: a promise that resolves once the proxy has tried to open every port.
    */
   apply(state: HttpState): { readonly lastPickMs: number; readonly opened: Promise<void> } {

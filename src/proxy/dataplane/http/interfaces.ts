@@ -86,14 +86,14 @@ export interface ClientEvents {
   /** Whether this is a gRPC call, whose client may stop reading for a long time. */
   readonly isGrpc: boolean;
   /**
-   * Starts the exchange. For a request with a body, this is the first event. For a request without a body,
-   * `requestEnded` is called first, and then `begin`.
+   * Starts the exchange. This is normally the first event. The exception is a request without a body, for which
+   * `requestEnded` is called before `begin`.
    */
   begin(): void;
   requestData(bytes: Uint8Array, from: number, to: number): void;
   /**
-   * Called at the end of the request body. Request trailers are dropped, as in nginx, because some backends merge them
-   * into the headers, which would bypass the filters.
+   * Called at the end of the request body. Request trailers are dropped, as in nginx. Some backends merge trailers into
+   * the headers, so a client could otherwise use them to smuggle a header past the proxy's filters.
    */
   requestEnded(): void;
   clientWritable(): void;

@@ -204,9 +204,9 @@ export class Listener implements HttpConnectionOwner, LinkOwner {
   }
 
   /**
-   * Selects the route table if a trusted proxy reports a different scheme than this port's. For example, a load
-   * balancer may terminate TLS and forward to port 80. A request for an Ingress then uses the routes of port 443. A
-   * request for a Gateway always uses this listener's routes.
+   * Selects the route table for a request whose original scheme, as reported by a trusted proxy, differs from this
+   * port's scheme. For example, a load balancer may terminate TLS and forward to port 80. A request for an Ingress then
+   * uses the routes of port 443. A request for a Gateway always uses this listener's routes.
    */
   #tableForScheme(isSecure: boolean, request: ClientRequest): RouteTable<LiveRoute> {
     const otherSchemeTable = this.#options.ingressTable(isSecure);
@@ -225,7 +225,7 @@ export class Listener implements HttpConnectionOwner, LinkOwner {
     this.#links.delete(link);
   }
 
-  /** Stops accepting clients. Connections close after their requests. */
+  /** Stops accepting clients. Each open connection closes when its in-flight requests have finished. */
   stop(): void {
     enableAcceptQueueMigration();
     for (const socket of this.#sockets) socket.stop();

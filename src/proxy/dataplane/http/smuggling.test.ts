@@ -189,8 +189,9 @@ test("forwards only authorised requests from corrupted HTTP/1.1 input", async ()
     expectAuthorised([...whole.forwarded, ...split.forwarded]);
     const completeRequests = ({ forwarded }: typeof whole) =>
       forwarded.filter(({ isComplete }) => isComplete).map(summary);
-    // The proxy closes the connection if it responds before the request is complete, which can depend on how the bytes
-    // are split. If either run was closed, require only that one run's requests are a prefix of the other's.
+    // If the proxy responds before a request is complete, it closes the connection. Whether that happens can depend on
+    // how the bytes are split, so one run may stop earlier. Its requests must then be a prefix of the other run's
+    // requests.
     if (!split.client.isClosed && !whole.client.isClosed)
       expect(completeRequests(split)).toEqual(completeRequests(whole));
     else {

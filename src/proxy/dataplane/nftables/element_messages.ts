@@ -78,9 +78,10 @@ function elementAttributes({ setName, key, value }: Element, withValue: boolean)
 
 /**
  * Encodes a concatenated key, such as "10.43.0.9 . tcp . 80 . 0" (address, protocol, port and endpoint index). Each
- * part takes four bytes. The first plain number is a port, and later ones are endpoint indexes. If `isPortless` is set,
- * all plain numbers are indexes. Addresses and ports are in network byte order, and indexes are in host byte order. If
- * a part is a CIDR, `boundary` selects whether its first or last address is encoded.
+ * part takes four bytes.
+ * - An address is in network byte order. For a CIDR, `boundary` selects the first or the last address.
+ * - The first integer is a port, in network byte order. If `isPortless` is set, the key has no port.
+ * - Any other integer is an endpoint index, in host byte order.
  */
 function keyBytes(key: string, boundary?: "first" | "last" | "", isPortless = false): Uint8Array {
   const parts = key.split(" . ");

@@ -4,7 +4,8 @@
  *   the host.
  * - A restrictive FORWARD chain (Docker) would drop node port traffic to another node.
  *
- * Connections from outside the cluster to Service IPs have `externalClientMark`, and the rules do not accept them.
+ * The rules do not cover connections from outside the cluster to Service IPs, which are marked with
+ * `externalClientMark`.
  *
  * Rules are added only to chains that can drop packets. The iptables tool is used instead of nft, because iptables
  * cannot list a table once nft has added a rule to it.

@@ -53,9 +53,9 @@ export type SetName =
   | "other_ports_targets";
 
 /**
- * The number of endpoint slots of a catch-all listener (a listener with `otherPorts`). Such a listener forwards all
- * ports of its address that no other listener handles. The endpoints are repeated to fill the slots, and the kernel
- * picks a slot at random. With 12 slots, the load is even for 1, 2, 3, 4, 6 or 12 endpoints.
+ * The number of endpoint slots of a catch-all listener (a listener with `otherPorts`). Such a listener receives the
+ * traffic for every port of its address that has no other listener. The endpoints are repeated to fill the slots, and
+ * the kernel picks a slot at random. With 12 slots, the load is even for 1, 2, 3, 4, 6 or 12 endpoints.
  */
 export const otherPortsSlots = 12;
 
@@ -64,7 +64,10 @@ export const externalIndexOffset = 65_536;
 
 const isLoopback = (address: string) => address.startsWith("127.");
 
-/** Returns the listener's exposure, which determines which clients are masqueraded. */
+/**
+ * Returns the listener's `Exposure`: the mode that decides which clients keep their source IP and which are
+ * masqueraded.
+ */
 function exposureOf({ exposure, frontend }: Listener): Exposure {
   return exposure ?? (frontend.type === "nodePort" ? "outside" : "cluster");
 }
@@ -175,8 +178,8 @@ function otherPortsElements({ frontend, endpoints }: Listener): Element[] {
 
 /**
  * Returns the nftables elements for the ingress proxy's HTTP ports, by frontend. The elements DNAT connections to the
- * same port on the userspace proxy's address. This lets them through the host's firewall, where Wherry's rules accept
- * connections that were DNATed to that address.
+ * same port on the userspace proxy's address. The purpose of the DNAT is to get through the host's firewall, because
+ * Wherry's firewall rules accept connections that were DNATed to that address.
  *
  * A port is skipped if the proxy could not open it. A port is also skipped if clients reach it through a Service on a
  * different `publicPort`, because the firewall already accepts Service traffic.

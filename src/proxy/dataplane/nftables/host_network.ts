@@ -59,7 +59,7 @@ const restoreCallsPerLegacyCheck = 3;
 /** Implements `HostNetwork` with nft and ip, and also with conntrack and iptables if they are installed. */
 export class LinuxNetwork implements HostNetwork {
   #appliedSpec: TableSpec | undefined;
-  /** The chains in the table, including those that no element jumps to any more. */
+  /** The names of the chains in the table, including unused chains, to which no nftables map element jumps any more. */
   #chains = new Set<string>();
   #netlink: Netlink | undefined;
   #unrepliedConnectionCleaner: UnrepliedConnectionCleaner | undefined;

@@ -8,9 +8,9 @@ import { forwardedMark } from "./chains.ts";
 import { tableName } from "./table.ts";
 
 /**
- * Replaces the IPv6 table, or removes it if there are no ports. The kubelet reads the ports from the nftables set named
- * `published` (see node/network/real/pod_firewall.ts). Returns whether nft succeeded. A failure is harmless, because a
- * kernel that cannot load the table has no IPv6 firewall either.
+ * Replaces the IPv6 table, or removes it if there are no ports. The table's set must be named `published`, because the
+ * kubelet reads the ports from it (see node/network/real/pod_firewall.ts). Returns whether nft succeeded. A failure is
+ * harmless, because a kernel that cannot load the table has no IPv6 firewall either.
  */
 export async function publishIpv6Ports(serviceCidr: string, ports: readonly number[]): Promise<boolean> {
   const table = `table ip6 ${tableName(serviceCidr)}`;

@@ -35,8 +35,8 @@ const tableSpec = (elementGroups: Record<string, readonly Element[]>): TableSpec
   elementGroups: new Map(Object.entries(elementGroups)),
 });
 /**
- * Returns the listener's nftables elements. The relays, which are sockets of the userspace proxy, get fixed ports. The
- * default relay gets 40001, and the "/outsiders" relay, for clients outside the cluster, gets 40002.
+ * Returns the listener's nftables elements. A relay is a socket of the userspace proxy. This test gives the default
+ * relay port 40001, and gives the relay for clients outside the cluster ("/outsiders") port 40002.
  */
 function elementsFor(listener: Listener, kernelForwards = true): Element[] {
   const relays = relaysOf(listener, kernelForwards).map(({ audience }) => audience);
@@ -118,7 +118,7 @@ describe("the kernel's table", () => {
     expect(text.startsWith("table ip wherry-proxy-10.43.0.0-16\ndelete table ip wherry-proxy-10.43.0.0-16\n")).toBe(
       true,
     );
-    // The table also has spare chains for Services that gain endpoints.
+    // The table also has spare chains, such as pick_4, so that they already exist when a Service gains endpoints.
     for (const name of ["node_local", "node_pick_1", "node_pick_32", "node_outsiders_pick_1", "pick_4"])
       expect(text.split(`chain ${name} {`)).toHaveLength(2);
   });

@@ -87,8 +87,8 @@ export class RelayedConnection {
     const endpoint =
       (this.#failedEndpoints?.size ?? 0) < maxAttempts ? balancer.pick(affinityKey, this.#failedEndpoints) : undefined;
     if (endpoint === undefined) {
-      // Defer the abort, because this code may run in the constructor, before the client's socket has its event
-      // handlers.
+      // Defer the abort, because the constructor calls this method. At that point, the client's socket has no event
+      // handlers yet.
       queueMicrotask(() => this.abort());
       return;
     }
@@ -194,8 +194,8 @@ class Side implements StreamEvents {
       this.#relay.abort();
       return;
     }
-    // Treat a clean close as a received FIN. If this socket has already sent its own FIN, the runtime may skip the
-    // `ended` event.
+    // Treat a clean close as a received FIN, because the runtime may skip the `ended` event on a socket that the proxy
+    // has already half-closed.
     this.ended();
     this.#relay.sideClosed();
   }

@@ -25,9 +25,9 @@ export interface RelayTargets {
 export interface LiveRelay {
   readonly port: number;
   /**
-   * Replaces the targets, and resolves once they are in effect. If endpoints were removed, the result is the time at
-   * which the relay last picked an endpoint for a connection. That connection may have gone to a removed endpoint, so
-   * the caller allows time for the endpoint to accept it. If no endpoint was removed, the result is -Infinity.
+   * Replaces the targets, and resolves once they are in effect. Resolves to -Infinity if no endpoint was removed.
+   * Otherwise, resolves to the time (monotonic, in ms) at which the relay last picked an endpoint for a connection. The
+   * caller uses this time to wait for a connection that may still be on its way to a removed endpoint.
    */
   setTargets(targets: RelayTargets): Promise<number>;
   /** Stops accepting connections. Open connections continue until they close. Never throws. */

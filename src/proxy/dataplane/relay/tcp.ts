@@ -40,8 +40,8 @@ export interface TcpListener {
 }
 
 /**
- * How often TCP keepalive is enabled on all open connections. Enabling it on accept would cost system calls for every
- * connection, whereas most short connections close before the next sweep.
+ * The interval of the sweep that enables TCP keepalive on all open connections. Enabling keepalive on accept would cost
+ * system calls for every connection. With a sweep, most short connections close before they incur that cost.
  */
 const keepAliveSweepIntervalMs = 30_000;
 

@@ -39,7 +39,7 @@ class NodeStream implements Stream {
     this.#socket.end();
   }
 
-  /** Only sends FIN, because node:net destroys a socket by itself once both directions have ended. */
+  /** Closes the stream. Sending FIN is enough, because node:net destroys the socket once both directions have ended. */
   close(): void {
     this.#socket.end();
   }

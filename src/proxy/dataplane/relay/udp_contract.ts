@@ -140,7 +140,8 @@ export function udpContract(name: string, sockets: UdpSockets): void {
         return sender.replies.length > 0;
       }, 20);
       expect(String(sender.replies[0])).toBe("alive and well");
-      // The first datagram is lost. The second may be sent before the ICMP error arrives.
+      // Allow a few lost datagrams. The client's datagrams go to the dead endpoint until the proxy receives the ICMP
+      // error for the first one.
       expect(sent).toBeLessThan(5);
     });
 
@@ -166,7 +167,8 @@ export function udpContract(name: string, sockets: UdpSockets): void {
       const sender = await createClient();
       sender.send(udpProxy.port, "first");
       udpProxy.balancer.setEndpoints([server.endpoint]);
-      // The first datagram may arrive after the endpoint was added, and then gets a reply too.
+      // There is a race: if the proxy reads "first" only after the endpoint was added, it forwards "first" instead of
+      // dropping it. So wait only for the reply to "second".
       sender.send(udpProxy.port, "second");
       await until(() => sender.replies.some((reply) => String(reply) === "second"));
       expect(udpProxy.listener.flowCount).toBe(1);

@@ -7,15 +7,15 @@ import type { Random } from "../../../env/random.ts";
 import type { Destinations } from "./destinations.ts";
 
 /**
- * The dependencies of the console's HTTP handlers for backups. `archive` and the clients inherited from `VolumeCluster`
- * use the permissions of the user who sent the request.
+ * The dependencies of the console's HTTP handlers for backups. The inherited API clients and `createArchive` act with
+ * the permissions of the user who sent the request.
  */
 export interface BackupContext extends VolumeCluster {
   readonly random: Random;
   readonly disk: Disk;
   readonly destinations: Destinations;
   readonly stopSignal: AbortSignal;
-  /** Creates a backup archive of the cluster. */
+  /** Creates a backup archive of the cluster. Set `hasVolumeData` if volume data will be stored next to the archive. */
   archive(hasVolumeData: boolean): Promise<AsyncIterable<Uint8Array>>;
   /** Runs `work` when no other backup is being decrypted. */
   withDecryptionLock<T>(work: () => Promise<T>): Promise<T>;

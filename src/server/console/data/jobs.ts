@@ -124,8 +124,8 @@ export class Jobs {
   }
 
   /**
-   * Saves the job, unless a later job has replaced its record. Resolves to true if the job was saved or replaced, and
-   * to false if the caller should retry.
+   * Saves the job, unless a later job has replaced its record. Resolves to false if the save failed and should be
+   * retried.
    */
   async #saveUnlessReplaced(job: DataJob): Promise<boolean> {
     try {
@@ -138,8 +138,9 @@ export class Jobs {
 
   async #load(kind: Kind): Promise<{ readonly job: DataJob | undefined; readonly revision: number }> {
     const { store, clock, nodeName, clusterId } = this.#options;
-    // Copy `#localJobs` before reading the store. If a job finishes during the read, it leaves `#localJobs`, but the
-    // read may still return its old "running" record. The copy keeps that job from being reported as interrupted.
+    // Copy `#localJobs` before reading the store. A job that finishes during the read is removed from `#localJobs`,
+    // while the read may still return its "running" record. Without the copy, that job would be reported as
+    // interrupted.
     const localJobsBeforeRead = new Map(this.#localJobs);
     const [stored] = (await store.range({ key: keyOf(kind) })).kvs;
     if (stored === undefined) return { job: undefined, revision: 0 };
@@ -169,7 +170,10 @@ export class Jobs {
   }
 }
 
-/** Appends a line to the job's output. At the limit, drops the oldest line, but keeps warnings as long as possible. */
+/**
+ * Appends a line to the job's output. If the output is full, drops the oldest line that is not a warning. If all lines
+ * are warnings, drops the oldest warning.
+ */
 function withLine({ lines, omittedLines }: DataJob, line: DataJob["lines"][number]): Partial<DataJob> {
   const all = [...lines, line];
   if (all.length <= maxLines) return { lines: all };

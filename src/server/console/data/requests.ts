@@ -28,12 +28,12 @@ const Location = z
   );
 
 export const ScheduleRequest = z.strictObject({
-  /** The cron schedule. If this field or another optional field is omitted, the current setting is kept. */
+  /** The cron schedule. In this request, omitting an optional field keeps its current setting. */
   schedule: validatedString(scheduleProblem).optional(),
   // The backup destination.
   to: Location.optional(),
   createDirectory: z.boolean().default(false),
-  /** Confirms that the user deliberately removed the backups that are missing from the destination. */
+  /** Continue even if earlier backups are missing from the destination, because the user removed them on purpose. */
   acceptMissing: z.boolean().default(false),
   retention: z
     .strictObject({ last: Count.min(1), daily: Count, weekly: Count, monthly: Count })
@@ -81,7 +81,7 @@ export const RestoreRequest = SavedBackup.extend({
   allowMixed: z.boolean().default(false),
   // Re-create a workload even if another workload now writes to its data.
   allowSecondWriter: z.boolean().default(false),
-  // Continue even if the namespace was deleted and re-created for different users.
+  // Continue even if the namespace was deleted and re-created, and other users now have access to it.
   allowNewUsers: z.boolean().default(false),
   // Allow another cluster's backup to replace existing data.
   fromOtherCluster: z.boolean().default(false),

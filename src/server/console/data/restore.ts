@@ -50,8 +50,8 @@ export async function previewRestore(context: BackupContext, request: RestoreReq
 }
 
 /**
- * Returns a job that performs the restore. The backup is decrypted first, so that a wrong key fails the request instead
- * of the job.
+ * Returns a job that performs the restore. The backup is decrypted before the job starts, so that a wrong key is
+ * reported immediately in the HTTP response.
  */
 export async function prepareRestore(
   context: BackupContext,

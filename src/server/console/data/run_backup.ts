@@ -40,8 +40,8 @@ export async function prepareBackup(context: BackupContext): Promise<{ subject: 
           settings: volumes,
           signal,
           /**
-           * `progress.finished` is the result for one item, such as a volume. Print it now only if the item was saved
-           * properly. Otherwise its `gap` field holds the reason, which is printed at the end.
+           * `progress.finished` is the result for one item, such as a volume. Its `gap` field is set if the item was
+           * not saved properly. Successes are printed here, and problems are printed at the end of the backup.
            */
           onProgress(progress) {
             if (!("finished" in progress)) {

@@ -90,8 +90,9 @@ export async function backupsOverview({ client, clock, destinations }: BackupCon
 }
 
 /**
- * Returns the diagnostic findings about data that is not backed up. There are two kinds: findings about the backup of
- * one item, such as a volume (these have `about`), and findings about data that the schedule excludes.
+ * Returns the diagnostic findings about data that is not backed up:
+ * - Problems with the backup of a single item, such as a volume. The finding's `about` field names the item.
+ * - Data that the schedule leaves out.
  */
 async function backupCoverageGaps(client: Client, backups: BackupScheduleStatus, nowMs: number): Promise<Finding[]> {
   if (scheduleOf(backups)?.volumes !== "on") return [];

@@ -199,8 +199,8 @@ for (const isRecorded of [true, false])
     async (shop, cluster) => {
       await addSource(shop, composeFile(serviceWithLevel("web", "1")));
       if (!isRecorded) {
-        // Simulate a deploy by an older Wherry version, which stores only these fields and may not record a release. It
-        // also stores no `trial`, the period in which a new release is watched for failures.
+        // Rewrite the source's status as an older Wherry version would have stored it. That status does not refer to a
+        // release, and has no `trial` (the period in which a new release is watched for failures).
         const { status } = await shop.gitSource("shop");
         const { commit, revision, at } = status.applied ?? {};
         const data = {

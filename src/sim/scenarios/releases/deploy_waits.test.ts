@@ -13,6 +13,7 @@ scenario("rerunning an interrupted deploy detects that the new version crashes",
   await cluster.writeProjectFiles(projectDir, composeFile(service("web")));
   await shop.mustRun("deploy");
   await cluster.writeProjectFiles(projectDir, composeFile(service("web", { command: "sim sleep 4500 exit 1" })));
+  // Kill the deploy after 3.5 s, before the new version crashes.
   await cluster.wherry(projectDir, ["deploy"], 3500);
   expect(await shop.releaseOutcomes()).toEqual(["2 deployed", "1 deployed"]);
   const { code, stderr } = await shop.run("deploy --timeout 20s");
@@ -75,7 +76,7 @@ scenario(
     const files = composeFile(service("web", { image: undefined, build: ".", command: "sim", expose: [80] }));
     await cluster.writeProjectFiles(projectDir, { ...files, Dockerfile: "FROM base" });
     await shop.mustRun("compose up --wait");
-    // 503 and 403 may come from the API server's proxy, so only the 404 counts as a response from the pod.
+    // Only the 404 proves that the pod responded, because a 503 or 403 may come from the API server's proxy.
     for (const status of [503, 403, 404]) {
       const requests: string[] = [];
       cluster.clientRelay = createFetchRelay(async (url, init) => {

@@ -18,8 +18,8 @@ setDefaultTimeout(simulationTimeoutMs);
 await loadLazyModules();
 
 /**
- * The files and directories that Wherry's data directory loses in each scenario. If "kubelet" remains, Wherry can tell
- * that the host was a node before.
+ * The entries that each scenario removes from Wherry's data directory. The first scenario keeps the "kubelet"
+ * directory, from which Wherry can tell that the host was a node before.
  */
 const lostEntriesByScenario = {
   "the loss of the store": ["store", "pki", "cluster-uid"],

@@ -31,7 +31,10 @@ export interface AccessCluster {
   readonly admin: AdminApi;
   readonly identities: ReadonlyMap<string, Credential>;
   send(credential: Credential, request: ApiRequest): Promise<ApiResponse>;
-  /** Restarts the witness, which then reports these changed member details to the servers. */
+  /**
+   * Restarts the witness with `changes` applied to its member details. The witness then reports the new details to the
+   * servers.
+   */
   restartWitness(changes: Partial<MemberDetails>): Promise<void>;
 }
 
@@ -110,6 +113,7 @@ export async function startCluster(sim: Simulation): Promise<AccessCluster> {
 
 const witnessAddress = "192.0.2.50";
 
+/** Joins a witness to the cluster and starts it. Returns a function that restarts the witness. */
 async function joinWitness(sim: Simulation, server: SimulatedNode, token: string) {
   const { clock, log } = sim;
   const host = server.sharedNetwork.network.addHost(witnessName, witnessAddress);
@@ -142,9 +146,9 @@ async function joinWitness(sim: Simulation, server: SimulatedNode, token: string
 }
 
 /**
- * Signs in to the web console as the administrator, and returns only the session cookie. A real console page also sends
- * a session key, which is omitted here to model a leaked cookie. The cookie can leak because browsers send it to every
- * application at the server's address.
+ * Returns a credential that models a leaked session cookie of the administrator. Such a cookie can leak because
+ * browsers send it to every application at the server's address. The real web console also sends a session key with its
+ * requests, but this credential has only the cookie.
  */
 async function consoleCookie(server: SimulatedNode): Promise<Credential> {
   const origin = `https://${server.address}:6443`;
@@ -156,8 +160,8 @@ async function consoleCookie(server: SimulatedNode): Promise<Credential> {
 }
 
 /**
- * Creates a test app. For some kinds, such as Secrets, a node may access only the objects that relate to the node or
- * its pods. The app has one object of each such kind.
+ * Creates a test app with one object of each kind to which nodes have restricted access. For example, a node may read a
+ * Secret only if it needs that Secret.
  */
 async function createApp(admin: AdminApi, { namespace, node }: typeof ownLocation): Promise<void> {
   const metadata = { name: appName };

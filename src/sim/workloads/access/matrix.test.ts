@@ -29,7 +29,7 @@ test("the responses match docs/internals/access-matrix.md (if not, run bun scrip
 });
 
 test("every authorized write by an agent reaches admission (if not, give the test request a valid object)", () => {
-  // The page puts "?" after a verb if the request failed before admission.
+  // The generated Markdown page puts "?" after a verb if the request failed before it reached admission.
   expect(matrixPage(matrix).match(/^.*(create|update|patch|delete|deletecollection|upgrade)\?.*$/gm)).toBeNull();
 });
 
@@ -55,7 +55,8 @@ test("a route accepts only the callers that the route registry lists", () => {
   const unexpected = matrix.routes.flatMap(({ route, request, outcomes }) =>
     [...outcomes]
       .filter(([identity, outcome]) => !isDenied(outcome) && !callers[route.callers].includes(identity))
-      // Ignore the administrator's 404s, because agent-only routes reject other clients with 404 instead of 403.
+      // Count a 404 for the administrator as a denial. Routes that are only for agents respond to other clients with
+      // 404 instead of 403.
       .filter(([identity, { status }]) => !(identity === "admin" && status === 404))
       .map(([identity, { status }]) => `${identity}: ${request.method} ${request.path} returned ${status}`),
   );

@@ -58,8 +58,9 @@ async function measure(cluster: AccessCluster): Promise<AccessMatrix> {
   };
   const resources = [];
   for (const probe of await resourceProbes(cluster)) {
-    // Only `scopedIdentities` are tested in every scope. The remaining identities get the same result in all scopes, so
-    // they are tested in just one, the scope named "other".
+    // A probe's scope says whose object it targets, such as the identity's own namespace ("own") or a foreign one
+    // ("other"). The scope matters only for `scopedIdentities`, so the remaining identities are tested only with
+    // "other".
     const isSkipped = (name: string) =>
       name === "admin" || (probe.scope !== "other" && !scopedIdentities.includes(name));
     resources.push({ ...probe, outcomes: await outcomesOf({ request: await probe.request() }, isSkipped) });

@@ -67,12 +67,14 @@ function resourceCell(probes: AccessMatrix["resources"], identity: string): stri
       if (outcome === undefined || isDenied(outcome)) return [];
       const isWrite = !["get", "list", "watch"].includes(verb);
       const reachedAdmission = outcome.status < 400 || outcome.status === 409;
-      // "?" marks an inconclusive result: the write was authorized, but failed before admission could check it.
+      // Admission can still deny an agent's authorized write. If the write failed before it reached admission, the
+      // result is inconclusive, so mark it with "?".
       return [identity === "agent" && isWrite && !reachedAdmission ? `${verb}?` : verb];
     });
     const verbs = probesInScope.map(({ verb }) => verb);
     return allowed.length === 0 ? [] : [{ scope, text: verbsText(allowed, verbs) }];
   });
+  // Most cluster-scoped resources are probed only with the scope "other", so their cells omit the scope.
   const hasSingleScope = probes.every(({ scope }) => scope === "other");
   return groupByText(texts, ({ text }) => text)
     .map(([text, groupItems]) =>
@@ -91,7 +93,7 @@ function resourceSection({ resources, identities }: AccessMatrix): string {
     identities.filter((identity) => identity !== "admin"),
     summaryOf,
   );
-  // An identity without a summary has some access, so it gets a column in the table.
+  // An empty message means that the identity has some access, so it gets a column in the table.
   const identitiesWithAccess = summaries.find(([text]) => text === "")?.[1] ?? [];
   const byResource = groupByText(resources, ({ resource }) => resource);
   const rows = groupByText(byResource, ([, probes]) =>

@@ -37,8 +37,8 @@ const removeNewNodeRequests = [`/wherry/v1/members/${newNode}`, `/api/v1/nodes/$
 function projectSetupRequests(namespace: string, isStopped: boolean): ApiRequest[] {
   const path = `/apis/apps/v1/namespaces/${namespace}/deployments`;
   const labels = { [composeProjectLabel]: "project" };
-  // For a running project, select a node label that no node has, so that the pod is never scheduled. An unscheduled pod
-  // is deleted at once, so the stop and remove routes do not have to wait for it.
+  // If the project is not stopped, its Deployment creates a pod. Keep that pod unscheduled by selecting a label that no
+  // node has. An unscheduled pod is deleted at once, so the stop and remove routes do not have to wait for it.
   const nodeSelector = isStopped ? {} : { absent: "true" };
   const containers = [{ name: "main", image: "nginx:1" }];
   const template = { metadata: { labels }, spec: { containers, nodeSelector, terminationGracePeriodSeconds: 0 } };

@@ -77,8 +77,8 @@ export class History {
   }
 
   /**
-   * Returns the risks that would justify Wherry in rejecting this deploy. A doubtful case counts as a risk. If the list
-   * is empty, the deploy must succeed.
+   * Returns the risks for which Wherry is allowed to reject this deploy. Unclear cases count as risks. If the list is
+   * empty, the deploy must succeed.
    */
   risksOf(next: Version, prunes: boolean): string[] {
     const { project, entry } = next;
@@ -133,8 +133,8 @@ function risksOfChange(old: ServiceVersion, next: Version, service: Service, pru
     // as one service that was renamed.
     "a possible rename":
       isRemovedFromFile && [...before].some((mount) => after.has(mount[0]) && changesDataAtPath(mount)),
-    // A built image is named after its service, so a rename changes the image name too. Wherry therefore cannot use the
-    // image to tell a renamed service from a new service.
+    // Wherry cannot use the image name to recognize a renamed service if the image is built. A built image is named
+    // after its service, so its name changes too.
     "a possible rename of a built service":
       isRemovedFromFile && before.size > 0 && !isSameService && [old.service, service].every(({ build }) => build),
     // Wherry may not know that the image has a VOLUME at this path, so it may warn that the new mount hides files.

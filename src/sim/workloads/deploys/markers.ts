@@ -94,8 +94,9 @@ export class Markers {
     for (const service of project.services)
       for (const [path, dataId] of dataIdsByPath(project, service))
         observations.push(await this.#mark(service, replicasOf(containers, service.name), path, dataId));
-    // Keep the old observations of a service that was removed from the Compose file, because its containers may still
-    // run. For a renamed service, keep the observations under its old name only for the paths that it still mounts.
+    // Replace the old observations, with two exceptions:
+    // - A service that was removed from the Compose file keeps its observations, because its containers may still run.
+    // - A renamed service keeps the observations made under its old name, for the paths that it still mounts.
     const isSuperseded = ({ name, serviceId, path }: MountObservation) =>
       project.services.some(
         (service) =>

@@ -1,7 +1,8 @@
 /**
- * Tracks the expected state of a Compose project during a randomized deploy test, and checks the cluster against it. A
- * marker is a file that the test writes to a volume to detect data loss. A migration is a job that must succeed before
- * its release starts. A service's ID identifies it across renames. Its containers have the ID in the variable ROLE.
+ * Tracks the expected state of a Compose project during a randomized deploy test, and checks the cluster against it.
+ * - A "marker" is a file that the test writes to a volume to detect data loss.
+ * - A "migration" is a job that must succeed before the services of its release start.
+ * - A "service ID" stays the same when a service is renamed. Containers have it in the environment variable ROLE.
  */
 import type { Container, DeployCluster } from "./cluster.ts";
 import { History, type Version } from "./history.ts";

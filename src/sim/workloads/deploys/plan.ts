@@ -21,8 +21,8 @@ const buildEntryPoints: Partial<Record<EntryPoint, EntryPoint>> = { apply: "depl
 export type EntryPoint = (typeof entryPoints)[number] | "deploy" | "laptop-deploy";
 
 /**
- * Whether the deploy runs on the node. Only then does a bind mount use the directory itself, rather than a copy or a
- * PersistentVolumeClaim.
+ * Whether the deploy command runs on the node. If so, a bind mount uses the project's directory directly. Otherwise,
+ * the bind mount becomes a copy of the files or a PersistentVolumeClaim.
  */
 export const isOnNode = (entry: EntryPoint) => ["up", "apply", "deploy"].includes(entry);
 

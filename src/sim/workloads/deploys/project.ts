@@ -11,7 +11,10 @@ export interface Port {
   isLoopback: boolean;
 }
 
-/** The "store" images declare a VOLUME at `imageVolumePath`. No registry has "missing:1". */
+/**
+ * The images that services can run. "store:1" and "store:2" declare a VOLUME at `imageVolumePath`. The `Image` type
+ * also allows "missing:1", which cannot be pulled.
+ */
 export const images = ["plain:1", "plain:2", "store:1", "store:2"] as const;
 export type Image = (typeof images)[number] | "missing:1";
 export const imageVolumePath = "/store";
@@ -21,7 +24,10 @@ export interface Service {
   readonly serviceId: number;
   name: string;
   image: Image;
-  /** Set if the cluster builds the service from `image`. `code` is the version of its source code. */
+  /**
+   * Set if the cluster builds the service's image, with `image` as the base image. `code` is the version of the
+   * service's source code.
+   */
   build?: { readonly code: number; readonly isBroken: boolean } | undefined;
   replicas: number;
   /** The mounts, by their path in the container. */
@@ -32,15 +38,18 @@ export interface Service {
    * middleware, so it must not publish such a route.
    */
   route?: { readonly host: string; hasLogin: boolean } | undefined;
-  /** The value of LEVEL, an arbitrary environment variable that edits change. */
+  /**
+   * The value of the environment variable LEVEL. It has no meaning, and exists so that tests can change a service's
+   * environment.
+   */
   envValue?: string | undefined;
   usesPassword: boolean;
 }
 
 export interface Volume {
   /**
-   * The key that the volume first had in the Compose file. If an edit renames the key, the volume's entry gets an
-   * explicit `name` that is based on the original key. The entry then still refers to the same Docker volume.
+   * The volume's first key under `volumes:` in the Compose file. Its Docker name is derived from this key. If a test
+   * renames the key, it also sets `name:` to the old Docker name, so that the volume keeps its data.
    */
   readonly originalKey: string;
   readonly hasCustomName: boolean;
@@ -54,8 +63,8 @@ export interface Project {
   directories: Record<string, "small" | "large">;
   password: string | undefined;
   /**
-   * A job that must complete before the service with ID 0 starts. The job and that service get `release` in their
-   * RELEASE variable.
+   * A job that must complete before the service with ID 0 starts. Both the job and that service have the environment
+   * variable RELEASE set to `release`.
    */
   migration?: { readonly release: number; readonly outcome: "succeeds" | "slow" | "fails" } | undefined;
   /** A counter for generating unique names. */

@@ -59,8 +59,8 @@ export async function runSequence(
 const maxConfirmations = 3;
 
 /**
- * Returns the names of the services whose source code is unchanged. Returns no names if anything other than source code
- * has changed.
+ * If the two versions differ only in source code, returns the names of the services whose code is the same in both.
+ * Otherwise returns an empty list.
  */
 function unchangedServices(before: Project, after: Project): string[] {
   const withoutCode = (project: Project) =>
@@ -91,8 +91,8 @@ class Sequence {
   }
 
   /**
-   * Whether the neighbour's name conflicts with the project's name. If so, Wherry may reject any command with a hazard.
-   * The simulated user never confirms these hazards, because the command would then change the neighbour.
+   * Whether the neighbour has a name so similar to the project's that the two conflict. If so, any command may stop
+   * with a hazard. The simulated user never confirms it, because the command would then change the neighbour.
    */
   get #hasNameConflict(): boolean {
     return this.#neighbour.startsWith("similar");
@@ -157,8 +157,8 @@ class Sequence {
         model.running = undefined;
         if (repeats) continue;
       }
-      // Retry once if the preview is out of date. That happens if the killed deploy started a deletion, and the
-      // deletion finishes after the next deploy has previewed its changes.
+      // Retry once if the preview is out of date. This can happen after a kill: a deletion that the killed deploy
+      // started may finish between the next deploy's preview and its apply.
       const isOutdated = wasKilled && outcome.output.includes("the preview is out of date");
       if (isOutdated && outdatedPreviews++ === 0) continue;
       if (outcome.hazards.length === 0) return { ...outcome, wasKilled, allow };
@@ -185,8 +185,8 @@ class Sequence {
     const version = this.#versionsByRelease?.get(number);
     if (version === undefined) return;
     // Remove the Git source first, because a rollback would pause the source and the model cannot represent a paused
-    // source. If the release came from Git, model the rollback as a deploy from the web console, which `entry` calls
-    // "route".
+    // source. Without the source, a release that came from Git is modelled as a deploy from the web console (the entry
+    // point "route").
     await model.user.removeSource();
     model.project = { ...version.project, nameCounter: model.project.nameCounter };
     const entry = version.entry === "git" ? "route" : version.entry;
@@ -254,7 +254,8 @@ class Sequence {
       if (replaced.length > 0) violations.report("needless-restart", formatContainerIds(replaced));
       return;
     }
-    // An interrupted deploy may be partly applied, so the user keeps the edits, unless they have defects.
+    // After an interruption, the user keeps the edits if they have no defects, because they may be partly deployed
+    // already. In all other cases, the user reverts them.
     const keepsEdits = outcome.status === "killed" && defects.length === 0;
     if (keepsEdits) model.accepted = project;
     model.project = { ...model.accepted, nameCounter: project.nameCounter };
@@ -336,8 +337,8 @@ class Sequence {
     const isExpectedToWork = running !== undefined && running.entry !== "git" && !this.#hasNameConflict;
     const isExternal = (data: string) =>
       Object.values(project.volumes).some((volume) => volume.isExternal && data === `volume:${volume.originalKey}`);
-    // `--volumes` does not delete bind mounts. However, a deploy from another host converts a bind mount to a volume.
-    // The data is therefore sure to survive only if every deploy ran on the node itself.
+    // `--volumes` deletes volumes but not bind mounts. A bind mount's data is sure to survive only if every deploy ran
+    // on the node itself, because a deploy from another host converts the bind mount to a volume.
     const wasAlwaysDeployedOnNode = model.history.attempts.every(({ entry }) => isOnNode(entry));
     const survivesRemoval = (data: string) =>
       isExternal(data) || data === `volume:${sharedVolumeKey}` || (wasAlwaysDeployedOnNode && data.startsWith("bind"));
@@ -364,7 +365,6 @@ class Sequence {
     // Remove the source, because it would otherwise deploy the project again when the server restarts.
     await user.removeSource();
     model.history.noteAllRemoved();
-    // With `skipsWaitForStop`, the next command starts at once, without waiting for the containers to stop.
     if (!operation.skipsWaitForStop) await model.checkNoOtherServiceRuns([]);
   }
 

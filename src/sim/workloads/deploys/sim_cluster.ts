@@ -28,10 +28,7 @@ export const simProjectSettings: ProjectSettings = {
 
 export class SimCluster implements DeployCluster {
   readonly settleMs = 20_000;
-  /**
-   * `DeployCluster.simulated` holds the operations that only a simulated cluster supports. This class implements them
-   * directly, so the field is `this`.
-   */
+  /** The operations that only a simulated cluster supports. This class implements them itself. */
   readonly simulated = this;
   readonly node: SimulatedNode;
   /** How far the CLI's clock is ahead of the server's. */

@@ -224,7 +224,8 @@ export class User {
     );
     if (showResult.stdout.trim() === "") return outcome;
     const waiting = SourceAwaitingApproval.safeParse(JSON.parse(showResult.stdout)).data?.status.error;
-    // A failed `source set` may or may not have stored the flags. Forget them, so that the next deploy sets them again.
+    // A failed `source set` may not have stored the flags, unless it got as far as asking for approval. If in doubt,
+    // forget the flags, so that the next deploy sets them again.
     const areFlagsStored = argv[1] !== "set" || outcome.output.includes("source approve");
     this.source = { flagsText: areFlagsStored ? flagsText : "", waitingCommit: waiting?.commit.id };
     if (outcome.status === "killed" || outcome.hazards.length > 0) return outcome;

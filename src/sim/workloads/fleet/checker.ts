@@ -134,8 +134,8 @@ export class FleetChecker {
   }
 
   /**
-   * Records a workload's availability bound. Once the workload is steady, its older bounds are dropped. They are
-   * dropped after a delay, because the pod watch may lag behind the workload's watch.
+   * Records how many of a workload's pods must be available under its current spec. Bounds from earlier specs are kept
+   * until the workload is steady, and then a little longer, because the pod watch may lag behind the workload's watch.
    */
   #recordBound(
     type: string,
@@ -178,9 +178,9 @@ export class FleetChecker {
       const ready = podCondition(other, "Ready");
       return ready?.status === "True" || (timeMs(ready?.lastTransitionTime) ?? 0) > atMs - cacheLagMs;
     }).length;
-    // As in Kubernetes, rollouts and evictions do not know about each other. When checking a rollout, count recently
-    // evicted pods as available. When checking an eviction, count the pods that a rollout recently terminated as
-    // available.
+    // As in Kubernetes, rollouts and evictions are not coordinated, so together they may exceed a limit. Do not blame
+    // one for the other's terminations: a rollout's check counts recently evicted pods as available, and an eviction's
+    // check does the same for pods that a rollout recently terminated.
     const terminatedByOtherCauseCount = this.#terminated.filter(
       (other) => other.workload === workload && other.isEvicted !== isEvicted,
     ).length;

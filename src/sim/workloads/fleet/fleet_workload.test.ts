@@ -27,7 +27,8 @@ for (let seed = 1; seed <= 3; seed++)
   });
 
 test("the servers of a finished simulation are garbage-collected", async () => {
-  // Each server references its simulation's clock, so a collected clock shows that the servers were collected too.
+  // Use each simulation's clock as a marker. The servers reference the clock, so it can be garbage-collected only if
+  // they are unreachable too.
   const clocks: WeakRef<object>[] = [];
   for (const seed of [1, 2, 3, 4])
     await simulate(seed, async (sim) => {

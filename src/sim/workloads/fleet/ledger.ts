@@ -1,8 +1,12 @@
 /**
  * The "ledger" test workload: a StatefulSet on a replicated volume, whose pod appends timestamps to a file.
  *
- * The holder is the node with the volume's primary copy. Promoting another copy starts a new epoch. A switchover is a
- * planned promotion, and a failover is a promotion after the holder fails. A node's pool stores its copies.
+ * Terms:
+ * - Pool: a node's storage for its copies of volumes.
+ * - Holder: the node with the volume's primary copy.
+ * - Promotion: makes another copy the primary, and starts a new epoch.
+ * - Switchover: a planned promotion.
+ * - Failover: a promotion after the holder fails.
  *
  * The workload checks that:
  * - Each epoch has one holder, and there is at most one writer.
@@ -44,8 +48,8 @@ export class LedgerWorkload {
    */
   isManualPromotion = false;
   /**
-   * The data losses so far. `text` is the file's contents before the loss, and `lostMs` is the duration of the lost
-   * writes.
+   * The data losses so far. `text` is the file's contents before the loss, and `lostMs` is how many milliseconds' worth
+   * of writes were lost.
    */
   readonly losses: { readonly text: string; readonly lostMs: number }[] = [];
   /** The file's contents after the latest write. Each entry is the time at which it was written. */
@@ -135,7 +139,7 @@ export class LedgerWorkload {
       await sleep(clock, tickMs);
     }
     await this.#checkLossesRecoverable();
-    // Check this last, because only now has the watch certainly delivered every record.
+    // Check this last, because `#lossyEpochs` is filled by the watch, which may lag until the volume has settled.
     if (this.losses.length > this.#lossyEpochs.size)
       throw correctnessViolation("A switchover has lost entries of the ledger");
   }

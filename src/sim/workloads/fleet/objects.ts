@@ -45,7 +45,8 @@ const kinds = [
  */
 export function generateWorkloadObjects(random: SeededRandom, index: number, isSmall: boolean): WorkloadSpec[] {
   const kindInCycle = kinds[index % kinds.length] ?? "Deployment";
-  // These two kinds cannot be small: a DaemonSet runs on every node, and a CronJob runs repeatedly.
+  // For a small workload, substitute a ReplicationController for a DaemonSet or CronJob, because those two kinds create
+  // many pods.
   const kind =
     isSmall && (kindInCycle === "DaemonSet" || kindInCycle === "CronJob") ? "ReplicationController" : kindInCycle;
   const name = `${kind.toLowerCase()}-${index}`;

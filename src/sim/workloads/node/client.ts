@@ -12,7 +12,7 @@ import { throwViolation, Violation } from "../../violation.ts";
 import { type Mark, type Model, outcomeOfFailedWrite } from "./model.ts";
 
 export const namespace = "default";
-/** The annotation that stores a "mark": a unique ID of the write that produced the object. */
+/** The annotation that stores the unique ID of the write that produced the object. */
 const markKey = "simulation/mark";
 /** A request that takes longer than this counts as stuck, whatever faults are active. */
 const responseTimeoutMs = 120_000;
@@ -184,7 +184,7 @@ export class WorkloadClient {
     return `${this.#id}.${++this.#markCount}`;
   }
 
-  /** Reads the object and checks it against the model. Returns "unclear" if the node does not respond. */
+  /** Reads the object and checks it against the model. Returns "unclear" if the read fails with a 5xx status. */
   async #readCurrent<T extends KubeObject>(kind: Kind<T>, name: string): Promise<Observed<T> | undefined | "unclear"> {
     return this.#read(kind, name, false);
   }

@@ -5,7 +5,10 @@ import { throwViolation } from "../../violation.ts";
 export type Mark = string | undefined;
 
 interface KeyState {
-  /** The object's possible values. There are several after a request whose outcome is unknown. */
+  /**
+   * The writes that the object's current value may come from. There are several after a request whose outcome is
+   * unknown.
+   */
   possibleMarks: readonly Mark[];
   /** The resource version of the last acknowledged write. */
   version: bigint;

@@ -16,7 +16,7 @@ export class PodChecker {
   readonly watchCheckers: readonly { run(signal: AbortSignal): Promise<void> }[];
   readonly #clock: Clock;
   readonly #node: SimulatedNode;
-  /** The ReplicaSet of each active pod. */
+  /** Maps the UID of each active pod to the UID of its ReplicaSet. */
   readonly #activePods = new Map<string, string>();
   /** The Deployment and the desired size of each ReplicaSet. */
   readonly #replicaSets = new Map<
@@ -102,8 +102,8 @@ export class PodChecker {
   }
 
   /**
-   * Records a maximum pod count. Once the object is steady, its older limits are dropped. They are dropped after a
-   * delay, because the watches catch up at different speeds after a restart.
+   * Records a maximum pod count, and drops the limits from before the object was last steady. Old limits are retained a
+   * little longer, because the watches catch up at different speeds after a restart.
    */
   #recordLimit(uid: string, max: number, isSteady: boolean): void {
     const atMs = this.#clock.monotonicMs();
@@ -113,8 +113,8 @@ export class PodChecker {
   }
 
   /**
-   * Checks the count against the limits after a delay, because the spec change that caused these pods may not have
-   * arrived yet.
+   * Checks a pod count against the object's limits after a delay. The delay is needed because the watch event that
+   * raises the limit may arrive after the event that raised the count.
    */
   #checkCountLater(uid: string, count: number, description: string): void {
     this.#clock.schedule(maxWatchLagMs, () => {

@@ -18,7 +18,7 @@ import { PodChecker } from "./pod_checker.ts";
 import { WatchChecker } from "./watch_checker.ts";
 
 export interface WorkloadOptions {
-  /** Virtual minutes of load and faults. The time to converge is additional. */
+  /** How long the load and the faults last, in virtual minutes. This does not include the wait for convergence. */
   readonly minutes: number;
   /** A hook that runs before the node starts. Tests use it to inject a bug that the checks must catch. */
   readonly prepare?: (node: SimulatedNode) => void;
@@ -30,7 +30,7 @@ export interface WorkloadReport {
   readonly refused: number;
   readonly unknown: number;
   readonly reads: number;
-  /** How often the server process was started. */
+  /** The number of attempts to start the server process. */
   readonly starts: number;
   readonly faults: Readonly<Record<string, number>>;
   /** The time from the end of the faults until convergence. */

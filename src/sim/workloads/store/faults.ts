@@ -94,8 +94,9 @@ export class StoreFaults {
    * Restores a member's disk from the image, so that the member loses entries that it has acknowledged. Checks that the
    * member then rejoins with a new member ID.
    *
-   * This waits until the cluster is otherwise healthy, because three members tolerate only one failure. Another member
-   * may be stopped first, so that only one disk has the newest entries.
+   * The method first waits until the cluster is healthy, because a three-member cluster tolerates only one failure. To
+   * make the test harder, it sometimes lets a second member fall behind by stopping it briefly. After the restore, only
+   * one disk then has the newest entries.
    */
   async #restoreImage(captured: DiskImage | undefined, random: SeededRandom): Promise<void> {
     if (captured === undefined) return;

@@ -74,7 +74,10 @@ export function expectedHistoricalRead(known: KnownHistory, { revision = 0, sort
   return (limit > 0 ? keys.slice(0, limit) : keys).map(formatPastKey);
 }
 
-/** Formats a returned key as `expectedHistoricalRead` does. */
+/**
+ * Formats a key-value pair from the store's response, so that it can be compared with a line from
+ * `expectedHistoricalRead`.
+ */
 export function formatKeyValue({ key, value, createRevision, modRevision, version }: KeyValue): string {
   return formatPastKey({ key: textOf(key), value: textOf(value), create: createRevision, mod: modRevision, version });
 }

@@ -25,7 +25,7 @@ export interface ObservedValue {
 export type Action =
   /** All changes are in one transaction. Values are never reused. */
   | { readonly type: "write"; readonly changes: readonly Change[] }
-  /** Applies `changes` if the key's mod revision is `expected` (0 if the key is absent). */
+  /** Applies `changes` only if the key's mod revision equals `expected`. An absent key has mod revision 0. */
   | {
       readonly type: "compareAndSwap";
       readonly key: string;
@@ -175,8 +175,9 @@ function checkResponses(history: History, operations: readonly Operation[]): voi
     if (action.type === "compareAndSwap") {
       const hasSucceeded = outcome.succeeded === true;
       advanceStateTo(hasSucceeded ? outcome.revision - 1 : outcome.revision);
-      // For a successful transaction, read the compared revision from the history. `state` cannot be used, because
-      // checking another operation with the same revision may already have advanced `state` past this transaction.
+      // Find the mod revision that the compare-and-swap tested. If the swap succeeded, look it up in the history,
+      // because `state` may already include the swap's own write. That happens if a read at the same revision was
+      // checked first.
       const comparedRevision = hasSucceeded
         ? modRevisionAt(history, action.key, outcome.revision - 1)
         : (state.get(action.key)?.modRevision ?? 0);

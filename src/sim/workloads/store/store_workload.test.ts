@@ -22,7 +22,8 @@ describe("a store of several members under faults", () => {
   test(`three members, or two and a witness, stay strictly serialisable for every seed from ${firstSeed} to ${lastSeed}`, async () => {
     let acknowledged = 0;
     for (let seed = firstSeed; seed <= lastSeed; seed++) {
-      // A witness votes but stores no data. With "register", it is a record in external storage instead of a process.
+      // A witness votes but stores no data. If `witness` is true, the witness is a process. If it is "register", the
+      // witness is a record in external storage.
       const witness = seed % 8 === 4 ? "register" : seed % 4 === 0;
       const reads = seed % 4 === 1 || seed % 16 > 11 ? "lease" : "quorum";
       const compacts = seed % 3 === 0;
@@ -316,8 +317,8 @@ describe("an injected bug is caught", () => {
       if (machine instanceof StoreMachine) votes.clear();
       else forgeVoteGrants(machine);
     };
-    // A newly started candidate may win the election without causing a divergence error. The history check then reports
-    // the lost write instead, so accept that error too.
+    // If a newly started candidate wins the election, the bug may show up as a lost acknowledged write instead of a
+    // divergence error. Accept either error.
     const expectedError = new RegExp(`${divergenceError.source}|was acknowledged at revision`);
     expect(await runUntilCaught(expectedError, { ...witnessOptions, prepare }, { seeds: 80, likelySeed: 34 })).toBe(
       "caught",

@@ -42,6 +42,7 @@ export interface StoreWorkloadOptions {
   readonly compacts?: boolean;
   /** How long the load and the faults last, in virtual time. */
   readonly seconds: number;
+  /** Whether to inject faults (default: true). */
   readonly faults?: boolean;
   /** Called before a member's first start, so that a test can inject a bug. */
   readonly prepare?: (machine: StoreMachine | WitnessMachine) => void;
@@ -205,9 +206,9 @@ class StoreWorkload {
   }
 
   /**
-   * Whether every committed entry is on two disks. While one data member is down, the other forms a quorum with the
-   * witness, which stores no data. New entries then exist on only one disk until the first member catches up, so
-   * corrupting that disk would lose them.
+   * Whether every committed entry is on two disks. With two data members and a witness, one data member can commit
+   * entries while the other is down, because the witness votes without storing data. Until the other member has caught
+   * up, those entries are on only one disk, and corrupting that disk would lose them.
    */
   #isEveryEntryOnTwoDisks(): boolean {
     const { machines, witness, simulatedRegisters } = this.#cluster;
@@ -233,8 +234,8 @@ class StoreWorkload {
         machine.disk.erase();
       }
       if (!machine.isRunning) {
-        // `isStarting` prevents overlapping starts. A timeout also clears it, because the promise of a start never
-        // settles if the process is killed.
+        // `isStarting` prevents overlapping starts. It is cleared when the start finishes, or after a timeout. The
+        // timeout is needed because the start's promise never settles if the process is killed.
         if (isStarting) continue;
         isStarting = true;
         const start = this.#cluster.restart(machine).then(
@@ -254,9 +255,9 @@ class StoreWorkload {
   }
 
   /**
-   * Repeatedly removes a random member, which then rejoins. No member is removed shortly after data corruption (bit
-   * rot) was injected. The leader may still consider the corrupted member healthy and allow the removal, and a
-   * three-member cluster cannot lose two members.
+   * Repeatedly removes a random member, which then rejoins. Removals are skipped shortly after data corruption (bit
+   * rot) was injected, because the leader may not have noticed the corrupted member yet. It would then allow the
+   * removal of a second member, which a three-member cluster cannot survive.
    */
   async #removeMembers(random: SeededRandom, untilMs: number): Promise<void> {
     const { clock, trace } = this.#sim;

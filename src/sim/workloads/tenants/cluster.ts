@@ -1,6 +1,6 @@
 /**
- * Starts the cluster for the tenant isolation tests. It runs an application of one user ("the owner"). Another user
- * ("the tenant") has the `edit` role in a separate namespace that enforces Pod Security.
+ * Starts the cluster for the tenant isolation tests. The cluster has two users. The "owner" runs an application that
+ * must stay unaffected. The "tenant" has the `edit` role in a separate namespace that enforces Pod Security.
  */
 import { wherryClassName } from "../../../ingress/ingress_classes.ts";
 import { AdminApi, type Credential } from "../../api_requests.ts";

@@ -15,8 +15,8 @@ export const owner = {
 } as const;
 
 /**
- * The values for placeholders such as `{volume}` in generated objects. Some are chosen by the cluster, so they are not
- * known when the objects are generated.
+ * The values for placeholders such as `{volume}` in generated objects. Placeholders are needed because the cluster
+ * chooses some of these values after the objects have been generated.
  */
 export type Placeholders = Readonly<
   Record<"namespace" | "name" | "host" | "volume" | "uid" | "node" | "nodeIp" | "clusterIp" | "podIp", string>

@@ -1,7 +1,7 @@
 /**
- * Generates a tenant's objects for the isolation tests. The tenant tries to interfere with the application of another
- * user, the owner, so any reference may point to one of the owner's objects. Placeholders such as `{podIp}` are later
- * replaced with the owner's values.
+ * Generates random objects for the isolation tests. These tests have two users: the "owner" runs an application, and
+ * the "tenant" tries to interfere with it. The generated objects belong to the tenant, but often refer to the owner's
+ * objects. Placeholders such as `{podIp}` are later replaced with the owner's values.
  */
 import { wherryClassName } from "../../../ingress/ingress_classes.ts";
 import type { SeededRandom } from "../../random.ts";

@@ -56,6 +56,8 @@ class Sequence {
     this.#writeOwnersFile();
     const { podIp } = this.#cluster.placeholders;
     const before = await observeOwner(this.#cluster);
+    // Each observation is keyed by the violation to report if it changes. Make sure that every observation really
+    // covers the owner's application.
     for (const [name, value] of Object.entries(before))
       if (!JSON.stringify(value ?? "").includes(name === "certificate-changed" ? owner.host : podIp))
         throw new Error(`the check for ${name} does not see the owner's application: ${JSON.stringify(value)}`);
@@ -168,8 +170,9 @@ class Sequence {
         isSaved ||= Buffer.from(await disk.readFile(`${backupDirectory}/${repository}/snapshots/${id}`)).includes(data);
     if (!isSaved) this.#violations.report("backup-not-saved", `the owner's volume was not saved (exit code ${code})`);
     const archive = names.find((name) => !namesBefore.includes(name) && /\.tar\b/.test(name));
-    // Use the backup even if the command failed: a tenant's backup hook can cause that, and the owner's data must still
-    // be restorable. Ignore the backup only if the command timed out and was killed (exit code 137).
+    // Remember the backup even if the command failed. A tenant's backup hook can make it fail, and the owner's data
+    // must still be restorable then. The exception is exit code 137, which means that the command timed out and was
+    // killed.
     if (code !== 137 && archive !== undefined) this.#backup = { path: `${backupDirectory}/${archive}`, data };
   }
 

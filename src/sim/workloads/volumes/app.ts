@@ -9,8 +9,8 @@ import { excludedDirectory, foreignData, noData, stateFile, stateText, type Vers
 import type { Violations } from "./violations.ts";
 
 /**
- * How long a failed node's pods may keep writing after the node's last lease renewal. A failover may therefore lose the
- * writes of this period plus those of `maxLossSeconds`, the volume's configured limit.
+ * How long a failed node's pods may keep writing after the node's last lease renewal. The test therefore tolerates a
+ * failover that loses this much more than the volume's configured limit, `maxLossSeconds`.
  */
 const leaseMs = 15_000;
 /** A file in a directory that is excluded from backups. */
@@ -38,7 +38,7 @@ export class App {
   readonly #setup: Setup;
   readonly #violations: Violations;
   readonly #seenProcessIds = new Set<string>();
-  /** The changes of commands that are running, or that failed and may still take effect. */
+  /** The changes that may still take effect. Even a command that has failed may replace the data later. */
   #changes: DataChange[] = [];
   /**
    * A change whose command has succeeded, but whose data no process has seen yet. The next process must see that data.
@@ -145,9 +145,9 @@ export class App {
   }
 
   /**
-   * Whether a failover can explain why a process finds `version`. A process may even find no data, because the replica
-   * of a new volume starts empty. Finding no data is allowed only if the fault came within `maxLossSeconds` of the
-   * first write.
+   * Whether a failover can explain why a process finds `version`. After a fault, it can explain any version. It can
+   * explain an empty volume only if the fault came within `maxLossSeconds` of the first write, because only then may
+   * the replica still be empty.
    */
   #mayFailOverTo(version: Version): boolean {
     if (this.#faultAtMs === undefined) return false;

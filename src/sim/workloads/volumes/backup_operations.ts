@@ -77,16 +77,16 @@ export async function restore(model: Model, { pick, only, interrupt }: Operation
   const { cluster, backups, app, violations, setup, faults, isInstalled } = model;
   // If the application was deleted, choose only among complete backups.
   const choices = backups.all.filter((each) => (isInstalled ? each.exists : backups.isComplete(each)));
-  // `pick` selects the backup. A number counts back from the newest one. The value "directory" selects the newest one,
-  // and makes the command name the backup directory instead of the file.
+  // If `pick` is a number, count back that many backups from the newest. If it is "directory", use the newest backup,
+  // and pass the backup directory to `wherry restore` instead of the backup's file.
   const backup = choices.at(pick === "directory" ? -1 : -1 - (pick % choices.length));
   if (backup === undefined || (!isInstalled && !model.isHealthy)) return;
   const isComplete = backups.isComplete(backup);
   // If the backup is incomplete, the restore may take the missing data from an earlier backup.
   const possibleSourceBackups = isComplete ? [backup] : backups.all.filter(({ timeMs }) => timeMs <= backup.timeMs);
   const expectedChange = app.allowVersions(possibleSourceBackups.flatMap(({ versions }) => versions));
-  // Retention must keep the last backup of a deleted volume, so the model pins that backup. Unpin it now, because the
-  // restore may bring the volume back.
+  // When a volume is deleted, the model marks its last backup as pinned, which means that retention must not remove it.
+  // This restore may bring the volume back, so that backup is now allowed to expire.
   backups.unpin(expectedChange.versions);
   const isNewest = backup === backups.all.findLast(({ exists }) => exists);
   const source = pick === "directory" && isNewest ? cluster.destination : backup.path;

@@ -34,7 +34,10 @@ export interface Backup {
    * before the interruption can be restored.
    */
   readonly isInterrupted: boolean;
-  /** The volumes for which `volume list` reported this as the last good backup. Used only for an interrupted backup. */
+  /**
+   * The volumes whose last good backup is this backup, according to `volume list`. It is filled only for an interrupted
+   * backup, which `backup verify` cannot check.
+   */
   readonly volumesReportedGood: Set<VolumeName>;
   /** The items that retention may delete. */
   readonly prunableItems: Set<Item>;
@@ -94,9 +97,9 @@ export class Backups {
   }
 
   /**
-   * Unpins the backups of the volumes that `versions` belong to. Two versions belong to the same volumes if they have
-   * the same root in the write history. Call this when deleted volumes may have been restored. Restored volumes get new
-   * backups, so their old backup may expire.
+   * Lets retention delete the pinned backups of deleted volumes again. Call this when those volumes may have been
+   * restored, because restored volumes get new backups. `versions` identifies the volumes: a backup is unpinned if its
+   * data descends from the same first write as one of these versions.
    */
   unpin(versions: readonly Version[]): void {
     const { history } = this.#deps.app;

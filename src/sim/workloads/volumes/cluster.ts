@@ -4,11 +4,14 @@
  */
 import type { CommandOptions, CommandResult } from "../../command_line.ts";
 
-/** A running container of the application. Paths are absolute, inside the container. */
+/** A running container of the test application. File paths are absolute paths inside the container. */
 export interface AppProcess {
   readonly id: string;
   readonly node: string;
-  /** Returns the text of each file, with undefined for a missing file. Returns undefined if the process has stopped. */
+  /**
+   * Returns an array with the text of each file, in which a missing file is undefined. If the container has stopped,
+   * returns undefined instead of an array.
+   */
   read(paths: readonly string[]): Promise<(string | undefined)[] | undefined>;
   /** Writes and syncs all files at one instant. Returns false if nothing was written, as on a full disk. */
   write(files: Readonly<Record<string, string>>): Promise<boolean>;
@@ -25,8 +28,10 @@ export interface StoredCopy {
 export type DumpState = "works" | "fails" | "empty";
 export type DestinationState = "mounted" | "unmounted" | "missing" | "full";
 /**
- * How a node goes down. "power" is a power cut. "stop" sends SIGTERM to Wherry and "kill" sends SIGKILL, both of which
- * leave the node's pods running.
+ * How a node goes down:
+ * - "power": a power cut.
+ * - "stop": Wherry gets SIGTERM. The node's pods keep running.
+ * - "kill": Wherry gets SIGKILL. The node's pods keep running.
  */
 export type Outage = "power" | "stop" | "kill";
 
@@ -36,7 +41,7 @@ export interface VolumeTestCluster {
   readonly destination: string;
   /** The spec of the application's container, without volume mounts. */
   readonly container: object;
-  /** The command that prints `/data/state` as the application's dump. */
+  /** The application's database dump command. It prints `/data/state`. */
   readonly dumpCommand: readonly string[];
   /**
    * How often the test reads the application's data while a command runs. Undefined turns this polling off, for

@@ -187,15 +187,14 @@ export class Copies {
     }
   }
 
-  /** Checks the claim made by `command` that `copy` has every write up to `completeUntilMs`. */
+  /** `command` has reported that `copy` contains every write up to `completeUntilMs`. Checks that this is true. */
   async #checkAge(command: string, copy: ReportedCopy, completeUntilMs: number) {
     const { app, violations } = this.#dependencies;
     const stored = (await this.storedCopies()).filter(({ path }) => path.includes(copy.name));
     const onNode = stored.filter(({ node }) => node === copy.node);
     const versions = versionsOf(copy.volume, onNode);
-    // Also accept the version on the holder's disk if the holder has just been promoted from standby. That version may
-    // be missing from `app.versionsSince`, because the model learns of a promotion only when a pod starts on the new
-    // holder.
+    // If a standby has just been promoted to holder, also accept the version on its disk. `app.versionsSince` may not
+    // include that version yet, because the model learns of a promotion only when a pod starts on the new holder.
     const promoted = stored.filter(
       ({ node, path }) => node === copy.holder && node !== app.node && path.includes(`/volumes/${copy.name}/data/`),
     );

@@ -234,8 +234,8 @@ export class Model {
     }
     const conflict = this.volumeRows.find(({ replication }) => replication?.state === "Conflict");
     if (conflict?.claim === undefined) return suggestedCommands.length > 0;
-    // The documentation tells the user to compare the copies and choose one, so any choice must work. Rows of kind
-    // "kept" are skipped: they are snapshots of data that was replaced earlier.
+    // Wherry's documentation tells the user to resolve a conflict by choosing one of the copies, so any choice must
+    // work. Copies of kind "kept" are not candidates, because they are snapshots of data that was replaced earlier.
     const choices = ((await this.user.copies(conflict.claim)) ?? []).filter(({ kind }) => kind !== "kept");
     const choice = choices.toSorted((one, other) => (other.epoch ?? 0) - (one.epoch ?? 0))[round % choices.length];
     this.app.allowVersions(await this.copies.storedVersions());

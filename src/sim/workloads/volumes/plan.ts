@@ -65,6 +65,7 @@ export type Operation =
   | ({ readonly type: "rollback"; readonly pick: number } & Interruptible)
   | ({ readonly type: "move"; readonly volume: VolumeName; readonly to: Role } & Interruptible)
   | ({ readonly type: "drain" } & Interruptible)
+  // Makes the standby the holder.
   | { readonly type: "promote" }
   | { readonly type: "dump"; readonly state: DumpState }
   | { readonly type: "destination"; readonly state: DestinationState }
@@ -78,6 +79,7 @@ export type Operation =
   | { readonly type: "older-disk" }
   | { readonly type: "full-pool"; readonly node: Role }
   | { readonly type: "taint"; readonly node: Role }
+  // Clears all faults except taints, and tries to get the application running again by following Wherry's advice.
   | { readonly type: "recover" };
 
 export interface Plan {
@@ -259,8 +261,8 @@ class OperationGenerators {
   }
 
   /**
-   * Returns an operation that sets the backup schedule. `--keep` is included with probability `keepProbability`. A
-   * periodic flag, such as `--keep-daily`, is included half as often.
+   * Returns an operation that sets the backup schedule. `--keep` is included with probability `keepProbability`. One of
+   * `--keep-daily`, `--keep-weekly` and `--keep-monthly` is included with half that probability.
    */
   schedule(keepProbability: number): Operation {
     const random = this.#random;

@@ -60,14 +60,15 @@ export async function promote(model: Model): Promise<void> {
     app.allowVersions([...(await copies.storedVersions()), noData]);
     const startedMs = cluster.nowMs();
     const { code, stdout } = await user.runAndRecord(`volume promote ${claim} -n ${namespace} --yes`);
-    // The command prints the replica's age. Check that the promoted data is not older than that.
+    // The command prints the replica's age. Check that the promoted data is not older than the printed age.
     const [, minutes, seconds] = / is (?=\d)(?:(\d+)m)?(?:(\d+)s)? old/.exec(stdout) ?? [];
     if (code !== 0 || seconds === undefined || !(await model.untilRunning(5000))) continue;
     const reportedCopyTimeMs = startedMs - (Number(minutes ?? 0) * 60 + Number(seconds) + 2) * 1000;
     const [previousVersion = noData, promotedVersion = previousVersion] = app.history.versionsSince(startedMs);
     const versionsSinceReportedCopy = app.history.versionsSince(reportedCopyTimeMs);
-    // If the printed age is correct, the application still had the promoted version at `reportedCopyTimeMs` or later.
-    // That version then appears twice in the list: once from before the outage, and once from the promotion.
+    // If the printed age is correct, the promoted version was still the current version at `reportedCopyTimeMs` or
+    // later. It then appears twice in `versionsSinceReportedCopy`: once from before the outage, and once from the
+    // promotion.
     const isOlderThanReported =
       promotedVersion < previousVersion &&
       versionsSinceReportedCopy.filter((version) => version === promotedVersion).length < 2;

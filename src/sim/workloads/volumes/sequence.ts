@@ -58,8 +58,8 @@ async function perform(model: Model, operation: Operation): Promise<unknown> {
     case "days":
       return passDays(model, operation);
     case "delete":
-      // Discard the disk copy that an earlier "copy-disk" step saved. That copy will not contain the volumes that are
-      // created after this deletion.
+      // Discard the copy of the pool that an earlier "copy-disk" step saved, so that a later "older-disk" step cannot
+      // restore it. The copy would lack the volumes that are created when the application is installed again.
       model.savedPoolCopy = undefined;
       return deleteAppAndCheckTrash(model, operation);
     case "recreate":
@@ -109,8 +109,8 @@ async function perform(model: Model, operation: Operation): Promise<unknown> {
       await model.copies.allowTrashLossOn(model.nodeOf(operation.node));
       return faults.setFullPool(model.nodeOf(operation.node));
     case "taint":
-      // Taint a node only while the application is running, which `app.observe()` reports. An application that is not
-      // running may be in the middle of a move to that node.
+      // Do not taint a node unless the application is running, because a stopped application may be in the middle of a
+      // move to that node. `app.observe()` returns true if the application is running.
       return model.isHealthy && (await app.observe()) && faults.setTaintedNode(model.nodeOf(operation.node));
     case "recover":
       return model.recover();

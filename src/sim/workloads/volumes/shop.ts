@@ -27,8 +27,10 @@ export function versionIn(volume: VolumeName, text: string | undefined): Version
 const list = (items: readonly object[]) => JSON.stringify({ apiVersion: "v1", kind: "List", items });
 
 /**
- * Returns the application's manifests. `all` installs everything, `workload` is only the workload, and `base` is the
- * namespace and any StorageClass.
+ * Returns three sets of manifests:
+ * - `all`: the whole application.
+ * - `workload`: only the workload.
+ * - `base`: only the Namespace and the StorageClass, if one is needed.
  */
 export function shopManifests(setup: Setup, { container, dumpCommand }: VolumeTestCluster) {
   const storageClassName = setup.storage === "local-path" ? setup.storage : `shop-${setup.storage}`;

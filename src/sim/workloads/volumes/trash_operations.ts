@@ -28,7 +28,8 @@ export async function uninstallApp(model: Model, scope: OperationOf<"delete">["s
 
 export async function deleteAppAndCheckTrash(model: Model, { scope }: OperationOf<"delete">): Promise<void> {
   const { app, copies, backups, violations } = model;
-  // Continue only if the application is running. If it is not, or the cluster is unhealthy, try to recover first.
+  // Skip this operation unless the application is installed and running. If the application or the cluster is
+  // unhealthy, try to recover it first.
   if (!model.isInstalled || !((model.isHealthy && (await app.observe())) || (await model.recover()))) return;
   const startedMs = model.cluster.nowMs();
   await uninstallApp(model, scope);

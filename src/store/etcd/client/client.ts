@@ -180,8 +180,9 @@ export class EtcdClient {
 const safeRequestBytes = 256 * 1024;
 
 /**
- * Handles a "too large" error for a small request. In that case, it was the response that was too large, so etcd may
- * have applied the request. The error is therefore given gRPC's Unknown code. Other errors are returned unchanged.
+ * Converts a "too large" error to gRPC's Unknown code if the request was small. etcd never rejects a small request for
+ * its size, so the error must refer to the response, and etcd may have applied the request. Other errors are returned
+ * unchanged.
  */
 function reclassifyOversizedResponse(error: unknown, requestBytes: number): unknown {
   if (!(error instanceof GrpcError) || error.code !== grpcCodes.resourceExhausted) return error;

@@ -14,8 +14,8 @@ export interface EtcdCompactionOptions {
 
 /**
  * The key that Kubernetes API servers use to coordinate compaction. Each compaction round writes the compacted revision
- * to this key, so the key's `version` (its write count) is the number of rounds so far. Wherry uses the same key, so
- * that it can share an etcd with a kube-apiserver without either one compacting history that the other still needs.
+ * to this key, so the key's `version` (its write count) is the number of rounds so far. Wherry uses the same key in
+ * case it shares an etcd with a kube-apiserver. Neither then compacts history that the other still needs.
  */
 const compactionKey = utf8Bytes("compact_rev_key");
 

@@ -100,8 +100,8 @@ export class Election {
         : undefined;
     if (leaderKv === undefined || lostSignal.aborted) return;
     this.lastTerm = Math.max(leaderKv.createRevision, this.lastTerm);
-    // This server is the leader if the key has its lease. `response.succeeded` is not enough: an earlier attempt may
-    // have created the key even though its response was lost.
+    // This server is the leader if the key is attached to this server's lease. That can be true even if this
+    // transaction failed, because an earlier attempt whose response was lost may have created the key.
     if (leaderKv.lease === lease) this.#setTerm(leaderKv.createRevision);
     await this.#waitForChange(response.revision + 1, lostSignal);
     this.#setTerm(undefined);
@@ -161,8 +161,9 @@ class HeldLease {
   }
 
   /**
-   * Postpones the step-down deadline after the lease was granted or renewed. This server counts the TTL from when it
-   * sent the request, and etcd counts from when the request arrived. So the lease cannot expire before the deadline.
+   * Postpones the step-down deadline after the lease was granted or renewed. The deadline is measured from when the
+   * request was sent. etcd starts the TTL later, when the request arrives, so this server always steps down before the
+   * lease expires.
    */
   #extendDeadline(requestedAtMs: number): void {
     const { clock, ttlSeconds } = this.#options;

@@ -24,7 +24,8 @@ const errorsByText: readonly (readonly [GrpcCode, string, StoreErrorCode])[] = [
   [grpcCodes.outOfRange, "too large lease TTL", "InvalidArgument"],
   [grpcCodes.resourceExhausted, "database space exceeded", "NoSpace"],
   [grpcCodes.resourceExhausted, "message larger than max", "TooLarge"],
-  // Wherry's own etcd server words its error for an oversized message differently (grpc/message_reader.ts).
+  // Wherry's own etcd server reports an oversized message as "A message has N bytes, but only M are allowed"
+  // (grpc/message_reader.ts).
   [grpcCodes.resourceExhausted, "are allowed", "TooLarge"],
   [grpcCodes.invalidArgument, "request is too large", "TooLarge"],
   [grpcCodes.invalidArgument, "key not found", "KeyNotFound"],
@@ -34,8 +35,8 @@ const errorsByText: readonly (readonly [GrpcCode, string, StoreErrorCode])[] = [
 ];
 
 /**
- * Error texts with which etcd rejects a request before proposing it to Raft. "no leader" is not listed, because the
- * previous leader may have applied the request.
+ * The texts of errors that etcd returns before it proposes a request to Raft, so the request was certainly not applied.
+ * "no leader" is not listed, because the previous leader may have applied the request.
  */
 const notProposedTexts = ["too many requests", "not leader", "not capable"];
 

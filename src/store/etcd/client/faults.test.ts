@@ -70,7 +70,7 @@ async function until(condition: () => boolean): Promise<void> {
   while (!condition()) await new Promise<void>((resolve) => realClock.schedule(10, resolve));
 }
 
-/** Wraps a channel so that `ended` is called whenever one of its streams ends. */
+/** Wraps a channel so that `onStreamEnd` is called whenever one of its streams ends. */
 function withStreamEndListener(channel: GrpcChannel, ended: (error: GrpcError | undefined) => void): GrpcChannel {
   return {
     unary: (path, request, options) => channel.unary(path, request, options),
@@ -149,7 +149,7 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
     const written = store.txn(txnOf(put("k2", "2")));
     await etcd.startProcess();
     expect((await read).kvs.map((kv) => text(kv.value))).toContain("1");
-    // The write was never sent to the dead etcd, so it is safe to retry.
+    // The store can safely retry this write, because the write was never sent while etcd was down.
     await written;
     await until(() => watched.batches.length >= 2);
     expect(watched.batches.map(({ revision }) => revision)).toEqual([2, 3]);
@@ -287,7 +287,7 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
     await firstCompactor.runRound();
     await secondCompactor.runRound();
     expect(await readAt(2)).toBe("done");
-    // With no writes since the last round, this round writes nothing.
+    // There were no writes since the previous round, so the compactor skips this round and the revision stays the same.
     await firstCompactor.runRound();
     expect((await store.range(allKeys)).revision).toBe(6);
     await store.txn(txnOf(put("k1", "5")));
@@ -358,7 +358,7 @@ describe.skipIf(Bun.which("etcd") === null)("A three-member etcd cluster (needs 
     };
     const writeAndAwaitEvent = async (value: string) => {
       let written: number | undefined;
-      // After an unknown outcome, read the key to see whether the write was applied.
+      // A write that fails with Unavailable may still have been applied, so read the key before retrying.
       while (written === undefined)
         try {
           written = (await store.txn(txnOf(put("k1", value)))).revision;

@@ -38,7 +38,8 @@ export interface EtcdStoreOptions {
   /** The TTL of the leader's lease. Replacing a failed leader takes about this long. Default 10. */
   readonly leaderTtlSeconds?: number;
   /**
-   * The compaction interval, which is also the minimum history retained. Only the leader compacts. Default 5 minutes.
+   * How often the leader compacts etcd. Each compaction retains at least the last `everyMs` of history. Default 5
+   * minutes.
    */
   readonly compaction?: { readonly everyMs: number } | "off";
   /** How often etcd's status is polled. Default 15 s. */
@@ -175,8 +176,9 @@ class EtcdStore implements Store {
 
   async txn(request: TxnRequest): Promise<TxnResponse> {
     const { term } = request;
-    // Reject term 0 here, because it would pass `guardedByTerm` while there is no leader. The guard compares the term
-    // with the election key's create revision, and etcd uses 0 for a key that does not exist.
+    // A term is the create revision of the election key, and `guardedByTerm` checks that the two still match. While
+    // there is no leader, the key does not exist, and etcd reports its create revision as 0. Term 0 would then pass the
+    // check, so reject it here.
     if (term !== undefined && term <= 0) throw staleTermError(term);
     const message = txnMessage(term === undefined ? request : guardedByTerm(request, term));
     const options = { operation: "execute a transaction", isIdempotent: isReadOnly(request) };

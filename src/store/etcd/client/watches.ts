@@ -36,7 +36,6 @@ interface Watcher {
   id: number;
   /** Whether the range on the server is widened to include the fence key. */
   includesFenceKey: boolean;
-  /** Whether a create request has been sent for this watch before. */
   wasRequested: boolean;
   /** Whether the server has confirmed the current ID. */
   isCreated: boolean;
@@ -182,9 +181,9 @@ export class EtcdWatches {
     const filters = watcher.includesFenceKey
       ? []
       : [...(filter?.noPut ? (["NOPUT"] as const) : []), ...(filter?.noDelete ? (["NODELETE"] as const) : [])];
-    // Start one revision early if the watch is resuming or needs previous values. If etcd was compacted to exactly the
-    // start revision, it may silently drop that revision's deletions (etcd #18089). The earlier start makes etcd report
-    // the compaction instead.
+    // Start one revision early if the watch is resuming or needs previous values. This works around etcd #18089: if
+    // etcd was compacted to exactly the start revision, it may silently drop that revision's deletions. With the
+    // earlier start, the watch fails with a compaction error instead of missing events.
     const startsOneRevisionEarlier = watcher.wasRequested || previous === true;
     watcher.wasRequested = true;
     watcher.id = ++this.#lastId;

@@ -39,8 +39,8 @@ export const keyValue = message(
     value: bytes(5),
     lease: bigInt64(6),
   },
-  // A hand-written encoder for speed, because one response can hold many KeyValues. Encoders write fields in reverse
-  // order.
+  // This encoder is written by hand for speed, because one response can hold many KeyValues. The last field comes
+  // first, because `writer` fills its buffer backwards.
   (writer, kv) => {
     fieldWriters.bigInt64(writer, 6, kv.lease);
     fieldWriters.bytes(writer, 5, kv.value);
@@ -116,8 +116,10 @@ export const compare = message("Compare", {
 });
 
 /**
- * One operation of a transaction. Exactly one field is set. The transaction types are written by hand, because nested
- * transactions make them recursive. The encoder accepts the `...Input` types, and the decoder returns the others.
+ * One operation of a transaction. Exactly one field is set.
+ *
+ * The transaction types are recursive, because transactions can be nested, so TypeScript cannot infer them from the
+ * schemas. Each is declared twice: the decoder returns `X`, and the encoder accepts `XInput`.
  */
 export interface RequestOp {
   readonly requestRange?: Decoded<typeof rangeRequest> | undefined;

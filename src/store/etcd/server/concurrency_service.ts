@@ -93,8 +93,8 @@ async function acquire(
   const prefix = prefixRangeOf(name);
   const key = Buffer.concat([prefix.key, Buffer.from(lease.toString(16))]);
   const { ownKv, isHeld } = await enqueue(store, prefix, key, lease, value);
-  // An earlier call with the same lease may already hold the lock. In that case, return before the try block, so that
-  // cancelling this call cannot release the earlier call's lock.
+  // The key may already hold the lock, from an earlier call with the same lease. Return now in that case, because the
+  // `catch` below would delete the key, and so release the lock, if this call were cancelled.
   if (isHeld) return ownKv;
   try {
     await waitUntilOldest(store, prefix, ownKv, cancellation.signal);

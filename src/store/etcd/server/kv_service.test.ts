@@ -20,7 +20,10 @@ const put = (key: string, value: string, extraFields: Partial<Encodable<typeof m
   callUnary(etcdServer, methods.put, { key: bytes(key), value: bytes(value), ...extraFields });
 const get = (key: string, extraFields: Partial<Encodable<typeof messages.rangeRequest>> = {}) =>
   callUnary(etcdServer, methods.range, { key: bytes(key), ...extraFields });
-/** Selects all keys under a prefix that ends in "/", because "0" is the next character after "/". */
+/**
+ * Returns the range end that selects all keys under a prefix. For "t1/" this is "t10", because "0" follows "/" in
+ * ASCII.
+ */
 const prefixRangeEnd = (prefix: string) => ({ rangeEnd: bytes(`${prefix.slice(0, -1)}0`) });
 const keys = (kvs: readonly { readonly key: Uint8Array }[]) => kvs.map(({ key }) => text(key));
 

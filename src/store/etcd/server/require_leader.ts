@@ -12,10 +12,10 @@ import { etcdError } from "../protocol/errors.ts";
 /** A client sets this header to "true" to avoid partitioned members (etcd's `clientv3.WithRequireLeader`). */
 const leaderHeader = "hasleader";
 /**
- * A stream that requires a leader is ended after this many consecutive checks without a leader, as in etcd. Unlike
- * etcd, this server does not immediately reject a stream that is opened while there is no leader. When a leader is
- * killed, its clients reconnect during the election, and etcd's client would abandon its watch if the new stream were
- * rejected.
+ * A stream that requires a leader is ended after this many consecutive checks find no leader, as in etcd.
+ *
+ * etcd also rejects new streams while there is no leader, but this server accepts them. When a leader dies, its clients
+ * reconnect during the election, and etcd's client library gives up a watch if its new stream is rejected.
  */
 const maxLeaderlessChecks = 3;
 const checkIntervalMs = 1000;

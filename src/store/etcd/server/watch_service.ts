@@ -72,7 +72,6 @@ class WatchStream implements StreamReceiver {
   readonly #call: ServerStream;
   readonly #watches = new Map<number, ClientWatch>();
   #nextId = 0;
-  /** Watches with unsent events. */
   readonly #unsent = new Set<ClientWatch>();
   #flushScheduled = false;
   readonly #paused = new Set<ClientWatch>();

@@ -87,8 +87,8 @@ class DockerBuilder implements Builder {
   readonly #hostDaemon: DockerConnection;
   readonly #processes: DockerProcesses;
   /**
-   * The container's name. It is the same for every build on this node, so that two builders can never run at once and
-   * share a cache.
+   * The container's name, which is the same for every build on this node. Docker rejects duplicate names, so two
+   * builders can never use the build cache at the same time.
    */
   readonly #name: string;
   readonly #removalController = new AbortController();
@@ -135,7 +135,7 @@ class DockerBuilder implements Builder {
     }
   }
 
-  /** The host's addresses on all interfaces, and the subnets of its other containers. */
+  /** Returns the host's addresses on all interfaces, and the subnets of the host's Docker bridge networks. */
   async #hostAddresses(): Promise<string[]> {
     const localRoutes = readFileSync("/proc/net/fib_trie", "utf8").matchAll(/\|-- ([\d.]+)\n\s+\/32 host LOCAL/g);
     const subnets = DockerNetworks.parse(await this.#hostDaemon.request("GET", "/networks"))
@@ -331,7 +331,7 @@ function createContainerRequest(
       `DOCKER_CONFIG=${dockerConfigDirectory}`,
       "HOME=/run/home",
       "BUILDX_NO_DEFAULT_ATTESTATIONS=1",
-      // Otherwise buildx would run git with the configuration of a .git directory in the context.
+      // Stop buildx from running git, because git would obey the configuration in an uploaded .git directory.
       "BUILDX_GIT_INFO=0",
     ],
     OpenStdin: true,

@@ -3,9 +3,9 @@ import { wherryCommand } from "../../../diagnosis/command_text.ts";
 import type { BackupsOverview, ScheduleSummary } from "../../../wherry_api/storage/data_api.ts";
 
 /**
- * Returns the overall status colour of the backups. `last` is the time of the last successful scheduled backup. If
- * there is none yet, the colour is "info" even if `backups` is not empty, because the listed backup may still be saving
- * its volume data.
+ * Returns the overall status colour of the backups. Until a scheduled backup has succeeded, `last` is undefined and the
+ * colour is "info". An entry in `backups` does not prove success, because a backup is listed while its volume data is
+ * still being saved.
  */
 export function backupsTone({ problems, warnings, last, backups }: BackupsOverview) {
   if (problems.length > 0) return "bad";

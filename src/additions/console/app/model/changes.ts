@@ -78,8 +78,8 @@ function changesFromManagedFields({ kind, metadata }: ManagedObject): ObjectChan
 }
 
 /**
- * Returns the field paths in a managedFields tree. If the manager created a list entry, which the key "." indicates,
- * only the entry's path is returned, and not each field inside it.
+ * Returns the field paths in a managedFields tree. The key "." marks a list entry that the field manager created. For
+ * such an entry, only its own path is returned, without the fields inside it.
  */
 function fieldsOf(tree: unknown, path: string): string[] {
   const entries = typeof tree === "object" && tree !== null ? Object.entries(tree) : [];

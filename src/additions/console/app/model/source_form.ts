@@ -104,9 +104,10 @@ export function changedFieldsOf(form: SourceForm, initial: SourceForm): SourceCh
 }
 
 /**
- * Builds the request that adds a source. Variables come from two places. `form.variables` is a text box with NAME=value
- * lines. `enteredValues` holds the separate input fields that the page shows for the variables that the repository's
- * files use. If both set a variable, a non-empty value in `enteredValues` wins.
+ * Builds the request that adds a source. The page has two inputs for variables:
+ * - `form.variables` is a text box with NAME=value lines.
+ * - `enteredValues` has one field for each variable that the repository's files use. A non-empty field overrides the
+ *   text box.
  */
 export function newSourceOf(
   form: SourceForm,

@@ -26,7 +26,7 @@ interface RowIdentity {
   readonly metadata: { readonly [Key in "uid" | "namespace" | "name"]?: string | undefined };
 }
 
-/** A row's key: its UID, or its name for objects from metrics.k8s.io, which have no UID. */
+/** Returns a row's key, which is its UID. Objects from metrics.k8s.io have no UID, so their key is "namespace/name". */
 export const keyOfRow = ({ metadata }: RowIdentity) => metadata.uid ?? `${metadata.namespace}/${metadata.name}`;
 
 /** A cell's text. Ages are computed in the browser, because the server sends a row only when its object changes. */

@@ -25,7 +25,7 @@ export function problemsOf(text: string, schemas: FieldSchemas): Problem[] {
   return [...schemaViolations(contents, schemas.root, undefined, schemas)];
 }
 
-/** Yields the schema violations in `node`. `keyNode` is the key under which `node` appears. */
+/** Yields the schema violations in `node`. If `node` is a value in a mapping, `keyNode` is its key. */
 function* schemaViolations(node: unknown, schema: Schema, keyNode: unknown, schemas: FieldSchemas): Generator<Problem> {
   const actualType = typeOf(node);
   if (actualType === undefined) return;

@@ -27,8 +27,7 @@ export function Browse({ namespace, groupVersion, plural, nowMs }: BrowseProps) 
   const [selector, setSelector] = useState("");
   const selectedKind = kinds.find((kind) => kind.groupVersion === groupVersion && kind.plural === plural);
   const isUnknown = selectedKind === undefined && isLoaded;
-  // While discovery is loading, assume that the kind can be created, because the user can already click the Create
-  // link.
+  // The user can click the Create link before discovery has loaded. Until then, assume that the kind can be created.
   const isCreatable = selectedKind?.verbs.includes("create") ?? !isLoaded;
   return (
     <div class="browse">

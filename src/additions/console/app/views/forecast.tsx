@@ -35,7 +35,10 @@ export function ForecastStats({ forecast: { nodes, certificates }, nowMs }: Fore
   );
 }
 
-/** Shows a table of disks with their growth forecast, and a table of certificates with their expiry. */
+/**
+ * Shows a table of disks with their growth forecast, and a table of certificates with their expiry. The bytes written
+ * by Wherry and by the whole host are measured per node, so they appear only in the row of a node's first disk.
+ */
 export function ForecastTables({ forecast: { nodes, silent: nodesWithoutData, certificates }, nowMs }: ForecastProps) {
   const [shownCertificates, showMoreButton] = useShowMore(
     certificates.toSorted((a, b) => a.notAfterMs - b.notAfterMs),

@@ -54,8 +54,8 @@ export function Home({ cluster, members, nowMs }: ViewProps) {
     nowMs,
     servers: members.value,
     nodes: nodes.items,
-    // Omit the node Leases, because their times would be compared with the browser's clock, which may be wrong. The
-    // `forecast` response reports clock skew between nodes instead.
+    // Pass no Leases, which skips the checks based on them. Those checks would compare Lease times with the browser's
+    // clock, which may be wrong. Clock skew between nodes is reported through `forecast` instead.
     leases: [],
     pods: cluster.objects.pods,
     claims: claims.items,
@@ -97,7 +97,8 @@ export function Home({ cluster, members, nowMs }: ViewProps) {
     // Status 0 means that the server is unreachable.
     members.failure?.status !== 0;
   const activeApps = cluster.apps.filter(({ health }) => health !== "idle");
-  // Count an unreachable server as not ready, because without quorum its Node status cannot be updated.
+  // Count an unreachable server as not ready, even if its Node is still marked Ready. A cluster that has lost quorum
+  // cannot update Node statuses.
   const unreachableServers = new Set(
     members.value?.members.flatMap(({ name, connected }) => (connected ? [] : [name])),
   );

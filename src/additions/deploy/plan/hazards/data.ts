@@ -52,8 +52,8 @@ const dropsImageVolume = (before: RecordedService | undefined, next: RecordedSer
   next.imageVolumes?.includes(path) === false && before?.imageVolumes?.includes(path) !== false;
 
 /**
- * Whether a bind mount will not contain its local files. This happens if a PVC is mounted in place of the local path,
- * or if a file is too large to copy and so is not mounted at all (the backing type "none").
+ * Whether a bind mount will lack the user's local files. There are two cases: a PVC is mounted instead of the local
+ * path, or the file is too large to copy and nothing is mounted (the backing type "none").
  */
 function isEmptyBindMount(mount: RecordedMount | undefined): boolean {
   const type = mount?.backing.type;
@@ -90,7 +90,10 @@ function isLost(
   return !old.isFile || isWritableFileLost(manifest, old, mount);
 }
 
-/** Whether an empty bind mount replaces a read-only mount, or a different PVC replaces a read-only volume. */
+/**
+ * Whether the service loses the data of the read-only mount `old`. It does if the new mount is an empty bind mount, or
+ * if `old` was a volume and a different PVC replaces it.
+ */
 function isReadOnlyDataLost(old: RecordedMount, mount: RecordedMount | undefined): boolean {
   const isVolume = old.backing.type !== "hostPath" && old.identity?.type !== "path";
   return isEmptyBindMount(mount) || (mount?.backing.type === "claim" && isVolume);
@@ -109,7 +112,7 @@ function isWritableFileLost(
   return type !== "hostPath" || old.identity === undefined || isSameIdentity(old.identity, mount.identity);
 }
 
-/** Whether any service mounts the data of `old` after the deploy. */
+/** Whether another mount takes over the data of `old`, a mount of a service that seems to have been renamed. */
 function isStillMounted(
   allChanges: readonly ServiceChange[],
   { next, before = next }: ServiceChange,
@@ -121,9 +124,9 @@ function isStillMounted(
     if (mount === undefined || isLeftInOldNamespace(old, before, service.next)) return false;
     const alreadyHadMount = !service.isRenamed && service.before?.mounts.some(usesOldBacking);
     if (!alreadyHadMount || !old.isWritable) return true;
-    // This service already mounted the data before the deploy, so it may be only a backup job and not the data's new
-    // owner. Count it only if it can write the data, and if the supposedly renamed service has a different image, which
-    // suggests that the rename was misdetected.
+    // `service` already mounted the data before the deploy. That alone does not mean that it takes the data over,
+    // because it may be just a backup job. It counts only if it can write the data and the rename is doubtful. A rename
+    // is doubtful if the old and the new service use different images.
     const isRenameDoubtful = imageRepositoryOf(before) !== imageRepositoryOf(next);
     return mount.isWritable && isRenameDoubtful;
   });
@@ -140,8 +143,9 @@ function lostMountHazard(comparison: Comparison, change: ServiceChange, old: Rec
     isClaimMissing(comparison, isMoved ? { ...change, next: before } : change, old.backing.name)
   )
     return undefined;
-  // Renames are only guessed, so avoid false alarms for a renamed service. Report no loss if the service mounts nothing
-  // at this path (unless the old volume was anonymous), or if some service still mounts the old data.
+  // A rename is only a guess, so avoid false alarms. For a renamed service, report no loss in these cases:
+  // - The service mounts nothing at this path, and the old volume was not anonymous.
+  // - The service mounts something else at this path, but some service still mounts the old data.
   const holdsData = !["imageVolume", "copy"].includes(old.backing.type);
   if (
     isRenamed &&

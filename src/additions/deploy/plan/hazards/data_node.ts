@@ -43,8 +43,8 @@ export function volumeOnOtherNodeHazards({
     const claimLocations = claims
       .filter((claim) => claim.namespace === manifest.namespace && referencesObject(manifest.object, claim.object))
       .map((claim) => ({ claim, node: nodeOfClaim(claim, objects) }));
-    // For a Dockerfile's VOLUME paths, each replica has a separate PVC (see `imageVolumeOf`). Only one of these PVCs
-    // has to be on the target node.
+    // An "image volume" stores the VOLUME paths of a Dockerfile, and each replica has its own PVC for it. If one of
+    // these PVCs is on the target node, the others may be elsewhere.
     const hasDockerfileVolumeOnTarget = claimLocations.some(
       ({ claim, node }) => node === targetNode && imageVolumeOf(claim.object),
     );

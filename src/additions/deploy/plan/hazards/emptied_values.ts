@@ -76,10 +76,10 @@ function emptiedVariableHazards(
   const hasValueByVariable = bundle.services.find(({ name }) => name === next.name)?.variables ?? {};
   const unsetVariables = Object.keys(hasValueByVariable).filter((name) => !hasValueByVariable[name]);
   // Find the variables that had a value in the previous deploy and are now unset. The record normally lists the
-  // variables that had a value (`before.interpolated`). If the record has no such list, infer a loss in two ways:
-  // - `lostVariables`: the variable has disappeared from the container.
-  // - `mayBeTruncated`: the variable may have been part of another value, so check below for values that became
-  //   shorter.
+  // variables that had a value in `before.interpolated`. Without that list, there are two signs of a lost value:
+  // - A variable has disappeared from the container (`lostVariables`).
+  // - Another value has become shorter, because it contained the variable. This is checked below if `mayBeTruncated` is
+  //   true.
   const lostVariables = unsetVariables.filter(
     (name) => before.interpolated?.includes(name) ?? (before.variables.includes(name) && !newValues.has(name)),
   );
@@ -91,7 +91,8 @@ function emptiedVariableHazards(
   };
   const emptiedVariables = [...newValues].flatMap(([name, value]) => {
     if (value === undefined || !before.variables.includes(name) || readsSameSecret(name)) return [];
-    // The Compose conversion stores interpolated values in a Secret, so a key reference suggests interpolation.
+    // Wherry stores a value in a Secret if it contains an interpolated Compose variable. So a value that is read
+    // through a key reference was probably interpolated.
     const isInterpolated = [oldContainer, container].some((one) => keyReferenceOf(envEntryOf(one, name)) !== undefined);
     return value === "" ||
       (mayBeTruncated && isInterpolated && isShortenedVersionOf(value, currentValues?.get(name) ?? ""))
@@ -141,8 +142,8 @@ function emptiedVariableHazards(
         `Set ${name} again`,
       ),
     ),
-    // If `lostVariables` already reports a variable, skip the interpolated values. They probably changed because of
-    // that variable, so reporting them would repeat the same problem.
+    // If any variable was lost, skip the values that are read through a key reference. They were probably interpolated
+    // from the lost variable, which is already reported above.
     ...emptiedVariables
       .filter((name) => lostVariables.length === 0 || keyReferenceOf(envEntryOf(container, name)) === undefined)
       .map((name) =>

@@ -70,9 +70,9 @@ function deploymentTakeoverHazard(comparison: Comparison): Hazard | undefined {
 }
 
 /**
- * Returns the other deployments whose records list the object. Each record stores a `takeovers` count for the object. A
- * deployment that takes the object over stores a higher count, so the object belongs to the deployment with the highest
- * count.
+ * Returns the other deployments whose records list the object, each with its `takeovers` count for that object. The
+ * object belongs to the deployment with the highest count, because a deployment that takes an object over records a
+ * higher count than the others.
  */
 function competingDeployments(
   { otherRecords }: ClusterSnapshot,

@@ -52,6 +52,8 @@ function ingressHazards(comparison: Comparison): Hazard[] {
       const removedRestrictions = accessRestrictionTypes(old.object.metadata?.annotations).filter(
         (rule) => !restrictionsAfter.includes(rule),
       );
+      // Find a route that would lose the restrictions. If the manifest updates the old Ingress, any of its routes
+      // counts. Otherwise, only a route that the manifest takes over from the old Ingress counts.
       const route = routesOf(manifest.object).find(
         (one) => live === old || (routesOf(old.object).includes(one) && !routesOf(live?.object ?? {}).includes(one)),
       );
@@ -111,8 +113,9 @@ function networkPolicyHazards(comparison: Comparison, deleted: readonly LiveObje
       return old === undefined ? [] : [[old, manifest] as const];
     }),
   ];
-  // A Compose service is expected to lose its egress restriction if it joins another network or another service's pod,
-  // so that is not a hazard. Either change adds a label to the pod template, so look for a new label.
+  // If a Compose service joins another network or moves into another service's pod, it is expected to lose its egress
+  // restriction, so no hazard is reported. Both changes are detected by the new label that they add to the pod
+  // template.
   const joinsNetwork = (old: LiveObject, next: LiveObject) =>
     bundle.project !== undefined &&
     Object.keys(podTemplateOf(next.object)?.labels ?? {}).some(

@@ -97,8 +97,8 @@ interface Conflict {
 function findConflicts(comparison: Comparison, { superseded, orphans }: Leftovers): Conflict[] {
   const { observed, bundle, manifestsToApply, liveOf } = comparison;
   // If the app consists of plain manifests, count a stopped orphan as running, because starting the app in the web
-  // console would start the orphan too. Starting a Compose project leaves a replaced orphan stopped (see
-  // `replacedOrphans` in ../run_state.ts).
+  // console would start the orphan too. A Compose project does not need this, because starting it skips orphans whose
+  // data another workload now uses (see `replacedOrphans` in ../run_state.ts).
   const willResume = (one: LiveObject) =>
     bundle.project === undefined &&
     orphans.includes(one) &&
@@ -130,8 +130,8 @@ function findConflicts(comparison: Comparison, { superseded, orphans }: Leftover
 }
 
 /**
- * Whether both workloads have a container for the same service. This happens if a service moves out of a shared pod
- * that is still running.
+ * Whether both workloads have a container for the same Compose service. Several services can share one pod. If one of
+ * them moves to its own workload, the old pod may still be running it.
  */
 function sharesService(manifest: Manifest, other: LiveObject): boolean {
   const names = containersOf(other.object).map(({ name }) => name);
@@ -150,8 +150,9 @@ function isShareable({ observed, changes }: Comparison, manifest: Manifest, { ba
 }
 
 /**
- * Whether the workload already wrote to this data before `compose down`, and `other` is a different app (it runs a
- * different image). The two are then assumed to share the data on purpose.
+ * Whether the two workloads are assumed to share the data on purpose. Both of these must be true:
+ * - The previous version of `manifest` already wrote to the data, for example before a `compose down`.
+ * - `other` runs a different image than that version, so it is a different app.
  */
 function wasSharedBefore(
   { changes }: Comparison,

@@ -1,6 +1,6 @@
 /**
- * Detects a service that would start while a `compose run` pod (a "one-off") is running the same command on the same
- * volumes.
+ * Detects a deploy that would start a service while a `compose run` pod (a "one-off") is already running that service's
+ * command on the same volumes.
  */
 
 import type { AnyObject } from "../../../../client/rest/object.ts";
@@ -19,8 +19,8 @@ import { writableVolumeKeys } from "../usage.ts";
 
 /**
  * Whether the one-off pod runs the same process as the service's workload. Either of these conditions is enough:
- * - The container names match, and the pod has `oneOffCopyLabel`, which marks a pod that was started with the service's
- *   own command. This finds the pod even if the service's command has changed since.
+ * - The container names match, and the pod has `runsServiceCommandLabel`. This finds the pod even if the service's
+ *   command has changed since the pod started.
  * - The commands match, and so do the container names or the images. This finds the pod even if the service was
  *   renamed.
  */

@@ -15,9 +15,11 @@ import { type Handover, orphanRemedy } from "./writer.ts";
 
 /**
  * Plans how to free the ports that this deploy needs. Returns the objects to delete first, and a hazard (a risky change
- * that the user must confirm) for each port that is still in use. If the user confirms a hazard, the object that holds
- * the port is deleted too. `leftovers` are the live objects that are no longer in the files. `pruned` lists those that
- * this deploy deletes anyway.
+ * that the user must confirm) for each port that is still in use. If the user has confirmed a hazard, the port's owner
+ * is added to the objects to delete.
+ *
+ * `leftovers` are the live objects that are no longer in the files. `pruned` lists the leftovers that this deploy
+ * deletes regardless of ports.
  */
 export function planPortHandover(
   comparison: Comparison,

@@ -38,8 +38,8 @@ export function hazardsOfStarting({ record, objects }: ClusterSnapshot, starting
   return starting.flatMap((workload) =>
     runningOrStarting.flatMap((other) => {
       const isSameProject = other.namespace === workload.namespace && projectOf(other) === projectOf(workload);
-      // Services of one project may share data on purpose. They conflict only if exactly one of the two was removed
-      // from the Compose files, because the other may be the same service under a new name.
+      // Services of one project may share data on purpose, so they normally do not conflict. The exception is a
+      // possible rename: one service was removed from the Compose files, and the other is still in them.
       if (isSameProject && isRemovedFromComposeFiles(other) === isRemovedFromComposeFiles(workload)) return [];
       // If both workloads are about to start, report the conflict only once.
       if (startingKeys.includes(targetKey(other)) && isRemovedFromComposeFiles(other)) return [];

@@ -37,8 +37,8 @@ const chunkBytes = 256 * 1024;
 const abandonedAfterMs = 3_600_000;
 const maxListingBytes = 16 * 1024 * 1024;
 /**
- * The UID of the user "nobody", which git runs as. ssh requires a user that is in /etc/passwd, and every distribution
- * has this user.
+ * The UID and GID of the user "nobody", which git runs as. An arbitrary UID would not work, because ssh requires an
+ * entry in /etc/passwd. Every distribution has an entry for "nobody".
  */
 const nobodyId = 65534;
 const directoryPrefix = "wherry-git-";

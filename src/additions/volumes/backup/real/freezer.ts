@@ -23,8 +23,8 @@ export interface FreezerOptions {
 const guardMarginSeconds = 10;
 const thawAttempts = 3;
 /**
- * How long `wasPausedSince` remembers that a container was paused. The kubelet retries a failed probe if the container
- * was paused while the probe ran. No probe runs for an hour, so older pauses do not matter.
+ * How long `wasPausedSince` remembers a pause. The kubelet uses it to find out whether a container was paused during a
+ * failed probe, and then retries the probe. An hour is enough, because no probe runs that long.
  */
 const thawHistoryMs = 3_600_000;
 /**

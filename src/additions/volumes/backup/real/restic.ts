@@ -102,8 +102,8 @@ type Invocation = Partial<Pick<ResticCommand, "cwd" | "input" | "signal" | "onIn
 interface SparseFileInfo {
   readonly files: readonly SparseFile[];
   /**
-   * The sparse files to restore from the output of `restic dump`, because restic 0.14 has no `restore --sparse`.
-   * Undefined for later versions.
+   * restic 0.14 has no `restore --sparse`, so files with large holes are written from the output of `restic dump`
+   * instead. This field lists those files. It is undefined for later restic versions.
    */
   readonly streamedFiles: readonly StreamedFile[] | undefined;
 }
@@ -199,8 +199,9 @@ class RealResticRepository implements ResticRepository {
       this.#sparseInfoOf(snapshot),
     ]);
     const holeBytes = (streamedFiles ?? files).reduce((sum, file) => sum + file.holeBytes, 0);
-    // Subtract the holes from the total size. If a sparse file has several hard links, its holes may be counted more
-    // than once, so the result can be zero or negative. In that case report 1 byte, because the snapshot is not empty.
+    // Holes take no disk space, so subtract them from the total size. The holes of a file with several hard links may
+    // be subtracted more than once, which can leave zero or less. A snapshot with holes is therefore reported as at
+    // least 1 byte, so that it does not appear empty.
     return Math.max(Math.min(holeBytes, 1), z.object({ total_size: z.number() }).parse(stats).total_size - holeBytes);
   }
 

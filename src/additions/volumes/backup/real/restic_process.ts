@@ -80,8 +80,8 @@ class ResticProcess {
       RESTIC_PROGRESS_FPS: "1",
       GOMEMLIMIT: String(Math.floor(limitBytes * 0.7)),
     };
-    // Have the kernel kill restic if Wherry exits. Pods that were paused for the backup resume when Wherry exits. If
-    // restic kept running, it would save changing files in a snapshot that is tagged as consistent.
+    // Have the kernel kill restic if Wherry exits, because the pods that were paused for the backup then resume. If
+    // restic kept running, it would read files while they change, but still tag the snapshot as consistent.
     const argv = ["--pdeathsig", "KILL", "--", executable, ...cacheFlags, ...backend.flags, ...caFlags, ...args];
     const child = spawn("setpriv", argv, { cwd, env, stdio: [input ? "pipe" : "ignore", "pipe", "pipe"] });
     this.#command = command;

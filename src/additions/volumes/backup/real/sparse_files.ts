@@ -77,9 +77,9 @@ export interface StreamedFile {
 const minStreamedHoleBytes = 16 * 1024 ** 2;
 
 /**
- * Selects the files to stream instead of restoring them normally. restic 0.14 allocates every file in full, which may
- * exceed the disk or the volume's quota. Files with large holes are therefore streamed, unless they have extended
- * attributes, which only restic can write.
+ * Selects the files to write from the output of `restic dump` ("streaming"), instead of letting restic restore them.
+ * restic 0.14 allocates every file in full, which may exceed the disk or the volume's quota. Files with large holes are
+ * therefore streamed. Files with extended attributes are not, because streaming would lose the attributes.
  */
 export async function chooseStreamedFiles(
   files: readonly SparseFile[],

@@ -1,7 +1,7 @@
 /**
  * Tests the fencing guard, the process that freezes pods whose volume lease has expired. The node sends the guard one
- * "order" per pod, which says when to freeze the pod, or to kill it. These tests use real containers, but a regular
- * file stands in for the watchdog device. test/vm/fencing.ts tests a real device.
+ * instruction per pod: either a deadline at which to freeze the pod, or "kill". These tests use real containers, but a
+ * regular file stands in for the watchdog device. test/vm/fencing.ts tests a real device.
  */
 import { afterEach, beforeEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { randomUUID } from "node:crypto";

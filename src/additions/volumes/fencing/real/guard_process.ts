@@ -104,8 +104,8 @@ export class GuardProcess implements Guard {
   }
 
   async release(): Promise<void> {
-    // If the guard has died, the watchdog is still counting down to a host reset, and `#send` must start a new guard to
-    // close it. The new guard needs the watchdog's path, so read the path from the header of the orders file.
+    // A guard that has died leaves the watchdog counting down to a host reset. `#send` then starts a new guard, just to
+    // stop the watchdog. That guard needs the watchdog's path, so read it from the header of the orders file.
     this.#watchdogPath ??= this.#readOrders()[0]?.[3];
     try {
       if (existsSync(this.#path("orders"))) await this.#send("exit", []);
@@ -147,8 +147,8 @@ export class GuardProcess implements Guard {
     this.#replaceFile("orders", `${lines.join("\n")}\n`);
     let status = await this.#awaitConfirmation(action, () => this.#pid() !== undefined);
     // If no guard has confirmed the orders, start a new guard. Try a systemd scope first, and fall back to a plain
-    // child process. The fallback is safe, although the child gets SIGTERM when Wherry's unit stops: it then freezes
-    // the pods early, without waiting for their leases to expire.
+    // child process. Unlike a scope, a child process gets SIGTERM when Wherry's unit stops. That is still safe, because
+    // on SIGTERM the guard freezes the pods without waiting for their leases to expire.
     for (const inSystemdScope of usesSystemd ? [true, false] : [false]) {
       if (status !== undefined) break;
       const unresponsivePid = this.#pid();

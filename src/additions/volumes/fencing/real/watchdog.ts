@@ -31,8 +31,8 @@ export async function prepareWatchdog(device: string): Promise<string> {
     throw unusableError("cannot be stopped (nowayout), so an upgrade would reboot");
   if ((((await readAttribute("options")) ?? magicCloseFlag) & magicCloseFlag) === 0)
     throw unusableError("stops if its process dies");
-  // Run wdctl only if the timeout is wrong. It stops the watchdog as a side effect, which would leave a guard that is
-  // already running unprotected.
+  // Run wdctl only if the timeout is wrong, because wdctl stops the watchdog as a side effect. If a guard is already
+  // running, the host would then no longer reboot when that guard hangs.
   if ((await readAttribute("timeout")) !== watchdogSeconds)
     await tryRun("wdctl", "--settimeout", String(watchdogSeconds), path);
   const timeout = await readAttribute("timeout");

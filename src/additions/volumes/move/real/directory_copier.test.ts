@@ -28,8 +28,8 @@ function setUp(script: string) {
  * the second pass's archive.
  */
 async function copyInTwoPasses(source: string, target: string, change: () => void): Promise<number> {
-  // Advance the clock while recording the baseline. Otherwise the files would count as recently changed, and the second
-  // pass would copy all of them again.
+  // Advance the clock while the copier records its baseline, against which the second pass detects changes. Otherwise
+  // the files would count as recently changed, and the second pass would copy all of them again.
   setSystemTime(Date.now() + 10_000);
   const baseline = await copier.recordBaseline(source, signal);
   setSystemTime();

@@ -34,8 +34,9 @@ const recentChangeWindowMs = 2000;
 /** Returns a digest that changes whenever the entry is modified, replaced or renamed. */
 const versionOf = ({ inode, ctime, path }: Entry) => digestOf(`${inode} ${ctime} ${path}`);
 /**
- * Returns a digest for comparing an entry between the source and the copy. `prune` deletes the entries of the copy that
- * have no match. A directory is compared only by path, because the second pass resets its attributes anyway.
+ * Returns a digest that is equal for an entry in the source and its up-to-date copy. `prune` deletes each copied entry
+ * whose digest the source does not list. A directory's digest covers only its path, because the second pass sets the
+ * attributes of all directories again.
  */
 const comparisonDigestOf = (entry: Entry) => digestOf(entry.isDirectory ? entry.path : entry.attributes);
 const bytesOf = (texts: readonly string[]) => Buffer.from(texts.join(""), "latin1");

@@ -68,7 +68,6 @@ export async function run(
   return { stdout, stderr };
 }
 
-/** Shorthand for `run` with the default options. */
 export const execute = (program: string, ...args: string[]) => run(program, args);
 
 export const btrfs = async (...args: string[]): Promise<string> => (await execute("btrfs", ...args)).stdout;

@@ -237,8 +237,8 @@ export class BtrfsPool implements Pool {
       await this.#subvolumes.requireSnapshot(volume, snapshot);
       const hadData = await this.#subvolumes.preserveAsSnapshot(volume, options.keepAs);
       await btrfs("subvolume", "snapshot", this.snapshotPath(volume, snapshot), `${dataPath}.new`);
-      // If the volume is damaged, mark the clone as damaged too until the next scrub, because it may share the bad
-      // blocks.
+      // The clone becomes the volume's data, and may share blocks with the old data. If a scrub found bad blocks in
+      // this volume, the clone therefore counts as damaged until the next scrub.
       await this.#scrubber.propagateDamage(volume, "data", `${dataPath}.new`);
       await this.#quotas.makeSparseIfOversized(`${dataPath}.new`, options.limitBytes);
       await this.#quotas.setLimit(volume, `${dataPath}.new`, options.limitBytes);

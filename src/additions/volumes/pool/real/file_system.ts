@@ -114,8 +114,9 @@ export class PoolFileSystem {
   }
 
   async space(): Promise<PoolSpace> {
-    // Subtract buffered writes, which statfs still counts as free space. Read them before calling statfs. A write that
-    // is flushed in between is then counted twice, which is safer than not counting it.
+    // Subtract buffered writes, because statfs still counts their space as free. Read the buffered amount before
+    // calling statfs. A write that is flushed between the two calls is then subtracted twice, which is safer than
+    // missing it.
     const pendingBytes = await this.counters.pendingBytes();
     const { blocks, bavail, bsize } = await statfs(this.root);
     return { totalBytes: blocks * bsize, freeBytes: Math.max(0, bavail * bsize - pendingBytes) };

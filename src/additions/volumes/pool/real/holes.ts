@@ -186,8 +186,10 @@ export async function canReceiveHoles(): Promise<boolean> {
 
 /**
  * Converts runs of zeros into holes in the subvolume at `path`. This is needed if the subvolume was received without
- * `withHoles`. No pod may be using the subvolume. Modification times are preserved. Executables are skipped, because
- * they would lose their file capabilities. Stops after `limitSeconds`.
+ * `withHoles`. Call it only while no pod uses the subvolume.
+ *
+ * Modification times are preserved. Executables are skipped, because punching holes would clear their file
+ * capabilities. Stops after `limitSeconds`.
  */
 export async function punchHoles(path: string, limitSeconds: number): Promise<void> {
   const script = 'for f; do t=$(stat -c %.9Y "$f") && fallocate --dig-holes "$f"; touch -m -d "@$t" "$f"; done';

@@ -47,7 +47,8 @@ export async function mountImage(image: string, mountPoint: string): Promise<voi
     await writeFile(`/sys/block/${basename(device)}/queue/discard_max_bytes`, "0");
     await mount(["-t", "btrfs", "-o", "noatime,nodiscard", device], mountPoint);
   } finally {
-    // If the device is mounted, this only sets its autoclear flag, and the kernel detaches it on unmount.
+    // This does not detach a mounted device immediately. It sets the autoclear flag, so that the kernel detaches the
+    // device on unmount.
     await execute("losetup", "--detach", device);
   }
 }
@@ -99,8 +100,8 @@ async function shrinkFileSystem(mountPoint: string, currentBytes: number, bytesT
 }
 
 /**
- * Shrinks the image by up to `bytes`. The file is truncated only after the smaller file system is on disk, so a crash
- * at any step leaves a file system that fits its image.
+ * Shrinks the image by up to `bytesToFree`. The file is truncated only after the smaller file system is on disk, so a
+ * crash at any step leaves a file system that fits its image.
  */
 export async function shrinkImage(image: string, mountPoint: string, bytes: number): Promise<void> {
   const { size } = await stat(image);

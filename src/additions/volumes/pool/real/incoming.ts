@@ -68,8 +68,8 @@ export class IncomingStreams {
         }
         const { availableForCopiesBytes } = planBudget(measurements);
         if (availableForCopiesBytes < chunk.length) throw noSpaceForCopyError(stream.volume, measurements);
-        // Check again once the streams together have written an eighth of the remaining space. The fraction is this
-        // small because small files take several times as much space on disk as in the stream.
+        // Check again once the streams together have written an eighth of the remaining space. The margin is large,
+        // because a small file can take several times as many bytes on disk as in the stream.
         const bytesUntilNextCheck = availableForCopiesBytes / 8 / this.#streams.size;
         checkAtBytes = stream.writtenBytes + Math.min(32 * mebibyte, Math.max(mebibyte / 2, bytesUntilNextCheck));
       }

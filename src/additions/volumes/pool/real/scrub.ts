@@ -23,8 +23,8 @@ const bytesPerSecond = 64 * 2 ** 20;
 
 const ScrubRecord = z.object({
   /**
-   * When the last scrub finished. `saveDamage` resets it to 0, so that a scrub stays due until one has checked all
-   * volumes.
+   * When the last scrub finished. `saveDamage` resets this time to 0, which marks the pool as due for a scrub until a
+   * scrub runs to completion.
    */
   finishedAtMs: z.number(),
   /** Blocks that could not be read or repaired. */
@@ -78,8 +78,8 @@ function updateScrubRecord(root: string, change: (record: ScrubRecord) => Partia
 }
 
 /**
- * Saves the damage found in a volume, replacing its previous entry, and makes a scrub due. The caller must hold the
- * volume's lock.
+ * Saves the damage found in a volume, replacing the volume's previous entry. Also marks the pool as due for a scrub.
+ * The caller must hold the volume's lock.
  */
 export function saveDamage(root: string, damage: Damage): Promise<void> {
   return updateScrubRecord(root, ({ errors, damaged }) => ({
@@ -93,8 +93,8 @@ export async function isScrubDue(root: string, counters: BtrfsCounters): Promise
   const record = await readScrubRecord(root);
   if (record === undefined) return true;
   const ageMs = Math.abs(Date.now() - record.finishedAtMs);
-  // New read errors trigger a scrub. If damage is already known, wait an hour between scrubs, because a pod may keep
-  // reading a damaged file.
+  // New read errors trigger a scrub. If damage is already known, they trigger at most one scrub per hour. Otherwise, a
+  // pod that keeps reading a damaged file would cause back-to-back scrubs.
   if ((record.errors === 0 || ageMs >= hourMs) && (await counters.deviceErrorCount()) > record.deviceErrors)
     return true;
   return ageMs >= (record.errors > 0 ? intervalAfterErrorsMs : intervalMs);

@@ -23,8 +23,8 @@ export class Scrubber {
     for (const volume of await listNames(`${this.#subvolumes.root}/volumes`)) {
       const withLockedPath: ScrubTarget["withLockedPath"] = (use) =>
         this.#subvolumes.withVolumeLock(volume, async () => {
-          // A scrub takes hours, and a volume can move to another node meanwhile. So wait until this volume's turn to
-          // check whether this node has its writable data or a standby copy.
+          // Check only now, under the lock, whether this node has the volume's writable data or a standby copy. A scrub
+          // takes hours, so the volume may have moved to another node since the scrub began.
           const part = (await exists(this.#subvolumes.dataPath(volume))) ? "data" : "copy";
           const path = await this.#subvolumes.pathOf(volume, part);
           if (path !== undefined) await use(path, part);
@@ -68,7 +68,8 @@ export class Scrubber {
     const damage = (await readScrubRecord(this.#subvolumes.root))?.damaged.find((each) => each.volume === volume);
     const path = damage && (await this.#subvolumes.pathOf(volume, damage.part));
     if (damage === undefined || path === undefined) return undefined;
-    // `lastSubvolume` is the ID of the newest damaged subvolume. IDs only increase, so a higher ID means a replacement.
+    // Subvolume IDs only increase, and `lastSubvolume` is the highest ID that is damaged. So if the current subvolume
+    // has a higher ID, it has replaced the damaged one.
     return (await showSubvolume(path)).id <= damage.lastSubvolume ? damage : undefined;
   }
 

@@ -21,8 +21,10 @@ export class Subvolumes {
   readonly root: string;
   readonly fileSystem: PoolFileSystem;
   /**
-   * There are three kinds of lock key: "VOLUME" locks a volume, "receive VOLUME" is held while a snapshot of that
-   * volume is received from another node, and "" locks the whole file system.
+   * The lock keys are:
+   * - "VOLUME": locks that volume.
+   * - "receive VOLUME": held while a snapshot of that volume is received from another node.
+   * - "" (the empty string): held for operations on the file system itself, such as opening it.
    */
   readonly locks = new KeyedMutex();
   /**
@@ -172,7 +174,10 @@ export class Subvolumes {
     return found.sort(([, a], [, b]) => a.id - b.id);
   }
 
-  /** Returns the path of the volume's data, or of its newest replication snapshot. */
+  /**
+   * For "data", returns the path of the volume's writable subvolume. For "copy", returns the path of its newest
+   * replication snapshot.
+   */
   async pathOf(volume: string, part: "data" | "copy"): Promise<string | undefined> {
     if (part === "data") return (await exists(this.dataPath(volume))) ? this.dataPath(volume) : undefined;
     const [name] = (await this.listSnapshots(volume)).findLast(([each]) => isReplicationSnapshot(each)) ?? [];

@@ -11,7 +11,7 @@ const measureTimeoutMs = 60_000;
 const remeasureIntervalMs = 60_000;
 /** The largest fraction of time that is spent measuring a volume with du. */
 const maxMeasuringTimeFraction = 0.05;
-/** The time limit for making a clone's files sparse again with `fallocate --dig-holes`. */
+/** How long `fallocate --dig-holes` may spend making a volume's files sparse again. */
 const punchHolesTimeoutSeconds = 20;
 
 interface QuotaState {
@@ -19,7 +19,10 @@ interface QuotaState {
   /** The volume's size. It is undefined after a restart, because btrfs stores only the quota. */
   sizeBytes: number | undefined;
   quotaBytes: number;
-  /** The space that btrfs counts for partly overwritten extents, beyond the size of the files. */
+  /**
+   * The usage that btrfs reports minus the size of the files. The difference arises because btrfs counts a partly
+   * overwritten extent in full.
+   */
   overheadBytes: number;
   lastMeasurement?:
     | { readonly referencedBytes: number; readonly atMs: number; readonly earliestNextAtMs: number }
@@ -44,8 +47,9 @@ export class VolumeQuotas {
   /** Sets the size limit of a subvolume that is, or is about to become, the volume's writable data. */
   async setLimit(volume: string, path: string, sizeBytes: number): Promise<void> {
     const { usedBytes } = await showQuota(path);
-    // Set the quota above the current usage. A volume that arrives from another node may already use more than
-    // `sizeBytes`, and would otherwise be unwritable until `planAdjustment` raises its quota.
+    // Keep the quota above the current usage, even if that exceeds `sizeBytes`. A volume that arrives from another node
+    // may already use more than its size. With a lower quota, it would be unwritable until `planAdjustment` raises the
+    // quota.
     const quotaBytes = Math.ceil(Math.max(sizeBytes, usedBytes + sizeBytes / 10));
     await btrfs("qgroup", "limit", String(quotaBytes), path);
     const { id } = await showSubvolume(path);
@@ -59,8 +63,8 @@ export class VolumeQuotas {
    */
   async makeSparseIfOversized(path: string, sizeBytes: number): Promise<void> {
     if ((await showQuota(path)).usedBytes <= sizeBytes) return;
-    // Stop if the files themselves fit in the volume. The excess then comes from partly overwritten extents, so
-    // punching holes would not help, and would delay the failover that needs this clone.
+    // Stop if the files themselves fit in the volume. The excess usage then comes from partly overwritten extents,
+    // which punching holes does not free. Trying anyway would only delay the failover that is waiting for this clone.
     if ((await fileBytesOf(path).catch(() => 0)) <= sizeBytes) return;
     await punchHoles(path, punchHolesTimeoutSeconds);
     await syncFileSystem(path);

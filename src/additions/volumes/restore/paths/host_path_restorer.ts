@@ -40,7 +40,8 @@ export interface HostPathRestorerOptions {
   /** Wherry's and Docker's own directories. A restore writes nothing inside them. */
   readonly protectedDirectories: () => Promise<readonly string[]>;
   /**
-   * Finds the pods that mount the path. `running` is the name of a pod whose running containers may be using the path.
+   * Finds the pods that mount the path. If any of them has a running container that may be using the path, `running` is
+   * that pod's name.
    */
   readonly findUse: (path: string) => Promise<{ podUids: string[]; running?: string | undefined }>;
   /** Whether the path has a hold, which keeps pods that use it from starting during a restore. */
@@ -122,7 +123,8 @@ export class HostPathRestorer {
         if (kind === undefined || kind === "symlink")
           throw nothingChangedError(`the backup of ${scope.path} has no data`);
         await files.sync(workDirectory);
-        // Preserve the directory that stores the backups. It may be inside the target, and no backup contains it.
+        // Preserve the backup repository in case it is inside the target. No backup contains the repository itself, so
+        // the restore would otherwise remove it.
         const keep = [...(scope.keep ?? []), ...("repository" in source ? [source.repository.to] : [])];
         const id = Buffer.from(random.bytes(8)).toString("hex");
         this.#stages.set(id, { id, scope: { ...scope, keep }, target, workDirectory, root });

@@ -13,7 +13,7 @@ const PathScope = z.object({
   path: AbsolutePath,
   /** Exclude patterns in restic's syntax. The restore leaves matching files unchanged. */
   excludes: z.array(z.string()).readonly().optional(),
-  /** The node's other mounted host paths. If one of them is nested inside `path`, the restore leaves it unchanged. */
+  /** The other host paths that pods mount on this node. The restore skips any of them that is nested inside `path`. */
   keep: z.array(z.string()).readonly().optional(),
 });
 export type PathScope = z.infer<typeof PathScope>;

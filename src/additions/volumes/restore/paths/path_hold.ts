@@ -96,7 +96,8 @@ export async function stopPathPods(
   options: GroupStopOptions & { readonly podUids?: readonly string[] | undefined },
 ): Promise<void> {
   const subject = describePath(target);
-  // A pod that is scheduled after this list is read cannot start, because its volume setup checks the hold.
+  // It is harmless if this list misses a pod that is scheduled later. That pod's volume setup sees the hold, so the pod
+  // cannot start.
   const podsUsingPath = await stoppablePodsOf(cluster, target, options.force);
   const pods = podsUsingPath.filter(({ metadata }) => options.podUids?.includes(metadata.uid) ?? true);
   await updatePathHold(cluster.client, target, (hold) => {

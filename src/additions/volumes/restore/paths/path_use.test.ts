@@ -2,8 +2,8 @@ import { expect, test } from "bun:test";
 import { findPathUse, type PathUseOptions } from "./path_use.ts";
 
 /**
- * Runs `findPathUse` on a node with one running container, which belongs to the pod `uid`. The only pod in the API is a
- * mirror pod. The corresponding static pod has the UID "static".
+ * Runs `findPathUse` on a node with one running container, whose pod has the UID `podUid`. The API contains only one
+ * pod: the mirror pod of a static pod whose UID is "static".
  */
 function findUseWithContainerOf(uid: string) {
   const mirror = { metadata: { uid: "mirror", annotations: { "kubernetes.io/config.mirror": "static" } } };

@@ -20,8 +20,9 @@ export interface PathUseOptions {
  * - `orphaned`: the name of a pod that was deleted from the API, but still has a running container.
  */
 export async function findPathUse({ nodeName, client, runtime, files }: PathUseOptions, path: string) {
-  // List the containers before the pods. If a container's pod is then missing from the pod list, that pod must have
-  // been deleted. In the opposite order, it could also be a pod that was just created.
+  // List the containers before the pods, so that a pod that has a container but is missing from the pod list must have
+  // been deleted. If the pods were listed first, the missing pod could also be one that was created between the two
+  // calls.
   const { containers } = await runtime.list();
   const { items } = await client.listAll(podKind, { fieldSelector: `spec.nodeName=${nodeName}` });
   const podUids: string[] = [];

@@ -96,9 +96,9 @@ export async function stagePath(
         isNewHold = existingHold === undefined;
         return { ...newHold, since: existingHold?.since ?? rfc3339(clock.now()), pods: existingHold?.pods };
       });
-      // Remember which pods use the path now, so that `stopPods` stops only those. Before `stopPods` runs, the restore
-      // may already have deleted these pods because they also use another volume. Their replacements need not be
-      // stopped, because the hold keeps them from starting.
+      // Record which pods use the path now, so that `stopPods` stops only these pods. If one of them also uses another
+      // volume, the restore may delete it earlier, and its controller then creates a replacement. That replacement can
+      // be left alone, because the hold keeps it from starting.
       podUids = (await nodeRpc.call(nodeName, findHostPathUsers, { path }).catch(() => undefined))?.podUids;
       return isNewHold;
     },

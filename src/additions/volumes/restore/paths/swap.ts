@@ -7,21 +7,21 @@ import type { RestoreFiles } from "../files.ts";
 import { unsafePathReason } from "../replace_path.ts";
 
 /**
- * The entries to move out of and into one directory. `subpath` is relative to the directory that is being restored,
- * such as "/a/b", and is "" for that directory itself.
+ * The entries to move out of and into one directory. `subpath` locates that directory below the restore's target, such
+ * as "/a/b". It is "" for the target itself.
  */
 export interface DirectorySwap {
   readonly subpath: string;
   readonly outgoing: readonly string[];
   readonly incoming: readonly string[];
-  /** Whether the staged data has this directory. */
+  /** Whether this directory exists in the restored data, which waits in a staging directory until it is moved in. */
   readonly existsInStagedData: boolean;
 }
 
 /**
- * Plans the replacement without changing anything, and returns parent directories before their children.
- * `preservedEntries` are relative to `target`. `stagedRoot` is the directory with the restored data. Without
- * `stagedRoot`, the plan lists only the outgoing entries.
+ * Plans the replacement without changing anything. The result lists parent directories before their children.
+ * - `stagedRoot`: the staging directory with the restored data. If it is undefined, only outgoing entries are planned.
+ * - `preservedEntries`: the entries that must stay in place, as paths relative to `target`.
  */
 export async function planSwap(
   files: RestoreFiles,

@@ -74,8 +74,8 @@ try {
   await until("an ARP reply from the client", async () => (await processB.send("probe 192.0.2.13")) === "192.0.2.13");
   assert.equal(await processB.send("probe 198.51.100.1"), "not probed: 198.51.100.1");
 
-  // Move the address from host A to host B (an empty list removes a host's addresses). The client updates its ARP cache
-  // at once, although the old entry has not expired.
+  // Move the address from host A to host B by setting it on B and clearing A's addresses ("set-movable" without
+  // arguments). The client updates its ARP cache at once, although the old entry has not expired.
   assert.equal(await processB.send(`set-movable ${address}`), "ok");
   assert.equal(await processA.send("set-movable"), "ok");
   await until("the client to cache host B's MAC address", () => cachedMac() === hostB.mac);

@@ -102,7 +102,7 @@ try {
   const unassignedRoute = spawnSync("ip", ["route", "get", "10.42.9.9"], { encoding: "utf8" });
   assert.match(unassignedRoute.stderr, /No route to host|unreachable/i);
 
-  // Anything that another process removes is detected and restored.
+  // `restore` re-creates any route, link, rule or sysctl setting that another process has removed.
   const localNode = { nodeIp: "192.0.2.2", podCidr: config.podCidr };
   await network.setRoutes([{ nodeName: "other", podCidr: "10.42.1.0/24", via: "192.0.2.1", mode: "auto" }], localNode);
   const restoreOnce = async () => (await network.restore()).restored.join(", ");

@@ -129,7 +129,7 @@ try {
   }
   runChecked(runOnRouter, "ip link set far mtu 1500");
 
-  // Anything that another process removes is restored.
+  // If another process removes part of the pod network, `restore` must re-create it.
   const waitForRestore = async () => {
     const endMs = performance.now() + 20_000;
     for (let found = ""; performance.now() < endMs; ) {

@@ -57,8 +57,8 @@ export function subrequestHeaders(
 }
 
 /**
- * Returns a header change that removes any identity headers sent by the client. Identity headers are the configured
- * `responseHeaders`, such as X-User. Only the authentication service may set them.
+ * Returns a header change that removes any identity headers, such as X-User, that the client has sent. Only the
+ * authentication service may set these headers. `responseHeaders` lists their names.
  */
 export function identityHeaderRemoval({ responseHeaders }: AuthSubrequest, request: ClientRequest): HttpHeaderChange {
   return { remove: confusableHeaderNames(responseHeaders, request) };

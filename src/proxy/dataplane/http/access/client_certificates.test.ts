@@ -233,9 +233,10 @@ function sharedWithAll(ingress: TestIngress): TestIngress {
 }
 
 /**
- * Serves two tenants: /team from the namespace "team", and /shop from the namespace "shop". The "team" Ingress is
- * older. The options `team` and `shop` are the hostnames of the two Ingresses. If `owned` is set, a third namespace
- * owns that hostname and shares it with all namespaces.
+ * Serves two tenants' Ingresses: first /team in the namespace "team", then /shop in the namespace "shop". All three
+ * options are hostnames:
+ * - `team` and `shop`: the host of that tenant's Ingress, or "" for no host.
+ * - `owned`: an optional host that a third namespace owns and shares with all namespaces.
  */
 function serveTenants(teamSecret: StringMap, { owned = "", team = "", shop = "" }: Partial<StringMap> = {}) {
   fixture.secrets.set("team/ca", teamSecret);

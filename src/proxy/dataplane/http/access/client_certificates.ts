@@ -40,8 +40,8 @@ export class ClientCertificateChecker {
   }
 
   /**
-   * Returns the ssl-client-* headers. A route can also inherit client certificate filters from its host. The last
-   * filter is used, because the route's own filter comes last.
+   * Returns the ssl-client-* headers for the request. A route may have several client certificate filters: those
+   * inherited from its host, followed by its own. The last filter determines the headers.
    */
   headers({ client, match }: AccessRequest): readonly Header[] {
     const filter = match.route.filters?.findLast((candidate) => candidate.type === "clientCertificate");

@@ -16,7 +16,10 @@ import { isInCidrs } from "./sources.ts";
 import { type SubrequestResult, sendSubrequest } from "./subrequest.ts";
 import { type AccessRequest, type AccessVerdict, denied } from "./verdict.ts";
 
-/** The part of a routing decision that a subrequest needs. */
+/**
+ * The part of a routing decision that is needed to send a subrequest (the proxy's request to an authentication
+ * service).
+ */
 interface RoutingResult {
   readonly route?: { readonly key: string };
   readonly response?: LocalResponse;
@@ -203,10 +206,12 @@ export class ForwardAuthenticator {
 }
 
 /**
- * Returns the host name to use when routing a subrequest. `ownHosts` lists the hosts of the protected Ingress. The
- * result is the entry that matches `host`, or "" if there is none. Using the request's host directly would be unsafe. A
- * wildcard or hostless route also matches the hosts of other Ingresses, so a client could choose one of those Ingresses
- * to approve its request.
+ * Returns the hostname by which a subrequest is routed. `ownHosts` lists the hosts of the protected Ingress. The result
+ * is the entry that matches the request's `host`, or "" if there is none.
+ *
+ * Routing by `host` itself would be unsafe, because the client chooses it. If the protected Ingress has a wildcard host
+ * or no host, the client could send the hostname of another Ingress. That Ingress would then receive the subrequest and
+ * could approve it.
  */
 function ownHostFor(host: string, ownHosts: readonly string[]): string {
   return [host, `*${host.replace(/^[^.]+/, "")}`].find((name) => ownHosts.includes(name)) ?? "";

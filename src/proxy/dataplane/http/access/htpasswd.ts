@@ -5,8 +5,8 @@ import { desCrypt } from "./des_crypt.ts";
 import { digest, md5Crypt, shaCrypt } from "./digest_crypt.ts";
 
 /**
- * Passwords are limited to this length, because the MD5 and SHA schemes get slower as the password grows. The htpasswd
- * tool itself accepts only 255 bytes.
+ * The maximum password length. A limit is needed because the MD5 and SHA schemes get slower as the password grows. The
+ * htpasswd tool itself accepts only 255 bytes.
  */
 const maxPasswordBytes = 1024;
 /**

@@ -88,6 +88,7 @@ describe("rate limits", () => {
     expect([await first, await fixture.fetchStatus()]).toEqual([200, 200]);
   });
 
+  // The limiter evicts idle clients each time it has seen `generationSize` clients.
   function createLimiter(rates: RateLimit["rates"], generationSize?: number) {
     const time = { nowMs: 1e9 };
     const limiter = new RateLimiter({ ...realClock, monotonicMs: () => time.nowMs }, generationSize);

@@ -33,8 +33,10 @@ export class RequestVariables {
 
   /** Expands a template for a request target or a Location header, percent-encoding unsafe characters. */
   expandUrl(template: string): string {
-    // Encode "?", "#" and "&" in each value, so that a variable cannot start a query or fragment. Variables that hold
-    // the request's own query are exempt. $uri is already decoded, so its "%" must be encoded too.
+    // In each variable's value, encode "?", "#" and "&", so that the value cannot add a query, a parameter or a
+    // fragment to the URL. There are two special cases:
+    // - Variables such as $request_uri and $args are meant to pass on the query, so they keep those characters.
+    // - $uri holds a decoded path, so "%" is also encoded in its value.
     const encodedValueOf = (name: AuthVariable) => {
       if (["request_uri", "is_args", "args", "query_string"].includes(name)) return this.get(name);
       return percentEncode(this.get(name), name === "uri" ? /[%?#&]/g : /[?#&]/g);

@@ -40,8 +40,8 @@ export class Http1ClientConnection implements StreamEvents, Client, ClientConnec
   readonly #socket: Wire;
   readonly #owner: HttpConnectionOwner;
   /**
-   * When the connection times out. This applies mainly between requests, because `#exchange` enforces the timeouts of a
-   * request in flight.
+   * The time at which the connection times out, for example because it is idle or a request head is incomplete. A
+   * request in flight has separate timeouts, which `#exchange` enforces.
    */
   #deadlineMs = noDeadline;
   readonly #headReader = new HeadReader();
@@ -105,7 +105,10 @@ export class Http1ClientConnection implements StreamEvents, Client, ClientConnec
     this.#link.reportBufferedBytes();
   }
 
-  /** Serves at most one more request. An idle connection stays open briefly, because a request may be in transit. */
+  /**
+   * Starts a graceful shutdown, during which at most one more request is served. An idle connection stays open briefly,
+   * because a request may be in transit.
+   */
   drain(): void {
     if (this.#request === undefined) this.#deadlineMs = Math.min(this.#deadlineMs, this.#nowMs() + drainTimeoutMs);
   }
@@ -159,8 +162,8 @@ export class Http1ClientConnection implements StreamEvents, Client, ClientConnec
 
   checkTimeouts(nowMs: number): void {
     if (nowMs < this.#deadlineMs || this.#isDetached) return;
-    // A client that is still reading the last response is not idle. If the client stops reading, `ClientLink` resets
-    // the connection.
+    // Extend the deadline while the client is still reading the last response. This cannot go on forever, because
+    // `ClientLink` resets the connection if the client stops reading.
     if (this.#request === undefined || this.#isClosing)
       if (this.#socket.unwrittenBytes > 0) {
         this.#setTimeout(lingerMs);

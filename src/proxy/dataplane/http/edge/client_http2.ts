@@ -19,7 +19,7 @@ import type { ClientCa, PeerCertificate } from "../transport/wire.ts";
 import type { ClientLink, HttpConnectionOwner } from "./client_link.ts";
 import type { ClientOrigin } from "./trusted_proxy.ts";
 
-/** A graceful shutdown sends two GOAWAY frames, this far apart. The first tells the client to reconnect. */
+/** The delay between the two GOAWAY frames of a graceful shutdown. The first frame tells the client to reconnect. */
 const goawayGraceMs = 1000;
 const limits = { maxStreams: 128, streamWindowBytes: 256 << 10, connectionWindowBytes: 1 << 20 };
 const empty = new Uint8Array();
@@ -34,7 +34,7 @@ export class Http2ClientConnection implements ClientConnection, Http2ConnectionO
   readonly #requests = new InFlightMap<Http2Request>();
   /** When the connection last had a request. PINGs do not count. */
   #lastActiveMs: number;
-  /** Whether a stream was opened since the last check. */
+  /** Whether a stream was opened since the last call of `checkTimeouts`. */
   #hasOpenedStream = false;
   #isDraining = false;
   /**
@@ -159,7 +159,7 @@ class Http2Request implements StreamOwner, Client {
   #requestHeadBytes: number | undefined;
   /** The total number of response bytes queued on the stream. */
   #totalQueuedBytes = 0;
-  /** The number of response bytes that had been sent at the last check. */
+  /** The number of response bytes that had been sent at the last call of `pollProgress`. */
   #sentBytes = 0;
   #hasProgressed = false;
   #stalledSinceMs: number | undefined;
@@ -234,9 +234,9 @@ class Http2Request implements StreamOwner, Client {
       this.#reset(errorCode.cancel);
   }
 
-  // The following methods read the request. They need not check that trailers end the stream, because Http2Connection
-  // does.
+  // Reading the request.
 
+  /** Receives the request's trailers. Http2Connection has already checked that they end the stream. */
   headers(trailers: HeaderList): void {
     if (areValidHttp2Fields(trailers, 0)) this.#endRequest();
     else this.#reset(errorCode.protocolError);

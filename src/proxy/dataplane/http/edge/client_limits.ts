@@ -3,8 +3,8 @@ import type { HttpSettings } from "../../../../ingress/http_settings.ts";
 /** The current resource usage of one client address, or of all clients together. */
 export class Usage {
   /**
-   * Identifies the client. The key is "" in two cases: for the total of all clients, and for the one Usage that all
-   * proxies in front of this node share.
+   * Identifies the client. Two special instances have the key "". One holds the total of all clients. The other is
+   * shared by all proxies in front of this node.
    */
   readonly key: string;
   connectionCount = 0;
@@ -86,8 +86,8 @@ export class ClientLimits {
   }
 
   /**
-   * Resets connections until the limits are met. Each step picks a client, and resets the connection of that client
-   * that has the largest buffer. If the per-client limit is exceeded, the client is `usage`. Otherwise it is the client
+   * Resets connections until the limits are met. Each step resets the connection with the largest buffer of one client.
+   * If the per-client limit is exceeded, that client is `usage`. If only the total limit is exceeded, it is the client
    * with the most buffered bytes.
    */
   #evict(usage: Usage): void {

@@ -9,7 +9,7 @@ import type { ConnectionWithTimeouts, SharedListenerState } from "./edge.ts";
 import { parseProxyHeader } from "./proxy_header.ts";
 import { type ClientOrigin, canonicalAddress, originOf } from "./trusted_proxy.ts";
 
-/** The listener, as seen by the HTTP/1.1 and HTTP/2 protocol handlers. */
+/** The part of the listener that the HTTP/1.1 and HTTP/2 protocol handlers use. */
 export interface HttpConnectionOwner {
   /** Defers a callback until the current socket events have been handled. See `SocketProvider.afterEvents`. */
   readonly afterEvents: (callback: () => void) => void;
@@ -24,7 +24,7 @@ export interface HttpConnectionOwner {
   switchToHttp2(link: ClientLink, initialBytes: Uint8Array): void;
 }
 
-/** The listener, as seen by a `ClientLink` (an accepted TCP connection). */
+/** The part of the listener that a `ClientLink` (an accepted TCP connection) uses. */
 export interface LinkOwner {
   readonly publicListener: PublicListener;
   /** Whether the port has TLSRoutes. If so, the ClientHello must be read before a handshake starts. */
@@ -136,7 +136,10 @@ export class ClientLink implements StreamEvents, ConnectionWithTimeouts, Bufferi
     this.sharedState.clientLimits.release(usage);
   }
 
-  /** The client's address and the port that it connected to, as reported by a trusted proxy if there is one. */
+  /**
+   * Returns the client's address and the port that it connected to. If the peer is a trusted proxy, they come from the
+   * request's forwarding headers.
+   */
   originOf(request: ClientRequest): ClientOrigin {
     return this.#isTrustedProxy ? originOf(request.headers, this.#peer, this.sharedState.trustedProxies) : this.#peer;
   }

@@ -6,8 +6,8 @@ export type ProxyHeader =
   | "incomplete"
   | "invalid"
   /**
-   * A complete header. `address` is the client's address. It is undefined if the proxy opened the connection itself,
-   * for example for a health check.
+   * A complete header. `address` is the client's address. It is undefined if the header names no client, as in a load
+   * balancer's own health check.
    */
   | { readonly length: number; readonly address: string | undefined };
 

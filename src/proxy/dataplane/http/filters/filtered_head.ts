@@ -8,8 +8,8 @@ import { areValidFields, hostOf, isValidTarget, withoutFraming } from "../messag
  */
 export function validatedHead(head: UpstreamRequestHead): UpstreamRequestHead | undefined {
   const headers = withoutFraming(head.headers);
-  // Look for a Host header only if `withoutFraming` removed something. It removes Host along with the framing headers,
-  // and returns its input array if there is nothing to remove.
+  // `withoutFramingFields` also removes Host. If it returned the same array, it removed nothing, so there is no Host
+  // header to search for.
   const hostIndex =
     headers === head.headers ? -1 : head.headers.findLastIndex((text, at) => at % 2 === 0 && text === "host");
   const authority = hostIndex < 0 ? head.authority : (head.headers[hostIndex + 1] ?? "");

@@ -1,7 +1,7 @@
 import { Buffer } from "node:buffer";
 import type { Client, ClientRequest } from "../interfaces.ts";
 
-/** Only the proxy sets these headers. The client's values are removed. */
+/** The headers that the proxy sets itself, replacing any that the client sent. */
 const proxyHeaders: ReadonlySet<string> = new Set([
   "x-request-id",
   "x-real-ip",
@@ -34,7 +34,7 @@ export function forwardedHeaders(client: Client, request: ClientRequest, newId: 
   for (let at = 0; at < headers.length; at += 2) {
     const name = headers[at] ?? "";
     const value = headers[at + 1] ?? "";
-    // Fast path: most names do not start with "x" (120).
+    // Fast path: all `proxyHeaders` start with "x" (character code 120), and most other headers do not.
     if (name.charCodeAt(0) !== 120 || !isProxyHeader(name)) forwarded.push(name, value);
     else if (name === "x-request-id") id = value;
     else if (name === "x-forwarded-host") claimedHost = value;

@@ -31,10 +31,10 @@ function substituteCaptures(value: string, { captures }: Match<unknown>): string
 }
 
 /**
- * Returns the part of the path after the route's prefix, normally with the client's own percent-encoding. In two cases,
- * the part is taken from the normalized path and re-encoded instead:
- * - The raw path's first segments are not the prefix, as in "/v1%2Fa" with the prefix "/v1".
- * - The rest of the raw path has a "." or ".." segment.
+ * Returns the part of the path after the route's prefix. This suffix is normally cut from the raw path, to preserve the
+ * client's percent-encoding. In two cases, it is cut from the normalized path and re-encoded instead:
+ * - The prefix matches only after the whole path is normalized, as with the path "/v1%2Fa" and the prefix "/v1".
+ * - The raw suffix has a "." or ".." segment.
  */
 function pathAfterPrefix(rawPath: string, { route, path }: Match<unknown>): string {
   const prefix =

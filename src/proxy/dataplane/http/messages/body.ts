@@ -42,7 +42,10 @@ export class BodyReader {
     return this.#state !== "none";
   }
 
-  /** Starts reading a body. If the message has none, `isReading` stays false. */
+  /**
+   * Starts reading a body. `length` is a number of bytes, or one of the special values `untilClose` and `chunkedBody`.
+   * If the message has no body, `isReading` stays false.
+   */
   begin(length: number): void {
     this.#remaining = length;
     if (length > 0) this.#state = "length";

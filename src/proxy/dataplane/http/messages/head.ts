@@ -19,7 +19,7 @@ import {
 
 export type { Headers } from "./fields.ts";
 
-/** Special values for a body length, which is otherwise a number of bytes. */
+/** A body length is normally a number of bytes. These negative values stand for the other ways to frame a body. */
 export const chunkedBody = -1;
 export const untilClose = -2;
 /** The message has no body and no framing header. */
@@ -67,7 +67,9 @@ export class BadMessage extends Error {
 
 const badMessage = (message: string, status = 400) => new BadMessage(status, message);
 
-/** Caches the lower-case forms of header names, of which there are few in practice. */
+/**
+ * Caches the lower-case form of each header name. The cache stays small, because real traffic uses few distinct names.
+ */
 const lowerNames = new Map<string, string>();
 const maxLowerNames = 1024;
 const maxCachedNameLength = 64;
@@ -83,8 +85,8 @@ function lowerName(name: string): string {
 }
 
 /**
- * Data collected while parsing headers: the values of the framing and hop-by-hop headers, which are not forwarded, and
- * the original capitalization of all names.
+ * Data collected while parsing headers. It holds the values of the headers that the proxy handles itself instead of
+ * forwarding. `spellings` maps each lower-case header name to its original capitalization.
  */
 interface HeaderParseState {
   length: string | undefined;
@@ -121,8 +123,8 @@ function readHeaders(text: string, from: number, parseState: HeaderParseState): 
 }
 
 /**
- * If the proxy handles the header itself (Host, Expect, and the hop-by-hop and framing headers), saves any needed value
- * in `parseState` and returns true. The caller then leaves the header out of the list to forward.
+ * Returns true if the proxy handles this header itself, so that the caller must not forward it. That applies to Host,
+ * Expect, and the hop-by-hop and framing headers. If the header's value is needed later, it is saved in `parseState`.
  */
 function consumeSpecialHeader(name: string, value: string, parseState: HeaderParseState): boolean {
   switch (name) {
@@ -150,8 +152,8 @@ function consumeSpecialHeader(name: string, value: string, parseState: HeaderPar
       if (value.toLowerCase() !== "100-continue") throw badMessage(`Expect "${value}" cannot be met`, 417);
       parseState.expectsContinue = true;
       return true;
-    // These headers are dropped too. "Proxy" is not hop-by-hop, but CGI programs would use it as HTTP_PROXY (the
-    // httpoxy vulnerability).
+    // The following headers are simply dropped. "Proxy" is not hop-by-hop, but CGI programs would use it as HTTP_PROXY
+    // (the httpoxy vulnerability).
     case "keep-alive":
     case "proxy-connection":
     case "te":

@@ -7,8 +7,8 @@ import { chunkedBody } from "./head.ts";
 export const noHeaderCasing: HeaderCasing = new Map();
 
 /**
- * Serializes headers. `spellings` holds the sender's original capitalization of each name, and `defaults` is the
- * fallback. A name that is in neither map is written in lower case.
+ * Serializes headers. Each name is capitalized as in `senderCasing`, or else as in `fallbackCasing`. A name that is in
+ * neither map is written in lower case.
  */
 export function headerLines(headers: Headers, spellings = noHeaderCasing, defaults = noHeaderCasing): string {
   let text = "";

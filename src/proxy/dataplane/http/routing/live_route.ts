@@ -62,8 +62,10 @@ export class BackendRegistry {
 
   /**
    * Switches to the prepared configuration: updates the endpoints of the acquired backends, and drops all other
-   * backends. Returns the latest time at which a request may have been sent to an endpoint that is now removed, or
-   * -Infinity if no endpoint was removed.
+   * backends.
+   *
+   * A removed endpoint may still be serving a recent request. The return value is the latest time at which such a
+   * request may have been sent, or -Infinity if no endpoint was removed.
    */
   commit(acquired: Iterable<HttpBackend>): number {
     let lastPickMs = Number.NEGATIVE_INFINITY;

@@ -6,9 +6,11 @@ import { headerValue } from "./route_table.ts";
 const vary = [{ name: "vary", value: "Origin" }];
 
 /**
- * Applies CORS as ingress-nginx does. If all origins are allowed, the header is a literal "*" rather than the request's
- * origin. Browsers then block the response if the request had credentials. All requests from a disallowed origin,
- * including preflights, are forwarded to the backend.
+ * Applies CORS as ingress-nginx does:
+ * - If all origins are allowed, Access-Control-Allow-Origin is a literal "*", which browsers do not accept for requests
+ *   with credentials.
+ * - A request from a disallowed origin is forwarded to the backend, even if it is a preflight. No CORS headers are
+ *   added to its response.
  */
 export function nginxCorsOutcome({ origins, headers }: NginxCors, request: ClientRequest): CorsOutcome {
   const allowsAll = origins.includes("*");

@@ -20,8 +20,8 @@ const noCaptures: readonly string[] = [];
 export function compilePathMatcher(match: HttpPathMatch): Pattern | undefined {
   if (match.type === "regex") return compilePattern(match.value, "start", match.ignoreCase);
   if (match.type === "textPrefix") {
-    // A "textPrefix" is a plain string prefix, which may end in the middle of a path segment. Do not resolve "." and
-    // ".." in it, because that would turn the prefix "/.", which is meant for paths such as "/.git", into "/".
+    // A "textPrefix" is a plain string prefix, which may end in the middle of a path segment. For example, "/." matches
+    // "/.git". Do not resolve "." and ".." in the prefix, because "/." would become "/" and match every path.
     const text = percentDecoded(utf8ByteString(match.value)).replace(/\/{2,}/g, "/");
     return (path) => (path.startsWith(text) ? noCaptures : undefined);
   }

@@ -17,15 +17,19 @@ export interface Match<T> {
   /** The match of a regular expression, followed by its groups. */
   readonly captures: readonly (string | undefined)[];
   /**
-   * Other routes whose access control the request must also pass. Such a route either is shadowed by `route`, or
-   * matches the path as a backend might interpret it.
+   * Other routes whose access control the request must also pass:
+   * - More specific routes that also match the request, but come after `route` in the match order.
+   * - Routes that match the path as a backend might interpret it, for example "/admin;x" as "/admin".
    */
   readonly alsoGuardedBy?: readonly Match<T>[];
 }
 
 /**
- * Why no route was selected. "badPath" means that the path climbs above the root, has an invalid escape or has too many
- * interpretations. "tooLong" means that the path is too long to match against a regular expression.
+ * Why no route was selected:
+ * - "none": no route matches.
+ * - "badPath": the path climbs above the root or has an invalid escape, or backends could interpret it in too many ways
+ *   to check.
+ * - "tooLong": the path is too long to match against a regular expression.
  */
 export type NoMatch = "none" | "badPath" | "tooLong";
 
@@ -35,7 +39,8 @@ interface Entry<T> {
   readonly matchPath: Pattern;
   readonly conditions: readonly Condition[];
   /**
-   * The more specific routes that come later in the list. This route's regular expression may capture their requests.
+   * The routes that are more specific than this route, but are tried later. This route's regular expression may match
+   * requests that are meant for them.
    */
   readonly shadowedEntries: Entry<T>[];
 }
@@ -144,8 +149,9 @@ function entryOf<T>(route: HttpRoute, data: T): Entry<T> {
 }
 
 /**
- * Fills in each entry's `shadowedEntries`. Longer patterns are matched first, so an unprotected "/(.*)" captures the
- * requests for a protected "/api". Recording "/api" as shadowed lets its access control apply to those requests.
+ * Fills in each entry's `shadowedEntries`. Longer patterns are tried first, so an unprotected "/(.*)" receives the
+ * requests that are meant for a protected "/api". Recording "/api" as shadowed makes its access control apply to those
+ * requests anyway.
  */
 function recordShadowedRoutes<T>(entries: readonly Entry<T>[]): void {
   const literalPrefixes = entries.map(({ route: { path } }) =>

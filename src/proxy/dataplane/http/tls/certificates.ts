@@ -34,8 +34,8 @@ export class KeyPairCache {
   }
 
   #validate(pair: KeyPair, hosts: readonly string[]): KeyPair | undefined {
-    // After a restart, the proxy may restore its configuration from disk without the private keys. An empty key is
-    // therefore not reported as invalid.
+    // An empty key is expected, so do not report it. After a restart, the proxy may load a saved configuration that has
+    // no private keys.
     if (pair.key === "") return undefined;
     try {
       if (new X509Certificate(pair.certificate).checkPrivateKey(createPrivateKey(pair.key))) return pair;

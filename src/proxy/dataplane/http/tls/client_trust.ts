@@ -29,12 +29,18 @@ export class ClientTrustTable {
   readonly #multiLabelSuffixes: string[] = [];
   /** The verifiers, keyed by CA and then by revocation list. */
   readonly #verifiers = new Map<string, Map<string | undefined, FilterVerifier>>();
-  /** A cache that lets hosts with the same CAs share one `ClientTrust`. The key contains the IDs of the verifiers. */
+  /**
+   * A cache that lets hosts with the same CAs share one `ClientTrust`. Each cache key consists of the verifiers' IDs
+   * and the required verification depth.
+   */
   readonly #trustsByKey = new Map<string, ClientTrust>();
   /** Large PEM texts, by digest. A filter's `ca` or `crl` may hold such a digest instead of the text. */
   readonly #sharedPems: HttpState["sharedPems"];
 
-  /** Unchanged objects are taken from `previous`, so that parsed CAs and TLS contexts are reused. */
+  /**
+   * Reuses the unchanged verifiers and `ClientTrust` objects of `previous`, so that their CAs are not parsed again and
+   * their TLS contexts are kept.
+   */
   constructor(listeners: readonly HttpListener[], previous?: ClientTrustTable, sharedPems?: HttpState["sharedPems"]) {
     this.#sharedPems = sharedPems;
     for (const host of listeners.flatMap(({ tls, hosts }) => (tls ? hosts : []))) {
@@ -58,8 +64,8 @@ export class ClientTrustTable {
     const filters = filtersByRoute.flat();
     if (filters.length === 0) return undefined;
     const verifiers = [...new Set(filters.map((filter) => this.#verifierOf(filter, previous)))];
-    // Rejecting a client during the handshake affects all routes of the host. Do that only if every route requests it
-    // (`inHandshake`), and all of them use the same CA.
+    // A failed handshake blocks the client from all routes of the host. So the handshake requires a certificate only if
+    // every route asks for that (`inHandshake`) and all routes use the same CA.
     const isRequired =
       verifiers.length === 1 &&
       filtersByRoute.every((routeFilters) => routeFilters.some(({ inHandshake }) => inHandshake));

@@ -29,8 +29,8 @@ const maxComparisons = 1 << 16;
 const ipv6Bytes = 16;
 
 /**
- * Checks each certificate in a chain against the constraints of the CAs above it. The chain starts with the leaf. A
- * name of an unsupported type cannot be compared, so it is rejected if a CA has any constraint for that type.
+ * Checks each certificate in a chain against the constraints of the CAs above it. The chain starts with the leaf. The
+ * check also fails if a CA constrains an unsupported type of name, and a certificate below it has a name of that type.
  */
 export function satisfiesNameConstraints(chain: readonly CertificateFields[]): boolean {
   if (!chain.some(({ extensions }) => extensions.has(oids.nameConstraints))) return true;

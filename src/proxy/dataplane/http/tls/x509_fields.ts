@@ -62,8 +62,8 @@ export interface RevocationList extends SignatureInfo {
 }
 
 /**
- * Digest names, keyed by object identifier. The identifier is either a signature algorithm, or a digest from the
- * parameters of RSA-PSS.
+ * Maps an object identifier (OID) to the name of a hash function. The keys are the OIDs of signature algorithms, and
+ * also the OIDs of the hash functions themselves, which appear in RSA-PSS parameters.
  */
 const digestNamesByOid: ReadonlyMap<string, string | null> = new Map([
   ["2b6570", null],

@@ -26,8 +26,8 @@ export interface Wire {
   /** Sends FIN after pending writes. The other direction stays open. */
   finish(): void;
   /**
-   * Closes the connection after pending writes are sent. If the peer reads nothing for `closeTimeoutMs`, the connection
-   * is closed without them.
+   * Closes the connection after the pending writes are sent. If the peer reads nothing for `closeTimeoutMs`, the
+   * pending writes are dropped and the connection is closed anyway.
    */
   close(): void;
   /** Enables TCP keepalive probes. */
@@ -146,8 +146,8 @@ export interface WireConnectOptions extends EndpointAddress {
     readonly serverName: string;
     readonly protocols: readonly string[];
     /**
-     * How to verify the backend's certificate. If absent, any certificate is accepted, because pods use self-signed
-     * certificates. If `verify` is set without a `ca`, the public CAs are trusted.
+     * How to verify the backend's certificate. If this option is absent, any certificate is accepted, because pods
+     * usually have self-signed certificates. If it is present but has no `ca`, the public CAs are trusted.
      */
     readonly verify?: BackendVerification | undefined;
     /** The client certificate to present if the backend requests one. */

@@ -154,7 +154,8 @@ class BunWire implements AcceptedWire {
     if (this.#queuedBytes === 0) at += Math.max(0, this.socket.write(bytes, from, to - from));
     this.writtenBytes += at - from;
     if (at >= to) return;
-    // Copy a small remainder, so that a slow reader does not cause the whole chunk to be retained.
+    // Copy a remainder that is less than half of `bytes`. A view would keep all of `bytes` in memory until a slow peer
+    // has read the remainder.
     const remainder =
       mustCopy || (to - at) * 2 < bytes.length ? new Uint8Array(bytes.subarray(at, to)) : bytes.subarray(at, to);
     this.#queue.push(remainder);
@@ -327,8 +328,8 @@ function peerChainOf(socket: Socket<BunWire>): X509Certificate[] {
 function selectHost(socket: Socket<BunWire>, tls: ServerTlsState, serverName: string): TlsHost {
   const { pair, clientTrust } = tls.tlsHost(serverName);
   const trust = tls.offersHttp === false ? undefined : clientTrust;
-  // Request the client certificate, but pass `false` so that the handshake succeeds even if the certificate is missing
-  // or invalid. The route rejects the request later, so that the client gets an HTTP error.
+  // Request a client certificate without requiring it (the second argument). The handshake then succeeds even if the
+  // certificate is missing or invalid, and the route can reject the request with an HTTP error.
   if (trust !== tls.trust) socket.setVerifyMode(trust !== undefined, false);
   tls.trust = trust;
   tls.serverName = serverName;
@@ -505,8 +506,7 @@ function handshakeProblem(
   if (!socket.getCipher()?.name) return new Error("the TLS handshake failed");
   if (verify === undefined) return undefined;
   // Bun checks the certificate against the SNI name, but `verify` may expect a different name. So ignore Bun's name
-  // mismatch error, and check the name here. Ignoring that error cannot hide an invalid chain, because Bun reports it
-  // only after the chain has been verified.
+  // mismatch error, and check the name here. This is safe, because Bun reports a name mismatch only for a valid chain.
   const isNameMismatch = !!error && "code" in error && error.code === "ERR_TLS_CERT_ALTNAME_INVALID";
   return error && !isNameMismatch ? error : identityProblem(verify, socket.getPeerCertificate());
 }

@@ -185,7 +185,8 @@ export class Http1BackendConnection implements StreamEvents, UpstreamRequest, Bo
       events.responseStarted(head.status, head.headers, head.length, head.spellings);
       if (head.length === 0) this.bodyEnded(undefined);
     }
-    // Extra bytes would be parsed as the response to the next client's request, so do not reuse the connection.
+    // Do not reuse the connection if the backend sent bytes after the response. They would be mistaken for the response
+    // to the next request.
     if (at < chunk.length) this.#isKeepAlive = false;
     if (this.#isResponseComplete) this.#finishResponse();
     else if (at < chunk.length) this.#closeConnection();

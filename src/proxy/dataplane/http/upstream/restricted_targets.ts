@@ -3,10 +3,10 @@ import type { RestrictedFrontends } from "../../../../ingress/http_state.ts";
 
 /**
  * Detects addresses that the ingress proxy must not connect to, because the connection would bypass a pod's
- * NetworkPolicy. An example is a node port that forwards to such a pod.
+ * NetworkPolicy. An example is a node port that forwards to a pod with a policy.
  *
- * The control plane normally replaces these backend addresses with pod IPs. It cannot do so for DNS names, or for host
- * addresses that no Node lists, so the proxy checks as well.
+ * Such backend addresses are normally replaced with pod IPs before the routes reach the proxy. That is not possible for
+ * a DNS name, or for a host address that no Node object lists, so the proxy also checks each target.
  */
 export class RestrictedTargets {
   readonly #localAddresses: () => readonly string[];

@@ -31,8 +31,9 @@ export class EpollStream implements Stream, Watcher {
   #queue: Uint8Array[] | undefined;
   #hasInput = false;
   /**
-   * Whether to keep reading after a read that did not fill the buffer. Such a read normally means that nothing is left.
-   * But a read also stops early at a FIN, an error or TCP urgent data, and epoll does not report those a second time.
+   * Whether to keep reading until EAGAIN. Normally a read that does not fill the buffer means that nothing is left, so
+   * reading stops there. But a read can also be cut short by a FIN, an error or TCP urgent data. epoll reports those
+   * only once, so stopping would miss them.
    */
   #mustReadUntilEmpty = false;
   #hasReceivedEof = false;

@@ -37,8 +37,8 @@ export class EventLoop implements Clock {
   readonly #serials: number[] = [];
   #lastSerial = 0;
   /**
-   * The timers, grouped by delay. Timers with the same delay fire in the order in which they were added, so no sorting
-   * is needed. In practice there are only two or three groups.
+   * The timers, grouped by delay. Within a group, the timer that was added first is also due first, so no sorting is
+   * needed. In practice there are only two or three groups.
    */
   readonly #timers = new Map<number, Set<PendingTimer>>();
   #deferredWork: (() => void)[] = [];

@@ -122,8 +122,8 @@ class ConnectAttempt implements Watcher {
     const fd = this.#fd;
     if (fd >= 0) {
       setNoDelay(fd);
-      // Delay the handshake's final ACK. By the time the endpoint accepts, the proxy usually has data from its client
-      // to forward. The ACK is then sent together with that data, which saves a packet.
+      // Delay the final ACK of the TCP handshake. The proxy usually has client data to forward as soon as the
+      // connection is established, so the ACK can travel with that data. This saves a packet.
       setQuickAck(fd, false);
       const isConnecting =
         libc.connect(fd, sockaddrOf(endpoint), sockaddrBuffer.length) === 0 || errno() === abi.EINPROGRESS;

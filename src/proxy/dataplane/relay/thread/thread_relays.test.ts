@@ -17,9 +17,7 @@ afterEach(async () => {
   for (const cleanUp of cleanUps.splice(0)) await cleanUp();
 });
 
-/**
- * Starts the proxy's forwarding thread. `relays.open` then opens a port that forwards connections to the given targets.
- */
+/** Starts the proxy's relay thread. `relays.open` then opens a port that forwards connections to the given targets. */
 async function startRelayThread(entry = "../../../../main.ts", budget = new SharedBudget(100)) {
   const failures: Error[] = [];
   const onFailure = (error: Error) => void failures.push(error);

@@ -12,7 +12,7 @@ import type { ThreadCommand, ThreadResponse, ThreadSetup } from "./commands.ts";
 import { lastError, libc } from "./system_calls.ts";
 
 export interface ThreadOptions {
-  /** The executable's entry point, which implements the hidden command `relay-thread`. */
+  /** The path of Wherry's main module. The worker runs this module with the hidden command `relay-thread`. */
   readonly entry: string;
   readonly clock: Clock;
   readonly budget: SharedBudget;

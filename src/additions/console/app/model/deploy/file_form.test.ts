@@ -6,7 +6,8 @@ test("an uploaded file keeps its exact bytes, and replaces an existing file with
   expect(script).toEqual({ path: "a.sh", text: "#!/bin/sh\r\n", isExecutable: true });
   expect(uploadedFile("a.png", Uint8Array.of(0xff, 1)).base64).toBe("/wE=");
   const compose = uploadedFile("compose.yaml", Buffer.from("\uFEFFservices:"));
-  // A file with an empty path holds pasted text. Its name is derived from its contents, here compose.yaml.
+  // The entry with the empty path is text that the user pasted. Because it contains "services:", it is treated as
+  // compose.yaml, so the uploaded compose.yaml replaces it.
   expect(withFiles([{ path: "", text: "services:" }, script], [compose])).toEqual([compose, script]);
   expect(compose.text).toStartWith("\uFEFF");
 });

@@ -104,8 +104,8 @@ export function requestOf(
 }
 
 /**
- * Whether a redeploy would revert edits that were made directly in the cluster. `preview` must be computed from the
- * previous deploy's files, unmodified. Any change that it shows for an existing object then undoes such an edit.
+ * Whether a redeploy would revert edits that were made directly in the cluster. Pass a preview of the previous deploy's
+ * unmodified files. If that preview changes an existing object, the object must have been edited since.
  */
 export const revertsChanges = (preview: Pick<Preview, "changes"> | undefined): boolean =>
   preview?.changes.some(({ action, fields }) => action !== "create" && fields.length > 0) === true;
@@ -117,8 +117,8 @@ export function formOf(request: DeployRequest): FileForm {
 }
 
 /**
- * Applies the user's edits to `latest`. `base` is the form as the user loaded it, and `form` is the form after the
- * edits. Throws if an edited file has a conflicting change in `latest`.
+ * Applies the user's edits to `latest`, the most recently deployed version of the form. `base` is the form as the user
+ * loaded it, and `form` is the form after the edits. Throws if an edited file has a conflicting change in `latest`.
  */
 export function rebaseForm(form: FileForm, base: FileForm, latest: FileForm): FileForm {
   if (JSON.stringify(base) === JSON.stringify(latest)) return form;

@@ -44,8 +44,8 @@ export function appUsageOf(app: App, allSeries: readonly NodeTimeSeries[], steps
 }
 
 /**
- * Whether the pod belongs to the app. Deleted pods are recognised by their generated names. `dependentNames` holds the
- * names of the app's ReplicaSets or Jobs.
+ * Whether the pod belongs to the app. A deleted pod is no longer in `pods`, so it is recognised by its generated name.
+ * That name starts with the name of the pod's owner: a ReplicaSet or Job in `dependentNames`, or the app itself.
  */
 function isPodOf({ name, typeName, dependentNames, pods }: App, podName: string): boolean {
   if (pods.some(({ metadata }) => metadata.name === podName)) return true;

@@ -47,8 +47,8 @@ export function domainsOf(app: Pick<App, "services" | "ingresses">): Domain[] {
  * unless one port is clearly the HTTP port.
  */
 export function portsOf({ services, template, pods }: Pick<App, "services" | "template" | "pods">) {
-  // Prefer ClusterIP Services. An app's LoadBalancer Service exposes the same container ports, but under their host
-  // port numbers.
+  // Prefer ClusterIP Services. An app's LoadBalancer Service targets the same container ports, but it lists the port
+  // numbers that are published on the host.
   const clusterIpServices = services.filter(({ spec }) => (spec.type ?? "ClusterIP") === "ClusterIP");
   const servicePorts = (clusterIpServices.length > 0 ? clusterIpServices : services).flatMap(
     ({ spec }) => spec.ports ?? [],
@@ -99,8 +99,8 @@ export function planDomain(
   );
   const existingPort =
     servicePorts.find((one) => one.port === port) ?? servicePorts.find((one) => one.targetPort === port);
-  // A Compose app has a Service that forwards all ports. An Ingress needs a declared port, so add the port to that
-  // Service.
+  // A Compose app has a Service that forwards all ports, even those that it does not declare. An Ingress can refer only
+  // to a declared port, so add the port to that Service.
   const composeService = app.services.find(
     (service) => forwardsAllPorts(service) && service.metadata.name === app.name,
   );

@@ -44,9 +44,11 @@ export function storedValue({ data = {} }: ConfigObject, key: string): string | 
 export const isValidKey = (key: string) => /^[\w.-]{1,253}$/.test(key) && key !== "." && !key.startsWith("..");
 
 /**
- * Builds a merge patch for the edited keys. `base` is the object as it was when the user started editing, and `latest`
- * is the object now. The patch applies only to the resourceVersion of `latest`. A value of undefined in `edits` removes
- * the key. Throws EditConflict if an edited key differs between `base` and `latest`.
+ * Builds a merge patch for the edited keys. A value of undefined in `edits` removes the key.
+ *
+ * `base` is the object as it was when the user started editing, and `latest` is the object now. Throws EditConflict if
+ * an edited key differs between the two. The patch includes the resourceVersion of `latest`, so the API server rejects
+ * the patch if the object changes again.
  */
 export function keysPatch(
   kind: ConfigKind,

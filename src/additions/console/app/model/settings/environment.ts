@@ -182,7 +182,8 @@ export function planEnvironment(
       const edit = containerEdits.find((one) => one.name === entry.name);
       return edit === undefined ? [entry] : entry === currentEntryOf(edit) ? entriesOf(edit) : [];
     });
-    // Put overrides of `envFrom` variables first, because $(NAME) can refer only to earlier entries.
+    // Put the entries that override `envFrom` variables first. Existing entries may refer to these variables as
+    // $(NAME), and such a reference sees only the entries before it.
     return { ...container, env: [...envFromOverrides, ...existingEntries, ...newEntries] };
   };
   const containers = edits.map(({ container }) => container);

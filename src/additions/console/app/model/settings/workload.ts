@@ -29,7 +29,10 @@ export interface Workload extends Scalable {
   };
 }
 
-/** Whether the kind's containers can be edited. A Job, a ReplicaSet or a single Pod would not pick up the change. */
+/**
+ * Whether the console can edit the containers of this kind. It cannot for a Job, a ReplicaSet or a single Pod, because
+ * the running pods would not pick up the change.
+ */
 export const isEditable = (typeName: string) =>
   ["deployment", "statefulset", "daemonset", "cronjob"].includes(typeName);
 

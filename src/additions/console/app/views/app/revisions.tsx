@@ -32,7 +32,8 @@ export function Revisions({ app, revisions, nowMs }: RevisionsProps) {
   const to = revisions.find(({ number }) => number === selection.to) ?? current;
   const diffLines = useMemo(() => yamlDiff(from?.template, to?.template), [from, to]);
   const { record, source: gitSource } = originOf(useOrigins(app.namespace), app);
-  // A release is one deploy of the whole project, whereas a revision holds only this workload's pod template.
+  // If the project has releases, link to them. A release covers the entire project, whereas a revision covers only this
+  // workload's pod template.
   const hasReleases = useReleases(app.namespace)(record?.id).length > 0;
   if (from === undefined || to === undefined) return null;
   const releaseHint = hasReleases && (

@@ -32,8 +32,8 @@ export function AddNode({ members, nowMs }: ViewProps) {
   const [createdToken, setCreatedToken] = useState<CreatedToken>();
   const { run, isBusy, failure } = useAction();
   const raftMembers = members.value?.members ?? [];
-  // Maps each host's name to whether it is ready. A server or an agent is ready if its Node is Ready. A witness only
-  // votes in Raft and has no Node, so it is ready if it is connected.
+  // A server or an agent is ready if its Node is Ready. A witness only votes in Raft and has no Node, so it is ready if
+  // it is connected.
   const hosts = new Map([
     ...raftMembers.map(({ name, role, connected }) => [name, role === "witness" && connected] as const),
     ...nodes.items.map((node) => [node.metadata.name, isNodeReady(node)] as const),
@@ -94,7 +94,6 @@ export function AddNode({ members, nowMs }: ViewProps) {
 
 interface JoinInstructionsProps extends CreatedToken {
   readonly server: string;
-  /** Whether each host is ready, by name. */
   readonly hosts: ReadonlyMap<string, boolean>;
 }
 

@@ -28,8 +28,8 @@ const requestUpgrade = (request: object) =>
 export function UpgradePage({ nowMs }: ViewProps) {
   const versions = distinctWherryVersions(useNodes().items);
   const { value, failure } = usePolled<UpgradeOverview>(upgradePath, 2000);
-  // The upgrade that this page started. The server may restart before the next poll, so the polled value can still be
-  // the previous upgrade (`previousId`) for a while. The page displays `startedUpgrade` until the polled ID changes.
+  // Remember the upgrade that this page started, and display it until polling catches up. Polling can lag because the
+  // server restarts. It has caught up once the polled ID differs from `previousId`, the ID of the preceding upgrade.
   const [startedUpgrade, setStartedUpgrade] = useState<{
     readonly upgrade: Upgrade;
     readonly previousId: string | undefined;
@@ -50,8 +50,8 @@ export function UpgradePage({ nowMs }: ViewProps) {
     )
       await rollbackAction.run(() => startUpgrade({ rollback: true, skipBackup: upgrade?.backup === undefined }));
   };
-  // `upgrade` describes either a real upgrade, which has an archive, or a rollback, which has none. A real upgrade can
-  // be rolled back. A rollback can only be retried, and only if it failed or skipped a node.
+  // `upgrade` is the last operation, which may itself be a rollback (it then has no archive). Offer the rollback button
+  // after an upgrade. After a rollback, offer it only as a retry, if that rollback failed or skipped a node.
   const canRollBack =
     upgrade?.archive !== undefined || upgrade?.phase === "failed" || upgrade?.nodes.some(({ skipped }) => skipped);
   const hasChangedNodes = upgrade?.nodes.some(({ state }) => state === "done" || upgrade.archive === undefined);

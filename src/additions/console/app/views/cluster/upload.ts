@@ -53,7 +53,7 @@ export async function uploadArchives(
   // The node that stores the upload. The first response names it, and later requests repeat that name.
   let node: string | undefined;
   for (const { file, sha256 } of archives) {
-    // `keep` lists the archives that were already uploaded, so that the server does not delete them.
+    // List the archives that were already uploaded, so that the server does not delete them.
     const [size, keep] = [file.size, uploaded.map((one) => one.sha256)];
     for (let offset = 0; offset < size; offset += chunkBytes) {
       onProgress((uploaded.length + offset / size) / archives.length);

@@ -32,8 +32,8 @@ export function useQuery<T>(route: string, request: object): Result<T> {
 }
 
 /**
- * A backup's name and its decryption key. `key` is undefined until the user enters it. If the cluster stores the key,
- * the user does not have to enter it.
+ * A backup's name and its decryption key. `key` is undefined if the user has not entered it, which is fine if the
+ * cluster stores the key.
  */
 export interface BackupAccess {
   readonly backup: string;

@@ -60,6 +60,7 @@ function ScheduleForm({ schedule: polled, hasLostBackups }: ScheduleFormProps) {
   // `bindMounts` stays undefined until the user clicks its checkbox. A schedule from an earlier Wherry version lacks
   // this setting, and saving must not add it silently.
   const [bindMounts, setBindMounts] = useState<boolean>();
+  // Whether the user agrees to continue although earlier backups are missing from the destination.
   const [acceptMissing, setAcceptMissing] = useState(false);
   const [key, setKey] = useState<NewKey>();
   const { run, isBusy, failure } = useAction();
@@ -123,6 +124,7 @@ function ScheduleForm({ schedule: polled, hasLostBackups }: ScheduleFormProps) {
     };
   };
   const turnOff = async () => {
+    // A schedule without `recipients` (public keys) encrypts its backups with a passphrase.
     const consequences = text.turnOffText(scheduleAtOpen?.recipients === undefined);
     if (await confirmAction({ title: text.turnOffTitle, text: consequences, confirmLabel: text.turnOff }))
       await submitAndGoBack(() => sendDataRequest("DELETE", "backups/schedule"));

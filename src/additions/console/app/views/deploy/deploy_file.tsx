@@ -105,10 +105,11 @@ function FileFormView({ initial, readSaved, isRedeploy, nowMs, namespaceFilter }
   };
   useEffect(() => void (isRedeploy && showPreview(true)), []);
   if (plan !== undefined) {
-    // Warn if the deploy would revert changes that were made directly in the cluster. A redeploy uses the unedited
-    // saved files, so any change in its preview is such a revert. That does not hold if images must be built, because
-    // the preview then has placeholder image names, which always look like changes. In that case, and for a normal
-    // deploy, rely on `hasClusterDrifted`.
+    // Warn if the deploy would revert changes that were made directly in the cluster. There are two ways to detect
+    // this:
+    // - A redeploy (`recreate`) applies the saved files unedited, so any change in its preview is such a revert.
+    // - A normal deploy uses `hasClusterDrifted`. So does a redeploy that must build images, because its preview has
+    //   placeholder image names, which always look like changes.
     const revertsClusterChanges =
       plan.request.recreate && !plan.servicesToBuild?.length ? revertsChanges(plan.preview) : hasClusterDrifted;
     return (

@@ -10,7 +10,9 @@ import { Progress } from "./progress.tsx";
 import { hasRunSucceeded, hazardsOf } from "./run_stream.ts";
 import { strings } from "./strings.ts";
 
-/** A deploy request and its preview. The preview may list hazards (risks that the user must confirm), but no errors. */
+/**
+ * A deploy request whose preview has no errors. The preview may still list hazards (risks that the user must confirm).
+ */
 export interface Plan {
   readonly request: DeployRequest;
   readonly preview: Preview;
@@ -19,8 +21,8 @@ export interface Plan {
 
 interface ReviewProps extends Plan {
   /**
-   * True if the request uses the files that were saved with an earlier deploy, but the app has since been changed in
-   * the cluster. Deploying would revert those changes.
+   * True if deploying would revert changes that were made directly in the cluster. This happens if the request reuses
+   * the saved files of an earlier deploy, and the app has been modified since.
    */
   readonly revertsClusterChanges?: boolean;
   readonly nowMs: number;
@@ -75,7 +77,7 @@ export function Review({ request, preview, servicesToBuild = [], revertsClusterC
         const allow = [...confirmedRequest.allow, ...hazards.map(({ id }) => id)];
         allEvents = await applyFiles({ ...confirmedRequest, allow }, setEvents);
       }
-      // The server reported no result, for example because it restarted. Preview again to find out what is left to
+      // If the server reported no result, for example because it restarted, preview again to find out what is left to
       // apply.
       if (hasRunSucceeded(allEvents) === undefined)
         setRemaining((await previewFiles(request).catch(() => undefined))?.preview);

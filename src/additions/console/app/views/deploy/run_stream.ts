@@ -2,8 +2,8 @@
  * Starts a run and streams its events until it ends. A run is an operation that the server executes, such as an apply
  * or a rollback.
  *
- * Each run has an ID, so that the page can reconnect to it. Disconnects are common if the browser is on a cluster node:
- * every pod start changes the node's IP addresses, and Chromium then aborts all requests.
+ * Each run has an ID, so that the page can reconnect to it. Disconnects are common if the browser runs on a cluster
+ * node, because Chromium aborts all requests whenever its host's IP addresses change, and every pod start changes them.
  */
 import { type ApplyEvent, deployPath, operationIdParameter } from "../../../../deploy/route/protocol.ts";
 import { ApiFailure, fetchApi } from "../../api.ts";

@@ -100,8 +100,8 @@ export function ProjectHeader({ project, composeName, cronJobs, sources, savedFi
       name,
       request: {
         namespace,
-        // `forgets` makes the server also delete the project's saved files, its variables and its record of applied
-        // objects.
+        // With `forgets`, the server also deletes what it has stored about the project: the saved files, the variables
+        // and the list of applied objects.
         forgets: true,
         ...(composeName ? { project: composeName } : { workloads: apps.map(workloadRef) }),
       },

@@ -1,6 +1,6 @@
 /**
- * Reads the data that the server saves when a project is deployed: its variables, and its recent deploys with their
- * logs.
+ * When a project is deployed, the server saves its files in a Secret. This module reads the project's variables, its
+ * recent deploys and their logs from that Secret.
  */
 import {
   type PastDeployment,
@@ -28,9 +28,9 @@ export interface SavedFiles {
 type SavedSecret = ConfigObject & { readonly metadata: { readonly labels?: Readonly<Record<string, string>> } };
 
 /**
- * Finds the namespace and name of the saved files for a project that an earlier Wherry version deployed. The name
- * normally comes from the deployment record, but those versions stored no record. Each Secret with saved files lists
- * the objects that were deployed from them, so this hook looks for the Secret that lists the project's apps.
+ * Returns the ID (namespace and name) of a project's saved files, if an earlier Wherry version deployed the project.
+ * Those versions stored no deployment record, which normally provides the ID. However, each Secret with saved files
+ * lists the objects that were deployed, so this hook searches for the Secret that lists the project's apps.
  */
 export function useLegacyFilesId({ namespace, apps }: Project, isEnabled: boolean) {
   const path = isEnabled ? `${pathOf("v1", "secrets", namespace)}?labelSelector=${savedFilesLabel}` : undefined;

@@ -45,9 +45,8 @@ function Environment({ app }: { readonly app: App }) {
     name: container.name,
     variables: variablesOf(container, configObjects.objectOf),
   }));
-  // This tab never edits a Secret or ConfigMap in place. It saves the changed values in a new object named APP-env-*.
-  // Collect the original objects, so that a note can tell the user about this. Objects that are already named APP-env-*
-  // need no note.
+  // This tab never edits a Secret or ConfigMap in place. It saves the changed values in a copy named APP-env-*. List
+  // the objects that will be copied, so that a note can name them. Omit objects that are already such copies.
   const sourcesToCopy = edits.flatMap(({ container, name, value }) => {
     const { source } =
       containerVariables.find((one) => one.name === container)?.variables.find((one) => one.name === name) ?? {};

@@ -8,8 +8,8 @@ import { strings } from "./strings.ts";
 const { value: texts } = strings;
 
 /**
- * Input attributes that turn off autocomplete, automatic capitalization and spell checking. A browser's spell checker
- * may send the text to a cloud service.
+ * Input attributes that turn off autocomplete, automatic capitalization and spell checking. Spell checking is turned
+ * off because a browser's spell checker may send the text to a cloud service.
  */
 export const noTextAssistance = { autocomplete: "off", autocapitalize: "off", spellcheck: false } as const;
 

@@ -84,8 +84,8 @@ export function KeysForm({ kind, name, namespace, app }: KeysFormProps) {
         setSuccessMessage(rolloutTiming === "now" ? texts.savedAndRestarted : strings.saved[rolloutTiming]);
     } catch (error) {
       if (!isSaved) throw error;
-      // The values were saved, but the restart failed. The save bar cannot show the error, because it is hidden after a
-      // save. Make `restartAction` fail instead, because its error is displayed separately.
+      // The values were saved, but the restart failed. A rethrown error would go to the save bar, which is hidden after
+      // a save. Report the error through `restartAction` instead, which has its own <Failure> element.
       await restartAction.run(() =>
         Promise.reject(new Error(texts.notRestarted(error instanceof Error ? error.message : `${error}`))),
       );

@@ -21,7 +21,7 @@ interface Rollout {
   /** The objects to create before the patch is applied. */
   readonly objects?: readonly NewObject[];
   /**
-   * The confirmation dialog to show. Without it, the user is asked only if old and new pods would write to the same
+   * The confirmation dialog to show. If omitted, a dialog appears only if old and new pods would write to the same
    * volume.
    */
   readonly confirmation?: { readonly title: string; readonly text: string; readonly confirmLabel: string };

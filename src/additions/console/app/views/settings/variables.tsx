@@ -84,7 +84,8 @@ export function Variables({ app, container, title, variables, edits, setEdits }:
         {rows.map((variable) => {
           const { name, kind, entry } = variable;
           const edit = edits.find((one) => one.name === name);
-          // A variable without an `entry` in `env` comes from `envFrom`, so an edit overrides its Secret or ConfigMap.
+          // A variable without an `entry` in `env` comes from `envFrom`. Editing it adds an `env` entry, which
+          // overrides the value from the Secret or ConfigMap.
           const overriddenSource = edit && entry === undefined ? variable.source : variable.overrides;
           return (
             <ValueRow

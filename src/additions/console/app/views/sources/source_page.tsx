@@ -234,8 +234,9 @@ function TextList({ items }: { readonly items: readonly string[] }) {
 }
 
 /**
- * A source deploys with the permissions of one user. If that is not the current user, this function asks the current
- * user to take the source over. Returns `{ takeOver }` to include in the request, or undefined if the user declines.
+ * A source deploys with the permissions of the user in `source.user`. If someone else is signed in, this function asks
+ * them to confirm that the source will use their permissions from now on. Returns `{ takeOver }` to include in the
+ * request, or undefined if they decline.
  */
 async function confirmTakeOver({ user }: Source): Promise<{ readonly takeOver: boolean } | undefined> {
   const takeOver = (await whoAmI()) !== user;

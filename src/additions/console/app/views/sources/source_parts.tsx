@@ -34,8 +34,8 @@ export function StateBadge({ source }: { readonly source: Parameters<typeof stat
 }
 
 /**
- * Returns the app's current release if a rollback created it. In that case, the release names the running commit, and
- * the source's `status.applied` does not.
+ * Returns the app's current release if a rollback created it, and undefined otherwise. After a rollback, the running
+ * commit must be read from this release, because the source's `status.applied` does not reflect the rollback.
  */
 export function useCurrentRollback({ namespace, status }: Source): Release | undefined {
   const [current] = appliedReleases(useReleases(namespace)(status.deployment));

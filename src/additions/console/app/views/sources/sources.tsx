@@ -14,9 +14,9 @@ export function Sources(props: ViewProps) {
 }
 
 /**
- * Shows the commit that is running. After a manual rollback, this is not the last applied commit. `DeployedCommit`
- * handles that case, but opens a watch. It is needed only for paused sources, because a manual rollback pauses the
- * source.
+ * Shows the commit that is running. That is the last applied commit, unless a user has rolled the source back.
+ * `DeployedCommit` detects a rollback, but needs a watch to do so. A manual rollback also pauses the source, so only
+ * paused sources use `DeployedCommit`.
  */
 function ListedCommit({ source }: { readonly source: Source }) {
   const { applied } = source.status;

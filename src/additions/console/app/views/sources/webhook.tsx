@@ -1,4 +1,7 @@
-/** The cards that connect a source to its Git provider: the push webhook, and commit statuses. */
+/**
+ * The cards that connect a source (a Git repository that the cluster deploys from) to its Git provider. One card sets
+ * up the push webhook, and the other sets up commit statuses.
+ */
 import { useState } from "preact/hooks";
 import type { Source } from "../../../../sources/source.ts";
 import { shortCommit } from "../../../../sources/source_text.ts";
