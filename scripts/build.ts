@@ -144,7 +144,10 @@ try {
   const packages = neededPackages();
   for (const path of packages) cpSync(join(root, path), join(directory, path), { recursive: true });
   const notices = JSON.stringify(collectNotices(root, packages));
-  writeFileSync(join(directory, "src/cli/notices.ts"), `export const notices: string | undefined = ${notices};\n`);
+  writeFileSync(
+    join(directory, "src/cli/notices.ts"),
+    `export const licenceNotices: string | undefined = ${notices};\n`,
+  );
   const app = JSON.stringify(await bundleConsole());
   writeFileSync(
     join(directory, "src/additions/console/app_files.ts"),

@@ -31,12 +31,12 @@ export class ApiConnection {
           bytes,
           { role: "client", defer: afterTick, monotonicMs: realClock.monotonicMs },
           {
-            opened: () => {
+            onStreamOpened: () => {
               throw new Error("the server unexpectedly opened a stream");
             },
             // The server's stream limit is known only after its first SETTINGS frame.
-            changed: () => resolve(connection),
-            ended: (reason) => reject(new Error(`the HTTP/2 connection failed: ${reason}`)),
+            onCapacityChanged: () => resolve(connection),
+            onClosed: (reason) => reject(new Error(`the HTTP/2 connection failed: ${reason}`)),
           },
         );
         const connection = new ApiConnection(http2, server);

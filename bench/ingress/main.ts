@@ -214,7 +214,7 @@ else if (role === "proxy") {
     apply: async () => {},
     restore: async () => [],
     remove: async () => {},
-    canForward: async () => false,
+    supportsKernelForwarding: async () => false,
   };
   await runBenchProxy(roleArgs[1], { network, privateAddress: "127.0.0.1" });
 } else {

@@ -62,7 +62,7 @@ export interface EffectiveRules {
 
 const mastersGroup = "system:masters";
 
-export function isMaster({ groups }: Identity): boolean {
+export function isInSystemMasters({ groups }: Identity): boolean {
   return groups.includes(mastersGroup);
 }
 
@@ -72,7 +72,7 @@ const noRules: EffectiveRules = { rules: [], problems: [] };
 
 /** Allows everything for system:masters regardless of roles, so that the cluster administrator cannot be locked out. */
 export const mastersAuthorizer: Authorizer = {
-  decide: ({ identity }) => (isMaster(identity) ? allowed : denied),
+  decide: ({ identity }) => (isInSystemMasters(identity) ? allowed : denied),
   // Report no rules. The group system:masters is also bound to the cluster-admin role, so the RBAC authorizer already
   // lists its permissions.
   rulesOf: () => noRules,

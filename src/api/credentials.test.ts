@@ -83,7 +83,7 @@ function diskThatFailsToWrite(name: string): Disk {
   };
 }
 
-test("a renewal is repeated at the next start if it wrote the key but not the certificate", async () => {
+test("if a renewal is interrupted between writing the key and the certificate, the next start repeats it", async () => {
   const ca = await loadCa(pki, options());
   const loadCertificateAt = (nowMs: number, disk: Disk = realDisk) =>
     loadServerCertificate(pki, ca, names, { ...options(), disk, nowMs });

@@ -120,7 +120,7 @@ class Checker {
   }
 
   check(expr: Expr): Type {
-    const type = this.#typeOf(expr);
+    const type = this.#inferType(expr);
     this.#types.set(expr, type);
     return type;
   }
@@ -130,7 +130,7 @@ class Checker {
     return this.#unification.resolve(this.check(expr));
   }
 
-  #typeOf(expr: Expr): Type {
+  #inferType(expr: Expr): Type {
     switch (expr.op) {
       case "literal":
         return literalType(expr.value);
@@ -252,7 +252,7 @@ class Checker {
     for (const overload of candidates) {
       if (overload.isMember !== isMemberCall || overload.params.length !== types.length) continue;
       const signatureTypes = this.#unification.instantiate([...overload.params, overload.result]);
-      const fits = this.#unification.withRollback(() =>
+      const fits = this.#unification.rollBackOnFailure(() =>
         types.every((type, at) => this.#unification.assignable(type, signatureTypes[at] ?? dyn)),
       );
       if (!fits) continue;
@@ -305,7 +305,7 @@ class Checker {
     let commonType: Type | undefined;
     for (const [expr, type] of items) {
       if (commonType === undefined) commonType = type;
-      else if (!this.#unification.withRollback(() => this.#unification.assignable(type, commonType ?? dyn))) {
+      else if (!this.#unification.rollBackOnFailure(() => this.#unification.assignable(type, commonType ?? dyn))) {
         if (!this.#allowsMixedTypes)
           this.#reportProblem(expr.at, `expected type '${typeText(commonType)}' but found '${typeText(type)}'`);
         return dyn;
@@ -363,7 +363,7 @@ class Checker {
 
   #expectType(expr: Expr, expected: Type): void {
     const type = this.check(expr);
-    if (this.#unification.withRollback(() => this.#unification.assignable(type, expected))) return;
+    if (this.#unification.rollBackOnFailure(() => this.#unification.assignable(type, expected))) return;
     const text = (shown: Type) => typeText(this.#unification.resolve(shown, dyn));
     this.#reportProblem(expr.at, `expected type '${text(expected)}' but found '${text(type)}'`);
   }

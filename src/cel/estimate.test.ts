@@ -40,7 +40,7 @@ const mapBuilder =
     mapSchema(schemaOfType(type), max);
 
 function maxCost(schema: RuleSchema, rule: string): number {
-  const type = schemaType(schema, false);
+  const type = schemaType(schema, /* isResourceRoot */ false);
   const [compiled] = type ? compileRuleList([{ rule }], type) : [];
   if (type === undefined || compiled === undefined || typeof compiled.program === "string")
     throw new Error(`${rule}: ${String(compiled?.program)}`);
@@ -145,7 +145,7 @@ const allTypesSchema: RuleSchema = {
 };
 
 test("the estimate of every library function matches Kubernetes", () => {
-  const type = schemaType(allTypesSchema, false);
+  const type = schemaType(allTypesSchema, /* isResourceRoot */ false);
   if (type === undefined) throw new Error("the schema has no type");
   const actual = estimates.map(([rule]) => {
     const program = compileRuleList([{ rule: String(rule) }], type)[0]?.program;
@@ -163,13 +163,13 @@ describe("the estimated cost of a rule", () => {
       expect([maxCost(schema(), rule), maxCost(schema(max), rule)]).toEqual([unbounded, bounded]);
     });
 
-  test("still uses a list's size limits from the schema if the list is one branch of a ternary (as in Istio's ServiceEntry)", () => {
+  test("respects a list's size limits when the list is a branch of a ternary (as in Istio's ServiceEntry)", () => {
     const schema: RuleSchema = { type: "object", properties: { names: arraySchema(stringSchema(64), 256) } };
     const rule = "(has(self.names) ? self.names : []).exists(k, k.contains('/'))";
     expect(maxCost(schema, rule)).toBeLessThan(10_000);
   });
 
-  test("nested loops exceed the limit, unless their lists are short", () => {
+  test("exceeds the limit for nested loops, unless the lists are short", () => {
     const rule = "self.all(x, self.all(y, true))";
     expect(maxCost(arrayBuilder("number")(), rule)).toBeGreaterThan(10_000_000);
     expect(maxCost(arrayBuilder("number")(10), rule)).toBe(352);

@@ -1,11 +1,11 @@
 import { accumulatorName, type Call, type Expr, SyntaxProblem } from "./syntax.ts";
 
 const literal = (value: boolean | bigint, at: number): Expr => ({ op: "literal", at, value });
-const nameExpr = (text: string, at: number): Expr => ({ op: "name", at, name: text });
-const call = (text: string, at: number, ...args: Expr[]): Expr => ({
+const nameExpr = (name: string, at: number): Expr => ({ op: "name", at, name });
+const call = (name: string, at: number, ...args: Expr[]): Expr => ({
   op: "call",
   at,
-  name: text,
+  name,
   target: undefined,
   args,
 });
@@ -114,10 +114,10 @@ function expandComprehension(
  * to a variable. Inserting the expression twice would double the size of the syntax tree with each call in a chain.
  */
 function expandOptMap(target: Expr, variableName: string, body: Expr, isFlatMap: boolean, at: number): Expr {
-  const callOnTarget = (text: string): Expr => ({
+  const callOnTarget = (name: string): Expr => ({
     op: "call",
     at,
-    name: text,
+    name,
     target: nameExpr("@optional", at),
     args: [],
   });

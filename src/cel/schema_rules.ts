@@ -187,17 +187,17 @@ class RuleEvaluator {
   readonly errors: FieldError[] = [];
   readonly warnings: string[] = [];
   #budget = maxRequestCost;
-  #isExhausted = false;
+  #isOverCostLimit = false;
 
   validateNode(node: RuleNode, value: unknown, oldValue: OldValue, path: string): void {
-    if (this.#isExhausted || value === null || value === undefined) return;
+    if (this.#isOverCostLimit || value === null || value === undefined) return;
     this.#evaluateRules(node, value, oldValue, path);
     for (const part of node.allOf) this.validateNode(part, value, oldValue, path);
     if (Array.isArray(value)) {
       if (node.items === undefined) return;
       const keys =
         node.schema["x-kubernetes-list-type"] === "map" ? node.schema["x-kubernetes-list-map-keys"] : undefined;
-      const oldItemsByKey = keys && Array.isArray(oldValue.value) ? byKeys(oldValue.value, keys) : undefined;
+      const oldItemsByKey = keys && Array.isArray(oldValue.value) ? indexByKeys(oldValue.value, keys) : undefined;
       for (const [index, item] of value.entries()) {
         const oldItem = oldItemsByKey?.get(keyOf(item, keys ?? []));
         this.validateNode(
@@ -253,7 +253,7 @@ class RuleEvaluator {
       if ("error" in outcome) {
         const { error, isCostExceeded } = outcome;
         this.errors.push(invalidValue(at, schemaTypeName, evaluationErrorMessage(error, isCostExceeded, ruleLabel)));
-        if (isCostExceeded) this.#isExhausted = true;
+        if (isCostExceeded) this.#isOverCostLimit = true;
         if (isCostExceeded) return;
         continue;
       }
@@ -269,8 +269,8 @@ class RuleEvaluator {
 
   #spend(cost: number): boolean {
     this.#budget -= cost;
-    if (this.#budget < 0) this.#isExhausted = true;
-    return !this.#isExhausted;
+    if (this.#budget < 0) this.#isOverCostLimit = true;
+    return !this.#isOverCostLimit;
   }
 
   /**
@@ -316,6 +316,6 @@ function childOldValue(oldValue: OldValue, value: unknown, old: unknown, canCorr
 const keyOf = (item: unknown, keys: readonly string[]) =>
   isRecord(item) ? stringifyJson(keys.map((key) => item[key] ?? null)) : undefined;
 
-function byKeys(items: readonly unknown[], keys: readonly string[]): ReadonlyMap<string | undefined, unknown> {
+function indexByKeys(items: readonly unknown[], keys: readonly string[]): ReadonlyMap<string | undefined, unknown> {
   return new Map(items.map((item) => [keyOf(item, keys), item]));
 }

@@ -27,9 +27,9 @@ export function parseTimestamp(text: string): Timestamp | undefined {
   // Reject an impossible day or hour, such as 30 February. Date rolls it over, so the formatted date differs from the
   // input.
   if (date.toISOString().slice(-24, -5) !== text.slice(0, 19).toUpperCase()) return undefined;
-  const offset = BigInt((part(9) * 60 + part(10)) * 60 * (match[8] === "-" ? -1 : 1));
+  const offsetSeconds = BigInt((part(9) * 60 + part(10)) * 60 * (match[8] === "-" ? -1 : 1));
   const nanos = BigInt((match[7] ?? "").padEnd(9, "0"));
-  const time = timestampOf((BigInt(date.getTime()) / 1000n - offset) * nanosPerSecond + nanos);
+  const time = timestampOf((BigInt(date.getTime()) / 1000n - offsetSeconds) * nanosPerSecond + nanos);
   return time instanceof Timestamp ? time : undefined;
 }
 
@@ -56,8 +56,9 @@ export function parseDuration(text: string): Duration | undefined {
   let nanos = 0n;
   for (const [, amount = "", unit = ""] of (match[2] ?? "").matchAll(/([\d.]+)(ns|us|µs|μs|ms|s|m|h)/g)) {
     const [whole = "", fraction = ""] = amount.split(".");
-    const size = units[unit] ?? 0n;
-    nanos += BigInt(whole || "0") * size + (BigInt(fraction || "0") * size) / 10n ** BigInt(fraction.length);
+    const nanosPerUnit = units[unit] ?? 0n;
+    nanos +=
+      BigInt(whole || "0") * nanosPerUnit + (BigInt(fraction || "0") * nanosPerUnit) / 10n ** BigInt(fraction.length);
   }
   const duration = durationOf(match[1] === "-" ? -nanos : nanos);
   return duration instanceof Duration ? duration : undefined;

@@ -27,7 +27,7 @@ export class Unification {
   }
 
   /** Runs `attempt`, and undoes its bindings if it returns false. */
-  withRollback(attempt: () => boolean): boolean {
+  rollBackOnFailure(attempt: () => boolean): boolean {
     const outerUndoLog = this.#undoLog;
     this.#undoLog = [];
     const succeeded = attempt();

@@ -1,2 +1,2 @@
 /** The licences of the bundled software. The build fills this in; it is undefined when running from source. */
-export const notices: string | undefined = undefined;
+export const licenceNotices: string | undefined = undefined;

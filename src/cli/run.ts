@@ -180,7 +180,7 @@ function resolveCommand(argv: readonly string[]): ResolvedCommand {
       // `arg` is not a command, but it may be the value of a preceding kubectl-only flag. If so, report that flag
       // instead.
       if (found === undefined)
-        throw kubectlOnlyFlagError([], argv[position - 1] ?? "") ?? unknownCommand(arg, path, table);
+        throw kubectlOnlyFlagError([], argv[position - 1] ?? "") ?? unknownCommandError(arg, path, table);
       entry = found;
       path.push(found.name);
       if (found.subcommands === undefined)
@@ -203,7 +203,11 @@ function toResolvedCommand(
   throw new UsageError(`no command given${flag === "" ? "" : ` with ${flag}`}: see wherry --help`);
 }
 
-function unknownCommand(arg: string, path: readonly string[], table: readonly { readonly name: string }[]): UsageError {
+function unknownCommandError(
+  arg: string,
+  path: readonly string[],
+  table: readonly { readonly name: string }[],
+): UsageError {
   const names = table
     .map(({ name }) => name)
     .concat(path.length === 0 ? commandsOutsideTable.map(({ name }) => name) : []);

@@ -7,7 +7,7 @@ import { yamlErrorMessage } from "../lib/yaml/error_message.ts";
 import type { CliEnv, GlobalFlags, Session } from "./cli.ts";
 import { httpConnection } from "./client/http_connection.ts";
 import { UsageError } from "./errors.ts";
-import { clusterAccess, type KubeconfigSource } from "./kubeconfig/parse.ts";
+import { type KubeconfigSource, resolveClusterAccess } from "./kubeconfig/parse.ts";
 import { absolutePath, directoryOf } from "./path.ts";
 
 /**
@@ -69,7 +69,7 @@ export async function readKubeconfig(env: CliEnv, flags: GlobalFlags): Promise<O
 }
 
 export async function openSession(env: CliEnv, flags: GlobalFlags, warn: (text: string) => void): Promise<Session> {
-  const found = await clusterAccess({ ...(await readKubeconfig(env, flags)), overrides: flags });
+  const found = await resolveClusterAccess({ ...(await readKubeconfig(env, flags)), overrides: flags });
   const access =
     flags.insecureSkipTlsVerify === true ? { ...found, tls: { ...found.tls, insecureSkipVerify: true } } : found;
   return {

@@ -94,7 +94,7 @@ export interface ControllersOptions {
    */
   readonly checkExtension?: ApiServiceContext["checkExtension"];
   /** Reads from an extension API server (metrics.ts). If absent, autoscalers cannot read custom or external metrics. */
-  readonly readExtension?: ExtensionApiReader;
+  readonly readExtensionApi?: ExtensionApiReader;
   /** Whether nodes provision volumes on their local disks. */
   readonly localStorage?: boolean;
   /** Whether nodes serve Ingresses. */
@@ -184,7 +184,7 @@ function startClusterControllers(
     ...(context.ingress ? [runIngressController({ ...context, httpPorts, hasAddressPool }, signal)] : []),
     ...(context.ingress && certificates ? [runCertificates({ ...context, certificates }, signal)] : []),
     ...(loadBalancer ? [runLoadBalancerController({ ...context, loadBalancer, httpPorts }, signal)] : []),
-    ...(loadBalancer && !loadBalancer.isDisabled
+    ...(loadBalancer && !loadBalancer.isAddressAssignmentDisabled
       ? [runAddressLeases({ ...context, pool: loadBalancer.pool }, signal)]
       : []),
     ...(clusterDns ? [runClusterDnsController({ ...context, clusterDns }, signal)] : []),

@@ -7,7 +7,7 @@ import type { Live, Observed } from "../kinds/kind.ts";
 import { findFreePodCidr } from "./nodes/node_ipam.ts";
 import { desiredTaints, unknownConditions } from "./nodes/node_lifecycle.ts";
 import { planPodGarbage } from "./nodes/pod_gc.ts";
-import { type OwnerState, planCollection } from "./objects/garbage_collector.ts";
+import { type OwnerState, planGarbageCollection } from "./objects/garbage_collector.ts";
 import { namespaceConditions } from "./objects/namespace.ts";
 import { planOwnership } from "./ownership.ts";
 import { planDeployment } from "./workloads/deployment/plan.ts";
@@ -236,7 +236,7 @@ for (const [name, first, second] of scaleDownCases) {
         pods,
         relatedPodCountByNode: () => relatedOnNode,
       });
-      expect(plan.remove.map(({ metadata }) => metadata.name)).toEqual(["a"]);
+      expect(plan.podsToDelete.map(({ metadata }) => metadata.name)).toEqual(["a"]);
     }
   });
 }
@@ -254,8 +254,8 @@ test("terminated and terminating pods are replaced, and do not count as replicas
     template: { metadata: { labels: { app: "web" } } },
   });
   expect(planReplicaSet({ replicaSet: set, pods, relatedPodCountByNode: () => new Map() })).toEqual({
-    create: 2,
-    remove: [],
+    createCount: 2,
+    podsToDelete: [],
   });
   expect(replicaSetStatus(set, pods, { reason: "FailedCreate", message: "quota" }, nowMs)).toEqual({
     replicas: 2,
@@ -299,7 +299,7 @@ test("an owner adopts matching orphans, releases pods that no longer match, and 
 });
 
 /** As in Kubernetes' garbage collector, a "solid" owner exists, and a "waiting" owner is in foreground deletion. */
-const collectionCases: readonly [
+const garbageCollectionCases: readonly [
   states: Record<string, OwnerState>,
   hasDependents: boolean,
   finalizers: string[],
@@ -314,12 +314,12 @@ const collectionCases: readonly [
   [{ a: "absent" }, true, ["orphan"], { action: "delete", policy: "Orphan" }],
   [{ a: "absent" }, true, ["foregroundDeletion"], { action: "delete", policy: "Foreground" }],
 ];
-for (const [states, hasDependents, finalizers, expected] of collectionCases) {
+for (const [states, hasDependents, finalizers, expected] of garbageCollectionCases) {
   test(`garbage collection of an object with owners ${JSON.stringify(states)}${hasDependents ? " and dependents" : ""} and finalizers [${finalizers}]`, () => {
     const base = pod("p");
     const object = { ...base, metadata: { ...base.metadata, finalizers } };
-    expect(planCollection(object, new Map(Object.entries(states)), hasDependents)).toEqual(
-      expected as ReturnType<typeof planCollection>,
+    expect(planGarbageCollection(object, new Map(Object.entries(states)), hasDependents)).toEqual(
+      expected as ReturnType<typeof planGarbageCollection>,
     );
   });
 }

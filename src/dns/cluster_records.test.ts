@@ -4,18 +4,23 @@ import type { Endpoint, EndpointSlice } from "../kinds/discovery/endpoint_slice.
 import type { Live } from "../kinds/kind.ts";
 import { clusterRecordsOf } from "./cluster_records.ts";
 
-const identity = { uid: "u", resourceVersion: "1", creationTimestamp: "2026-01-01T00:00:00Z", namespace: "default" };
+const commonMetadata = {
+  uid: "u",
+  resourceVersion: "1",
+  creationTimestamp: "2026-01-01T00:00:00Z",
+  namespace: "default",
+};
 const service = (name: string, spec: NonNullable<Service["spec"]>): Live<Service> => ({
   apiVersion: "v1",
   kind: "Service",
-  metadata: { ...identity, name },
+  metadata: { ...commonMetadata, name },
   spec,
   status: {},
 });
 const slice = (name: string, endpoints: Endpoint[], addressType = "IPv4"): Live<EndpointSlice> => ({
   apiVersion: "discovery.k8s.io/v1",
   kind: "EndpointSlice",
-  metadata: { ...identity, name, labels: { "kubernetes.io/service-name": "db" } },
+  metadata: { ...commonMetadata, name, labels: { "kubernetes.io/service-name": "db" } },
   addressType,
   endpoints,
   ports: [{ name: "sql", port: 5432 }],

@@ -71,14 +71,15 @@ export function mergeRecords(parts: readonly StaticRecords[]): StaticRecords {
 }
 
 /** The directive's first line, for messages. */
-export function lineOf({ words, block }: Directive): string {
+export function directiveText({ words, block }: Directive): string {
   return [...words, ...(words[0] === "rewrite" ? block.flatMap((line) => line.words) : [])].join(" ");
 }
 
 function parseRecords(text: string, read: (directives: readonly Directive[]) => StaticRecords): StaticRecords {
   const { directives, problem } = parseDirectives(text);
   const last = directives.at(-1);
-  const ignored = problem === undefined ? [] : [{ line: last === undefined ? "}" : lineOf(last), reason: problem }];
+  const ignored =
+    problem === undefined ? [] : [{ line: last === undefined ? "}" : directiveText(last), reason: problem }];
   return mergeRecords([read(directives), { ...noRecords, ignored }]);
 }
 
@@ -90,7 +91,7 @@ function readOrMarkIgnored(
     return { ...noRecords, ...read(directive) };
   } catch (error) {
     if (!(error instanceof DirectiveError)) throw error;
-    return { ...noRecords, ignored: [{ line: lineOf(directive), reason: error.message }] };
+    return { ...noRecords, ignored: [{ line: directiveText(directive), reason: error.message }] };
   }
 }
 
@@ -122,7 +123,9 @@ function directiveRecords(directive: Directive, zones: readonly string[]): Parti
   if (plugin === "forward") return readForwardDirective(directive, zones);
   if (plugin === "rewrite") return { aliases: aliasOf(directive) };
   if (plugin === "import") return checkImportDirective(directive);
-  return plugin === "template" || builtInDirectives.has(plugin) ? {} : { ignored: [{ line: lineOf(directive) }] };
+  return plugin === "template" || builtInDirectives.has(plugin)
+    ? {}
+    : { ignored: [{ line: directiveText(directive) }] };
 }
 
 /**
@@ -138,13 +141,16 @@ function readHostsDirective(directive: Directive): Partial<StaticRecords> {
   const [, file = ""] = directive.words;
   const ignored: IgnoredLine[] = [];
   if (file.startsWith("/") && !file.endsWith("/NodeHosts"))
-    ignored.push({ line: lineOf(directive), reason: "files cannot be read; write the entries inside the block" });
+    ignored.push({
+      line: directiveText(directive),
+      reason: "files cannot be read; write the entries inside the block",
+    });
   const hosts: HostEntry[] = [];
   for (const line of directive.block) {
     const entry = hostEntry(line.words);
     if (entry !== undefined) hosts.push(entry);
     else if (!ignoredHostsOptions.has(line.words[0] ?? ""))
-      ignored.push({ line: lineOf(line), reason: 'a "hosts" entry is an IP address followed by names' });
+      ignored.push({ line: directiveText(line), reason: 'a "hosts" entry is an IP address followed by names' });
   }
   return { hosts, ignored };
 }
@@ -161,12 +167,12 @@ function readForwardDirective(directive: Directive, zones: readonly string[]): P
   const servers = upstreams.flatMap((word) => {
     const server = word.startsWith("/") ? hostServersPlaceholder : parseUpstreamAddress(word);
     if (server === undefined)
-      ignored.push({ line: lineOf(directive), reason: `"${word}" is not an IP address of a plain DNS server` });
+      ignored.push({ line: directiveText(directive), reason: `"${word}" is not an IP address of a plain DNS server` });
     return server ?? [];
   });
   for (const option of directive.block)
     if (!ignoredForwardOptions.has(option.words[0] ?? ""))
-      ignored.push({ line: lineOf(option), reason: 'this option of "forward" is not supported' });
+      ignored.push({ line: directiveText(option), reason: 'this option of "forward" is not supported' });
   const targetZones = from === "." ? zones : [zoneOf(from)];
   // Omit the root zone if it is forwarded to the host's DNS servers, because that is already the default.
   const isDefault = (zone: string) => zone === "." && servers.every((server) => server === hostServersPlaceholder);

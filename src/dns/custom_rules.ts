@@ -106,7 +106,7 @@ function rewrite(rules: readonly RewriteRule[], name: string): RewriteResult | "
   let current = toFqdn(name);
   let responseRewrites: ResponseRewrite[] | undefined;
   for (const rule of rules) {
-    const next = rule.map(current);
+    const next = rule.rewriteName(current);
     if (next === undefined) continue;
     if (!isValidName(normalizeDomainName(next))) return "invalid";
     responseRewrites = [...rule.responseRewrites(current, next).toReversed(), ...(responseRewrites ?? [])];
@@ -123,7 +123,7 @@ function restoreReply(reply: Reply, { name: rewrittenName, responseRewrites }: R
     return (name: string) => {
       const mapped =
         mappedNames.get(name) ??
-        normalizeDomainName(partRewrites.reduce((text, { map }) => map(text) ?? text, toFqdn(name)));
+        normalizeDomainName(partRewrites.reduce((text, { rewriteName }) => rewriteName(text) ?? text, toFqdn(name)));
       mappedNames.set(name, mapped);
       return mapped;
     };

@@ -13,7 +13,7 @@ const maxLabelBytes = 63;
  */
 export function labelsOf(name: string): string[] | undefined {
   if (name === "") return [];
-  const labels = name.includes("\\") ? unescapedLabels(name) : name.split(".");
+  const labels = name.includes("\\") ? splitEscapedName(name) : name.split(".");
   let bytes = 1;
   for (const label of labels) {
     if (label === "" || label.length > maxLabelBytes) return undefined;
@@ -22,7 +22,7 @@ export function labelsOf(name: string): string[] | undefined {
   return bytes > maxNameBytes || /[\u0100-\uffff]/.test(name) ? undefined : labels;
 }
 
-function unescapedLabels(name: string): string[] {
+function splitEscapedName(name: string): string[] {
   const labels = [""];
   for (let index = 0; index < name.length; index++) {
     if (name[index] === ".") labels.push("");

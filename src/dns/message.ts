@@ -43,9 +43,9 @@ export type ResourceRecord = { readonly name: string; readonly ttl: number } & (
   | {
       readonly type: "other";
       readonly code: number;
-      readonly before: ArrayLike<number>;
+      readonly leadingBytes: ArrayLike<number>;
       readonly names: readonly string[];
-      readonly after: ArrayLike<number>;
+      readonly trailingBytes: ArrayLike<number>;
     }
 );
 
@@ -64,7 +64,7 @@ export interface Query {
   /** The end offset of the question, which starts at byte 12. */
   readonly questionEnd: number;
   /** The largest UDP response that the client accepts. */
-  readonly udpBytes: number;
+  readonly maxUdpBytes: number;
   readonly hasEdns: boolean;
   /** The DO bit: the client wants DNSSEC signatures. */
   readonly dnssecOk: boolean;
@@ -97,7 +97,7 @@ export function readQuery(bytes: Uint8Array): Query | { readonly code: ResponseC
     name: name.text,
     type: uint16(bytes, name.end),
     questionEnd,
-    udpBytes: Math.min(Math.max(edns?.udpBytes ?? 0, plainUdpBytes), ednsUdpBytes),
+    maxUdpBytes: Math.min(Math.max(edns?.udpBytes ?? 0, plainUdpBytes), ednsUdpBytes),
     hasEdns: edns !== undefined,
     dnssecOk: edns?.dnssecOk ?? false,
   };
@@ -346,10 +346,10 @@ class Writer {
         this.#writeName(record.target, false);
         break;
       case "other":
-        this.#append(record.before);
+        this.#append(record.leadingBytes);
         // Only the types of RFC 1035 may have compressed names (RFC 3597, 4).
         for (const name of record.names) this.#writeName(name, record.code <= recordType.MX);
-        this.#append(record.after);
+        this.#append(record.trailingBytes);
         break;
       case "SOA":
         this.#writeName(record.server);

@@ -108,10 +108,10 @@ function parseRecord([owner = "", ...rest]: readonly string[]): ResourceRecord {
   // Builds a record from raw data: `leadingBytes`, then the domain `names`, then `trailingBytes`.
   const genericRecord = (
     code: number,
-    before: readonly number[],
+    leadingBytes: readonly number[],
     names: readonly string[],
-    after: readonly number[] = [],
-  ) => ({ ...head, type: "other", code, before, names: names.map(domainName), after }) as const;
+    trailingBytes: readonly number[] = [],
+  ) => ({ ...head, type: "other", code, leadingBytes, names: names.map(domainName), trailingBytes }) as const;
   switch (type) {
     case "A":
     case "AAAA": {

@@ -55,7 +55,7 @@ export class Resolver {
   #forwardsJson = "";
   #rules = new CustomRules([]);
   /** The JSON that `#rules` was compiled from. The rules are recompiled only if it changes. */
-  #rulesSource = "";
+  #rulesJson = "";
   /** This server's own addresses. */
   #ownAddresses: ReadonlySet<ServerAddress> = new Set();
 
@@ -70,9 +70,9 @@ export class Resolver {
     // Drop cached replies if the upstream servers have changed, because the new servers may answer differently.
     if (forwards !== this.#forwardsJson) this.#upstreamCache.clear();
     this.#forwardsJson = forwards;
-    const rulesSource = JSON.stringify([records.rules, records.aliases]);
-    if (rulesSource !== this.#rulesSource) this.#rules = new CustomRules(records.rules ?? [], records.aliases);
-    this.#rulesSource = rulesSource;
+    const rulesJson = JSON.stringify([records.rules, records.aliases]);
+    if (rulesJson !== this.#rulesJson) this.#rules = new CustomRules(records.rules ?? [], records.aliases);
+    this.#rulesJson = rulesJson;
     this.#staticZone = new StaticZone(records);
     this.#shortNames = new ShortNames(records);
     this.#ownAddresses = new Set(records.addresses.map((address) => `${address}:53`));
@@ -97,7 +97,7 @@ export class Resolver {
     const query = readQuery(new Uint8Array(message));
     if (query === undefined) return undefined;
     if ("code" in query) return writeErrorReply(message, query.code);
-    const maxBytes = transport === "udp" ? query.udpBytes : maxTcpBytes;
+    const maxBytes = transport === "udp" ? query.maxUdpBytes : maxTcpBytes;
     const ruleResult = this.#rules.apply(query.name, query.type);
     const localAnswer = ruleResult === undefined ? this.#answerLocally(query.name, query.type) : undefined;
     const isPurelyLocal = localAnswer !== undefined && !("alias" in localAnswer);
@@ -120,7 +120,7 @@ export class Resolver {
   #answerShortName(message: Uint8Array, client: string): MaybePromise<Uint8Array> | undefined {
     const query = readQuery(new Uint8Array(message));
     if (query === undefined || "code" in query) return undefined;
-    const { name, type, udpBytes } = query;
+    const { name, type, maxUdpBytes } = query;
     const isEarlyQuery = () => this.#shortNames?.mayBeFromNewPod(name, client) === true;
     const findReply = (): Reply | undefined => {
       const addresses = this.#shortNames?.find(name, client) ?? [];
@@ -133,7 +133,7 @@ export class Resolver {
     const localAnswer = this.#findLocalRecords(name, type);
     if (localAnswer !== undefined && ("alias" in localAnswer || localAnswer.code !== responseCode.NXDOMAIN))
       return undefined;
-    if (reply !== undefined) return writeReply(query, reply, udpBytes);
+    if (reply !== undefined) return writeReply(query, reply, maxUdpBytes);
     const waitAndReply = async () => {
       this.#earlyQueryCount++;
       for (let waitedMs = 0; waitedMs < earlyWaitMs && isEarlyQuery(); waitedMs += earlyPollMs)
@@ -142,7 +142,7 @@ export class Resolver {
       return writeReply(
         query,
         findReply() ?? (await this.#resolve(query, name, this.#rules.apply(name, type), 0)),
-        udpBytes,
+        maxUdpBytes,
       );
     };
     return waitAndReply();
@@ -160,8 +160,8 @@ export class Resolver {
       if (record.type === "A") return record.address;
       // Records from upstream servers are not decoded, so even an A record has the type "other". Its address is the
       // four raw bytes of its data.
-      const isAddress = record.type === "other" && record.code === recordType.A && record.before.length === 4;
-      return isAddress ? Array.from(record.before).join(".") : [];
+      const isAddress = record.type === "other" && record.code === recordType.A && record.leadingBytes.length === 4;
+      return isAddress ? Array.from(record.leadingBytes).join(".") : [];
     });
     return { addresses, ttlSeconds: addresses.length === 0 ? 0 : Math.min(...answers.map(({ ttl }) => ttl)) };
   }

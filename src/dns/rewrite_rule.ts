@@ -12,13 +12,13 @@ type NameRewriter = (name: string) => string | undefined;
  */
 export interface ResponseRewrite {
   readonly part: "name" | "value";
-  readonly map: NameRewriter;
+  readonly rewriteName: NameRewriter;
 }
 
 export interface RewriteRule {
   /** Whether rewriting stops after this rule. With `rewrite continue`, later rules see the rewritten name instead. */
   readonly stopsRewriting: boolean;
-  readonly map: NameRewriter;
+  readonly rewriteName: NameRewriter;
   responseRewrites(original: string, rewritten: string): readonly ResponseRewrite[];
 }
 
@@ -30,19 +30,23 @@ export function parseRewrite({ words, block }: Directive, patterns: PatternCompi
   const [kind = "", from, to, ...rest] = args.length === 2 ? ["exact", ...args] : args;
   if (from === undefined || to === undefined) throw new DirectiveError("a name and its replacement are required");
   const matchType = kind.toLowerCase();
-  const map =
+  const rewriteName =
     matchType === "regex" ? regexRewriter(from, to, patterns) : literalRewriter(matchType, toFqdn(from), toFqdn(to));
   const { isAuto, explicit } = parseAnswerRules(rest, patterns);
   return {
     stopsRewriting: mode === "stop",
-    map,
+    rewriteName,
     responseRewrites(original, rewritten) {
       if (!isAuto && matchType !== "exact") return explicit;
       const inverseRewriter =
         matchType === "suffix"
           ? literalRewriter(matchType, toFqdn(to), toFqdn(from))
           : subtreeRewriter(rewritten, original);
-      return [{ part: "name", map: inverseRewriter }, { part: "value", map: inverseRewriter }, ...explicit];
+      return [
+        { part: "name", rewriteName: inverseRewriter },
+        { part: "value", rewriteName: inverseRewriter },
+        ...explicit,
+      ];
     },
   };
 }
@@ -104,7 +108,7 @@ function parseAnswerRules(words: readonly string[], patterns: PatternCompiler) {
     const [from, to] = args.splice(0, 2);
     if ((part !== "name" && part !== "value") || from === undefined || to === undefined)
       throw new DirectiveError('"answer" takes "auto", "name FROM TO" or "value FROM TO"');
-    explicit.push({ part, map: regexRewriter(from, to, patterns) });
+    explicit.push({ part, rewriteName: regexRewriter(from, to, patterns) });
   }
   return { isAuto, explicit };
 }

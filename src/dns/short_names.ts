@@ -65,8 +65,8 @@ export class ShortNames {
    * Returns the addresses of `name`, as seen by the pod whose IP address is `clientAddress`. `name` may include the
    * pod's first search domain, as in "db.shop.svc.cluster.local".
    */
-  find(name: string, client: string): string[] {
-    const clientService = this.#servicesByPodAddress.get(client);
+  find(name: string, clientAddress: string): string[] {
+    const clientService = this.#servicesByPodAddress.get(clientAddress);
     if (clientService === undefined) return [];
     const suffix = `.${clientService.namespace}${this.#suffix}`;
     const shortName = name.endsWith(suffix) ? name.slice(0, -suffix.length) : name;
@@ -82,8 +82,8 @@ export class ShortNames {
   }
 
   /** Returns true if the query may come from a new Compose pod whose IP address is not in the records yet. */
-  mayBeFromNewPod(name: string, client: string): boolean {
-    if (this.#servicesByPodAddress.has(client) || !name.endsWith(this.#suffix)) return false;
+  mayBeFromNewPod(name: string, clientAddress: string): boolean {
+    if (this.#servicesByPodAddress.has(clientAddress) || !name.endsWith(this.#suffix)) return false;
     const [short = "", namespace = "", ...more] = name.slice(0, -this.#suffix.length).split(".");
     return more.length === 0 && this.#namespaces.has(namespace) && this.#entries.has(short);
   }

@@ -174,8 +174,11 @@ export function decodeUpstreamReply(reply: UpstreamReply, ageSeconds: number): R
     }
     if (owner === undefined || position > end) return failure;
     const ttl = Math.max(0, ttlAt(bytes, ttlOffset) - ageSeconds);
-    const [before, after] = [bytes.subarray(dataOffset, dataOffset + offset), bytes.subarray(position, end)];
-    records.push({ name: owner.text, ttl, type: "other", code: type, before, names, after });
+    const [leadingBytes, trailingBytes] = [
+      bytes.subarray(dataOffset, dataOffset + offset),
+      bytes.subarray(position, end),
+    ];
+    records.push({ name: owner.text, ttl, type: "other", code: type, leadingBytes, names, trailingBytes });
     start = end;
   }
   const answers = records.splice(0, answerEnds.length);

@@ -45,7 +45,7 @@ export function untilNextTickMs(clock: Clock, intervalMs: number): number {
   return remainingMs < intervalMs / 100 ? remainingMs + intervalMs : remainingMs;
 }
 
-export function nextAlignedTick(clock: Clock, intervalMs: number, signal?: AbortSignal): Promise<void> {
+export function sleepUntilNextTick(clock: Clock, intervalMs: number, signal?: AbortSignal): Promise<void> {
   return sleep(clock, untilNextTickMs(clock, intervalMs), signal);
 }
 

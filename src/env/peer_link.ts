@@ -3,7 +3,7 @@
 import type { KeyPair } from "./pki.ts";
 
 /** The rejection reason that a peer gets if `PeerHandler.admits` returns false for its key. */
-export const notAdmitted = "not admitted";
+export const notAdmittedReason = "not admitted";
 /** The reason sent to a peer that is rejected because another process with the same key is already connected. */
 export const alreadyConnected = "another process with this key is connected";
 /** The maximum frame size. Snapshots are sent in much smaller chunks. */
@@ -98,7 +98,7 @@ export interface PeerStatus {
    * Set if the peer has just rejected this member as a clone, because another process with this member's key is already
    * connected to the peer.
    */
-  readonly hasOurKey?: true;
+  readonly rejectsUsAsClone?: true;
   /**
    * Set if this member rejected a clone of the peer, meaning a second process with the peer's key. Holds the clone's
    * address and the time since the last rejection.

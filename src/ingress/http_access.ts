@@ -11,7 +11,7 @@ export type HttpAccessFilter =
   | ForwardAuth
   | SatisfyAny
   | RateLimit
-  | ClientCertificate;
+  | ClientCertificateFilter;
 
 /** Only these clients are served; others get 403. */
 export interface AllowedSources {
@@ -121,7 +121,7 @@ export interface RateLimit {
 }
 
 /** Verifies the client's TLS certificate and describes it in the ssl-client-* request headers. */
-export interface ClientCertificate {
+export interface ClientCertificateFilter {
   readonly type: "clientCertificate";
   /**
    * The trusted CA certificates, in PEM format. If the PEM text is large, it is stored once in `HttpState.sharedPems`,

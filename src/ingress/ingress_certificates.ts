@@ -2,7 +2,7 @@ import type { Secret } from "../kinds/core/secret.ts";
 import type { Observed } from "../kinds/kind.ts";
 import type { Ingress } from "../kinds/networking/ingress.ts";
 import { matchesHost, parseTlsSecret } from "./certificates.ts";
-import { tlsModeOf, tlsOf } from "./managed_tls.ts";
+import { effectiveTlsOf, tlsModeOf } from "./managed_tls.ts";
 import type { HostOwners } from "./owners/host_owners.ts";
 import { sourceKeyOf } from "./owners/namespace_limits.ts";
 import type { OfferedCertificate } from "./owners/owned_certificates.ts";
@@ -26,31 +26,31 @@ export class HostCertificates {
   /** Adds an Ingress's certificates. Problems are reported, and the usable certificates are still served. */
   add(ingress: Observed<Ingress>, secretOf: (name: string) => Observed<Secret> | undefined, report: Report): void {
     const { namespace = "" } = ingress.metadata;
-    for (const { hosts = [], secretName } of tlsOf(ingress)) {
+    for (const { hosts = [], secretName } of effectiveTlsOf(ingress)) {
       for (const host of hosts) if (this.#owners.allows(namespace, host)) this.#tlsHosts.add(host);
       if (!secretName) continue;
       const secret = secretOf(secretName);
-      const secretLabel = `Secret "${secretName}"`;
+      const secretDescription = `Secret "${secretName}"`;
       if (secret === undefined) {
         // Do not report a missing Secret if Wherry issues the certificate. The certificate controller creates the
         // Secret, and reports its own progress.
         if (tlsModeOf(ingress) !== undefined) continue;
         report(
           "TLSSecretMissing",
-          `${secretLabel} does not exist: create it with "kubectl create secret tls". Until then, HTTPS uses a self-signed certificate`,
+          `${secretDescription} does not exist: create it with "kubectl create secret tls". Until then, HTTPS uses a self-signed certificate`,
         );
         continue;
       }
       const parsedCertificate = parseTlsSecret(secret);
       if ("problem" in parsedCertificate) {
-        report("TLSSecretUnusable", `${secretLabel} ${parsedCertificate.problem}`);
+        report("TLSSecretUnusable", `${secretDescription} ${parsedCertificate.problem}`);
         continue;
       }
       if (parsedCertificate.notAfterMs < this.#nowMs) {
         const expiryDate = new Date(parsedCertificate.notAfterMs).toISOString().slice(0, 10);
         report(
           "TLSCertificateEnded",
-          `the certificate in ${secretLabel} expired on ${expiryDate}, so browsers reject it: renew it`,
+          `the certificate in ${secretDescription} expired on ${expiryDate}, so browsers reject it: renew it`,
         );
       }
       const names = (hosts.length > 0 ? hosts : parsedCertificate.names).map((host) => host.toLowerCase());
@@ -65,7 +65,7 @@ export class HostCertificates {
         if (!matchesHost(parsedCertificate.names, host))
           report(
             "TLSHostMismatch",
-            `the certificate in ${secretLabel} is for ${parsedCertificate.names.join(", ") || "no name"}, not for ${host}, so browsers reject it`,
+            `the certificate in ${secretDescription} is for ${parsedCertificate.names.join(", ") || "no name"}, not for ${host}, so browsers reject it`,
           );
         this.#namespacesByHost.set(host, (this.#namespacesByHost.get(host) ?? new Set<string>()).add(namespace));
       }

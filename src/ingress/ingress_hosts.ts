@@ -1,6 +1,6 @@
 /** Lists the hosts that Ingresses use, so that TLSRoutes cannot take over their traffic. */
 import type { IngressRoutes } from "./ingress_routes.ts";
-import { isChallengePath, tlsOf } from "./managed_tls.ts";
+import { effectiveTlsOf, isChallengePath } from "./managed_tls.ts";
 
 /**
  * Returns the hosts of the Ingresses that Wherry serves. A host is omitted if its Ingress is in a namespace that is not
@@ -19,7 +19,7 @@ export function ingressHostsOf({ served, owners, reservedHosts, certificates }: 
       all.add(host);
       if (isHttps) withTls.add(host);
     };
-    const tls = tlsOf(ingress);
+    const tls = effectiveTlsOf(ingress);
     for (const { hosts = [] } of tls) for (const host of hosts) addHost(host, /* isHttps */ true);
     for (const { host = "", http } of ingress.spec.rules ?? []) {
       // Do not count ACME HTTP-01 solver rules, which need only port 80. Otherwise, renewing a certificate would mark

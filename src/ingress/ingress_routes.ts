@@ -16,7 +16,14 @@ import type { HostRoute } from "./hosts.ts";
 import type { HttpFilter, HttpHost } from "./http_state.ts";
 import { HostCertificates } from "./ingress_certificates.ts";
 import { classNameOf, createServingCheck } from "./ingress_classes.ts";
-import { challengePath, challengeSecret, isChallengePath, parseChallenges, tlsModeOf, tlsOf } from "./managed_tls.ts";
+import {
+  challengePath,
+  challengeSecret,
+  effectiveTlsOf,
+  isChallengePath,
+  parseChallenges,
+  tlsModeOf,
+} from "./managed_tls.ts";
 import { allowedIngress } from "./owners/allowed_ingress.ts";
 import { ingressClaims } from "./owners/host_claims.ts";
 import { HostOwners } from "./owners/host_owners.ts";
@@ -24,7 +31,7 @@ import { ingressesOverRouteLimit, routeLimitMessage } from "./owners/namespace_l
 import type { OfferedCertificate } from "./owners/owned_certificates.ts";
 import type { Report } from "./report.ts";
 import { Canaries } from "./rules/canaries.ts";
-import { listenerHosts } from "./rules/listener_table.ts";
+import { buildListenerHosts } from "./rules/listener_table.ts";
 import { type ParsedIngress, parseIngress } from "./rules/parsed_ingress.ts";
 import type { SecretUse } from "./secret_uses.ts";
 import type { ServiceObjects } from "./service_backends.ts";
@@ -108,12 +115,12 @@ export function ingressRoutes(
 
   const challenges = served.some((ingress) => tlsModeOf(ingress) === "auto") ? challengeRoutes(objects) : [];
   const hasCertificate = (host: string) => certificates.hasCertificateFor(host);
-  const tablesOf = (ingresses: readonly Observed<Ingress>[], overrides: Partial<ParsedIngress> = {}) => {
+  const buildRoutingTables = (ingresses: readonly Observed<Ingress>[], overrides: Partial<ParsedIngress> = {}) => {
     const parsed = ingresses.map((ingress) => ({
       ...parseIngress({ ingress, objects, report: reporterFor(ingress) }),
       ...overrides,
     }));
-    const mainIngresses = parsed.filter(({ settings }) => settings.canary === undefined);
+    const nonCanaryIngresses = parsed.filter(({ settings }) => settings.canary === undefined);
     const canaries = new Canaries(parsed, owners);
     // If an access restriction for an entire host cannot be enforced, `closeHosts` makes that host's routes respond
     // with 503.
@@ -121,17 +128,17 @@ export function ingressRoutes(
     const withClientCertificates = createClientCertificateEnforcer(ingresses, objects, owners, reporterFor);
     const hostsOf = (isSecure: boolean) =>
       withClientCertificates(
-        closeHosts(listenerHosts(mainIngresses, challenges, { isSecure, hasCertificate, canaries, owners })),
+        closeHosts(buildListenerHosts(nonCanaryIngresses, challenges, { isSecure, hasCertificate, canaries, owners })),
         isSecure,
       );
     const tables = { httpHosts: hostsOf(false), httpsHosts: hostsOf(true) };
     canaries.reportUnused();
     return tables;
   };
-  const regularTables = tablesOf(regularIngresses);
+  const regularTables = buildRoutingTables(regularIngresses);
   // Translate the console's Ingress separately, so that no other Ingress can add a path, a canary or a host-wide
   // annotation to its host.
-  const consoleTables = tablesOf(consoleIngresses, { schemes: { http: false, https: true } });
+  const consoleTables = buildRoutingTables(consoleIngresses, { schemes: { http: false, https: true } });
   return {
     served,
     rejectedUids,
@@ -171,9 +178,10 @@ function withoutDisallowedHosts(
   );
   for (const host of hostsToReport(rejectedRuleHosts))
     report(hostTakenReason, owners.rejectionMessage(namespace, host) + (isAcmeSolver ? solverAdvice : ""));
-  const internalTlsHosts = tlsModeOf(ingress) === "internal" ? tlsOf(ingress).flatMap(({ hosts = [] }) => hosts) : [];
+  const internalTlsHosts =
+    tlsModeOf(ingress) === "internal" ? effectiveTlsOf(ingress).flatMap(({ hosts = [] }) => hosts) : [];
   for (const wildcard of hostsToReport(internalTlsHosts.filter((host) => host.startsWith("*.")))) {
-    const foreignHost = owners.foreignHostUnder(namespace, wildcard.toLowerCase());
+    const foreignHost = owners.findOtherNamespaceHostUnder(namespace, wildcard.toLowerCase());
     if (foreignHost !== undefined)
       report(
         "TLSHostTaken",

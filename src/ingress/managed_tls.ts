@@ -15,7 +15,7 @@ export function tlsModeOf({ metadata }: Observed<Ingress>): TlsMode | undefined 
  * Returns the Ingress's effective `spec.tls`. With the wherry.io/tls annotation, `spec.tls` is optional and defaults to
  * all hosts in the rules.
  */
-export function tlsOf(ingress: Observed<Ingress>): readonly DeepReadonly<IngressTLS>[] {
+export function effectiveTlsOf(ingress: Observed<Ingress>): readonly DeepReadonly<IngressTLS>[] {
   const { tls = [], rules = [] } = ingress.spec;
   if (tlsModeOf(ingress) === undefined) return tls;
   const secretName = `${ingress.metadata.name}-tls`;

@@ -1,4 +1,4 @@
-import { addressPoolEntry, heldPortsOf, kubernetesService } from "../additions/wherry_api/networking/held_ports.ts";
+import { addressPoolEntry, heldPortsOf, kubernetesServiceRef } from "../additions/wherry_api/networking/held_ports.ts";
 import type { Informer } from "../client/informer.ts";
 import type { Informers } from "../client/informers.ts";
 import { type ConfigMap, configMapKind } from "../kinds/core/config_map.ts";
@@ -83,7 +83,7 @@ export class ObservedRoutes {
     const { hasAddressPool, services } = this.#options;
     // Keep the last recorded value while the `kubernetes` Service is being re-created.
     this.#lastHeldPorts =
-      heldPortsOf(services.get(kubernetesService.namespace, kubernetesService.name)) ?? this.#lastHeldPorts;
+      heldPortsOf(services.get(kubernetesServiceRef.namespace, kubernetesServiceRef.name)) ?? this.#lastHeldPorts;
     return hasAddressPool ?? this.#lastHeldPorts?.has(addressPoolEntry) === true;
   }
 
@@ -146,7 +146,7 @@ export class ObservedRoutes {
   }
 
   /** Computes the ingress proxy's desired state, within the cluster-wide size limit. */
-  current(): {
+  desiredProxyState(): {
     readonly http: HttpState;
     readonly forwardedPorts: readonly ForwardedPort[];
     readonly translation: Translation;
@@ -164,7 +164,7 @@ export class ObservedRoutes {
    * Like `routes`, but adds events and statuses for "shed" objects. An object is shed (not served) if the proxy's state
    * would otherwise exceed its size limit.
    */
-  reports(): ReportedRoutes {
+  routesWithShedReports(): ReportedRoutes {
     const { ingresses, gateways } = this.routes();
     const { shed } = applySizeLimit(mergedState(ingresses, gateways, ingresses.served.length > 0), {
       ingresses,

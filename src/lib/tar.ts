@@ -95,7 +95,7 @@ function concatenate(parts: readonly Uint8Array[]): Uint8Array {
   return result;
 }
 
-export interface ReadEntry extends TarHeader {
+export interface StreamedTarEntry extends TarHeader {
   /** True if the entry is a hard link. `target` is then the path of an earlier entry, and there is no content. */
   readonly isHardLink?: true;
   /** The entry's content. It can be read only until the next entry is requested. */
@@ -114,7 +114,7 @@ export class TruncatedArchive extends Error {
 export async function* readTar(
   archive: AsyncIterable<Uint8Array>,
   { hardLinks = false } = {},
-): AsyncGenerator<ReadEntry> {
+): AsyncGenerator<StreamedTarEntry> {
   const chunks = archive[Symbol.asyncIterator]();
   let buffered: Uint8Array = new Uint8Array();
   /**

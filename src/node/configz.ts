@@ -30,7 +30,7 @@ function recordOfPresentValues(entries: readonly (readonly [string, string | fal
   return present.length === 0 ? undefined : Object.fromEntries(present);
 }
 
-function reservedResources({ cpuMillis, memoryBytes, storageBytes }: ReservedResources) {
+function formatReservedResources({ cpuMillis, memoryBytes, storageBytes }: ReservedResources) {
   return recordOfPresentValues([
     ["cpu", cpuMillis > 0 && `${cpuMillis}m`],
     ["memory", memoryBytes > 0 && bytesText(memoryBytes)],
@@ -41,7 +41,7 @@ function reservedResources({ cpuMillis, memoryBytes, storageBytes }: ReservedRes
 /** Builds the `/configz` response. `runtime` is undefined while Docker is unreachable. */
 export function configz(sources: ConfigzSources, runtime: RuntimeVersion | undefined) {
   const { settings, clusterDns } = sources;
-  const { thresholds, images, transitionMs, maxGraceSeconds } = settings.eviction;
+  const { thresholds, images, pressureTransitionMs, maxGraceSeconds } = settings.eviction;
   const bySignal = (textOf: (threshold: Threshold) => string | false | undefined) =>
     recordOfPresentValues(thresholds.map((threshold) => [threshold.signal, textOf(threshold)]));
   const kubeletconfig = {
@@ -54,8 +54,8 @@ export function configz(sources: ConfigzSources, runtime: RuntimeVersion | undef
     clusterDNS: clusterDns === undefined ? undefined : [clusterDns],
     podCIDR: sources.podCidr,
     maxPods: settings.maxPods,
-    systemReserved: settings.reservedByFlag && reservedResources(settings.reservedByFlag.system),
-    kubeReserved: settings.reservedByFlag && reservedResources(settings.reservedByFlag.kube),
+    systemReserved: settings.reservedBreakdown && formatReservedResources(settings.reservedBreakdown.system),
+    kubeReserved: settings.reservedBreakdown && formatReservedResources(settings.reservedBreakdown.kube),
     registerNode: true,
     registerWithTaints: settings.taints.length === 0 ? undefined : settings.taints,
     nodeStatusUpdateFrequency: "10s",
@@ -82,7 +82,7 @@ export function configz(sources: ConfigzSources, runtime: RuntimeVersion | undef
     evictionSoft: bySignal(({ graceMs, minAvailable }) => graceMs > 0 && amountText(minAvailable)),
     evictionSoftGracePeriod: bySignal(({ graceMs }) => graceMs > 0 && durationText(graceMs)),
     evictionMinimumReclaim: bySignal(({ minimumReclaim }) => minimumReclaim && amountText(minimumReclaim)),
-    evictionPressureTransitionPeriod: durationText(transitionMs),
+    evictionPressureTransitionPeriod: durationText(pressureTransitionMs),
     evictionMaxPodGracePeriod: maxGraceSeconds || undefined,
     allowedUnsafeSysctls: settings.allowedUnsafeSysctls.length === 0 ? undefined : settings.allowedUnsafeSysctls,
     seccompDefault: settings.seccompDefault,

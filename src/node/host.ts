@@ -126,7 +126,7 @@ export interface ShutdownInhibitor {
    * to undefined if the host does not announce shutdowns, or if `signal` is aborted.
    */
   waitForShutdown(
-    seconds: number,
+    requestedDelaySeconds: number,
     signal: AbortSignal,
   ): Promise<{ readonly seconds: number; release(): void } | undefined>;
 }

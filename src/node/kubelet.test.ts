@@ -85,7 +85,7 @@ describe("a pod that is bound to the node", () => {
     expect(readyCondition).toMatchObject({ status: "True", lastTransitionTime: transition });
   });
 
-  test("gets its network before its containers restart, if the kubelet crashed before attaching it", async () => {
+  test("has its network attached before its containers restart, if the kubelet crashed during the network setup", async () => {
     await startNode();
     await node.createPod("web", { containers: [web] });
     await node.until(() => node.isReady("web"), "a ready pod");

@@ -7,7 +7,7 @@ import { EventRecorder } from "../client/events.ts";
 import { describeError } from "../env/log.ts";
 import type { Pod } from "../kinds/core/pod.ts";
 import type { Observed } from "../kinds/kind.ts";
-import { aborted } from "../lib/abort.ts";
+import { untilAborted } from "../lib/abort.ts";
 import { LogLinks, removeBrokenLogLinks } from "./container/log_links.ts";
 import { createCsi } from "./csi/csi.ts";
 import { NodeDevices } from "./devices/node_devices.ts";
@@ -226,7 +226,7 @@ export function createKubelet(options: KubeletOptions): Kubelet {
     await Promise.all([
       runtimeCache.run(signal),
       directoryCreated.then(() => csi.run(signal)),
-      directoryCreated.then(() => devices.run(aborted(signal))),
+      directoryCreated.then(() => devices.run(untilAborted(signal))),
       stats.usage.run(signal),
       eviction.run(signal),
       shutdown.run(signal),

@@ -31,7 +31,7 @@ import type { StoragePlugin } from "./volumes/storage_plugin.ts";
 
 export interface KubeletOptions {
   /** Frees disk space by purging the deleted volumes that Wherry still keeps. */
-  readonly emptyTrash?: EvictionOptions["emptyTrash"];
+  readonly reclaimVolumeSpace?: EvictionOptions["reclaimVolumeSpace"];
   /** Frees the memory or disk space that image builds use. */
   readonly reclaimBuilds?: EvictionOptions["reclaimBuilds"];
   readonly client: Client;

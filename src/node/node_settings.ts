@@ -26,7 +26,7 @@ export interface NodeSettings {
   readonly eviction: EvictionSettings;
   readonly reserved: ReservedResources;
   /** `reserved`, split into `--system-reserved` and `--kube-reserved`. Reported by `/configz`. */
-  readonly reservedByFlag?: { readonly system: ReservedResources; readonly kube: ReservedResources };
+  readonly reservedBreakdown?: { readonly system: ReservedResources; readonly kube: ReservedResources };
   readonly maxPods: number;
   /** From `--node-label`. */
   readonly labels: Readonly<Record<string, string>>;

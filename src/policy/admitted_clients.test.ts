@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import type { NetworkPolicyPeer, NetworkPolicySpec } from "../kinds/networking/network_policy.ts";
-import { admittedClients } from "./admitted_clients.ts";
+import { createAdmittedClientsLookup } from "./admitted_clients.ts";
 import type { PolicyPod } from "./policy_plan.ts";
 
 const pods: PolicyPod[] = ["web", "till"].map((app, at) => ({
@@ -15,7 +15,7 @@ const podSelector = { matchLabels: { app: "web" } };
 /** Returns the client CIDRs that may reach the web pod, or undefined if all clients may. */
 function admittedCidrs(...specs: NetworkPolicySpec[]): readonly string[] | undefined {
   const policies = specs.map((spec, at) => ({ metadata: { name: `p${at}`, namespace: "shop" }, spec }));
-  return admittedClients({ policies, pods, namespaces: new Map([["shop", {}]]) })("10.42.0.2", 8080);
+  return createAdmittedClientsLookup({ policies, pods, namespaces: new Map([["shop", {}]]) })("10.42.0.2", 8080);
 }
 const allowFrom = (...peers: NetworkPolicyPeer[]): NetworkPolicySpec => ({ podSelector, ingress: [{ from: peers }] });
 

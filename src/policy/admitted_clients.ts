@@ -12,7 +12,7 @@ import { enforcedPolicies } from "./generated_policies.ts";
 import { selectedControllers, selectsPod } from "./ingress_proxy.ts";
 import { type PolicyInputs, type PolicyPod, restrictsDirection, rulesOf } from "./policy_plan.ts";
 import { mergeRanges, type Range } from "./ranges.ts";
-import { addressBits, blockRanges } from "./rule_text.ts";
+import { addressBits, ipBlockRanges } from "./rule_text.ts";
 
 /** Returns the IPv4 and IPv6 CIDRs of the clients that may reach a pod's TCP port, or undefined if all clients may. */
 export type AdmittedClientsLookup = (address: string, port: number) => readonly string[] | undefined;
@@ -21,7 +21,7 @@ type Peer = DeepReadonly<NetworkPolicyPeer>;
 type Inputs = Pick<PolicyInputs, "policies" | "pods" | "namespaces">;
 
 /** Returns a lookup that evaluates the policies on demand, for one pod and port at a time. */
-export function admittedClients(inputs: Inputs): AdmittedClientsLookup {
+export function createAdmittedClientsLookup(inputs: Inputs): AdmittedClientsLookup {
   let podsByAddress: ReadonlyMap<string, PolicyPod> | undefined;
   return (address, port) => {
     podsByAddress ??= new Map(inputs.pods.map((pod) => [pod.address, pod]));
@@ -68,7 +68,7 @@ function matchesPort(
 }
 
 function rangesOf(peer: Peer, family: IpFamily, ownNamespace: string, { pods, namespaces }: Inputs): Range[] {
-  if (peer.ipBlock !== undefined) return blockRanges(peer.ipBlock, family);
+  if (peer.ipBlock !== undefined) return ipBlockRanges(peer.ipBlock, family);
   return pods.flatMap((pod) => {
     const ip = selectsPod(peer, ownNamespace, namespaces, pod) ? parseIp(pod.address) : undefined;
     return ip?.family === family ? [{ from: ip.value, to: ip.value }] : [];

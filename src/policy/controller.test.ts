@@ -19,14 +19,14 @@ class PolicyFixture {
   readonly clock = new VirtualClock();
   readonly api = new FakeApi(this.clock, new SeededRandom(1));
   readonly client = new Client(this.api);
-  readonly kernel = new SimPolicies();
+  readonly firewall = new SimPolicies();
   readonly #stop = new AbortController();
   readonly controller = new PolicyController({
     client: this.client,
     clock: this.clock,
     random: new SeededRandom(2),
     log: silent,
-    link: this.kernel,
+    firewall: this.firewall,
     nodeName: "n1",
     node: { podCidr: "10.42.0.0/24", clusterCidr: "10.42.0.0/16", bridge: "wherry0" },
   });
@@ -59,7 +59,7 @@ class PolicyFixture {
   }
 
   get restrictedPodIps(): string[] {
-    return [...(this.kernel.view?.sets.get("ingress")?.elements.keys() ?? [])];
+    return [...(this.firewall.view?.sets.get("ingress")?.elements.keys() ?? [])];
   }
 }
 
@@ -70,13 +70,13 @@ describe("NetworkPolicies on a node", () => {
     const pod = await fixture.createPod("web");
     await fixture.controller.waitUntilEnforced(pod, "10.42.0.2");
     const requestCount = () => fixture.api.calls.filter((call) => /^(list|watch) (pods|namespaces)/.test(call)).length;
-    expect([requestCount(), fixture.kernel.view]).toEqual([0, undefined]);
+    expect([requestCount(), fixture.firewall.view]).toEqual([0, undefined]);
     await fixture.createDenyPolicy();
     await fixture.clock.advance(1000);
     expect(fixture.restrictedPodIps).toEqual(["10.42.0.2"]);
     await fixture.client.delete(networkPolicyKind, { namespace: "shop", name: "deny" });
     await fixture.clock.advance(1000);
-    expect(fixture.kernel.view).toBeUndefined();
+    expect(fixture.firewall.view).toBeUndefined();
     const before = requestCount();
     await fixture.createPod("other");
     await fixture.clock.advance(600_000);
@@ -88,7 +88,7 @@ describe("NetworkPolicies on a node", () => {
     await fixture.start();
     await fixture.createDenyPolicy();
     await fixture.clock.advance(1000);
-    fixture.kernel.applyError = "nft says no";
+    fixture.firewall.applyError = "nft says no";
     const pod = await fixture.createPod("web");
     let isEnforced = false;
     const enforcement = fixture.controller.waitUntilEnforced(pod, "10.42.0.2").then(() => {
@@ -99,7 +99,7 @@ describe("NetworkPolicies on a node", () => {
     expect((await fixture.controller.checkAndRepair(/* checkKernel */ false)).problems).toEqual([
       "NetworkPolicies are not enforced: nft says no",
     ]);
-    fixture.kernel.applyError = undefined;
+    fixture.firewall.applyError = undefined;
     await fixture.clock.advance(6000);
     await enforcement;
     expect(fixture.restrictedPodIps).toEqual(["10.42.0.2"]);
@@ -109,7 +109,7 @@ describe("NetworkPolicies on a node", () => {
     expect(fixture.restrictedPodIps).toEqual([]);
   });
 
-  test("treat an egress rule for ingress-nginx as allowing the nodes that serve Ingresses", async () => {
+  test("allow egress to the nodes that serve Ingresses if a rule allows the ingress-nginx namespace", async () => {
     await using fixture = new PolicyFixture();
     await fixture.start();
     const to = [{ namespaceSelector: { matchLabels: { "kubernetes.io/metadata.name": "ingress-nginx" } } }];
@@ -122,7 +122,7 @@ describe("NetworkPolicies on a node", () => {
       fixture.controller.waitUntilEnforced(await fixture.createPod("web"), "10.42.0.2"),
       5000,
     );
-    const rules = () => [...(fixture.kernel.view?.chains.values() ?? [])].join();
+    const rules = () => [...(fixture.firewall.view?.chains.values() ?? [])].join();
     expect(rules()).not.toContain("192.0.2.2");
     const status = {
       addresses: [{ type: "InternalIP", address: "192.0.2.2" }],
@@ -145,7 +145,7 @@ describe("NetworkPolicies on a node", () => {
     const pod: Observed<Pod> = { ...kind, metadata: { ...metadata, creationTimestamp: "" }, spec, status: {} };
     const running = fixture.controller.run(fixture.signal);
     await fixture.clock.complete(fixture.controller.waitUntilEnforced(pod, "10.42.0.2"), 11_000);
-    expect(fixture.kernel.applyCount).toBe(0);
+    expect(fixture.firewall.applyCount).toBe(0);
     void running;
   });
 
@@ -156,16 +156,16 @@ describe("NetworkPolicies on a node", () => {
     const pod = await fixture.createPod("web");
     await fixture.clock.complete(fixture.controller.waitUntilEnforced(pod, "10.42.0.2"), 5000);
     await fixture.clock.advance(1000);
-    const { applyCount } = fixture.kernel;
+    const { applyCount } = fixture.firewall;
     const status = { phase: "Running", podIP: "10.42.0.2" };
     await fixture.client.updateStatus(podKind, { ...pod, status } as Pod);
     await fixture.clock.advance(1000);
-    expect(fixture.kernel.applyCount - applyCount).toBeLessThanOrEqual(1);
+    expect(fixture.firewall.applyCount - applyCount).toBeLessThanOrEqual(1);
     await fixture.client.patch(podKind, { namespace: "shop", name: "web" }, "application/merge-patch+json", {
       metadata: { annotations: { seen: "yes" } },
     });
     await fixture.clock.advance(1000);
-    expect(fixture.kernel.applyCount - applyCount).toBeLessThanOrEqual(1);
+    expect(fixture.firewall.applyCount - applyCount).toBeLessThanOrEqual(1);
   });
 });
 
@@ -175,6 +175,6 @@ test("applying policy changes does not leak abort listeners", async () => {
   const listenersBefore = getEventListeners(fixture.signal, "abort").length;
   await fixture.createDenyPolicy();
   await fixture.clock.advance(1000);
-  expect(fixture.kernel.view).toBeDefined();
+  expect(fixture.firewall.view).toBeDefined();
   expect(getEventListeners(fixture.signal, "abort")).toHaveLength(listenersBefore);
 });

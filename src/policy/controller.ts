@@ -8,9 +8,9 @@ import { describeError } from "../env/log.ts";
 import type { Pod } from "../kinds/core/pod.ts";
 import type { Observed } from "../kinds/kind.ts";
 import { type NetworkPolicy, networkPolicyKind } from "../kinds/networking/network_policy.ts";
-import { aborted, childAbortController } from "../lib/abort.ts";
+import { childAbortController, untilAborted } from "../lib/abort.ts";
 import { backoffDelayMs } from "../lib/backoff.ts";
-import { type AdmittedClientsLookup, admittedClients } from "./admitted_clients.ts";
+import { type AdmittedClientsLookup, createAdmittedClientsLookup } from "./admitted_clients.ts";
 import { ComposePolicyWarnings } from "./compose_policy_warnings.ts";
 import { buildPolicyView, type PolicyInputs, type PolicyPod } from "./policy_plan.ts";
 import { policyPod } from "./policy_pod.ts";
@@ -19,7 +19,7 @@ import { ReferencedObjects, type ReferencedObjectsOptions } from "./referenced_o
 
 export interface PolicyControllerOptions extends ReferencedObjectsOptions {
   /** Writes the rules to the kernel. */
-  readonly link: PolicyFirewall;
+  readonly firewall: PolicyFirewall;
   readonly node: NodeNetwork;
   /** The cluster DNS address, if the nodes serve DNS. */
   readonly clusterDns?: string | undefined;
@@ -28,7 +28,9 @@ export interface PolicyControllerOptions extends ReferencedObjectsOptions {
    * incoming traffic is restricted. `lookUpAllowedClients` returns the client CIDRs that may reach a given pod and
    * port.
    */
-  readonly onRestrictedPods?: ((addresses: ReadonlySet<string>, admitted: AdmittedClientsLookup) => void) | undefined;
+  readonly onRestrictedPods?:
+    | ((addresses: ReadonlySet<string>, lookUpAllowedClients: AdmittedClientsLookup) => void)
+    | undefined;
   /** Changes within this many milliseconds are applied together. */
   readonly coalesceMs?: number;
 }
@@ -147,7 +149,7 @@ export class PolicyController {
    * removed.
    */
   async checkAndRepair(checkKernel: boolean): Promise<RestoreResult> {
-    const restored = checkKernel ? await this.#serialize(() => this.#options.link.restore()) : [];
+    const restored = checkKernel ? await this.#serialize(() => this.#options.firewall.restore()) : [];
     const problems = this.#problem === undefined ? [] : [`NetworkPolicies are not enforced: ${this.#problem}`];
     return { restored, problems };
   }
@@ -167,14 +169,14 @@ export class PolicyController {
     if (this.#policies.list().length > 0 && this.#referencedObjects === undefined)
       this.#referencedObjects = new ReferencedObjects(this.#options, () => this.#markChanged());
     const wait = childAbortController(signal);
-    await Promise.race([this.#referencedObjects?.synced, aborted(wait.signal)]).finally(() => wait.abort());
+    await Promise.race([this.#referencedObjects?.synced, untilAborted(wait.signal)]).finally(() => wait.abort());
     if (signal.aborted) return;
     const generation = this.#observedGeneration;
     const inputs = this.#collectInputsOrStopWatches();
     const view = inputs && buildPolicyView(inputs);
-    const admitted = inputs === undefined ? () => undefined : admittedClients(inputs);
-    this.#options.onRestrictedPods?.(new Set(view?.sets.get("ingress")?.elements.keys()), admitted);
-    await this.#serialize(() => this.#options.link.apply(view));
+    const lookUpAllowedClients = inputs === undefined ? () => undefined : createAdmittedClientsLookup(inputs);
+    this.#options.onRestrictedPods?.(new Set(view?.sets.get("ingress")?.elements.keys()), lookUpAllowedClients);
+    await this.#serialize(() => this.#options.firewall.apply(view));
     this.#appliedGeneration = generation;
     this.#composePolicyWarnings.update(
       inputs?.policies ?? [],

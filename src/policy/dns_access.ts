@@ -7,24 +7,24 @@ import { matchesSelector } from "../kinds/meta/label_selector.ts";
 import type { NetworkPolicy, NetworkPolicyPeer, NetworkPolicyPort } from "../kinds/networking/network_policy.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
 import { parseIp } from "../lib/ip.ts";
-import { blockRanges } from "./rule_text.ts";
+import { ipBlockRanges } from "./rule_text.ts";
 
 const kubeDnsLabels = { "k8s-app": "kube-dns" };
 const kubeDnsNamespace = "kube-system";
 const portNames = { udp: "dns", tcp: "dns-tcp" } as const;
 
-type Namespaces = ReadonlyMap<string, Readonly<Record<string, string>>>;
+type LabelsByNamespace = ReadonlyMap<string, Readonly<Record<string, string>>>;
 
 /** Returns the protocols (UDP, TCP) for which these egress policies do not allow DNS queries. */
 export function blockedDnsProtocols(
   policies: readonly DeepReadonly<NetworkPolicy>[],
   clusterDns: string,
-  namespaces: Namespaces,
+  namespaces: LabelsByNamespace,
 ): ("udp" | "tcp")[] {
   const selectsDnsServer = ({ metadata }: DeepReadonly<NetworkPolicy>, peer: DeepReadonly<NetworkPolicyPeer>) => {
     const { ipBlock, namespaceSelector, podSelector } = peer;
     const address = parseIp(clusterDns)?.value ?? 0n;
-    if (ipBlock !== undefined) return blockRanges(ipBlock).some(({ from, to }) => from <= address && address <= to);
+    if (ipBlock !== undefined) return ipBlockRanges(ipBlock).some(({ from, to }) => from <= address && address <= to);
     const isInNamespace =
       namespaceSelector === undefined
         ? metadata?.namespace === kubeDnsNamespace

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import type { NetworkPolicy } from "../kinds/networking/network_policy.ts";
-import { admittedClients } from "./admitted_clients.ts";
+import { createAdmittedClientsLookup } from "./admitted_clients.ts";
 import { buildPolicyView } from "./policy_plan.ts";
 
 const networkLabels = { "network.compose.wherry.io/back": "true", "compose.wherry.io/networks": "true" };
@@ -56,7 +56,7 @@ test.each([
         .join();
     return {
       kernel: lastOctets(rules.filter((rule) => rule !== "drop").flatMap((rule) => [...sources(rule)])),
-      proxy: lastOctets(admittedClients(inputs)("10.42.0.1", 80)),
+      proxy: lastOctets(createAdmittedClientsLookup(inputs)("10.42.0.1", 80)),
       // The nft set "nameless" lists the pods whose DNS queries are blocked.
       hasDns: !sets.get("nameless")?.elements.has("10.42.0.1 . udp"),
     };

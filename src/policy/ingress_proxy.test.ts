@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import type { NetworkPolicyPeer, NetworkPolicyPort } from "../kinds/networking/network_policy.ts";
-import { proxyRuleText } from "./ingress_proxy.ts";
+import { proxyNftRules } from "./ingress_proxy.ts";
 
 const frontends = [80, 443].map((port) => ({ address: "192.0.2.1", port }));
 const inputs = { clusterCidr: "10.42.0.0/16", frontends, namespaces: new Map() };
@@ -24,7 +24,7 @@ test.each<[string, NetworkPolicyPeer[], NetworkPolicyPort[], number[]]>([
   ["another namespace", [namespacePeer("monitoring")], [], []],
   ["port 8443 anywhere", [], [{ port: 8443 }], []],
 ])("an egress rule for %s allows the expected ports of the ingress proxy", (_, peers, ports, expected) => {
-  const text = proxyRuleText({ peers, ports }, "shop", inputs).join("\n");
+  const text = proxyNftRules({ peers, ports }, "shop", inputs).join("\n");
   expect([...text.matchAll(/192\.0\.2\.1 \. (\d+)/g)].map(([, port]) => Number(port)).sort((a, b) => a - b)).toEqual(
     expected,
   );

@@ -11,7 +11,7 @@ import type { NetworkPolicyPeer } from "../kinds/networking/network_policy.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
 import { parseIp } from "../lib/ip.ts";
 import { mergeRanges } from "./ranges.ts";
-import { addressText, blockRanges, type PolicyRule } from "./rule_text.ts";
+import { addressText, ipBlockRanges, type PolicyRule } from "./rule_text.ts";
 
 type Labels = Readonly<Record<string, string>>;
 type Peer = DeepReadonly<NetworkPolicyPeer>;
@@ -89,7 +89,7 @@ export function selectedControllers(peer: Peer, policyNamespace: string, namespa
  * Converts an egress rule into the nft rules that allow traffic to the proxy. `namespace` is the policy's namespace.
  * rule_text.ts builds the nft rules for all other destinations.
  */
-export function proxyRuleText({ peers, ports }: PolicyRule, namespace: string, inputs: ProxyInputs): string[] {
+export function proxyNftRules({ peers, ports }: PolicyRule, namespace: string, inputs: ProxyInputs): string[] {
   const allowsPort = (wanted: number | string) =>
     ports.length === 0 ||
     ports.some(({ protocol = "TCP", port, endPort }) => {
@@ -102,7 +102,7 @@ export function proxyRuleText({ peers, ports }: PolicyRule, namespace: string, i
     peers.length === 0
       ? [port, ...(nginxPorts[port] ?? [])].some(allowsPort)
       : controllers.some((controller) => [port, ...(controller.ports[port] ?? [])].some(allowsPort));
-  const blocks = mergeRanges(peers.flatMap(({ ipBlock }) => (ipBlock === undefined ? [] : blockRanges(ipBlock))));
+  const blocks = mergeRanges(peers.flatMap(({ ipBlock }) => (ipBlock === undefined ? [] : ipBlockRanges(ipBlock))));
   const isInBlock = (address: string) => {
     const value = parseIp(address)?.value ?? -1n;
     return blocks.some(({ from, to }) => from <= value && value <= to);

@@ -21,7 +21,10 @@ const masqueradeMark = "0x4000";
  * Returns this node's gateway IP, and an nft match for the gateway IP of any node. A gateway IP is the first address of
  * a pod CIDR. It belongs to the node, never to a pod. The node also uses it as the address of its tunnel endpoint.
  */
-function gateways({ podCidr, clusterCidr }: NodeNetwork): { readonly own: string; readonly any: string } {
+function gatewayIpAndMatch({ podCidr, clusterCidr }: NodeNetwork): {
+  readonly ownGatewayIp: string;
+  readonly fromAnyGateway: string;
+} {
   const [pods, cluster] = [parseCidr(podCidr), parseCidr(clusterCidr)];
   if (pods === undefined || cluster === undefined)
     throw new Error(`Invalid pod CIDR "${podCidr}" or cluster CIDR "${clusterCidr}"`);
@@ -29,8 +32,8 @@ function gateways({ podCidr, clusterCidr }: NodeNetwork): { readonly own: string
   const hostMask = 2n ** BigInt(32 - pods.length) - 1n;
   const mask = (2n ** 32n - 2n ** BigInt(32 - cluster.length)) | hostMask;
   return {
-    own: formatIpv4(pods.value + 1n),
-    any: `ip saddr & ${formatIpv4(mask)} == ${formatIpv4(cluster.value + 1n)}`,
+    ownGatewayIp: formatIpv4(pods.value + 1n),
+    fromAnyGateway: `ip saddr & ${formatIpv4(mask)} == ${formatIpv4(cluster.value + 1n)}`,
   };
 }
 
@@ -46,7 +49,7 @@ function gateways({ podCidr, clusterCidr }: NodeNetwork): { readonly own: string
  * the pods that may not use DNS.
  */
 function baseChains({ podCidr, clusterCidr, bridge }: NodeNetwork): string {
-  const { own: ownGatewayIp, any: fromAnyGateway } = gateways({ podCidr, clusterCidr, bridge });
+  const { ownGatewayIp, fromAnyGateway } = gatewayIpAndMatch({ podCidr, clusterCidr, bridge });
   return `  chain forward {
     type filter hook forward priority filter - 4; policy accept;
     ct state established,related accept

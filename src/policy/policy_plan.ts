@@ -8,7 +8,7 @@ import type { NetworkPolicy, NetworkPolicyPeer, NetworkPolicySpec } from "../kin
 import type { DeepReadonly } from "../kinds/schema.ts";
 import { blockedDnsProtocols } from "./dns_access.ts";
 import { enforcedPolicies } from "./generated_policies.ts";
-import { type Frontend, type ProxyInputs, proxyRuleText } from "./ingress_proxy.ts";
+import { type Frontend, type ProxyInputs, proxyNftRules } from "./ingress_proxy.ts";
 import type { NodeNetwork, PolicySet, PolicyView } from "./policy_view.ts";
 import { type Direction, type NftSetProvider, nftRulesFor, type PolicyRule, peerKey, shortHash } from "./rule_text.ts";
 
@@ -126,7 +126,7 @@ function nftRulesOfPolicy(
   const namespace = metadata?.namespace ?? "";
   return rulesOf(spec, direction).flatMap((rule) => [
     ...nftRulesFor(direction, rule, namespace, sets),
-    ...(direction === "egress" && proxy !== undefined ? proxyRuleText(rule, namespace, proxy) : []),
+    ...(direction === "egress" && proxy !== undefined ? proxyNftRules(rule, namespace, proxy) : []),
   ]);
 }
 

@@ -55,7 +55,7 @@ function peerMatchExpressions(
   sets: NftSetProvider,
 ): string[] {
   const selectorPeers = peers.filter(({ ipBlock }) => ipBlock === undefined);
-  const blocks = mergeRanges(peers.flatMap(({ ipBlock }) => (ipBlock === undefined ? [] : blockRanges(ipBlock))));
+  const blocks = mergeRanges(peers.flatMap(({ ipBlock }) => (ipBlock === undefined ? [] : ipBlockRanges(ipBlock))));
   const matches = new Set(selectorPeers.map((peer) => `${addressField} @${sets.setNameForPeer(peer, namespace)} `));
   if (blocks.length > 0) {
     const coversAllAddresses = blocks.length === 1 && blocks[0]?.from === 0n && blocks[0].to === lastAddress;
@@ -67,7 +67,7 @@ function peerMatchExpressions(
 const lastAddress = 2n ** 32n - 1n;
 
 /** Returns the address ranges of an ipBlock minus its exceptions, or none if the block is not in `family`. */
-export function blockRanges({ cidr, except = [] }: DeepReadonly<IPBlock>, family: IpFamily = "IPv4"): Range[] {
+export function ipBlockRanges({ cidr, except = [] }: DeepReadonly<IPBlock>, family: IpFamily = "IPv4"): Range[] {
   const rangeOf = (text: string): Range[] => {
     const network = parseCidr(text);
     if (network?.family !== family) return [];

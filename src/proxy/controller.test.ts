@@ -355,7 +355,7 @@ describe("the proxy controller", () => {
     await cluster.createEndpointSlice("web", [ready("10.42.0.5")]);
     const defaultBackend = { service: { name: "web", port: { number: 80 } } };
     await client.create(ingressKind, { metadata: { namespace: "default", name: "web" }, spec: { defaultBackend } });
-    const proxy = cluster.start({ http: { ...options, informers }, hasNetworkPolicies: true });
+    const proxy = cluster.start({ http: { ...options, informers }, waitsForNetworkPolicies: true });
     await clock.advance(5000);
     expect(link.states).toEqual([]);
     for (const allowed of [[], ["192.0.2.0/24"], undefined]) {

@@ -39,7 +39,7 @@ export interface ProxyControllerOptions extends RuleOptions {
    * If true, the controller does not configure the proxy until `setRestrictedPods` has been called. Before that call,
    * the controller does not know the NetworkPolicies, so the proxy would let traffic bypass them.
    */
-  readonly hasNetworkPolicies?: boolean;
+  readonly waitsForNetworkPolicies?: boolean;
   /** The TCP ports on which this server listens. Pods cannot use them as host ports. */
   readonly serverPorts?: readonly number[];
   /** Lists the ports on which host processes listen. Pods cannot use these as host ports either. */
@@ -242,7 +242,7 @@ class Controller implements ProxyController {
       pods?.synced,
       this.#dns?.synced,
       this.#routes?.synced,
-      this.#options.hasNetworkPolicies ? this.#policiesKnown.promise : undefined,
+      this.#options.waitsForNetworkPolicies ? this.#policiesKnown.promise : undefined,
     ]);
     while (!this.#signal.aborted) {
       if (this.#acknowledgedChangeCount === this.#changeCount) {
@@ -331,17 +331,17 @@ class Controller implements ProxyController {
   async #applyState(): Promise<void> {
     const { link, log, serviceCidr, clusterCidr, nodePortRange } = this.#options;
     const changeCount = this.#changeCount;
-    const routes = this.#routes?.current();
+    const routes = this.#routes?.desiredProxyState();
     this.#setRoutedEndpoints(routedEndpoints(routes?.forwardedPorts ?? [], serviceCidr));
     const services = this.#observedServices.current();
-    const podHostPorts = await this.#syncHostPorts(services.wildcardListeners);
+    const hostPorts = await this.#syncHostPorts(services.wildcardListeners);
     // `keptPorts` is the state's name for the ports that the proxy must not forward, because host processes use them.
-    const keptPorts = podHostPorts.exemptPorts;
+    const keptPorts = hostPorts.exemptPorts;
     this.#reportServiceProblems(services.problems);
     const dnsState = this.#dns?.current(services.dnsRecords, this.#ownDnsAddresses());
-    const http = routes && withSharedCas(this.#httpState(routes, services.listeners, podHostPorts.listeners));
+    const http = routes && withSharedCas(this.#httpState(routes, services.listeners, hostPorts.listeners));
     const otherClusterIps = [...this.#extraClusterIps.values()].sort();
-    const extrasJson = JSON.stringify([podHostPorts.listeners, keptPorts, http, otherClusterIps]);
+    const extrasJson = JSON.stringify([hostPorts.listeners, keptPorts, http, otherClusterIps]);
     // `ownEndpoints` are the IPs of the endpoints on this node.
     const { listeners, ownEndpoints, healthChecks } = services;
     const appliedServices = this.#appliedServices;
@@ -357,8 +357,7 @@ class Controller implements ProxyController {
         ...(otherClusterIps.length === 0 ? {} : { otherClusterIps }),
         clusterCidr,
         nodePortRange,
-        listeners:
-          podHostPorts.listeners.length === 0 ? listeners : withHostListeners(listeners, podHostPorts.listeners),
+        listeners: hostPorts.listeners.length === 0 ? listeners : withHostListeners(listeners, hostPorts.listeners),
         ownEndpoints,
         keptPorts,
         healthChecks,
@@ -402,8 +401,8 @@ class Controller implements ProxyController {
     );
     const restricted = applyRoutePolicies(routes, this.#admittedClients, frontends);
     // Objects whose routes do not fit within the limit are "shed": they are not served.
-    const { http, shed: droppedObjects } = applySizeLimit(restricted, translation, maxHttpRoutesBytes);
-    const namespaces = [...new Set(droppedObjects.values())].sort().join(", ");
+    const { http, shed: namespaceByShedObject } = applySizeLimit(restricted, translation, maxHttpRoutesBytes);
+    const namespaces = [...new Set(namespaceByShedObject.values())].sort().join(", ");
     if (namespaces !== "" && namespaces !== this.#oversizedNamespaces)
       this.#options.log.warn(
         `some routes are not served: with the address ranges of their NetworkPolicies, the routes exceed ${maxHttpRoutesBytes >> 20} MiB. Remove routes or address ranges`,

@@ -20,7 +20,7 @@ export function routedEndpoints(ports: readonly ForwardedPort[], serviceCidr: st
   const byService = new Map<string, Map<string, readonly EndpointAddress[]>>();
   for (const port of ports) {
     const endpoints = weightedEndpoints(port.backends, rejectEndpoint);
-    for (const key of port.services)
+    for (const key of port.candidateServiceKeys)
       byService.set(key, (byService.get(key) ?? new Map()).set(formatPort(port), endpoints));
   }
   return byService;

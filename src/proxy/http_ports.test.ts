@@ -4,7 +4,7 @@ import { testCluster } from "../control/cluster.test_support.ts";
 import { eventKind } from "../kinds/core/event.ts";
 import { nodeKind } from "../kinds/core/node.ts";
 import { simulate } from "../sim/simulation.ts";
-import { portsOfOtherProcesses, withHttpPortStatus } from "./http_ports.ts";
+import { excludingProxyHttpPorts, withHttpPortStatus } from "./http_ports.ts";
 import { proxyState } from "./state.test_support.ts";
 import type { HostListeningPort, ProxyLink } from "./state.ts";
 
@@ -61,6 +61,6 @@ test("the proxy's own HTTP ports do not count as host process ports", async () =
   const listeners = [{ port: 80 }, { port: 443, problem: "port 443 is in use by apache2" }];
   const link: ProxyLink = { apply: async () => {}, status: async () => ({ http: { listeners } }) };
   const portOf = (port: number): HostListeningPort => ({ protocol: "TCP", address: "0.0.0.0", port });
-  const listOtherPorts = portsOfOtherProcesses(async () => [22, 80, 443].map(portOf), link);
+  const listOtherPorts = excludingProxyHttpPorts(async () => [22, 80, 443].map(portOf), link);
   expect((await listOtherPorts()).map(({ port }) => port)).toEqual([22, 443]);
 });

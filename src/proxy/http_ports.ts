@@ -80,7 +80,7 @@ export function withHttpPortStatus(link: ProxyLink, options: HttpPortsOptions, s
  * Wraps `listeningPorts` so that its result omits the proxy's own HTTP ports. Those ports do not count as taken,
  * because a pod or Service may take them over, for example to run another Ingress controller.
  */
-export function portsOfOtherProcesses(
+export function excludingProxyHttpPorts(
   listeningPorts: () => Promise<readonly HostListeningPort[]>,
   link: ProxyLink,
 ): () => Promise<readonly HostListeningPort[]> {

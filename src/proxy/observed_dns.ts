@@ -2,7 +2,7 @@ import type { EventRecorder } from "../client/events.ts";
 import type { Informer } from "../client/informer.ts";
 import type { ClusterRecords, DnsService, ForwardedZone, HostEntry } from "../dns/cluster_records.ts";
 import {
-  lineOf,
+  directiveText,
   mergeRecords,
   noRecords,
   parseHostsFile,
@@ -111,10 +111,10 @@ export class ObservedDns {
     // Compile all rules together, as the proxy does, because their regular expressions share one size limit.
     const { rejected } = new CustomRules(this.#staticRecords.rules);
     for (const { configMap, records } of recordsByConfigMap) {
-      const ownDirectives = new Set(records.rules.flatMap(({ directives }) => directives));
+      const configMapDirectives = new Set(records.rules.flatMap(({ directives }) => directives));
       const invalidLines = rejected
-        .filter(({ directive }) => ownDirectives.has(directive))
-        .map(({ directive, reason }) => ({ line: lineOf(directive), reason }));
+        .filter(({ directive }) => configMapDirectives.has(directive))
+        .map(({ directive, reason }) => ({ line: directiveText(directive), reason }));
       for (const { line, reason } of [...records.ignored, ...invalidLines]) {
         log.warn("ignoring a line of the DNS configuration", { configMap: configMap.metadata.name, line, reason });
         const message = reason === undefined ? `does not support "${line}"` : `ignores "${line}": ${reason}`;

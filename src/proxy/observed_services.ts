@@ -4,13 +4,13 @@ import type { Service } from "../kinds/core/service.ts";
 import type { EndpointSlice } from "../kinds/discovery/endpoint_slice.ts";
 import type { Observed } from "../kinds/kind.ts";
 import {
-  allAddressListeners,
   healthCheckOf,
   localEndpointAddresses,
   type RuleOptions,
   restrictedPodProblems,
   serviceListeners,
   serviceNameLabel,
+  wildcardListenersOf,
 } from "./rules.ts";
 import { parseProxyAnnotations } from "./service_annotations.ts";
 import type { HealthCheck, Listener } from "./state.ts";
@@ -176,7 +176,7 @@ export class ObservedServices {
     const listeners = serviceListeners(service, slices, this.#options).sort((a, b) => (a.key < b.key ? -1 : 1));
     return {
       listeners,
-      wildcardListeners: allAddressListeners(service, listeners, this.#options),
+      wildcardListeners: wildcardListenersOf(service, listeners, this.#options),
       ownEndpoints: localEndpointAddresses(slices, this.#options.nodeName),
       healthChecks: check === undefined ? [] : [check],
       dnsRecords: clusterRecordsOf({ namespaces: [], services: [service], slices }).services,

@@ -19,22 +19,30 @@ export class RestrictedFrontendIndex {
 
   constructor(listeners: readonly Listener[], nodeAddresses: readonly string[], restrictedPodIps: ReadonlySet<string>) {
     this.#nodeAddresses = new Set(nodeAddresses);
-    const [addressed, nodePorts]: [string[], number[]] = [[], []];
+    const [addressesWithPorts, nodePorts]: [string[], number[]] = [[], []];
     // The ingress proxy is an in-cluster client, so it reaches a listener's in-cluster endpoints. Catch-all listeners
     // are skipped, because they have no specific port.
-    for (const { key, protocol, frontend, endpoints, inside = endpoints, otherPorts } of listeners) {
-      if (protocol !== "TCP" || otherPorts || !inside.some(({ address }) => restrictedPodIps.has(address))) continue;
+    for (const {
+      key,
+      protocol,
+      frontend,
+      endpoints,
+      inside: inClusterEndpoints = endpoints,
+      otherPorts: isCatchAll,
+    } of listeners) {
+      if (protocol !== "TCP" || isCatchAll || !inClusterEndpoints.some(({ address }) => restrictedPodIps.has(address)))
+        continue;
       if (frontend.type === "clusterIP") {
-        addressed.push(`${frontend.address}:${frontend.port}`);
-        this.#podsByFrontend.set(`${frontend.address}:${frontend.port}`, inside);
+        addressesWithPorts.push(`${frontend.address}:${frontend.port}`);
+        this.#podsByFrontend.set(`${frontend.address}:${frontend.port}`, inClusterEndpoints);
       } else {
         nodePorts.push(frontend.port);
         // This frontend is either a Service's node port, whose key ends in "/node", or a host port. Record the pods
         // only for a Service's node port, because a host port forwards to a different pod on each node.
-        if (key.endsWith("/node")) this.#podsByFrontend.set(`${frontend.port}`, inside);
+        if (key.endsWith("/node")) this.#podsByFrontend.set(`${frontend.port}`, inClusterEndpoints);
       }
     }
-    this.forProxy = { addressed, nodePorts, nodeAddresses: nodeAddresses.toSorted() };
+    this.forProxy = { addressed: addressesWithPorts, nodePorts, nodeAddresses: nodeAddresses.toSorted() };
   }
 
   /** Returns the pods behind `endpoint` if it is a restricted frontend. Otherwise returns just `endpoint`. */

@@ -24,7 +24,7 @@ function withPolicies(overrides: Pick<HttpRoute, "backends" | "filters">): HttpR
   return applyRoutePolicies(state, (address) => admittedClientsByPod[address]).listeners[0]?.hosts[0]?.routes[0];
 }
 
-test("a backend serves only the clients that all of its pods admit", () => {
+test("a backend skips pods that admit no clients, and serves only the clients that all remaining pods admit", () => {
   const backendFor = (...pods: string[]) => withPolicies({ backends: [backend(...pods)] })?.backends[0];
   expect(backendFor("open")).toEqual(backend("open"));
   expect(backendFor()).toEqual(backend());

@@ -8,13 +8,13 @@ import type { Live, Observed } from "../kinds/kind.ts";
 import { computeHostPorts } from "./host_ports.ts";
 import { serviceKeyOf } from "./observed_services.ts";
 import {
-  allAddressListeners,
   dnsAddressesOf,
   hasReadyEndpoint,
   healthCheckOf,
   type RuleOptions,
   restrictedPodProblems,
   serviceListeners,
+  wildcardListenersOf,
 } from "./rules.ts";
 import { parseProxyAnnotations } from "./service_annotations.ts";
 
@@ -470,7 +470,7 @@ test("forwards a running pod's host ports unless they conflict with a server por
   });
 });
 
-test("a host port is rejected if a host process listens on it, unless that process is on loopback", () => {
+test("a host port is rejected if a host process listens on it, but a wildcard host port can coexist with a loopback listener", () => {
   const outcomeFor = (address: string, hostIP = "", protocol = "TCP") => {
     const ports = [{ containerPort: 22, hostPort: 22, hostIP, protocol }];
     const pod: Live<Pod> = {
@@ -522,7 +522,7 @@ describe("a LoadBalancer Service that is exposed on all of the node's addresses"
     const metadata = { ...plain.metadata, annotations: { "wherry.io/all-addresses": "true" } };
     const loadBalancer = { ...plain, metadata, status: { loadBalancer: { ingress: [{ ip }] } } };
     const endpoints = nodeNames.map((nodeName, at) => ({ ...endpoint(`10.42.${at}.5`), nodeName }));
-    return allAddressListeners(
+    return wildcardListenersOf(
       loadBalancer,
       proxyListeners([loadBalancer], [slice("web", endpoints)], options),
       options,

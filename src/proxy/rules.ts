@@ -60,14 +60,14 @@ export function serviceListeners(
   const address = clusterAddress(service);
   if (address === undefined) return [];
   if (address === options.dnsAddress && service.spec.selector === undefined) return [];
-  const { relay } = parseProxyAnnotations(service);
-  const isGranted = grantChecker(service, options);
+  const { relay: userspaceProxyOptions } = parseProxyAnnotations(service);
+  const isPortGranted = portGrantChecker(service, options);
   const listeners = (service.spec.ports ?? [])
-    .flatMap((port) => portListeners(service, port, address, slices, isGranted, options))
+    .flatMap((port) => portListeners(service, port, address, slices, isPortGranted, options))
     .map((listener) =>
-      relay === undefined || listener.protocol === "UDP"
+      userspaceProxyOptions === undefined || listener.protocol === "UDP"
         ? listener
-        : { ...withoutRestrictedPods(listener, options), relay },
+        : { ...withoutRestrictedPods(listener, options), relay: userspaceProxyOptions },
     );
   return forwardsAllPorts(service) ? [...listeners, otherPortsListener(service, address, slices, options)] : listeners;
 }
@@ -80,7 +80,7 @@ export function serviceListeners(
  * free. A port without endpoints gets no listener. Such a listener would reject every connection to that port, even
  * connections to a host process on loopback.
  */
-export function allAddressListeners(
+export function wildcardListenersOf(
   service: Observed<Service>,
   regularListeners: readonly Listener[],
   { nodeIp }: RuleOptions,
@@ -156,7 +156,7 @@ function portListeners(
   port: DeepReadonly<ServicePort>,
   clusterIp: string,
   slices: readonly Observed<EndpointSlice>[],
-  isGranted: IsGranted,
+  isPortGranted: PortGrantCheck,
   options: RuleOptions,
 ): Listener[] {
   const { spec } = service;
@@ -205,7 +205,7 @@ function portListeners(
     });
   const loadBalancerIps = loadBalancerAddresses(service);
   for (const address of new Set([...(spec.externalIPs ?? []).filter(isIpv4), ...loadBalancerIps])) {
-    if (!isGranted(address, port)) continue;
+    if (!isPortGranted(address, port)) continue;
     const { loadBalancerSourceRanges = [] } = spec;
     const sources = loadBalancerSourceRanges
       .map((range) => range.trim())
@@ -222,30 +222,30 @@ function portListeners(
 }
 
 /** Whether a Wherry server listens on the port. `portText` has the form "6443/TCP". */
-const isServerPort = (name: string, { serverPorts = [], reservedPorts }: RuleOptions) =>
-  reservedPorts?.has(name) === true || serverPorts.some((port) => formatPort({ port }) === name);
+const isServerPort = (portText: string, { serverPorts = [], reservedPorts }: RuleOptions) =>
+  reservedPorts?.has(portText) === true || serverPorts.some((port) => formatPort({ port }) === portText);
 
-const mayUseNodePort = ({ metadata }: Observed<Service>, name: string, options: RuleOptions) =>
-  !isServerPort(name, options) && !isReservedForHttp(options.reservedPorts, name, metadata.namespace);
+const mayUseNodePort = ({ metadata }: Observed<Service>, portText: string, options: RuleOptions) =>
+  !isServerPort(portText, options) && !isReservedForHttp(options.reservedPorts, portText, metadata.namespace);
 
-type IsGranted = (address: string, port: DeepReadonly<ServicePort>) => boolean;
+type PortGrantCheck = (address: string, port: DeepReadonly<ServicePort>) => boolean;
 
 /**
  * Returns a function that checks whether the Service may use a port on an external IP or load balancer IP. Services can
  * compete for such a port, so the leader decides which Service is granted it (see control/services/port_owners.ts).
  */
-function grantChecker(service: Observed<Service>, options: RuleOptions): IsGranted {
+function portGrantChecker(service: Observed<Service>, options: RuleOptions): PortGrantCheck {
   const { apiServer, reservedPorts } = options;
   const grantedPorts = heldPortsOf(service);
   const loadBalancerIps = loadBalancerAddresses(service);
   return (address, port) => {
-    const [name, isLoadBalancerIp] = [formatPort(port), loadBalancerIps.includes(address)];
-    if (isServerPort(name, options) && (!isLoadBalancerIp || address === apiServer?.address)) return false;
+    const [portText, isLoadBalancerIp] = [formatPort(port), loadBalancerIps.includes(address)];
+    if (isServerPort(portText, options) && (!isLoadBalancerIp || address === apiServer?.address)) return false;
     // If the leader has recorded no grants for this Service yet, allow its load balancer IPs. Allow its external IPs
     // only if the cluster does not use grants yet, for example because the leader runs an earlier release. In that
     // case, `reservedPorts` is undefined.
     if (grantedPorts === undefined) return isLoadBalancerIp || reservedPorts === undefined;
-    return grantedPorts.has(heldPortEntry(address, name)) || (isLoadBalancerIp && grantedPorts.has(name));
+    return grantedPorts.has(heldPortEntry(address, portText)) || (isLoadBalancerIp && grantedPorts.has(portText));
   };
 }
 

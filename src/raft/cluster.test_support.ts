@@ -76,7 +76,7 @@ export interface DiskState {
 
 class Member {
   readonly id: MemberId;
-  readonly durable: DiskState;
+  readonly disk: DiskState;
   raft: Raft | undefined;
   /** The write in flight. */
   pendingWrite: Ready | undefined;
@@ -86,7 +86,7 @@ class Member {
 
   constructor(id: MemberId, conf: ConfState) {
     this.id = id;
-    this.durable = {
+    this.disk = {
       hardState: { term: 0, vote: noMember, commit: 0 },
       snapshot: { index: 0, term: 0, conf },
       entries: [],
@@ -126,7 +126,7 @@ export class Cluster {
   readonly witnesses = new Map<MemberId, Witness>();
   network: Message[] = [];
   /** For each log index, a description of the entry that was applied there. All members must apply the same entry. */
-  readonly committed: string[] = [];
+  readonly appliedEntriesByIndex: string[] = [];
   readonly #leaders = new Map<number, MemberId>();
   readonly #reads = new Map<number, { readonly minIndex: number; readonly memberId: MemberId }>();
   /** A description of each completed read. Scripted tests print these lines. */
@@ -178,7 +178,7 @@ export class Cluster {
       return;
     }
     const member = this.#member(id);
-    const { hardState, snapshot, entries } = member.durable;
+    const { hardState, snapshot, entries } = member.disk;
     member.pendingWrite = undefined;
     const logTerm = entries[entries.length - 1]?.term ?? snapshot.term;
     member.appliedIndex = snapshot.index;
@@ -189,8 +189,8 @@ export class Cluster {
       snapshot,
       entries,
       maxReadyBytes: 20,
-      maxAppliedEntries: 3,
-      maxAppliedBytes: 20,
+      maxEntriesPerApply: 3,
+      maxBytesPerApply: 20,
       electionTicks: 10,
       heartbeatTicks: 2,
       random: this.#random,
@@ -200,10 +200,7 @@ export class Cluster {
       maxUncommittedBytes: 1000,
       reads: this.#options.reads ?? "readIndex",
       confAfter: (changes) =>
-        changes.reduce(
-          (conf, { data }) => applyConfEntry(conf, data),
-          member.raft?.conf ?? member.durable.snapshot.conf,
-        ),
+        changes.reduce((conf, { data }) => applyConfEntry(conf, data), member.raft?.conf ?? member.disk.snapshot.conf),
       ...(this.#injectedBugs.leaseNeverExpires ? { leaseMarginTicks: -1000 } : {}),
     });
     if (snapshot.index > 0) member.raft.recordSnapshot(snapshot);
@@ -227,12 +224,12 @@ export class Cluster {
 
   /** Returns a copy of the member's disk. */
   copyDisk(id: MemberId): DiskState {
-    return { ...this.#member(id).durable };
+    return { ...this.#member(id).disk };
   }
 
   /** Rolls back the disk of a member that is down. */
   rollBack(id: MemberId, earlierDisk: DiskState): void {
-    Object.assign(this.#member(id).durable, earlierDisk);
+    Object.assign(this.#member(id).disk, earlierDisk);
   }
 
   /** Hangs or resumes the member's disk. */
@@ -258,7 +255,7 @@ export class Cluster {
     if (member?.raft === undefined) return;
     const context = this.#nextRead++;
     // The read must see every entry that any member has applied, because a client may already know of those entries.
-    this.#reads.set(context, { minIndex: this.committed.length - 1, memberId: id });
+    this.#reads.set(context, { minIndex: this.appliedEntriesByIndex.length - 1, memberId: id });
     if (this.#injectedBugs.readsWithoutQuorum && member.raft.role === "leader")
       this.#completeRead(context, member.raft.log.commit);
     else this.runOnMember(id, (raft) => raft.readIndex(context));
@@ -323,7 +320,7 @@ export class Cluster {
     if (ready === undefined || member.raft === undefined || member.isDiskHung) return;
     member.pendingWrite = undefined;
     if (!this.#injectedBugs.skipsWrites) this.#persist(member, ready);
-    else if (ready.hardState !== undefined) member.durable.hardState = ready.hardState;
+    else if (ready.hardState !== undefined) member.disk.hardState = ready.hardState;
     this.#sendMessages(member, ready.messagesAfterAppend);
     member.raft.advance();
     this.#processReady(member);
@@ -355,15 +352,14 @@ export class Cluster {
     if (step.reply !== undefined) this.network.push(step.reply);
   }
 
-  #persist({ durable }: Member, ready: Ready): void {
+  #persist({ disk }: Member, ready: Ready): void {
     if (ready.snapshot !== undefined) {
-      durable.snapshot = ready.snapshot;
-      durable.entries = [];
+      disk.snapshot = ready.snapshot;
+      disk.entries = [];
     }
     const first = ready.entries[0];
-    if (first !== undefined)
-      durable.entries = [...durable.entries.filter((e) => e.index < first.index), ...ready.entries];
-    if (ready.hardState !== undefined) durable.hardState = ready.hardState;
+    if (first !== undefined) disk.entries = [...disk.entries.filter((e) => e.index < first.index), ...ready.entries];
+    if (ready.hardState !== undefined) disk.hardState = ready.hardState;
   }
 
   #processReady(member: Member): void {
@@ -397,12 +393,12 @@ export class Cluster {
       throw new Error(`Member ${member.id} applies ${entry.index} after ${member.appliedIndex}`);
     member.appliedIndex = entry.index;
     const description = `${entry.term} ${entry.type} ${decodeText(entry.data)}`;
-    const firstApplied = this.committed[entry.index];
+    const firstApplied = this.appliedEntriesByIndex[entry.index];
     if (firstApplied !== undefined && firstApplied !== description)
       throw new Error(
         `Index ${entry.index}: member ${member.id} applies "${description}", "${firstApplied}" was applied before`,
       );
-    this.committed[entry.index] = description;
+    this.appliedEntriesByIndex[entry.index] = description;
     if (entry.type === "confChange") raft.applyConf(applyConfEntry(raft.conf, entry.data));
   }
 
@@ -421,15 +417,15 @@ export class Cluster {
   compact(id: MemberId): void {
     const member = this.members.get(id);
     if (member?.raft === undefined) return;
-    const { raft, durable } = member;
-    const index = Math.min(member.appliedIndex, durable.entries[durable.entries.length - 1]?.index ?? 0);
-    const term = durable.entries.find((entry) => entry.index === index)?.term;
-    if (term === undefined || index <= durable.snapshot.index) return;
+    const { raft, disk } = member;
+    const index = Math.min(member.appliedIndex, disk.entries[disk.entries.length - 1]?.index ?? 0);
+    const term = disk.entries.find((entry) => entry.index === index)?.term;
+    if (term === undefined || index <= disk.snapshot.index) return;
     // Take the snapshot only at the applied index, because `raft.conf` may not be the membership at an earlier index.
     if (index !== member.appliedIndex) return;
-    durable.snapshot = { index, term, conf: raft.conf };
-    durable.entries = durable.entries.filter((entry) => entry.index > index);
-    raft.recordSnapshot(durable.snapshot);
+    disk.snapshot = { index, term, conf: raft.conf };
+    disk.entries = disk.entries.filter((entry) => entry.index > index);
+    raft.recordSnapshot(disk.snapshot);
     raft.log.compactTo(index);
     this.#processReady(member);
   }

@@ -15,9 +15,9 @@ export interface RaftConfig {
    */
   readonly maxReadyBytes: number;
   /** The maximum number of entries to apply in one batch. At least one entry is always included. */
-  readonly maxAppliedEntries: number;
+  readonly maxEntriesPerApply: number;
   /** The maximum size of the entries to apply in one batch. At least one entry is always included. */
-  readonly maxAppliedBytes: number;
+  readonly maxBytesPerApply: number;
   /** The election timeout before randomization. Must be the same on all members. */
   readonly electionTicks: number;
   readonly heartbeatTicks: number;

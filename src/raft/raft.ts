@@ -365,7 +365,7 @@ export class Raft {
    * Ready has the result. The request survives leader changes, but not a restart.
    */
   readIndex(context: number): boolean {
-    if (this.#role === "leader") this.#leaderRead(this.id, context);
+    if (this.#role === "leader") this.#handleReadAsLeader(this.id, context);
     else if (this.#leader === noMember) return false;
     else {
       this.#forwardedReads.add(context);
@@ -536,20 +536,20 @@ export class Raft {
    */
   ready(mayApply = true): Ready {
     this.#batchMessages();
-    const { maxAppliedEntries, maxAppliedBytes } = this.#config;
+    const { maxEntriesPerApply, maxBytesPerApply } = this.#config;
     const lastIndexToApply = mayApply
-      ? Math.min(this.#applicableIndex, this.log.applied + maxAppliedEntries)
+      ? Math.min(this.#applicableIndex, this.log.applied + maxEntriesPerApply)
       : this.log.applied;
-    const { entries: committedEntries } = this.log.batch(this.log.applied + 1, maxAppliedBytes, lastIndexToApply);
+    const { entries: committedEntries } = this.log.batch(this.log.applied + 1, maxBytesPerApply, lastIndexToApply);
     this.log.applied += committedEntries.length;
-    const writes = this.#pendingWrite === undefined && this.#mustWrite() ? this.#startAppend() : undefined;
-    if (writes === undefined && this.#pendingWrite === undefined) this.#flushAfterAppend();
+    const write = this.#pendingWrite === undefined && this.#mustWrite() ? this.#startWrite() : undefined;
+    if (write === undefined && this.#pendingWrite === undefined) this.#flushMessagesAfterAppend();
     const ready: Ready = {
-      hardState: writes?.hardState,
-      entries: writes?.entries ?? [],
-      snapshot: writes?.snapshot,
+      hardState: write?.hardState,
+      entries: write?.entries ?? [],
+      snapshot: write?.snapshot,
       messages: this.#messages,
-      messagesAfterAppend: writes?.messages ?? [],
+      messagesAfterAppend: write?.messages ?? [],
       committedEntries,
       readStates: this.#readStates,
     };
@@ -598,12 +598,12 @@ export class Raft {
   /**
    * Starts a write of everything pending (§10.2.2). Messages that depend on it are sent only once it is durable (§3.8).
    */
-  #startAppend() {
+  #startWrite() {
     const snapshot = this.#snapshotToInstall;
     const { entries } = this.log.batch(this.log.stable + 1, this.#config.maxReadyBytes);
     const lastIndex = this.log.stable + entries.length;
     // If some entries did not fit, hold back the acknowledgements too, because they may cover those entries.
-    const { toSelf, toOthers } = lastIndex === this.log.lastIndex ? this.#takeAfterAppend() : emptyOutbox;
+    const { toSelf, toOthers } = lastIndex === this.log.lastIndex ? this.#takeMessagesAfterAppend() : emptyOutbox;
     this.#pendingWrite = { term: this.#term, lastIndex, lastTerm: this.log.term(lastIndex) ?? 0, toSelf, snapshot };
     this.#hardStateDirty = false;
     this.#snapshotToInstall = undefined;
@@ -613,7 +613,7 @@ export class Raft {
   }
 
   /** Takes the messages that were waiting for a write (§3.8). */
-  #takeAfterAppend(): Outbox {
+  #takeMessagesAfterAppend(): Outbox {
     if (this.#messagesAfterAppend.length === 0) return emptyOutbox;
     const toSelf: Message[] = [];
     const toOthers: Message[] = [];
@@ -626,8 +626,8 @@ export class Raft {
   }
 
   /** Releases the messages that were waiting for a write, when nothing is left to write (§3.8). */
-  #flushAfterAppend(): void {
-    const { toSelf, toOthers } = this.#takeAfterAppend();
+  #flushMessagesAfterAppend(): void {
+    const { toSelf, toOthers } = this.#takeMessagesAfterAppend();
     for (const message of toSelf) this.step(message);
     for (const message of toOthers) this.#messages.push(message);
   }
@@ -711,7 +711,7 @@ export class Raft {
         for (const { type, data } of message.entries) if (type === "normal") this.#tryAppendProposal(type, data);
         return;
       case "readIndex":
-        if (this.#role === "leader") this.#leaderRead(message.from, message.context);
+        if (this.#role === "leader") this.#handleReadAsLeader(message.from, message.context);
         return;
       case "readIndexResponse": {
         const context = this.#forwardedReads.complete(message.context);
@@ -1027,7 +1027,7 @@ export class Raft {
     // Block membership changes until this term's first entry is applied, because the log may still hold an unapplied
     // membership change from an earlier term.
     this.#pendingConfIndex = this.log.lastIndex;
-    for (const context of this.#forwardedReads.takeAll()) this.#leaderRead(this.id, context);
+    for (const context of this.#forwardedReads.takeAll()) this.#handleReadAsLeader(this.id, context);
   }
 
   /** Creates a follower's progress at the start of a term, or when it joins (§3.5). */
@@ -1299,7 +1299,7 @@ export class Raft {
     this.log.commit = index;
     this.#replicationWanted = true;
     if (this.#readsAwaitingFirstCommit.length === 0) return;
-    for (const { from, context } of this.#readsAwaitingFirstCommit.splice(0)) this.#leaderRead(from, context);
+    for (const { from, context } of this.#readsAwaitingFirstCommit.splice(0)) this.#handleReadAsLeader(from, context);
   }
 
   // The witness (witness.ts)
@@ -1378,7 +1378,7 @@ export class Raft {
   }
 
   /** Records the commit index for a read, and responds once a quorum has confirmed leadership (§6.4). */
-  #leaderRead(from: MemberId, context: number): void {
+  #handleReadAsLeader(from: MemberId, context: number): void {
     // A new leader does not know the commit index until it has committed an entry in its own term.
     if (this.log.term(this.log.commit) !== this.#term) {
       this.#readsAwaitingFirstCommit.push({ from, context });

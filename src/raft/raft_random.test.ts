@@ -34,8 +34,10 @@ function meanOverSeeds(runSeed: (seed: number) => number): number {
 }
 
 const stepCountOf = ({ lease }: { readonly lease?: boolean }) => (lease ? 6000 : 3000);
-const meanCommittedEntries = (trial: Omit<RandomRunOptions, "seed" | "steps">) =>
-  meanOverSeeds((seed) => runWithRandomFaults({ ...trial, seed, steps: stepCountOf(trial) }).committed.length);
+const meanCommittedEntries = (runOptions: Omit<RandomRunOptions, "seed" | "steps">) =>
+  meanOverSeeds(
+    (seed) => runWithRandomFaults({ ...runOptions, seed, steps: stepCountOf(runOptions) }).appliedEntriesByIndex.length,
+  );
 
 /**
  * Settings that make messages and writes take as long as elections, so that leaders are usually replaced in
@@ -77,7 +79,7 @@ describe("Under message loss, duplication, reordering, crashes, hung disks and p
   test(
     "agree and make progress during single-step membership changes",
     () => {
-      expect(meanCommittedEntries({ members: 5, changes: "simple" })).toBeGreaterThan(10);
+      expect(meanCommittedEntries({ members: 5, membershipChanges: "simple" })).toBeGreaterThan(10);
     },
     timeoutMs,
   );
@@ -85,7 +87,7 @@ describe("Under message loss, duplication, reordering, crashes, hung disks and p
   test(
     "agree and make progress during joint membership changes with a witness",
     () => {
-      expect(meanCommittedEntries({ members: 5, witness: "process", changes: "joint" })).toBeGreaterThan(10);
+      expect(meanCommittedEntries({ members: 5, witness: "process", membershipChanges: "joint" })).toBeGreaterThan(10);
     },
     timeoutMs,
   );
@@ -102,9 +104,9 @@ describe("Under message loss, duplication, reordering, crashes, hung disks and p
     "serve no stale lease reads with a witness, even during membership changes",
     () => {
       expect(meanCommittedEntries({ members: 2, witness: "register", lease: true })).toBeGreaterThan(10);
-      expect(meanCommittedEntries({ members: 5, witness: "process", changes: "joint", lease: true })).toBeGreaterThan(
-        10,
-      );
+      expect(
+        meanCommittedEntries({ members: 5, witness: "process", membershipChanges: "joint", lease: true }),
+      ).toBeGreaterThan(10);
     },
     timeoutMs,
   );
@@ -114,16 +116,16 @@ describe("A healthy cluster", () => {
   const cases: Omit<MemberLossScenario, "seed">[] = [
     { members: 3, lost: 1, failureMode: "crash" },
     { members: 3, lost: 1, failureMode: "hang" },
-    { members: 3, lost: 1, failureMode: "cut" },
-    { members: 3, lost: 1, failureMode: "part" },
+    { members: 3, lost: 1, failureMode: "isolate" },
+    { members: 3, lost: 1, failureMode: "isolateFromLeader" },
     { members: 5, lost: 2, failureMode: "crash" },
     { members: 2, witness: "process", lost: 1, failureMode: "crash" },
     { members: 2, witness: "process", lost: 1, failureMode: "hang" },
-    { members: 2, witness: "process", lost: 1, failureMode: "cut" },
-    { members: 2, witness: "process", lost: 1, failureMode: "part" },
+    { members: 2, witness: "process", lost: 1, failureMode: "isolate" },
+    { members: 2, witness: "process", lost: 1, failureMode: "isolateFromLeader" },
     { members: 2, witness: "register", lost: 1, failureMode: "crash" },
-    { members: 2, witness: "register", lost: 1, failureMode: "part" },
-    { members: 2, witness: "register", lost: 1, failureMode: "cut" },
+    { members: 2, witness: "register", lost: 1, failureMode: "isolateFromLeader" },
+    { members: 2, witness: "register", lost: 1, failureMode: "isolate" },
     { members: 4, witness: "process", lost: 2, failureMode: "crash" },
     { members: 4, witness: "register", lost: 2, failureMode: "hang" },
   ];
@@ -178,11 +180,11 @@ describe("The invariant checks", () => {
   /** Returns the error of the first seed that exposes the bug. */
   const firstFailure = (
     injectedBugs: InjectedBugs,
-    trial: Omit<RandomRunOptions, "seed" | "steps"> = { members: 3 },
+    runOptions: Omit<RandomRunOptions, "seed" | "steps"> = { members: 3 },
   ): string => {
     for (let seed = 1; seed <= 500; seed++) {
       try {
-        runWithRandomFaults({ ...trial, seed, steps: stepCountOf(trial), injectedBugs });
+        runWithRandomFaults({ ...runOptions, seed, steps: stepCountOf(runOptions), injectedBugs });
       } catch (error) {
         return String(error);
       }

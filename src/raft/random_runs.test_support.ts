@@ -15,7 +15,7 @@ export interface RandomRunOptions {
    * Enables membership changes: "simple" for single-step changes only, "joint" for joint consensus too. If set, only
    * the first three members start as voters.
    */
-  readonly changes?: "simple" | "joint";
+  readonly membershipChanges?: "simple" | "joint";
   /**
    * If true, the leader serves reads under a lease. Leases need bounded clock drift, so the members' clock rates then
    * differ by at most about a third. If false, members tick at random.
@@ -68,15 +68,15 @@ export class DriftingClocks {
 }
 
 function createCluster(
-  { members, witness, changes, lease, slow, injectedBugs }: RandomRunOptions,
+  { members, witness, membershipChanges, lease, slow, injectedBugs }: RandomRunOptions,
   random: RandomChoices,
 ): Cluster {
   const dataMemberIds = Array.from({ length: members }, (_, at) => BigInt(at + 1));
   const witnesses = witness === undefined ? [] : [BigInt(members + 1)];
-  const initialVoters = changes === undefined ? dataMemberIds : dataMemberIds.slice(0, 3);
+  const initialVoters = membershipChanges === undefined ? dataMemberIds : dataMemberIds.slice(0, 3);
   // With membership changes, the witness is added later.
   const conf =
-    changes === undefined
+    membershipChanges === undefined
       ? { ...noConf, voters: [...initialVoters, ...witnesses], witnesses }
       : { ...noConf, voters: initialVoters };
   return new Cluster({
@@ -111,7 +111,7 @@ function actionWeights(runOptions: RandomRunOptions, random: RandomChoices) {
     transfer: randomized(0.2),
     campaign: randomized(0.1),
     unreachable: randomized(0.1),
-    change: runOptions.changes === undefined ? 0 : 0.5,
+    change: runOptions.membershipChanges === undefined ? 0 : 0.5,
   };
 }
 
@@ -183,7 +183,7 @@ export function runWithRandomFaults(runOptions: RandomRunOptions): Cluster {
     },
     change: (id) =>
       cluster.runOnMember(id, (raft) => {
-        const change = randomChange(raft.conf, cluster, random, runOptions.changes === "joint");
+        const change = randomChange(raft.conf, cluster, random, runOptions.membershipChanges === "joint");
         raft.propose(encodeChange(change), "confChange");
       }),
   };
@@ -246,7 +246,7 @@ function checkProgress(cluster: Cluster, ids: readonly MemberId[]): void {
       cluster.runOnMember(leader.id, (raft) => raft.propose(bytes("after")));
       if (leader.raft?.log.lastIndex === last + 1) goalIndex = last + 1;
     }
-    if (goalIndex > 0 && cluster.committed[goalIndex] !== undefined && round > 120) {
+    if (goalIndex > 0 && cluster.appliedEntriesByIndex[goalIndex] !== undefined && round > 120) {
       const conf = leader?.raft?.conf;
       const laggingMembers = cluster.runningMembers.filter(
         ({ id, appliedIndex }) =>
@@ -297,7 +297,7 @@ export interface MemberLossScenario {
    * - "isolate": they are partitioned from all other members.
    * - "isolateFromLeader": they are partitioned from the leader only.
    */
-  readonly failureMode: "crash" | "hang" | "cut" | "part";
+  readonly failureMode: "crash" | "hang" | "isolate" | "isolateFromLeader";
 }
 
 /**
@@ -312,9 +312,9 @@ export function ticksToRecoverFromLoss({ seed, members, witness, lost, failureMo
   const lostIds = new Set<MemberId>();
   let isolatedFrom: MemberId = 0n;
   const isDropped = ({ from, to }: Message) => {
-    if (failureMode === "cut") return lostIds.has(from) || lostIds.has(to);
+    if (failureMode === "isolate") return lostIds.has(from) || lostIds.has(to);
     return (
-      failureMode === "part" &&
+      failureMode === "isolateFromLeader" &&
       ((lostIds.has(from) && to === isolatedFrom) || (lostIds.has(to) && from === isolatedFrom))
     );
   };
@@ -343,18 +343,18 @@ export function ticksToRecoverFromLoss({ seed, members, witness, lost, failureMo
   // In a healthy cluster, the witness must not be written to.
   if ([...cluster.witnesses.values()].some((it, at) => it.writes !== witnessWrites[at]))
     throw new Error(`The witness was written to without need: ${describeCluster(cluster)}`);
-  if (failureMode === "part") isolatedFrom = cluster.leader?.id ?? 1n;
+  if (failureMode === "isolateFromLeader") isolatedFrom = cluster.leader?.id ?? 1n;
   const candidates = failureMode === "hang" ? [...cluster.members.keys()] : ids.filter((id) => id !== isolatedFrom);
   while (lostIds.size < lost) lostIds.add(random.pick(candidates.filter((id) => !lostIds.has(id))) ?? 1n);
   for (const id of lostIds) {
     if (failureMode === "crash") cluster.crash(id);
     else if (failureMode === "hang") cluster.setDiskHung(id, true);
   }
-  const before = cluster.committed.length;
+  const before = cluster.appliedEntriesByIndex.length;
   for (let ticks = 1; ticks <= 150; ticks++) {
     runTicks(1);
     // Require several new entries, so that those already in flight are not enough.
-    if (cluster.committed.length > before + 5) return ticks;
+    if (cluster.appliedEntriesByIndex.length > before + 5) return ticks;
   }
   throw new Error(`Without ${[...lostIds]} (${failureMode}) the others do not go on: ${describeCluster(cluster)}`);
 }
@@ -423,12 +423,12 @@ export function ticksToRecoverFromRollback({
   if (powerCut) cluster.network = [];
   cluster.rollBack(rolledBackId, savedImages.get(rolledBackId) ?? cluster.copyDisk(rolledBackId));
   for (const id of powerCut ? idsWithWitness : [rolledBackId]) cluster.restart(id);
-  const before = cluster.committed.length;
+  const before = cluster.appliedEntriesByIndex.length;
   for (let ticks = 1; ticks <= 300; ticks++) {
     runTicks(1);
     // A member that detects its data loss stops, and the others continue without it.
     if (cluster.raft(rolledBackId)?.hasLostData === true) cluster.crash(rolledBackId);
-    if (cluster.committed.length > before + 5) return ticks;
+    if (cluster.appliedEntriesByIndex.length > before + 5) return ticks;
   }
   throw new Error(`After the disk of ${rolledBackId} went back the members do not go on: ${describeCluster(cluster)}`);
 }

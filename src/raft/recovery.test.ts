@@ -15,8 +15,8 @@ function startMember(witnesses: readonly bigint[] = []): Raft {
     snapshot: { index: 0, term: 0 },
     entries: [1, 2, 3].map((index) => ({ index, term: 1, type: "normal", data: new Uint8Array(1) })),
     maxReadyBytes: 1000,
-    maxAppliedEntries: 100,
-    maxAppliedBytes: 1000,
+    maxEntriesPerApply: 100,
+    maxBytesPerApply: 1000,
     electionTicks: 10,
     heartbeatTicks: 2,
     random: () => 0.5,
@@ -80,7 +80,7 @@ test("recovery waits one election timeout for a silent member, counted from the 
   expect(raft.isRecovering).toBe(false);
 });
 
-test("a member detects data loss if its disk lacks an acknowledgement or a campaign that a peer remembers", () => {
+test("a member detects data loss if a peer remembers an acknowledgement or a candidacy that is missing from the member's disk", () => {
   // `match` is the highest index that the peer saw this member acknowledge. `vote: 2n` means that the peer voted for
   // this member.
   const responsesProvingLoss: readonly Response[] = [
@@ -107,7 +107,7 @@ test("a member detects data loss if its disk lacks an acknowledgement or a campa
   }
 });
 
-test("a recovered member votes only for a candidate that has all reported commits and, for four election timeouts, the longest reported log", () => {
+test("a recovered member does not vote for a candidate that lacks entries that its peers reported", () => {
   const raft = startMember();
   respond(raft, 1n, { lastIndex: 6, lastTerm: 3, commit: 5, commitTerm: 3 });
   respond(raft, 3n);

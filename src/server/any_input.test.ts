@@ -13,7 +13,7 @@ import { parseProxyName } from "../api/http/proxy/target.ts";
 import { parseResourcePath } from "../api/http/request_info.ts";
 import { parseListCursor } from "../api/registry/verbs/list_cursor.ts";
 import { UsageError } from "../cli/errors.ts";
-import { clusterAccess } from "../cli/kubeconfig/parse.ts";
+import { resolveClusterAccess } from "../cli/kubeconfig/parse.ts";
 import { compileGoTemplate } from "../cli/output/go_template.ts";
 import { pki } from "../env/real/real.test_support.ts";
 import { scheduleProblem } from "../kinds/batch/cron_schedule.ts";
@@ -78,7 +78,7 @@ const textParsers: Readonly<Record<string, Parser<string>>> = {
   "a kubeconfig": {
     valid: [kubeconfig],
     read: (text) =>
-      clusterAccess({
+      resolveClusterAccess({
         path: "/k",
         content: ignoringErrors(() => parse(text)),
         overrides: {},

@@ -50,7 +50,7 @@ export function startReencryption(
       });
     }
   };
-  lifecycle.run("encryption", runWhileLeader(store, lifecycle.stopSignal, reencrypt));
+  lifecycle.trackTask("encryption", runWhileLeader(store, lifecycle.stopSignal, reencrypt));
 }
 
 /** Takes backups according to the cluster's backup schedule, if there is one. */
@@ -62,14 +62,14 @@ export function startScheduledBackups(
   env: ServerEnv,
   lifecycle: Lifecycle,
   /** Resolves when any restore of this cluster has finished. The schedule starts only then. */
-  backupsMayStart: Promise<void>,
+  backupsUnblocked: Promise<void>,
 ): void {
   const { admin: client } = api;
   const log = env.log.with({ area: "backup" });
   // `cluster` is undefined with an external etcd, which does not support scheduled backups.
   if (cluster === undefined) {
     const report = (_term: number, signal: AbortSignal) => reportUnsupportedSchedule({ ...env, client, log }, signal);
-    lifecycle.run("scheduled backups", runWhileLeader(store, lifecycle.stopSignal, report));
+    lifecycle.trackTask("scheduled backups", runWhileLeader(store, lifecycle.stopSignal, report));
     return;
   }
   const streamArchive = (hasVolumeData: boolean) =>
@@ -89,9 +89,9 @@ export function startScheduledBackups(
     nodeName: config.nodeName,
     log,
   };
-  lifecycle.run(
+  lifecycle.trackTask(
     "scheduled backups",
-    backupsMayStart.then(() =>
+    backupsUnblocked.then(() =>
       runWhileLeader(store, lifecycle.stopSignal, (_term, signal) => runBackupSchedule(options, signal)),
     ),
   );
@@ -117,7 +117,7 @@ export function startAlerts(
   };
   const log = env.log.with({ area: "alerts" });
   const options = { ...env, client, log, nodeName, findings: () => collectAlertFindings(sources) };
-  lifecycle.run(
+  lifecycle.trackTask(
     "alerts",
     runWhileLeader(store, lifecycle.stopSignal, (_term, signal) => runAlerts(options, signal)),
   );
@@ -145,7 +145,7 @@ export function startReleaseTasks(
       publishKeptImages(options, records, signal),
     ]);
   };
-  lifecycle.run("releases", runWhileLeader(store, lifecycle.stopSignal, run));
+  lifecycle.trackTask("releases", runWhileLeader(store, lifecycle.stopSignal, run));
 }
 
 /**
@@ -178,7 +178,7 @@ export function startControlLoops(
   };
   const issueSecretToken: IssueSecretToken = (...args) =>
     api.core.authentication.serviceAccountTokens.issueLegacy(...args);
-  const runControllersAndRecorder = async (term: number, signal: AbortSignal) => {
+  const runControllersAndDeletionRecorder = async (term: number, signal: AbortSignal) => {
     const deletions = new DeletionRecorder({
       client: api.leaderClient("system:kube-controller-manager", term),
       clock,
@@ -208,7 +208,7 @@ export function startControlLoops(
         leaderName: config.nodeName,
         isHostUnresponsive: (address) => isHostUnreachable(env, address, config.httpsListenPort),
         checkExtension,
-        readExtension: getFromExtensionServer,
+        readExtensionApi: getFromExtensionServer,
         onlyApi: config.disable.includes("controllers"),
         issueSecretToken,
         certificateAuthority,
@@ -216,7 +216,9 @@ export function startControlLoops(
         ingress: !config.disable.includes("ingress"),
         certificates,
         loadBalancer: {
-          ...(config.disable.includes("load-balancer") ? { isDisabled: true } : { pool: config.loadBalancerPool }),
+          ...(config.disable.includes("load-balancer")
+            ? { isAddressAssignmentDisabled: true }
+            : { pool: config.loadBalancerPool }),
           serverPorts: serverPortsOf(config),
           peerAddresses: () => cluster?.members().flatMap(({ peerAddresses }) => peerAddresses) ?? [],
         },
@@ -225,7 +227,7 @@ export function startControlLoops(
     );
   const runScheduler = (term: number, signal: AbortSignal) =>
     startScheduler({ client: api.leaderClient("system:kube-scheduler", term), clock, random, log }, signal);
-  lifecycle.run("controllers", runWhileLeader(store, lifecycle.stopSignal, runControllersAndRecorder));
+  lifecycle.trackTask("controllers", runWhileLeader(store, lifecycle.stopSignal, runControllersAndDeletionRecorder));
   if (!config.disable.includes("scheduler"))
-    lifecycle.run("scheduler", runWhileLeader(store, lifecycle.stopSignal, runScheduler));
+    lifecycle.trackTask("scheduler", runWhileLeader(store, lifecycle.stopSignal, runScheduler));
 }

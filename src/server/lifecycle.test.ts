@@ -11,7 +11,7 @@ test("the shutdown order is stop callbacks, listeners, background tasks, then th
       order.push(name);
     };
     lifecycle.closeLast("store", recordClose("store"));
-    lifecycle.run(
+    lifecycle.trackTask(
       "controllers",
       new Promise<void>((resolve) =>
         lifecycle.stopSignal.addEventListener("abort", () => {

@@ -33,7 +33,7 @@ export class Lifecycle {
   }
 
   /** Registers a background task that the shutdown waits for. A failure before the shutdown is logged as an error. */
-  run(component: string, work: Promise<unknown>): void {
+  trackTask(component: string, work: Promise<unknown>): void {
     const finished = work.catch((error: unknown) => {
       if (this.stopSignal.aborted) return;
       this.#env.log.error("a server component stopped unexpectedly", { part: component, error: describeError(error) });

@@ -130,7 +130,7 @@ const scrapeSimulation = simulate(21, async (sim) => {
     "/proc/self/status": "VmRSS:\t   16 kB\n",
     "/proc/self/net/dev": `  ${hostVethNameOf(uid)}: 1 2 3 4 0 0 0 0 5 6 7 8 0 0 0 0\n`,
   };
-  for (const [path, text] of Object.entries(kernelFileContents)) kernelFiles.texts.set(path, text);
+  for (const [path, text] of Object.entries(kernelFileContents)) kernelFiles.contentsByPath.set(path, text);
   const token = new TextDecoder().decode(await node.disk.readFile("/var/lib/wherry/pki/admin.token")).trim();
   const scrape = async (endpoint: string) => {
     const request = new Request(`https://boat:${endpoint}`, { headers: { authorization: `Bearer ${token}` } });

@@ -67,7 +67,7 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
       ? await openEmbeddedDatastore(config, env, credentialFiles, lifecycle.stopSignal)
       : await openExternalEtcd(config.datastore, config, env, credentialFiles);
   lifecycle.closeLast("store", () => datastore.store.close());
-  lifecycle.run("membership", datastore.maintainMembership(lifecycle.stopSignal));
+  lifecycle.trackTask("membership", datastore.maintainMembership(lifecycle.stopSignal));
 
   const agents = await openAgentHub(datastore, config, env, lifecycle);
   const controllerMetrics = new ControllerMetrics(env.clock);
@@ -103,7 +103,7 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
   const history = runHistory(api, datastore, rpc, config, env, lifecycle);
   // Resume an unfinished restore from a backup before the API starts listening. Otherwise, a running agent (worker
   // node) could act on the restored objects before the restore has prepared them.
-  const { backupsMayStart } = await resumeClusterRestore(api, rpc.nodeRpc, config, env, lifecycle);
+  const { backupsUnblocked } = await resumeClusterRestore(api, rpc.nodeRpc, config, env, lifecycle);
   const gitSources = openSources(api, datastore, rpc, env, lifecycle);
   const { port: apiPort, clientAs } = await serveApi(
     {
@@ -133,15 +133,15 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
   if (etcdPort !== undefined && datastore.cluster !== undefined) {
     const port = await serveEtcd(datastore.cluster, { ...config, etcdPort }, env, lifecycle.stopSignal);
     lifecycle.closeFirst("etcd's port", () => port.close());
-    lifecycle.run("etcd's certificates", port.backgroundTasks);
+    lifecycle.trackTask("etcd's certificates", port.backgroundTasks);
   }
 
   startReencryption(api, datastore, env, lifecycle);
-  startScheduledBackups(api, datastore, rpc.nodeRpc, config, env, lifecycle, backupsMayStart);
+  startScheduledBackups(api, datastore, rpc.nodeRpc, config, env, lifecycle, backupsUnblocked);
   if (history !== undefined) {
     const options = { ...env, registry: agents.registry, client: api.admin, kubelets, store: datastore.store };
     const recordLogs = (_term: number, signal: AbortSignal) => recordAgentCrashLogs(options, signal);
-    lifecycle.run(
+    lifecycle.trackTask(
       "last container log lines of agents",
       runWhileLeader(datastore.store, lifecycle.stopSignal, recordLogs),
     );
@@ -163,9 +163,9 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
     if (history !== undefined) {
       const { nodeName } = config;
       const options = { ...env, pods, kubelet, store: datastore.store, nodeName };
-      lifecycle.run("last container log lines", recordCrashLogs(options, lifecycle.stopSignal));
+      lifecycle.trackTask("last container log lines", recordCrashLogs(options, lifecycle.stopSignal));
     }
-    lifecycle.run(
+    lifecycle.trackTask(
       "kubelet metrics",
       serveKubelet({ api, credentials: credentialFiles }, () => kubelet, config, env, lifecycle),
     );

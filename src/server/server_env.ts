@@ -35,7 +35,7 @@ export interface ServerEnv extends ApiAddressEnv, ApiPortEnv, EmbeddedDatastoreE
   /** Runs restic for volume backups. */
   readonly restic?: Restic;
   /** Loads the code that runs git. */
-  readonly git?: () => Promise<Git>;
+  readonly loadGit?: () => Promise<Git>;
   /** Loads the code that runs image builds. */
   readonly loadBuilderHost?: () => Promise<BuilderHost>;
   /**

@@ -44,7 +44,11 @@ async function boot(sim: Simulation, options?: SimulatedNodeOptions) {
   };
   const getDeployment = () => complete(client.get(deploymentKind, web));
   /** Polls every 50 virtual milliseconds. */
-  const until = async (description: string, condition: (web: Observed<Deployment>) => boolean, limitMs = 60_000) => {
+  const untilDeployment = async (
+    description: string,
+    condition: (web: Observed<Deployment>) => boolean,
+    limitMs = 60_000,
+  ) => {
     const endMs = clock.monotonicMs() + limitMs;
     while (!condition(await getDeployment())) {
       if (clock.monotonicMs() > endMs)
@@ -58,7 +62,7 @@ async function boot(sim: Simulation, options?: SimulatedNodeOptions) {
     return complete(client.update(deploymentKind, copy));
   };
   await start();
-  return { node, client, clock, complete, start, getDeployment, until, setImage };
+  return { node, client, clock, complete, start, getDeployment, untilDeployment, setImage };
 }
 
 const hasReadyReplicas = (replicas: number) => (observed: Observed<Deployment>) =>
@@ -104,9 +108,9 @@ test("the same seed gives the same trace for a Deployment's rollout", async () =
 
 test("containers survive a restart of the node's Wherry process, but are re-created after a Docker restart", () =>
   simulate(42, async (sim) => {
-    const { node, client, clock, complete, until, start } = await boot(sim);
+    const { node, client, clock, complete, untilDeployment, start } = await boot(sim);
     await complete(client.create(deploymentKind, deployment(3)));
-    await until("three pods", hasReadyReplicas(3));
+    await untilDeployment("three pods", hasReadyReplicas(3));
     const before = node.runningContainerIds();
     expect(before.length).toBe(3);
 
@@ -116,11 +120,11 @@ test("containers survive a restart of the node's Wherry process, but are re-crea
     await start();
     await clock.advance(30_000);
     expect(node.runningContainerIds()).toEqual(before);
-    await until("the same three pods", hasReadyReplicas(3), 1000);
+    await untilDeployment("the same three pods", hasReadyReplicas(3), 1000);
 
     node.docker.restart();
     await clock.advance(100);
-    await until("three new containers", hasReadyReplicas(3));
+    await untilDeployment("three new containers", hasReadyReplicas(3));
     expect(node.runningContainerIds().length).toBe(3);
     expect(node.runningContainerIds().some((id) => before.includes(id))).toBe(false);
 
@@ -129,15 +133,15 @@ test("containers survive a restart of the node's Wherry process, but are re-crea
     expect((await complete(client.list(podKind, { namespace: "default" }))).items).toEqual([]);
     expect(node.docker.containers.size).toBe(0);
     expect(node.docker.sandboxes.size).toBe(0);
-    expect(node.network.addressByPodUid.size).toBe(0);
+    expect(node.podNetwork.addressByPodUid.size).toBe(0);
   }));
 
 test("a power cut during a rollout loses no acknowledged write and restarts no container", () =>
   simulate(3, async (sim) => {
-    const { node, client, clock, complete, start, until, setImage } = await boot(sim);
+    const { node, client, clock, complete, start, untilDeployment, setImage } = await boot(sim);
     await complete(client.create(deploymentKind, deployment(4)));
     await complete(client.create(serviceKind, service));
-    await until("four pods", hasReadyReplicas(4));
+    await untilDeployment("four pods", hasReadyReplicas(4));
 
     const acknowledged: string[] = [];
     await setImage("nginx:2");
@@ -168,10 +172,12 @@ test("a power cut during a rollout loses no acknowledged write and restarts no c
     await start();
     for (const name of acknowledged)
       expect((await complete(client.get(configMapKind, { namespace: "default", name }))).metadata.name).toBe(name);
-    await until("the end of the rollout", hasReadyReplicas(4));
+    await untilDeployment("the end of the rollout", hasReadyReplicas(4));
     const runningContainers = () => [...node.docker.containers.values()].filter(({ state }) => state === "running");
     // An old pod may still be terminating.
-    await until("the end of the old pods", () => runningContainers().every(({ config }) => config.image === "nginx:2"));
+    await untilDeployment("the end of the old pods", () =>
+      runningContainers().every(({ config }) => config.image === "nginx:2"),
+    );
     const running = runningContainers();
     expect(running).toHaveLength(4);
     // New pods that existed before the power cut still have their original containers.
@@ -186,9 +192,9 @@ test("a power cut during a rollout loses no acknowledged write and restarts no c
 
 test("a node catches up after a Docker outage without restarting containers", () =>
   simulate(4, async (sim) => {
-    const { node, client, clock, complete, until } = await boot(sim);
+    const { node, client, clock, complete, untilDeployment } = await boot(sim);
     await complete(client.create(deploymentKind, deployment(2)));
-    await until("two pods", hasReadyReplicas(2));
+    await untilDeployment("two pods", hasReadyReplicas(2));
     const before = node.runningContainerIds();
     node.docker.becomeUnavailable();
     await clock.advance(20_000);
@@ -199,16 +205,16 @@ test("a node catches up after a Docker outage without restarting containers", ()
     const conditions = (await complete(client.get(nodeKind, { name: "boat" }))).status?.conditions;
     expect(conditions?.find(({ type }) => type === "Ready")?.status).toBe("False");
     node.docker.becomeAvailable();
-    await until("three pods", hasReadyReplicas(3), 120_000);
+    await untilDeployment("three pods", hasReadyReplicas(3), 120_000);
     expect(node.runningContainerIds().filter((id) => before.includes(id))).toEqual(before);
     expect(node.runningContainerIds().length).toBe(3);
   }));
 
 test("a node with a full disk rejects writes until space is freed", () =>
   simulate(5, async (sim) => {
-    const { node, client, clock, complete, until } = await boot(sim);
+    const { node, client, clock, complete, untilDeployment } = await boot(sim);
     await complete(client.create(deploymentKind, deployment(2)));
-    await until("two pods", hasReadyReplicas(2));
+    await untilDeployment("two pods", hasReadyReplicas(2));
     const before = node.runningContainerIds();
     node.disk.capacityBytes = node.disk.usedBytes();
     const acknowledged: string[] = [];
@@ -231,7 +237,7 @@ test("a node with a full disk rejects writes until space is freed", () =>
     const copy = mutableCopy(await complete(client.get(deploymentKind, web)));
     copy.spec.replicas = 3;
     await complete(client.update(deploymentKind, copy));
-    await until("three pods", hasReadyReplicas(3), 120_000);
+    await untilDeployment("three pods", hasReadyReplicas(3), 120_000);
     expect(node.runningContainerIds().filter((id) => before.includes(id))).toEqual(before);
     const { items } = await complete(client.list(configMapKind, { namespace: "default" }));
     const names = items.map(({ metadata }) => metadata.name);
@@ -240,9 +246,9 @@ test("a node with a full disk rejects writes until space is freed", () =>
 
 test("a node with ten idle pods writes almost nothing in half an hour", () =>
   simulate(6, async (sim) => {
-    const { node, client, clock, complete, until } = await boot(sim);
+    const { node, client, clock, complete, untilDeployment } = await boot(sim);
     await complete(client.create(deploymentKind, deployment(10)));
-    await until("ten pods", hasReadyReplicas(10));
+    await untilDeployment("ten pods", hasReadyReplicas(10));
     await clock.advance(120_000);
     const { bytesWritten, syncCount } = node.disk;
     await clock.advance(30 * 60_000);
@@ -254,7 +260,7 @@ test("a node with ten idle pods writes almost nothing in half an hour", () =>
 
 test("a pod's ServiceAccount token is refreshed before it expires", () =>
   simulate(7, async (sim) => {
-    const { node, client, clock, complete, start, until } = await boot(sim);
+    const { node, client, clock, complete, start, untilDeployment } = await boot(sim);
     const withTokenVolume = deployment(1);
     const sources = [{ serviceAccountToken: { path: "ten-minutes", expirationSeconds: 600 } }];
     const spec = withTokenVolume.spec?.template.spec;
@@ -263,7 +269,7 @@ test("a pod's ServiceAccount token is refreshed before it expires", () =>
       for (const container of spec.containers) container.volumeMounts = [{ name: "short", mountPath: "/short" }];
     }
     await complete(client.create(deploymentKind, withTokenVolume));
-    await until("a pod", hasReadyReplicas(1));
+    await untilDeployment("a pod", hasReadyReplicas(1));
     const read = (name: string) => {
       const { files } = node.files;
       const path = [...files.keys()].find((each) => each.endsWith(name)) ?? "";

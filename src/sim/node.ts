@@ -104,7 +104,7 @@ export class SimulatedNode {
    * The fencing guard, a helper process that freezes or kills pods when the lease on their replicated volume expires.
    */
   readonly guard: SimGuard;
-  readonly network: SimPodNetwork;
+  readonly podNetwork: SimPodNetwork;
   /** The load balancer addresses that this host holds. */
   readonly addresses = new SimAddresses(() => this.sharedNetwork.neighboursOf(this));
   isPowered = true;
@@ -209,7 +209,7 @@ export class SimulatedNode {
       this.docker.restart();
     });
     this.kernelFiles = new SimKernelFiles(clock, this.docker);
-    this.network = new SimPodNetwork(clock, (podUid) =>
+    this.podNetwork = new SimPodNetwork(clock, (podUid) =>
       [...this.docker.sandboxes.values()].some(({ config, state }) => config.pod.uid === podUid && state === "running"),
     );
     this.proxy = new SimulatedProxy(clock, this.#random.fork());
@@ -270,18 +270,18 @@ export class SimulatedNode {
         httpRelay: lifetime.bind<HttpRelay>({
           send: (request) =>
             request.headers.has("upgrade")
-              ? this.#upgrade(request)
+              ? this.#sendUpgradeRequest(request)
               : createFetchRelay((url, init) => this.#fetch(url, init)).send(request),
         }),
         peers: lifetime.bind(this.host.link),
         pki: lifetime.bind(this.#pki),
         containerRuntime: (clusterUid) => lifetime.bind(this.docker.forCluster(clusterUid)),
         ...(dockerVolumes === undefined ? {} : { dockerVolumes: () => lifetime.bind(dockerVolumes) }),
-        ...(git === undefined ? {} : { git: async () => lifetime.bind(git) }),
+        ...(git === undefined ? {} : { loadGit: async () => lifetime.bind(git) }),
         ...(consoleApp === undefined ? {} : { consoleApp: async () => consoleApp }),
         ...(installation === undefined ? {} : { installation }),
         loadBuilderHost: async () => this.#openBuilderHost(lifetime),
-        podNetwork: lifetime.bind(this.network),
+        podNetwork: lifetime.bind(this.podNetwork),
         guard: lifetime.bind(this.guard),
         addressManager: lifetime.bind(this.addresses),
         policyFirewall: lifetime.bind(this.policies),
@@ -330,10 +330,10 @@ export class SimulatedNode {
   }
 
   #openBuilderHost(lifetime: ProcessLifetime): BuilderHost {
-    const { texts } = this.kernelFiles;
+    const { contentsByPath } = this.kernelFiles;
     // A build needs free memory, which a simulated host does not report by default.
-    if (!texts.has("/proc/meminfo"))
-      texts.set("/proc/meminfo", "MemTotal: 4194304 kB\nMemFree: 3145728 kB\nMemAvailable: 3145728 kB\n");
+    if (!contentsByPath.has("/proc/meminfo"))
+      contentsByPath.set("/proc/meminfo", "MemTotal: 4194304 kB\nMemFree: 3145728 kB\nMemAvailable: 3145728 kB\n");
     const host = lifetime.bind(this.builder);
     return { whyCannotBuild: () => host.whyCannotBuild(), start: async () => lifetime.bind(await host.start()) };
   }
@@ -386,7 +386,7 @@ export class SimulatedNode {
 
   /** Whether something at a pod's address would accept a connection. */
   acceptsConnections(address: string): boolean {
-    for (const [uid, podAddress] of this.network.liveAttachments()) {
+    for (const [uid, podAddress] of this.podNetwork.liveAttachments()) {
       if (podAddress.split("/")[0] !== address || this.docker.frozenPods.has(uid)) continue;
       for (const { config, state } of this.docker.containers.values())
         if (config.pod.uid === uid && state === "running") return true;
@@ -420,7 +420,7 @@ export class SimulatedNode {
    * Sends an HTTP upgrade request to another host. That server sees the subject of the client's certificate, which the
    * simulator does not verify.
    */
-  async #upgrade({ url, headers, tls, signal }: RelayedRequest): Promise<RelayedResponse> {
+  async #sendUpgradeRequest({ url, headers, tls, signal }: RelayedRequest): Promise<RelayedResponse> {
     const { clock } = this.#sim;
     await sleep(clock, 1);
     const { hostname, port } = new URL(url);

@@ -182,7 +182,7 @@ export abstract class MemberMachine<Process extends { close(): Promise<void> }> 
         identity: this.identity,
         publicKey: this.identity.publicKeySha256,
         self: { name: this.name, peerAddresses: [this.peerAddress], clientUrls: [] },
-        witness: (message) => lifetime.bind({ step: this.cluster.witnessRegisters }).step(message),
+        witness: (message) => lifetime.bind({ step: this.cluster.handleWitnessMessage }).step(message),
       },
       onFailure: (error) => {
         this.failure = error;
@@ -263,14 +263,14 @@ export class StoreMachine extends MemberMachine<RunningStore> {
   }
 
   protected override run(environment: ProcessEnvironment, slot: AssignedMembership | undefined): Promise<RunningStore> {
-    const { random, options } = this.cluster;
+    const { random, storeOptions } = this.cluster;
     return startEmbeddedStore({
       ...environment,
       random: random.fork(),
       directory: "/store",
       segmentBytes: 64 * 1024,
       ...(slot === undefined ? {} : { slot }),
-      ...options,
+      ...storeOptions,
       ...this.overrides,
     });
   }
@@ -310,9 +310,9 @@ export class StoreCluster {
    * Handles the members' messages to a register witness. It uses `simulatedRegisters`, unless the `witness` option is
    * set.
    */
-  readonly witnessRegisters: WitnessMessageHandler;
+  readonly handleWitnessMessage: WitnessMessageHandler;
   #hasRegisterWitness = false;
-  readonly options: Partial<EmbeddedStoreOptions>;
+  readonly storeOptions: Partial<EmbeddedStoreOptions>;
   readonly #pki: SimulatedPki;
 
   constructor(options: StoreClusterOptions) {
@@ -321,9 +321,9 @@ export class StoreCluster {
     this.random = random;
     this.log = log;
     this.network = new SimulatedNetwork({ clock, random: random.fork(), ...(note === undefined ? {} : { note }) });
-    this.options = options.store ?? {};
+    this.storeOptions = options.store ?? {};
     this.simulatedRegisters = new SimulatedWitnessRegisters(clock, random.fork());
-    this.witnessRegisters = options.witness ?? this.simulatedRegisters.messageHandler;
+    this.handleWitnessMessage = options.witness ?? this.simulatedRegisters.messageHandler;
     this.#pki = new SimulatedPki(clock);
   }
 

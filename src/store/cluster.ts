@@ -47,7 +47,7 @@ export interface MemberConnection {
    * Set if the peer rejects this member as a duplicate, because another process has already connected to the peer with
    * this member's key.
    */
-  readonly hasOurKey?: true;
+  readonly rejectsUsAsClone?: true;
   /**
    * Set if a second process tried to connect with this peer's key. Holds the second process's address, and the time
    * since its last connection was rejected.

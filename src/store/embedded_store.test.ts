@@ -41,7 +41,7 @@ storeContract("The embedded store on a real disk", () => {
   return openTestStore(realDisk, join(directory, "data"), () => rmSync(directory, { recursive: true }));
 });
 
-test("a watch at the compaction revision gets both a put and a delete from that revision", async () => {
+test("if one transaction puts and deletes a key, a watch still gets both events after compaction to that revision", async () => {
   const fixture = await openTestStore(new SimulatedDisk({ random: new SeededRandom(7) }), "/data", () => {});
   let { store } = fixture;
   const key = new TextEncoder().encode("a");

@@ -20,7 +20,7 @@ import { requestNewMemberId } from "./membership/rejoin.ts";
 import { type Alarm, planQuotaAlarmChanges } from "./mvcc/alarms.ts";
 import { AutoCompaction, type CompactionPolicy, defaultCompaction } from "./mvcc/auto_compaction.ts";
 import { checkTxn, hasPut, isReadOnly } from "./mvcc/txn.ts";
-import { completeRecovery, findDamage, recoverFromSnapshot, replaceStore } from "./recovery/recovery.ts";
+import { findDamage, finishInterruptedRecovery, recoverFromSnapshot, replaceStore } from "./recovery/recovery.ts";
 import { CorruptionCheck, type CorruptionCheckView } from "./replication/corruption_check.ts";
 import type { PeerResponse } from "./replication/peer_message.ts";
 import { type LeaderRequest, Replica, randomId } from "./replication/replica.ts";
@@ -117,7 +117,7 @@ export async function startEmbeddedStore(
   options: EmbeddedStoreOptions,
 ): Promise<ClusterStore & { readonly ready: Promise<void> }> {
   const { disk, directory } = options;
-  await completeRecovery(disk, directory);
+  await finishInterruptedRecovery(disk, directory);
   if (options.recover === "snapshot" && (await findDamage(disk, directory)).length > 0)
     await recoverFromSnapshot(options);
   try {
@@ -135,13 +135,13 @@ export async function startEmbeddedStore(
     options.log.error("the store is damaged; fetching its data from the other members", {
       error: describeError(error),
     });
-    const slot = await requestNewMemberId(membersFile, options.cluster, options);
+    const newMembership = await requestNewMemberId(membersFile, options.cluster, options);
     const preservedDirectory = await replaceStore(disk, directory, async (target) => {
-      await createInitialSnapshot({ ...options, directory: target, slot });
-      await writeMembersFile(disk, target, slot);
+      await createInitialSnapshot({ ...options, directory: target, slot: newMembership });
+      await writeMembersFile(disk, target, newMembership);
     });
     options.log.warn("the damaged files were kept for inspection", { aside: preservedDirectory });
-    return startFromDisk({ ...options, slot });
+    return startFromDisk({ ...options, slot: newMembership });
   }
 }
 
@@ -222,8 +222,8 @@ async function createInitialSnapshot(options: EmbeddedStoreOptions): Promise<Loa
     leases: [],
     alarms: [],
   };
-  const bytes = await writeSnapshot(disk, directory, state, []);
-  return { state, versions: [], bytes, digest: "" };
+  const sizeBytes = await writeSnapshot(disk, directory, state, []);
+  return { state, versions: [], bytes: sizeBytes, digest: "" };
 }
 
 /** The client-facing side of a member. Validates requests and serves them from the replica's state. */
@@ -279,8 +279,8 @@ class EmbeddedStore implements ClusterStore {
         versions: options.versions,
         reads: options.reads ?? "quorum",
         onCall: (publicKey, call) => this.#handleLeaderRequest(publicKey, call),
-        checkChange: (command) => this.#memberChanges.check(command),
-        onApplied: (isActiveLeader) => this.#runMaintenance(isActiveLeader),
+        checkChange: (command) => this.#memberChanges.checkSafeToPropose(command),
+        afterReadyLoop: (isActiveLeader) => this.#runMaintenance(isActiveLeader),
         onFailure: options.onFailure,
       },
       snapshot,

@@ -353,7 +353,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       expect((await get("a"))?.version).toBe(1);
     });
 
-    test("a transaction with too many operations is rejected", async () => {
+    test("a transaction with too many operations is rejected, but a small nested transaction succeeds", async () => {
       const manyPuts = Array.from({ length: 3000 }, (_, at) => put(`k${at}`, ""));
       await expectRejected(store.txn(txn(manyPuts)), "InvalidArgument");
       await expectRejected(store.txn(txn([], { failure: manyPuts })), "InvalidArgument");
@@ -712,10 +712,10 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
         });
       const term = terms.at(-1) ?? 0;
       expect([store.status().term, store.status().isLeader]).toEqual([term, true]);
-      const listOwnKeys = () => list(prefix("a"));
+      const listKeysWithPrefixA = () => list(prefix("a"));
       await expectRejected(store.txn(txn([put("a", "1")], { term: term + 1 })), "Unavailable");
       await expectRejected(store.txn(txn([put("a", "1")], { term: 0 })), "Unavailable");
-      expect(await listOwnKeys()).toEqual([]);
+      expect(await listKeysWithPrefixA()).toEqual([]);
       const response = await store.txn(
         txn([put("a", "1"), read("a")], {
           term,
@@ -734,7 +734,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       );
       expect(second).toMatchObject({ succeeded: false, results: [{ type: "range", count: 1 }] });
       await expectRejected(store.txn(txn([put("b", ""), put("b", "")], { term })), "DuplicateKey");
-      expect(await listOwnKeys()).toEqual(["a=1"]);
+      expect(await listKeysWithPrefixA()).toEqual(["a=1"]);
       unsubscribe();
     });
 

@@ -65,7 +65,7 @@ function simulateAlerting(
   return { messages: sentMessages, state: currentState };
 }
 
-test("a lasting problem sends one alert and one resolution", () => {
+test("a lasting problem sends one alert, and one more message when it is resolved", () => {
   const nodeFindings = [finding("NodeNotReady", "n2")];
   expect(simulateAlerting(600, (minute) => (minute >= 10 && minute < 300 ? nodeFindings : [])).messages).toEqual([
     "13 +NodeNotReady n2",

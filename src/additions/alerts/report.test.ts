@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { mergeFindings } from "./plan.ts";
-import { readReport, reportData } from "./report.ts";
-import { readSettings, settingsKey } from "./settings.ts";
+import { readReport, toConfigMapData } from "./report.ts";
+import { parseAlertSettings, settingsKey } from "./settings.ts";
 import { noAlerts } from "./state.ts";
 
 // These fixtures use the stored key names, such as `gravity` for the severity and `told` for the deliveries. The keys
@@ -23,14 +23,14 @@ test("a stored report is written back unchanged", () => {
     problem: "webhook: timeout",
     "trial.json": '{"asked":"request-1","results":[{"to":"webhook","problem":"timeout"}]}',
   };
-  expect(reportData(readReport(data))).toEqual(data);
+  expect(toConfigMapData(readReport(data))).toEqual(data);
 });
 
 test("the time at which an alert was resolved is stored as goneMs", () => {
   const report = readReport({ "state.json": stateJson({ ...storedAlert, ...storedDeliveries }) });
-  const settings = readSettings({ [settingsKey]: btoa("to: [{webhook: 'https://alerts.example/hook'}]") });
+  const settings = parseAlertSettings({ [settingsKey]: btoa("to: [{webhook: 'https://alerts.example/hook'}]") });
   const state = mergeFindings(report.state ?? noAlerts, [], settings, 3);
-  expect(reportData({ ...report, state })).toEqual({
+  expect(toConfigMapData({ ...report, state })).toEqual({
     "state.json": stateJson({ ...storedAlert, ...storedDeliveries, goneMs: 3 }),
   });
 });

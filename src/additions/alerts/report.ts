@@ -57,7 +57,7 @@ export function readReport(data: Readonly<Record<string, string>> | undefined): 
   };
 }
 
-export function reportData({ state, problem, testResult }: AlertReport): Record<string, string> {
+export function toConfigMapData({ state, problem, testResult }: AlertReport): Record<string, string> {
   return {
     ...(state === undefined ? {} : { "state.json": reportJson.stringify(state) }),
     ...(problem === undefined ? {} : { problem }),

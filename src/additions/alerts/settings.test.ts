@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
-import { readSettings, targetDisplayName } from "./settings.ts";
+import { parseAlertSettings, targetDisplayName } from "./settings.ts";
 
-const read = (text: string) => readSettings({ "alerts.yaml": btoa(text) });
+const read = (text: string) => parseAlertSettings({ "alerts.yaml": btoa(text) });
 
 test("a typical alerts.yaml is parsed", () => {
   const {
@@ -50,13 +50,13 @@ test("an error names the invalid key, but not its value", () => {
     expect(() => read(text)).toThrow(message);
     expect(() => read(text)).not.toThrow("secret");
   }
-  expect(() => readSettings({})).toThrow("the Secret has no key alerts.yaml");
+  expect(() => parseAlertSettings({})).toThrow("the Secret has no key alerts.yaml");
 });
 
 test("CRLF and CR line endings are accepted", () => {
   for (const lineEnding of ["\r\n", "\r"]) {
     const text = ["name: harbour # ours", "to:", "  - ntfy: https://ntfy.example/topic"].join(lineEnding);
-    expect(readSettings({ "alerts.yaml": btoa(text) }).to).toHaveLength(1);
+    expect(parseAlertSettings({ "alerts.yaml": btoa(text) }).to).toHaveLength(1);
   }
 });
 

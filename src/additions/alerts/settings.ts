@@ -151,7 +151,7 @@ export class InvalidSettingsError extends Error {
 }
 
 /** Parses the settings from the Secret's base64 data. Throws InvalidSettingsError. */
-export function readSettings(data: Readonly<Record<string, string>> | undefined): AlertSettings {
+export function parseAlertSettings(data: Readonly<Record<string, string>> | undefined): AlertSettings {
   const encoded = data?.[settingsKey];
   if (encoded === undefined) throw new InvalidSettingsError(`the Secret has no key ${settingsKey}`);
   // Normalize line endings, because the YAML parser does not end a comment at a bare carriage return. The first comment

@@ -17,7 +17,7 @@ import { listBackups, saveBackup } from "./save.ts";
 const bytes = (text: string) => new TextEncoder().encode(text);
 const text = (value: Uint8Array | undefined) => new TextDecoder().decode(value);
 const allKeys = { key: Uint8Array.of(0), end: Uint8Array.of(0) };
-const info = { created: "2026-11-23T12:00:00Z", clusterUid: "the-uid", wherry: "0.1.0", settings: {} };
+const archiveInfo = { created: "2026-11-23T12:00:00Z", clusterUid: "the-uid", wherry: "0.1.0", settings: {} };
 const credentials: Credentials = {
   "ca.key": bytes("the key"),
   "ca.crt": bytes("the certificate"),
@@ -27,7 +27,7 @@ const credentials: Credentials = {
 const passphrase = "correct horse";
 /** A low scrypt work factor keeps the tests fast. */
 const encryption = { passphrase, workFactor: 4 };
-const createdAtMs = Date.parse(info.created);
+const createdAtMs = Date.parse(archiveInfo.created);
 
 const envOf = (disk: SimulatedDisk, seed = 1) => {
   const clock = new VirtualClock();
@@ -51,7 +51,7 @@ async function createArchive(): Promise<Uint8Array[]> {
     { type: "deleteRange" as const, key: configMapKey },
   ])
     await store.txn({ compare: [], success: [operation], failure: [] });
-  const pieces = await Array.fromAsync(writeArchive(info, credentials, store.backup()));
+  const pieces = await Array.fromAsync(writeArchive(archiveInfo, credentials, store.backup()));
   await store.close();
   return pieces;
 }
@@ -148,7 +148,7 @@ describe("a backup directory", () => {
     const disk = await diskWithEmptyDirectory();
     const { name } = await save(disk);
     expect(name).toBe("wherry-20261123T120000Z.tar.gz.age");
-    expect((await openBackup(disk, name, { passphrase })).manifest).toMatchObject({ ...info, revision: 5 });
+    expect((await openBackup(disk, name, { passphrase })).manifest).toMatchObject({ ...archiveInfo, revision: 5 });
     expect(await errorMessageOf(openBackup(disk, name, { passphrase: "wrong" }))).toContain(
       "encrypted with another passphrase",
     );

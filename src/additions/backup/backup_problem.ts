@@ -20,12 +20,12 @@ const graceMs = 30 * 60_000;
 
 /** Describes a failed or missed backup. Returns undefined if there is no problem. */
 export function backupProblem(
-  { due, active = due, last, problem, to }: BackupStatusSummary,
+  { due, active: lastProgressAt = due, last, problem, to }: BackupStatusSummary,
   nowMs: number,
 ): string | undefined {
   const lastBackupText = last === undefined ? "no backup has succeeded yet" : `the last backup was at ${last}`;
   if (problem !== undefined) return `FAILED, ${lastBackupText}: ${problem}`;
-  if (nowMs > Math.max(Date.parse(due), Date.parse(active)) + graceMs)
+  if (nowMs > Math.max(Date.parse(due), Date.parse(lastProgressAt)) + graceMs)
     return `MISSED, ${lastBackupText}: a backup to ${to} was due at ${due}`;
   return undefined;
 }

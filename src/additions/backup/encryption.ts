@@ -65,7 +65,7 @@ export async function encryptBackup(
  * content is damaged. Damage may be detected only while the returned stream is read.
  */
 export async function decryptBackup(
-  name: string,
+  backupName: string,
   content: AsyncIterable<Uint8Array>,
   decryption: Decryption,
 ): Promise<AsyncIterable<Uint8Array>> {
@@ -89,28 +89,33 @@ export async function decryptBackup(
   try {
     plaintext = await decrypter.decrypt(streamOf(content));
   } catch (cause) {
-    throw decryptionError(name, decryption, describeError(cause));
+    throw decryptionError(backupName, decryption, describeError(cause));
   }
-  return readOrThrowIfDamaged(name, streamOf(bodyChunks(plaintext)).pipeThrough(new DecompressionStream("gzip")));
+  return readOrThrowIfDamaged(backupName, streamOf(bodyChunks(plaintext)).pipeThrough(new DecompressionStream("gzip")));
 }
 
-function decryptionError(name: string, decryption: Decryption, reason: string): BackupError {
+function decryptionError(backupName: string, decryption: Decryption, reason: string): BackupError {
   if (!reason.includes("no identity matched"))
     return new BackupError(
-      `${name} cannot be decrypted: it is not an encrypted backup, or its header is damaged (${reason})`,
+      `${backupName} cannot be decrypted: it is not an encrypted backup, or its header is damaged (${reason})`,
     );
   return new WrongKeyError(
     "passphrase" in decryption
-      ? `${name} cannot be decrypted: it was encrypted with another passphrase, or for an age key (in that case, use --identity FILE)`
-      : `${name} cannot be decrypted: it was encrypted for another age key, or with a passphrase`,
+      ? `${backupName} cannot be decrypted: it was encrypted with another passphrase, or for an age key (in that case, use --identity FILE)`
+      : `${backupName} cannot be decrypted: it was encrypted for another age key, or with a passphrase`,
   );
 }
 
-async function* readOrThrowIfDamaged(name: string, plaintext: ReadableStream<Uint8Array>): AsyncGenerator<Uint8Array> {
+async function* readOrThrowIfDamaged(
+  backupName: string,
+  plaintext: ReadableStream<Uint8Array>,
+): AsyncGenerator<Uint8Array> {
   try {
     yield* bodyChunks(plaintext);
   } catch (cause) {
-    throw new BackupError(`${name} is damaged or truncated: use another copy of the backup (${describeError(cause)})`);
+    throw new BackupError(
+      `${backupName} is damaged or truncated: use another copy of the backup (${describeError(cause)})`,
+    );
   }
 }
 

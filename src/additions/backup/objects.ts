@@ -66,7 +66,7 @@ export function readNamespaceFromBackup(
 }
 
 /** The names of the nodes or namespaces as of `revision` (default: the newest). */
-export function namesIn(backup: Backup, plural: "nodes" | "namespaces", revision?: number): string[] {
+export function objectNamesInBackup(backup: Backup, plural: "nodes" | "namespaces", revision?: number): string[] {
   return namesUnder(backup, `/registry/core/${plural}/`, revision);
 }
 

@@ -22,7 +22,7 @@ const dayMs = 86_400_000;
  * Maps a backup's time to its day, week or month, in UTC. Weeks start on Monday. The offset of 3 days is needed because
  * 1 January 1970 was a Thursday.
  */
-const periods = {
+const periodKeyOf = {
   daily: (created: string) => created.slice(0, 10),
   weekly: (created: string) => String(Math.floor((Date.parse(created) / dayMs + 3) / 7)),
   monthly: (created: string) => created.slice(0, 7),
@@ -35,7 +35,7 @@ const periods = {
 export function retainedBackups(newestFirst: readonly string[], policy: RetentionPolicy): Set<string> {
   const retained = new Set(newestFirst.slice(0, policy.last));
   for (const unit of ["daily", "weekly", "monthly"] as const) {
-    const byPeriod = Map.groupBy(newestFirst, (name) => periods[unit](parseBackupName(name)?.created ?? ""));
+    const byPeriod = Map.groupBy(newestFirst, (name) => periodKeyOf[unit](parseBackupName(name)?.created ?? ""));
     for (const [newest = ""] of [...byPeriod.values()].slice(0, policy[unit])) retained.add(newest);
   }
   return retained;

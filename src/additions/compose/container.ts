@@ -80,7 +80,7 @@ export function extraContainerSettings(service: string, spec: ServiceSpec, isOnl
   const pidsLimit = spec.deploy?.resources?.limits?.pids ?? spec.pids_limit ?? 0;
   const usesImageHealthCheck = healthcheck?.disable !== true && (healthcheck?.test ?? []).length === 0;
   return {
-    ...(user === "" || numericUser(user) !== undefined ? {} : { user }),
+    ...(user === "" || runAsFieldsOf(user) !== undefined ? {} : { user }),
     ...(unconvertedGroups.length === 0 ? {} : { groups: unconvertedGroups }),
     ...(usesImageHealthCheck ? { imageHealthCheck: healthCheckTiming(service, healthcheck) } : {}),
     ...(pidsLimit > 0 ? { pidsLimit } : {}),
@@ -98,7 +98,7 @@ export function extraContainerSettings(service: string, spec: ServiceSpec, isOnl
  * Converts a numeric or root `user` to runAsUser and runAsGroup. Returns undefined for any other user name, because
  * resolving it requires the image.
  */
-function numericUser(user: string): Fields | undefined {
+function runAsFieldsOf(user: string): Fields | undefined {
   const [uid, gid] = user.split(":").map((part) => (part === "root" ? "0" : part));
   if (!isNumber(uid) || (gid !== undefined && !isNumber(gid))) return undefined;
   return { runAsUser: Number(uid), ...(gid === undefined ? {} : { runAsGroup: Number(gid) }) };
@@ -222,7 +222,7 @@ function securityContextOf(
     ...fieldIfSet("drop", drop?.map(normalizeCapability)),
   };
   const securityContext: Record<string, unknown> = {
-    ...numericUser(user),
+    ...runAsFieldsOf(user),
     ...(privileged === true ? { privileged } : {}),
     ...(readOnly === true ? { readOnlyRootFilesystem: true } : {}),
     ...(Object.keys(capabilities).length > 0 ? { capabilities } : {}),

@@ -76,7 +76,7 @@ export interface ConversionContext {
   /**
    * Like `note`, but for a difference that affects nearly every project. Such notes are shown only at the first deploy.
    */
-  readonly generalNote: (text: string) => void;
+  readonly firstDeployNote: (text: string) => void;
   /**
    * Reports an unsupported setting that cannot be ignored without losing data or weakening security. The project is
    * then not applied.
@@ -99,4 +99,4 @@ export function selectorOf(context: ConversionContext, service: string): Readonl
  * read from a Secret. The names of these variables have this prefix.
  */
 export const secretArgumentPrefix = "WHERRY_SECRET_";
-export const holdsSecretArgument = (variable: string): boolean => variable.startsWith(secretArgumentPrefix);
+export const isSecretArgumentVariable = (variable: string): boolean => variable.startsWith(secretArgumentPrefix);

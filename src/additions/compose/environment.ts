@@ -65,8 +65,8 @@ export class Environment {
       note(`the variable ${variable} is not set, so an empty string is used`);
     const environment = new Environment(context, service);
     const resolutions = environment.#resolutions;
-    resolutions.addAll(project.uses?.get(`services.${service}`));
-    for (const { source } of spec.configs ?? []) resolutions.addAll(project.uses?.get(`configs.${source}`));
+    resolutions.addAll(project.variableUses?.get(`services.${service}`));
+    for (const { source } of spec.configs ?? []) resolutions.addAll(project.variableUses?.get(`configs.${source}`));
     const passedThroughNames = [
       ...inlineEntries.flatMap(([name]) => (typeof spec.environment?.[name] === "string" ? [] : name)),
       ...(spec.configs ?? []).map(({ source }) => project.configs[source]?.environment),

@@ -8,7 +8,7 @@ import type { DeviceRequestSpec, ServiceSpec } from "./service_spec.ts";
  * so that Pod Security admission restricts the pod. Admission does not understand those settings, but it does check for
  * hostPath volumes.
  */
-export const hostAccessVolume = { name: "raised-ulimits-or-devices", hostPath: { path: "/dev/null" } };
+export const hostAccessMarkerVolume = { name: "raised-ulimits-or-devices", hostPath: { path: "/dev/null" } };
 
 /** Whether the device is a CDI name, such as "nvidia.com/gpu=all", rather than a path. */
 export const isCdiDevice = (source: string) => /^[\w.-]+\/[\w.-]+=\S+$/.test(source);

@@ -24,7 +24,7 @@ export interface Directive {
 }
 
 /** Merges two Compose files. If they conflict, the later file wins. */
-export function mergeTrees(
+export function mergeMappings(
   earlier: YamlMapping,
   later: YamlMapping,
   directives: readonly Directive[] = [],
@@ -43,7 +43,7 @@ export function mergeTrees(
 
 function mergedValue(key: string, earlier: unknown, later: unknown, nestedDirectives: readonly Directive[]): unknown {
   if (later === null || later === undefined) return earlier ?? later;
-  if (isRecord(earlier) && isRecord(later)) return mergeTrees(earlier, later, nestedDirectives);
+  if (isRecord(earlier) && isRecord(later)) return mergeMappings(earlier, later, nestedDirectives);
   if (!Array.isArray(earlier) || !Array.isArray(later) || replacedLists.has(key)) return later;
   const mergeKey = mergeKeys[key];
   const keyOf = (entry: unknown) =>
@@ -51,7 +51,7 @@ function mergedValue(key: string, earlier: unknown, later: unknown, nestedDirect
   const entries = new Map<string, unknown>(earlier.map((entry) => [keyOf(entry), entry]));
   for (const entry of later) {
     const before = entries.get(keyOf(entry));
-    entries.set(keyOf(entry), isRecord(before) && isRecord(entry) ? mergeTrees(before, entry) : entry);
+    entries.set(keyOf(entry), isRecord(before) && isRecord(entry) ? mergeMappings(before, entry) : entry);
   }
   return [...entries.values()];
 }

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { projectToObjects } from "./objects.ts";
 import { type Project, readProject } from "./project.ts";
 import { alignWithRunningTemplate } from "./running_template.ts";
-import { withServices } from "./selection.ts";
+import { withServicesEnabled } from "./selection.ts";
 
 /** Describes the host on which the Compose file is converted. */
 interface Host {
@@ -96,16 +96,16 @@ test("services that mount the same directory share a PVC", async () => {
 
 const composeWithBindVolume = (device: string, service = "") =>
   `{services: {db: {image: a, scale: 2, volumes: ['d:/d'], ${service}}}, volumes: {d: {driver_opts: {o: bind, device: ${device}}}}}`;
-const hostOnNodeN1 = { node: "n1", oversizedPaths: { "/srv/shop/disk": "directory" } } as const;
+const hostWithDiskDirectory = { node: "n1", oversizedPaths: { "/srv/shop/disk": "directory" } } as const;
 const pinnedToN1 = { nodeSelector: { "kubernetes.io/hostname": "n1" } };
 
 test("a volume with bind options requires an existing directory and pins the pod to its node", async () => {
-  const { workload } = await convert(composeWithBindVolume("./disk"), hostOnNodeN1);
+  const { workload } = await convert(composeWithBindVolume("./disk"), hostWithDiskDirectory);
   const volumes = [{ hostPath: { path: "/srv/shop/disk", type: "Directory" } }];
   expect(workload).toMatchObject({
     spec: { strategy: { type: "Recreate" }, template: { spec: { ...pinnedToN1, volumes } } },
   });
-  await expect(convert(composeWithBindVolume("/mnt/gone"), hostOnNodeN1)).rejects.toThrow(
+  await expect(convert(composeWithBindVolume("/mnt/gone"), hostWithDiskDirectory)).rejects.toThrow(
     "/mnt/gone does not exist on n1",
   );
   await expect(convert(composeWithBindVolume("./disk"))).rejects.toThrow("is relative");
@@ -119,18 +119,24 @@ test("an unchanged service whose volume has bind options keeps its pod template 
   const file = composeWithBindVolume("/srv/shop/disk");
   // Simulate a workload from an older Wherry version, which used DirectoryOrCreate and no node selector.
   const earlierWorkload = JSON.stringify((await convert(file)).workload).replace('"Directory"', '"DirectoryOrCreate"');
-  expect(await workloadAfterRedeploy(file, hostOnNodeN1, earlierWorkload)).toEqual(JSON.parse(earlierWorkload));
+  expect(await workloadAfterRedeploy(file, hostWithDiskDirectory, earlierWorkload)).toEqual(
+    JSON.parse(earlierWorkload),
+  );
   expect(
-    await workloadAfterRedeploy(composeWithBindVolume("/srv/shop/disk", "tty: true"), hostOnNodeN1, earlierWorkload),
+    await workloadAfterRedeploy(
+      composeWithBindVolume("/srv/shop/disk", "tty: true"),
+      hostWithDiskDirectory,
+      earlierWorkload,
+    ),
   ).toMatchObject(workloadWithPodSpec({ ...pinnedToN1, volumes: [{ hostPath: { type: "Directory" } }] }));
   const fileWithPlacement = composeWithBindVolume(
     "/srv/shop/disk",
     "deploy: {placement: {constraints: [node.hostname==n1]}}",
   );
-  expect(await workloadAfterRedeploy(fileWithPlacement, hostOnNodeN1, earlierWorkload)).toMatchObject(
+  expect(await workloadAfterRedeploy(fileWithPlacement, hostWithDiskDirectory, earlierWorkload)).toMatchObject(
     workloadWithPodSpec(pinnedToN1),
   );
-  const current = (await convert(file, hostOnNodeN1)).workload;
+  const current = (await convert(file, hostWithDiskDirectory)).workload;
   expect(await workloadAfterRedeploy(file, {}, JSON.stringify(current))).toEqual(current);
 });
 
@@ -162,6 +168,8 @@ test("a sidecar service converts to the same objects whether it is enabled by na
   const sidecar = (name: string, more = "") => `${name}: {image: b, network_mode: 'service:app', ${more}}`;
   const text = `services: {${sidecar("my_debug", "profiles: [x]")}, app: {image: a}, ${sidecar("log")}}`;
   expect((await convert(text)).declared).toEqual(["app", "log", "my-debug"]);
-  const withSidecarEnabled = await convert(text, { editProject: (project) => withServices(project, ["my_debug"]) });
+  const withSidecarEnabled = await convert(text, {
+    editProject: (project) => withServicesEnabled(project, ["my_debug"]),
+  });
   expect(withSidecarEnabled.objects).toEqual((await convert(text, { profiles: ["x"] })).objects);
 });

@@ -433,7 +433,7 @@ test("an invalid value is reported with its path", async () => {
   expect(await errorForReplicas("two")).toContain('services.web.deploy.replicas cannot be "two"');
 });
 
-test("converts ulimits and GPUs, and adds a hostPath volume if they need host access", async () => {
+test("converts ulimits and GPUs, and marks a pod with a hostPath volume if its settings need host privileges", async () => {
   const { settings, pod } = await convertFile(`
 services:
   web: {image: a, ulimits: {nofile: {soft: 20000, hard: 65536}, nproc: 9}}
@@ -456,7 +456,7 @@ services:
   expect(await errorOf("services: {a: {image: a, ulimits: {files: 1}}}")).toContain("services.a.ulimits.files");
 });
 
-test("a privileged service gets no-new-privileges from its settings annotation, not its pod spec", async () => {
+test("for a privileged service, no-new-privileges is stored in the Compose settings annotation, not in securityContext", async () => {
   const { container, settings } = await convertFile(
     "services: {a: {image: a, privileged: true, security_opt: ['no-new-privileges:true']}}",
   );
@@ -474,7 +474,7 @@ volumes: {one: {external: {name: old_data}}, two: {external: "true"}}
   );
 });
 
-test("a secret file with mode 0600 becomes a hostPath volume on a node, and is copied with a warning on other hosts", async () => {
+test("a secret file with mode 0600 is mounted as a hostPath if it is on a node, and is otherwise copied with a warning", async () => {
   const text = "services: {db: {image: a, secrets: [key]}}\nsecrets: {key: {file: key}}";
   const privateFileOptions = { files: { "/app/key": "oar" }, mode: 0o600 };
   const onNode = await convertFile(text, { ...privateFileOptions, node: "n1" });

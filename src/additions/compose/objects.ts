@@ -90,7 +90,7 @@ export async function projectToObjects(
     addObject: (object) => void supportingObjects.set(`${object.kind}/${object.metadata.name}`, object),
     composeNamesByObject: new Map(),
     note,
-    generalNote: (text) => void generalNotes.add(text),
+    firstDeployNote: (text) => void generalNotes.add(text),
     reject: (text) => void rejections.add(text),
   };
   const workloads: [string, ServiceSpec, Workload][] = [];

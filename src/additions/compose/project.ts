@@ -3,9 +3,9 @@ import { ComposeError } from "./compose_error.ts";
 import { derivedDomainVariables, isCoolifyTemplate } from "./coolify.ts";
 import { parseEnvFile } from "./env_file.ts";
 import { type InterpolationContext, interpolate, interpolateAll, VariableResolutions } from "./interpolation.ts";
-import { type Directive, mergeTrees } from "./merge.ts";
+import { type Directive, mergeMappings } from "./merge.ts";
 import { toLongSyntax, withDefaultContexts, type YamlMapping } from "./short_syntax.ts";
-import { type YamlNumber, yamlNumber } from "./yaml_scalars.ts";
+import { parseYamlNumber, type YamlNumber } from "./yaml_scalars.ts";
 
 /** The interface for reading the files that a Compose file refers to. */
 export interface ProjectFiles {
@@ -59,7 +59,7 @@ export interface Project {
   /** The values of the referenced variables whose names suggest a secret, such as DB_PASSWORD or API_KEY. */
   readonly credentials?: readonly string[];
   /** The variables that each service and config references, by a key such as "services.web". */
-  readonly uses?: ReadonlyMap<string, VariableResolutions>;
+  readonly variableUses?: ReadonlyMap<string, VariableResolutions>;
   /** The absolute form of each path that is relative in the Compose files. */
   readonly relativePaths?: ReadonlySet<string>;
   /**
@@ -110,7 +110,7 @@ export async function readProject(sources: readonly Source[], options: ProjectOp
       if (credentialNamePattern.test(variable) && value.length >= 4) credentials.add(value);
     }
   };
-  const references: References = { uses: new Map(), relativePaths: new Set() };
+  const references: References = { variableUses: new Map(), relativePaths: new Set() };
   const reader = new Reader(
     options.files,
     { values: environment, onUnset, onNumberRewritten, onSubstituted },
@@ -119,7 +119,7 @@ export async function readProject(sources: readonly Source[], options: ProjectOp
   let combined: YamlMapping = {};
   for (const source of sources) {
     const { tree, directives } = await reader.read(source, directory);
-    combined = mergeTrees(combined, tree, directives);
+    combined = mergeMappings(combined, tree, directives);
   }
   combined = withDefaultContexts(combined, directory);
   const profiles = [...options.profiles, ...(environment.COMPOSE_PROFILES ?? "").split(",")];
@@ -247,7 +247,7 @@ interface ReadResult {
 }
 
 interface References {
-  readonly uses: Map<string, VariableResolutions>;
+  readonly variableUses: Map<string, VariableResolutions>;
   readonly relativePaths: Set<string>;
 }
 
@@ -311,9 +311,9 @@ class Reader {
     const { include, ...ownFields } = { ...interpolated, ...resolved, ...volumes } as YamlMapping;
     let tree: YamlMapping = {};
     for (const one of include === undefined ? [] : [include].flat())
-      tree = mergeTrees(tree, await this.#readIncluded(one, directory));
+      tree = mergeMappings(tree, await this.#readIncluded(one, directory));
     this.#includeStack.pop();
-    return { tree: mergeTrees(tree, ownFields), directives };
+    return { tree: mergeMappings(tree, ownFields), directives };
   }
 
   #resolve(directory: string, path: string): string {
@@ -339,8 +339,8 @@ class Reader {
 
   /** Adds the variables that `entry` references to the set stored under `key`, and returns that set. */
   #recordVariableUses(key: string, entry: unknown): VariableResolutions {
-    const uses = this.#references.uses.get(key) ?? new VariableResolutions();
-    this.#references.uses.set(key, uses);
+    const uses = this.#references.variableUses.get(key) ?? new VariableResolutions();
+    this.#references.variableUses.set(key, uses);
     uses.addAll(this.#variablesByDefinition.get(entry));
     return uses;
   }
@@ -381,7 +381,7 @@ class Reader {
     let tree: YamlMapping = {};
     for (const one of paths) {
       const result = await reader.read(await this.#readSource(one, "referenced by include"), base);
-      tree = mergeTrees(tree, result.tree, result.directives);
+      tree = mergeMappings(tree, result.tree, result.directives);
     }
     return withDefaultContexts(tree, base);
   }
@@ -412,7 +412,7 @@ class Reader {
     uses.addAll(this.#variablesByDefinition.get(baseService));
     const resolve = (path: string) => this.#resolve(baseDirectory, path);
     const baseLongForm = toLongSyntax(baseService, `services.${String(baseServiceName)}`, resolve);
-    return mergeTrees(
+    return mergeMappings(
       await this.#resolveExtends(baseLongForm, String(baseServiceName), tree, baseDirectory, uses),
       ownFields,
     );
@@ -434,7 +434,7 @@ async function parse(path: string, text: string): Promise<{ value: unknown; dire
   visit(document, {
     Node: (position, node, ancestors) => {
       if (isScalar(node) && node.type === "PLAIN" && node.tag === undefined && node.source !== undefined) {
-        const number = position === "key" ? undefined : yamlNumber(node.source);
+        const number = position === "key" ? undefined : parseYamlNumber(node.source);
         if (number !== undefined) node.value = number;
         else if (typeof node.value === "number") node.value = node.source;
       }

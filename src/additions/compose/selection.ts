@@ -34,14 +34,14 @@ export function inactiveGuests({ inactiveServices = {} }: Project): string[] {
 export function withRunningGuests(project: Project, runningServiceNames: readonly string[]): Project {
   const guests = inactiveGuests(project).filter((name) => runningServiceNames.includes(objectName(name)));
   if (guests.length === 0) return project;
-  return withServices(
+  return withServicesEnabled(
     project,
     withDependencies({ services: { ...project.services, ...project.inactiveServices } }, guests),
   );
 }
 
 /** Returns the project with the named inactive services enabled. Their dependencies are not enabled. */
-export function withServices(project: Project, names: readonly string[]): Project {
+export function withServicesEnabled(project: Project, names: readonly string[]): Project {
   const entries = Object.entries(project.inactiveServices ?? {});
   const all = { ...project.services, ...Object.fromEntries(entries.filter(([name]) => names.includes(name))) };
   return {

@@ -42,7 +42,7 @@ const FileSpec = z.object({
   uid: text.optional(),
   gid: text.optional(),
 });
-export type FileSpec = z.infer<typeof FileSpec>;
+export type ConfigOrSecretRef = z.infer<typeof FileSpec>;
 
 const DeviceRequestSpec = z.object({
   driver: z.string().optional(),

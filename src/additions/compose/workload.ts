@@ -14,7 +14,7 @@ import {
 } from "./context.ts";
 import { warnIfUsesDockerDns } from "./docker_dns.ts";
 import { Environment, hasCredential } from "./environment.ts";
-import { hostAccessVolume } from "./host_access.ts";
+import { hostAccessMarkerVolume } from "./host_access.ts";
 import type { ServiceInfo } from "./mounts.ts";
 import { networkLabels } from "./networks.ts";
 import { mainServiceOf, servicesInPod } from "./pod_groups.ts";
@@ -23,7 +23,7 @@ import { hasSpecificHostIp, portsOf } from "./ports.ts";
 import type { ProjectFiles } from "./project.ts";
 import { isRunToCompletionDependency, type ServiceSpec } from "./service_spec.ts";
 import { PodVolumes } from "./volumes/collected.ts";
-import { mountsOf } from "./volumes/container_mounts.ts";
+import { collectMounts } from "./volumes/container_mounts.ts";
 import { cleanPath } from "./volumes/identity.ts";
 
 type Fields = Readonly<Record<string, unknown>>;
@@ -49,27 +49,33 @@ export async function workloadOf(
   spec: ServiceSpec,
 ): Promise<Workload> {
   const name = context.objectNames.get(service) ?? service;
-  const members = servicesInPod(context.specs, service);
-  const isJob = members.length === 1 && runsToCompletion(context, service, spec);
+  const podServices = servicesInPod(context.specs, service);
+  const isJob = podServices.length === 1 && runsToCompletion(context, service, spec);
   const podVolumes = new PodVolumes();
   const { hostPorts } = portsOf(context, service, spec);
   // If another service in the pod waits for this service to be healthy, run this service as a sidecar (a restartable
   // init container). The node waits for a sidecar to become healthy before it starts the next container.
-  const isSidecar = members.some(([, memberSpec]) => memberSpec.depends_on?.[service]?.condition === "service_healthy");
+  const isSidecar = podServices.some(
+    ([, podServiceSpec]) => podServiceSpec.depends_on?.[service]?.condition === "service_healthy",
+  );
   const containers: Fields[] = [];
   const settings: ComposeSettings["containers"] = {};
   const configTexts: string[] = [];
   const services: ServiceInfo[] = [];
   const replicas = spec.deploy?.replicas ?? spec.scale ?? 1;
-  for (const [member, memberSpec] of members) {
-    const isMainService = member === service;
-    const environment = await Environment.read(context, files, member, memberSpec);
-    const { mounts, settings: mountSettings, mountRecords } = await mountsOf(context, podVolumes, member, memberSpec);
+  for (const [podService, podServiceSpec] of podServices) {
+    const isMainService = podService === service;
+    const environment = await Environment.read(context, files, podService, podServiceSpec);
+    const {
+      mounts,
+      settings: mountSettings,
+      mountRecords,
+    } = await collectMounts(context, podVolumes, podService, podServiceSpec);
     const { hasValueByVariable, fromEnvFiles } = environment;
-    const updateOrder = memberSpec.deploy?.update_config?.order;
-    const imageVolumes = context.builtImages.get(member)?.volumes?.map(cleanPath);
+    const updateOrder = podServiceSpec.deploy?.update_config?.order;
+    const imageVolumes = context.builtImages.get(podService)?.volumes?.map(cleanPath);
     services.push({
-      name: context.objectNames.get(member) ?? member,
+      name: context.objectNames.get(podService) ?? podService,
       workload: name,
       mounts: mountRecords,
       variables: hasValueByVariable,
@@ -83,22 +89,26 @@ export async function workloadOf(
       hostPorts: isMainService ? hostPorts : [],
       blocksOtherContainers: isMainService && isSidecar,
     };
-    containers.push(await containerOf(context, member, memberSpec, containerInputs));
-    settings[context.objectNames.get(member) ?? member] = {
-      ...extraContainerSettings(member, memberSpec, members.length === 1),
+    containers.push(await containerOf(context, podService, podServiceSpec, containerInputs));
+    settings[context.objectNames.get(podService) ?? podService] = {
+      ...extraContainerSettings(podService, podServiceSpec, podServices.length === 1),
       ...mountSettings,
-      ...(isJob ? {} : exitPolicy(context, member, memberSpec)),
+      ...(isJob ? {} : exitPolicy(context, podService, podServiceSpec)),
     };
-    const text = [environment.joinedValues, ...(memberSpec.entrypoint ?? []), ...(memberSpec.command ?? [])].join("\n");
-    warnIfUsesDockerDns(context, `services.${member}.environment or command`, text);
-    noteRestartDifferences(context, member, memberSpec, isJob);
+    const text = [
+      environment.joinedValues,
+      ...(podServiceSpec.entrypoint ?? []),
+      ...(podServiceSpec.command ?? []),
+    ].join("\n");
+    warnIfUsesDockerDns(context, `services.${podService}.environment or command`, text);
+    noteRestartDifferences(context, podService, podServiceSpec, isJob);
     configTexts.push(text);
   }
   // Add a placeholder hostPath volume, so that Pod Security admission sees that the pod needs host access.
   if (Object.values(settings).some(needsHostAccess) && !podVolumes.volumes.some(({ hostPath }) => hostPath))
-    podVolumes.volumes.push(hostAccessVolume);
+    podVolumes.volumes.push(hostAccessMarkerVolume);
   const labels = selectorOf(context, service);
-  const dependencies = dependenciesOf(context, service, members);
+  const dependencies = dependenciesOf(context, service, podServices);
   const metadata = {
     name,
     labels,
@@ -106,13 +116,16 @@ export async function workloadOf(
       ? { annotations: { [dependsOnAnnotation]: JSON.stringify(Object.fromEntries(dependencies)) } }
       : {}),
   };
-  const { fields, hosts } = podSettings(context, service, members);
+  const { fields: podSpecFields, hosts: etcHostsSettings } = podSettings(context, service, podServices);
   const labelEntries = Object.entries({ ...annotationsOf(spec.labels), ...annotationsOf(spec.annotations) });
   const annotations = {
     ...Object.fromEntries(labelEntries.filter(([, value]) => !hasCredential(context, value))),
-    ...(members.length > 1 ? { "kubectl.kubernetes.io/default-container": name } : {}),
+    ...(podServices.length > 1 ? { "kubectl.kubernetes.io/default-container": name } : {}),
     ...(podVolumes.digests.length > 0 ? { [filesAnnotation]: podVolumes.digests.join("-") } : {}),
-    [composeSettingsAnnotation]: JSON.stringify({ containers: settings, ...hosts } satisfies ComposeSettings),
+    [composeSettingsAnnotation]: JSON.stringify({
+      containers: settings,
+      ...etcHostsSettings,
+    } satisfies ComposeSettings),
   };
   const hasPlacement = spec.deploy?.mode === "global" || spec.deploy?.placement !== undefined;
   // A host IP in `ports` or a GPU pins the pod to the host on which the file is applied.
@@ -131,7 +144,7 @@ export async function workloadOf(
       enableServiceLinks: false,
       // The service account token would be mounted below /run/secrets, and clash with the Compose file's secrets.
       automountServiceAccountToken: false,
-      ...fields,
+      ...podSpecFields,
       ...(Object.keys(nodeSelector).length > 0 ? { nodeSelector } : {}),
       ...(isSidecar ? { initContainers: [{ ...containers[0], restartPolicy: "Always" }] } : {}),
       containers: containers.slice(isSidecar ? 1 : 0),
@@ -167,13 +180,17 @@ export async function workloadOf(
 }
 
 /** Returns the workloads that the pod's services depend on, each with its `depends_on` condition. */
-function dependenciesOf(context: ConversionContext, mainService: string, members: readonly [string, ServiceSpec][]) {
+function dependenciesOf(
+  context: ConversionContext,
+  mainService: string,
+  podServices: readonly [string, ServiceSpec][],
+) {
   const { specs, objectNames, reject, note } = context;
   const conditions = new Map<string | undefined, string>();
-  for (const [member, { depends_on: dependsOn = {} }] of members)
+  for (const [podService, { depends_on: dependsOn = {} }] of podServices)
     for (const [dependency, { condition }] of Object.entries(dependsOn).filter(([name]) => specs.has(name))) {
       const dependencyMainService = mainServiceOf(specs, dependency);
-      const where = `services.${member}.depends_on.${dependency}`;
+      const where = `services.${podService}.depends_on.${dependency}`;
       if (condition === "service_completed_successfully" && servicesInPod(specs, dependencyMainService).length > 1)
         reject(
           `${where}: a service that shares a network cannot be waited for until it completes. Give it its own network`,
@@ -191,19 +208,19 @@ function dependenciesOf(context: ConversionContext, mainService: string, members
 }
 
 function noteRestartDifferences(
-  { note, generalNote }: ConversionContext,
+  { note, firstDeployNote }: ConversionContext,
   service: string,
   spec: ServiceSpec,
   isJob: boolean,
 ): void {
   const where = `services.${service}`;
   if (isJob)
-    generalNote(
+    firstDeployNote(
       `${where}.restart: unlike with Compose, a service that has completed runs again only if it changes, or after: wherry delete job NAME`,
     );
   if (isJob && spec.restart === "on-failure") note(`${where}.restart: the service is retried at most 6 times`);
   if (!isJob && spec.read_only !== true)
-    generalNote(
+    firstDeployNote(
       `${where}.volumes: unlike in Docker, files outside volumes are also lost when the container or the node restarts`,
     );
 }
@@ -224,7 +241,7 @@ function exitPolicy(
     return {};
   }
   if (!policy)
-    context.generalNote(
+    context.firstDeployNote(
       `${where} is not set: unlike with Compose, the service is restarted if it fails or the node reboots`,
     );
   else if (policy.includes(":"))

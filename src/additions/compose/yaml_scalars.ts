@@ -26,7 +26,7 @@ const float = /^[-+]?(\.\d+|\d+(\.\d*)?)([eE][-+]?\d+)?$/;
  * Parses an unquoted scalar as a number. Returns undefined if it should stay text. Integers beyond 64 bits stay text,
  * because Compose would round them.
  */
-export function yamlNumber(source: string): YamlNumber | undefined {
+export function parseYamlNumber(source: string): YamlNumber | undefined {
   if (!/^[-+.\d]/.test(source)) return undefined;
   if (source.startsWith(".") && /(?<!\d)_|_(?!\d)/.test(source)) return undefined;
   if (source === "-0") return new YamlNumber(source, source);

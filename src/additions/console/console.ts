@@ -116,7 +116,7 @@ class ConsoleRoutes {
     const text = renderPage({
       nonce,
       issuerHost: issuer === undefined ? "" : new URL(issuer.issuerUrl).host,
-      hasSession: this.#cookie.isPresent(request),
+      hasSession: this.#cookie.hasValidCookie(request),
       ...(await this.#files.pageAssets()),
     });
     return textResponse(text, pageHeaders("text/html; charset=utf-8", nonce), request.headers);
@@ -155,7 +155,7 @@ class ConsoleRoutes {
     if (!isSameOrigin(request))
       return messageResponse(403, "Cross-origin sign-in is not allowed. Sign in on the console's page.");
     const text = await request.text();
-    const parsed = SignInRequest.safeParse(text.length > maxBodyLength ? undefined : jsonOf(text));
+    const parsed = SignInRequest.safeParse(text.length > maxBodyLength ? undefined : tryParseJson(text));
     if (!parsed.success) return messageResponse(400, "Signing in requires a token or a code from `wherry console`.");
     const token = "code" in parsed.data ? this.#codes.redeem(parsed.data.code, parsed.data.page) : parsed.data.token;
     if (token === undefined)
@@ -180,7 +180,7 @@ class ConsoleRoutes {
 
 const notFound = (path: string) => messageResponse(404, `Not found in the console: ${path}`);
 
-function jsonOf(text: string): unknown {
+function tryParseJson(text: string): unknown {
   try {
     return JSON.parse(text);
   } catch {

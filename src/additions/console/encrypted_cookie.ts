@@ -25,7 +25,7 @@ export interface CookieSpec<T> {
   readonly maxAgeSeconds: number;
   readonly sameSite: "Strict" | "Lax";
   /** The schema that validates the decrypted content. */
-  readonly content: z.ZodType<T>;
+  readonly contentSchema: z.ZodType<T>;
 }
 
 const [nonceBytes, tagBytes] = [12, 16];
@@ -64,7 +64,7 @@ export class EncryptedCookie<T extends object> {
 
   /** Returns the cookie's decrypted content, or undefined if the cookie is missing, invalid or expired. */
   read(request: Request): T | undefined {
-    const { name, content } = this.#spec;
+    const { name, contentSchema } = this.#spec;
     const header = request.headers.get("cookie") ?? "";
     const ownCookie = header.split(/; */).find((cookie) => cookie.startsWith(`${name}=`));
     if (ownCookie === undefined) return undefined;
@@ -75,7 +75,7 @@ export class EncryptedCookie<T extends object> {
       decipher.setAuthTag(bytes.subarray(nonceBytes, nonceBytes + tagBytes));
       const text = Buffer.concat([decipher.update(bytes.subarray(nonceBytes + tagBytes)), decipher.final()]);
       const decrypted: unknown = JSON.parse(text.toString());
-      return Expiry.parse(decrypted).endsMs > this.#options.clock.now() ? content.parse(decrypted) : undefined;
+      return Expiry.parse(decrypted).endsMs > this.#options.clock.now() ? contentSchema.parse(decrypted) : undefined;
     } catch {
       // The cookie belongs to another cluster, or was modified.
       return undefined;

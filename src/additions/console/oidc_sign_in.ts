@@ -75,7 +75,7 @@ export class OidcSignIn {
   constructor(options: OidcOptions) {
     this.#options = options;
     // SameSite=Lax, because the cookie must be sent when the issuer redirects the browser back.
-    const spec = { purpose: "wherry console sign-in 1", maxAgeSeconds: 600, content: SignInAttempt };
+    const spec = { purpose: "wherry console sign-in 1", maxAgeSeconds: 600, contentSchema: SignInAttempt };
     this.#attemptCookie = new EncryptedCookie({ ...spec, name: "__Host-wherry-oidc", sameSite: "Lax" }, options);
   }
 

@@ -17,7 +17,7 @@ export class SessionCookie {
   constructor(options: CookieKeyOptions) {
     // Earlier Wherry releases do not check the session key, so they must not be able to decrypt this cookie. The "2" in
     // `purpose` ensures that, because the encryption key is derived from `purpose`.
-    const spec = { purpose: "wherry console session 2", maxAgeSeconds: 12 * 3600, content: Session };
+    const spec = { purpose: "wherry console session 2", maxAgeSeconds: 12 * 3600, contentSchema: Session };
     this.#cookie = new EncryptedCookie({ ...spec, name: "__Host-wherry", sameSite: "Strict" }, options);
     this.#random = options.random;
   }
@@ -37,7 +37,7 @@ export class SessionCookie {
    * Whether the request has a valid cookie. That alone does not authenticate the request, which also needs the session
    * key.
    */
-  isPresent(request: Request): boolean {
+  hasValidCookie(request: Request): boolean {
     return this.#cookie.read(request) !== undefined;
   }
 

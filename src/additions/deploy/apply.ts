@@ -11,7 +11,7 @@ import type { CheckedPlan } from "./dry_run.ts";
 import { type ExecuteOptions, execute } from "./execute/execute.ts";
 import { withLock } from "./execute/lock.ts";
 import { isCompleted, isLoadBalancerService, reportHostAndPortConflicts, reportOutcomes } from "./execute/outcome.ts";
-import { awaitReplacement } from "./execute/rollout.ts";
+import { waitForOldPodsToStop } from "./execute/rollout.ts";
 import { storeValues } from "./generated_values.ts";
 import { keyOf, type Manifest, refOf } from "./manifest.ts";
 import { createObject, deleteObject } from "./objects.ts";
@@ -28,7 +28,7 @@ export interface ApplyBundleOptions extends PreviewOptions, Omit<ExecuteOptions,
    */
   readonly release?: ReleaseOrigin | undefined;
   /** Whether to wait until the rolling updates of Compose services have stopped their old pods. */
-  readonly awaitsReplacement?: boolean | undefined;
+  readonly waitsForOldPodsToStop?: boolean | undefined;
   /**
    * Called after the first check has passed, before anything is written. The hook can still cause workloads to be
    * re-created, because the `mustRecreate` callback is consulted again afterwards.
@@ -55,8 +55,8 @@ export interface ApplyResult {
   /** The number of the new release. Undefined if none was recorded, for example because nothing has changed. */
   readonly release?: number | undefined;
   /**
-   * The new release's trial: the period in which it is rolled back automatically if it fails. `concludeRelease` waits
-   * for the trial to end.
+   * The new release's trial: the period in which it is rolled back automatically if it fails. `awaitReleaseOrRollBack`
+   * waits for the trial to end.
    */
   readonly trial?: StartedTrial | undefined;
 }
@@ -142,16 +142,16 @@ async function checkAndExecute(
     // A plan can apply an object twice, so use each object's last manifest. Skip a Compose project's LoadBalancer
     // Services, because `reportComposeServices` checks them.
     const lastManifestByKey = new Map(manifestsOf(checked).map((one) => [keyOf(refOf(one)), one]));
-    const exposedObjects = [...lastManifestByKey.values()].filter(
+    const objectsToCheckForConflicts = [...lastManifestByKey.values()].filter(
       (one) => !(isComposeProject && isLoadBalancerService(one)),
     );
     await Promise.all([
       isComposeProject && reportComposeServices(context, checked),
-      reportHostAndPortConflicts(context, exposedObjects, (one) => changedKeys.includes(keyOf(refOf(one)))),
+      reportHostAndPortConflicts(context, objectsToCheckForConflicts, (one) => changedKeys.includes(keyOf(refOf(one)))),
     ]);
-    if (isComposeProject && options.awaitsReplacement && errors.length === 0)
+    if (isComposeProject && options.waitsForOldPodsToStop && errors.length === 0)
       await Promise.all(
-        [...lastManifestByKey.values()].filter(usesRollingUpdate).map((one) => awaitReplacement(context, one)),
+        [...lastManifestByKey.values()].filter(usesRollingUpdate).map((one) => waitForOldPodsToStop(context, one)),
       );
   }
   return { isOk: errors.length === 0, errors, preview, record };
@@ -234,7 +234,7 @@ async function withNamespaces<T>(
     return await work([...uids.keys()], () => uids.clear());
   } catch (error) {
     for (const [manifest, uid] of uids)
-      await deleteIfEmpty(context, manifest, uid).catch((cause: unknown) =>
+      await deleteNamespaceIfUnused(context, manifest, uid).catch((cause: unknown) =>
         context.report({
           type: "note",
           text: `the empty namespace ${manifest.name} was created and cannot be deleted: ${describeError(cause)}`,
@@ -245,7 +245,11 @@ async function withNamespaces<T>(
 }
 
 /** Deletes the namespace, unless a concurrent deploy has already put its Lease or its deployment record there. */
-async function deleteIfEmpty({ api }: DeployContext, namespace: Manifest, uid: string | undefined): Promise<void> {
+async function deleteNamespaceIfUnused(
+  { api }: DeployContext,
+  namespace: Manifest,
+  uid: string | undefined,
+): Promise<void> {
   const containsAny = (kind: AnyKind, labelSelector?: string) =>
     readAnyList(api, kind, namespace.name, { labelSelector }).then(
       ({ items }) => items.length > 0,

@@ -145,8 +145,8 @@ export async function resolveBundle(
 }
 
 /** Builds a bundle from a Compose project that the caller has already converted to Kubernetes objects. */
-export function composeBundle(composed: ConvertedProject, namespace: string, source: string): Bundle {
-  const { project, objects, notes, services, declared, generalNotes } = composed;
+export function composeBundle(converted: ConvertedProject, namespace: string, source: string): Bundle {
+  const { project, objects, notes, services, declared, generalNotes } = converted;
   const kinds = new KindRegistry(allKinds);
   return {
     namespace,

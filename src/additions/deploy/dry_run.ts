@@ -14,9 +14,9 @@ import { omitUnchangedVariables } from "./compose/environment_diff.ts";
 import { describeMissingPermissions, type Permission, permissionsToMonitorStartup } from "./compose/permissions.ts";
 import { type DeployContext, DeployError } from "./context.ts";
 import { digestOf } from "./digest.ts";
-import { ownersWithUids } from "./execute/deletion.ts";
+import { objectsWithUids } from "./execute/deletion.ts";
 import { resumeChangeFor } from "./execute/stopped.ts";
-import { causeOf, describeRbacDenial, failureTexts } from "./failure_text.ts";
+import { describeRbacDenial, failureTexts, unwrapApplyFailure } from "./failure_text.ts";
 import { type FieldChange, fieldChanges } from "./field_diff.ts";
 import { keyOf, type Manifest, refOf, type Target } from "./manifest.ts";
 import { applyObject, createObject, deleteObject } from "./objects.ts";
@@ -25,7 +25,7 @@ import { type Hazard, hazardText } from "./plan/hazard.ts";
 import type { ClusterSnapshot, LiveObject, Plan, Step } from "./plan/plan.ts";
 import { podTemplateOf } from "./plan/usage.ts";
 import type { Change, Preview, PreviewOptions } from "./preview_types.ts";
-import { missingAppliedByAnnotation } from "./record/membership.ts";
+import { appliedByAnnotationToAdd } from "./record/membership.ts";
 import { isComposeWorkloadKind } from "./record/workloads.ts";
 import { hasJobFailed } from "./workload_status.ts";
 
@@ -191,11 +191,11 @@ class DryRun {
         await applyObject(this.#context, step.manifest, { ...this.#dryRunOptions(step.manifest), live });
       }
       if (step.type === "release")
-        for (const owner of [step.target, ...ownersWithUids(this.#planToCheck.observed, step.ownerUids)])
+        for (const owner of [step.target, ...objectsWithUids(this.#planToCheck.observed, step.ownerUids)])
           if (owner === step.target || owner.kind.kind === "StatefulSet") this.#requirePermission("patch", owner);
       return {};
     } catch (failure) {
-      const error = causeOf(failure);
+      const error = unwrapApplyFailure(failure);
       const isRejection = error instanceof StatusError && error.code < 502 && error.code !== 429;
       if (!isRejection && !(error instanceof DeployError)) throw error;
       return { problems: failureTexts(targetOf(step), error) };
@@ -253,7 +253,7 @@ class DryRun {
           mustWrite: earlierSteps.length > 0,
         });
     } catch (error) {
-      const cause = causeOf(error);
+      const cause = unwrapApplyFailure(error);
       // Jobs are immutable, so a changed Job is deleted and created again, as in Compose.
       if (live?.kind === "Job" && cause instanceof StatusError && cause.message.includes("field is immutable"))
         return this.#checkReplacement(manifest, live);
@@ -295,7 +295,7 @@ class DryRun {
     if (resumeChange !== undefined) fields = [...fields, resumeChange.field];
     const mustRestart = flags.mustRestart && manifest.kind.kind !== "Job";
     if (mustRestart || resumeChange !== undefined) this.#requirePermission("patch", manifest);
-    const needsAppliedByAnnotation = missingAppliedByAnnotation(plan.record?.id, manifest, before) !== undefined;
+    const needsAppliedByAnnotation = appliedByAnnotationToAdd(plan.record?.id, manifest, before) !== undefined;
     const mustWrite =
       flags.mustWrite ||
       needsAppliedByAnnotation ||

@@ -4,7 +4,7 @@ import { locationOf } from "./location.ts";
 import type { Manifest, Target } from "./manifest.ts";
 import { ApplyFailed } from "./objects.ts";
 
-export const causeOf = (error: unknown): unknown => (error instanceof ApplyFailed ? error.cause : error);
+export const unwrapApplyFailure = (error: unknown): unknown => (error instanceof ApplyFailed ? error.cause : error);
 
 /**
  * If the error is an RBAC denial, returns a message that names the missing permission. The message omits the object's
@@ -23,7 +23,7 @@ export const missingPermissionMessage = (verb: string, resource: string, namespa
 
 /** Converts an API error into one message per cause, each with the manifest's file and line if they are known. */
 export function failureTexts(target: Target | Manifest, failure: unknown): string[] {
-  const error = causeOf(failure);
+  const error = unwrapApplyFailure(failure);
   const permissionProblem = describeRbacDenial(error);
   if (permissionProblem !== undefined) return [permissionProblem];
   const withLocation = (field: string | undefined, text: string) =>

@@ -2,7 +2,7 @@
 import type { AnyObject } from "../../client/rest/object.ts";
 import { stringifyJson } from "../../lib/json/text.ts";
 import { isRecord } from "../../lib/record.ts";
-import { serverFields } from "./manifest.ts";
+import { serverManagedMetadataFields } from "./manifest.ts";
 import { lastAppliedAnnotation } from "./patch/last_applied.ts";
 
 export interface FieldChange {
@@ -43,7 +43,9 @@ function flattenFields({
 }: AnyObject): Map<string, string> {
   const { name: _name, namespace: _namespace, ...meta } = metadata ?? {};
   const { [lastAppliedAnnotation]: _applied, ...annotations } = meta.annotations ?? {};
-  const userMetadata = Object.entries({ ...meta, annotations }).filter(([key]) => !serverFields.includes(key));
+  const userMetadata = Object.entries({ ...meta, annotations }).filter(
+    ([key]) => !serverManagedMetadataFields.includes(key),
+  );
   const leaves = new Map<string, string>();
   const visit = (path: string, value: unknown): void => {
     if (Array.isArray(value) && value.some(isRecord)) {

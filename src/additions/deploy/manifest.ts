@@ -25,7 +25,7 @@ export interface Manifest extends Target {
  * The server-managed metadata fields. `get -o yaml` prints them, but they must be removed before that output can be
  * used to create an object.
  */
-export const serverFields: readonly string[] = [
+export const serverManagedMetadataFields: readonly string[] = [
   "managedFields",
   "resourceVersion",
   "generation",
@@ -59,7 +59,7 @@ export function podSpecOf(object: AnyObject): DeepReadonly<PodSpec> | undefined 
 }
 
 /** Returns a copy with only the `ObjectRef` fields. Extra fields, such as a UID, are dropped. */
-export const objectReference = ({ apiVersion, kind, namespace, name }: ObjectRef): ObjectRef => ({
+export const pickObjectRefFields = ({ apiVersion, kind, namespace, name }: ObjectRef): ObjectRef => ({
   apiVersion,
   kind,
   namespace,

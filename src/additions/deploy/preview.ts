@@ -29,9 +29,13 @@ export async function checkBundle(
   return checkPlan(context, { observed, plan, bundle, namespace: bundle.namespace, project: bundle.project }, options);
 }
 
-async function findJobsToRecreate({ manifests }: Bundle, { only, mustRecreate }: PreviewOptions): Promise<string[]> {
+async function findJobsToRecreate(
+  { manifests }: Bundle,
+  { only: includesManifest, mustRecreate }: PreviewOptions,
+): Promise<string[]> {
   const names: string[] = [];
   for (const one of manifests)
-    if (one.kind.kind === "Job" && only?.(one) !== false && (await mustRecreate?.(one))) names.push(one.name);
+    if (one.kind.kind === "Job" && includesManifest?.(one) !== false && (await mustRecreate?.(one)))
+      names.push(one.name);
   return names;
 }

@@ -51,9 +51,10 @@ export async function applyRemoval(
  * deploy history), because each release contains a copy of the deployed files and variables.
  */
 function fullyRemovedDeployments({ plan }: CheckedPlan, request: RemovalRequest): DeploymentId[] {
-  const { namespace, project, forgets, workloads, keepsAttached } = request;
+  const { namespace, project, forgets, workloads, keepsServicesAndConfig } = request;
   if (project !== undefined) {
-    const isFullyRemoved = (plan.record === undefined && !keepsAttached) || (forgets && workloads === undefined);
+    const isFullyRemoved =
+      (plan.record === undefined && !keepsServicesAndConfig) || (forgets && workloads === undefined);
     return isFullyRemoved ? [{ type: "compose", name: project, namespace }] : [];
   }
   return plan.steps.flatMap((step): DeploymentId[] => {
@@ -72,10 +73,11 @@ function mayLeaveDataBehind({ observed: { record } }: CheckedPlan): boolean {
   // kept the generated values.
   if (record === undefined) return true;
   // Two types of mount hold no data: "copy" is a read-only copy of files, and "none" is a file that is not mounted.
-  const isData = ({ backing }: RecordedMount) => backing.type !== "copy" && backing.type !== "none";
+  const holdsData = ({ backing }: RecordedMount) => backing.type !== "copy" && backing.type !== "none";
   const { objects, services } = record;
   return (
-    objects.some(({ kind }) => kind === "PersistentVolumeClaim") || services.some(({ mounts }) => mounts.some(isData))
+    objects.some(({ kind }) => kind === "PersistentVolumeClaim") ||
+    services.some(({ mounts }) => mounts.some(holdsData))
   );
 }
 

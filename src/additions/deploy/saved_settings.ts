@@ -16,7 +16,7 @@ import type { ProjectRef } from "./generated_values.ts";
 import { ignoreForbiddenOrNotFound, readRecord } from "./record/store.ts";
 import { readContent } from "./releases/content.ts";
 import { readReleases } from "./releases/ledger.ts";
-import { savedSettingsSecret } from "./route/protocol.ts";
+import { savedSettingsSecretName } from "./route/protocol.ts";
 
 const SavedSettings = z.object({
   host: z.string().optional(),
@@ -41,7 +41,7 @@ export type SavedSettings = z.infer<typeof SavedSettings>;
 
 const settingsLabel = "wherry.io/settings";
 const settingsKey = "settings.json";
-const secretName = (project: string) => savedSettingsSecret(objectName(project));
+const secretName = (project: string) => savedSettingsSecretName(objectName(project));
 
 export const settingsPath = ({ name, namespace }: ProjectRef) => resourcePath(secretKind, namespace, secretName(name));
 
@@ -57,7 +57,7 @@ export const settingsSecret = (project: string, settings: SavedSettings): Compos
 });
 
 /** Returns undefined if the Secret is missing or damaged. */
-export function settingsIn(secret: unknown): SavedSettings | undefined {
+export function parseSettingsSecret(secret: unknown): SavedSettings | undefined {
   try {
     const json = Buffer.from(String(fieldOf(secret, "data", settingsKey)), "base64").toString();
     return SavedSettings.parse(JSON.parse(json));
@@ -70,7 +70,7 @@ export function settingsIn(secret: unknown): SavedSettings | undefined {
 export async function readSettings(api: RestClient, { name, namespace }: ProjectRef) {
   const secret = await findObject(api, settingsPath({ name, namespace })).catch(ignoreForbiddenOrNotFound);
   if (secret === undefined) return settingsOfLastRelease(api, { name, namespace }).catch(ignoreForbiddenOrNotFound);
-  const settings = settingsIn(secret);
+  const settings = parseSettingsSecret(secret);
   if (settings !== undefined) return withoutRolledBackSettings(api, { name, namespace }, settings);
   throw new Error(
     `the saved domain and variables of ${name} are damaged. To use those of its last release, run: wherry delete secret ${secretName(name)} -n ${namespace}`,
@@ -101,7 +101,7 @@ async function settingsOfLastRelease(api: RestClient, project: ProjectRef): Prom
   const id = { type: "compose", ...project } as const;
   const release = (await readReleases(api, id)).find(({ isSaved }) => isSaved);
   const content = release && (await readContent(api, id, release.number));
-  return settingsIn(content?.objects.find(({ metadata }) => metadata.name === secretName(project.name)));
+  return parseSettingsSecret(content?.objects.find(({ metadata }) => metadata.name === secretName(project.name)));
 }
 
 /** Lists the apps that were deployed from the directory. If `namespace` is undefined, searches all namespaces. */
@@ -110,7 +110,7 @@ export async function appsDeployedFrom(api: RestClient, directory: string, names
     ignoreForbiddenOrNotFound,
   );
   return (list?.items ?? [])
-    .filter((secret) => settingsIn(secret)?.directories.includes(directory))
+    .filter((secret) => parseSettingsSecret(secret)?.directories.includes(directory))
     .map(({ metadata }) => ({
       name: metadata?.labels?.[composeProjectLabel] ?? "",
       namespace: metadata?.namespace ?? "",

@@ -7,8 +7,8 @@ import type { DomainOptions } from "../compose/domain.ts";
 import { type Bundle, resolveBundle } from "./bundle.ts";
 import type { ReadResult } from "./read/input.ts";
 import {
+  parseSettingsSecret,
   type SavedSettings,
-  settingsIn,
   settingsPath,
   settingsSecret,
   withoutRolledBackSettings,
@@ -28,7 +28,7 @@ interface DeployedSettings extends DomainOptions {
  * that saved variables override .env: once a variable is saved, `wherry compose up` ignores later edits to that
  * variable in .env.
  */
-export async function withSettings(
+export async function withSettingsSecret(
   api: RestClient,
   bundle: Bundle,
   readResult: ReadResult,
@@ -41,7 +41,7 @@ export async function withSettings(
     return "forbidden" as const;
   });
   if (secret === "forbidden" || !(secret || request.host || readResult.isDockerfileApp)) return bundle;
-  const stored = settingsIn(secret);
+  const stored = parseSettingsSecret(secret);
   const previousSettings = stored && (await withoutRolledBackSettings(api, { name, namespace }, stored));
   const object = settingsSecret(name, settingsOf(request, readResult, previousSettings));
   const { manifests } = await resolveBundle(

@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import { type ClusterObjects, clusterApps } from "./apps.ts";
 import { diagnose } from "./causes/diagnose.ts";
 import type { HealthState } from "./diagnosis.ts";
-import { healthFindings, readyAppFindings } from "./findings/health_findings.ts";
+import { healthFindings, unreachableOrStuckAppFindings } from "./findings/health_findings.ts";
 import type { ReachabilityEvidence } from "./reachability.ts";
 
 const nowMs = Date.parse("2026-11-23T03:00:00Z");
@@ -310,7 +310,7 @@ describe("the findings and the diagnosis agree about an app's health", () => {
 
 test("the AppUnreachable alert fires only if the app's pods are ready", () => {
   const alerts = (overrides: object) =>
-    readyAppFindings(cluster(overrides).apps).map(({ id, severity }) => [id, severity]);
+    unreachableOrStuckAppFindings(cluster(overrides).apps).map(({ id, severity }) => [id, severity]);
   const wrongPort = { ingresses: [ingress({}, 81)] };
   const failedRenewal = {
     ingresses: ingressesWithTls,
@@ -326,7 +326,8 @@ test("the AppUnreachable alert fires only if the app's pods are ready", () => {
 });
 
 test("an alert fires if a new version does not start, although the old pods are ready", () => {
-  const alerts = (overrides: object) => readyAppFindings(cluster(overrides).apps).map(({ finding }) => finding);
+  const alerts = (overrides: object) =>
+    unreachableOrStuckAppFindings(cluster(overrides).apps).map(({ finding }) => finding);
   expect(alerts(midRollout(replicaFailure(1)))).toEqual([
     expect.stringContaining('serviceaccount "missing" not found'),
   ]);

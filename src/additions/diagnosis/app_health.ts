@@ -21,7 +21,7 @@ import {
   isReady,
   isRejected,
   isSucceededOrDeleting,
-  isWithinGrace,
+  isWithinGracePeriod,
   ranToCompletion,
   recentRestartMs,
 } from "./pod_view.ts";
@@ -102,7 +102,7 @@ export function appHealth(input: HealthInput): Health {
     return healthOf(kind === "Pod" && hasFailed(worstPod) ? "failed" : "degraded", podProblem(worstPod));
   const jobWithoutPods = active.length === 0 && replicas !== 0 ? input.jobs?.find(hasNoPodYet) : undefined;
   if (jobWithoutPods !== undefined) {
-    const isNew = isWithinGrace(
+    const isNew = isWithinGracePeriod(
       jobWithoutPods.status.startTime ?? jobWithoutPods.metadata.creationTimestamp,
       nowMs,
       firstPodGraceMs,
@@ -114,8 +114,8 @@ export function appHealth(input: HealthInput): Health {
   // Missing pods are expected for a short time: a new workload has none yet, and the Recreate strategy creates new pods
   // only after the old pods are gone.
   const awaitsPods =
-    isWithinGrace(input.createdAt, nowMs) ||
-    input.pods.some(({ metadata }) => isWithinGrace(metadata.deletionTimestamp, nowMs));
+    isWithinGracePeriod(input.createdAt, nowMs) ||
+    input.pods.some(({ metadata }) => isWithinGracePeriod(metadata.deletionTimestamp, nowMs));
   const hasPodProblem =
     failureDetail !== undefined || (active.length < wanted && !awaitsPods && failingOrStartingPods.length === 0);
   // If the app is a single pod that has a controller (such as an operator), a failure counts as degraded rather than
@@ -173,10 +173,10 @@ function isStarting(pod: Observed<Pod>, nowMs: number): boolean {
     (one) => hasCrashed(one) || /BackOff|Err|Invalid/.test(one.state?.waiting?.reason ?? ""),
   );
   if (hasFailed(pod) || hasError) return false;
-  if (isWithinGrace(pod.metadata.creationTimestamp, nowMs)) return true;
+  if (isWithinGracePeriod(pod.metadata.creationTimestamp, nowMs)) return true;
   return statuses.some(({ state, started, restartCount }) => {
     const startedAt = restartCount === 0 ? state?.running?.startedAt : undefined;
-    return isWithinGrace(startedAt, nowMs, started === false ? startupGraceMs : undefined);
+    return isWithinGracePeriod(startedAt, nowMs, started === false ? startupGraceMs : undefined);
   });
 }
 

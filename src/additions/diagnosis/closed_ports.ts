@@ -59,7 +59,7 @@ export async function probeTargetPorts(
     };
     return (await Promise.all(ports.map(probe))).flat();
   };
-  const check = async (service: Observed<Service>): Promise<PodPort[]> => {
+  const probeService = async (service: Observed<Service>): Promise<PodPort[]> => {
     const isInNamespace = ({ metadata }: NamedObject) => metadata.namespace === service.metadata.namespace;
     const pod = pods.find(
       (one) =>
@@ -86,7 +86,8 @@ export async function probeTargetPorts(
   const closedPorts: PodPort[] = [];
   const queue = services.values();
   const runWorker = async () => {
-    for (const service of queue) if (monotonicMs() - startMs < budgetMs) closedPorts.push(...(await check(service)));
+    for (const service of queue)
+      if (monotonicMs() - startMs < budgetMs) closedPorts.push(...(await probeService(service)));
   };
   await Promise.all(Array.from({ length: concurrentServices }, runWorker));
   return closedPorts;

@@ -59,7 +59,7 @@ function diagnoseCluster(overrides: object) {
   return { cause: causes[0], causeIds: causes.map(({ id }) => id), findings };
 }
 
-test("reports a StatefulSet pod stuck on a lost node, and warns that the node must be powered off first", () => {
+test("reports a StatefulSet pod stuck on a lost node, and says to power off the node before tainting it out-of-service", () => {
   const { cause, findings } = diagnoseCluster({ pods: [stuckPod("StatefulSet")] });
   expect(cause?.summary).toBe("the pod shop/db-0 is stuck in Terminating on the node n2, which is unreachable");
   expect(cause?.remedy.command).toBe("wherry taint node n2 node.kubernetes.io/out-of-service=nodeshutdown:NoExecute");

@@ -34,7 +34,7 @@ export function isRejected({ status }: Observed<Pod>): boolean {
 export const isRateLimitError = (pullError: string) => /toomanyrequests|too many requests|rate limit/i.test(pullError);
 
 /** True if less than `graceMs` has passed since the timestamp `since`, so the object may still be starting. */
-export function isWithinGrace(since: string | undefined, nowMs: number, graceMs = 120_000): boolean {
+export function isWithinGracePeriod(since: string | undefined, nowMs: number, graceMs = 120_000): boolean {
   const sinceMs = timeMs(since);
   return sinceMs !== undefined && nowMs - sinceMs < graceMs;
 }

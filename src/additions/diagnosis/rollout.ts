@@ -10,7 +10,7 @@ import type { Observed } from "../../kinds/kind.ts";
 import { resourceArgument, wherryCommand } from "./command_text.ts";
 import type { Cause } from "./diagnosis.ts";
 import type { RolloutStatus, Subject } from "./observation.ts";
-import { isReady, isWithinGrace } from "./pod_view.ts";
+import { isReady, isWithinGracePeriod } from "./pod_view.ts";
 
 /**
  * How long a failure to create pods is ignored. Such failures are often brief: a new namespace has no ServiceAccount at
@@ -50,7 +50,7 @@ function deploymentRollout({ spec, status }: Observed<Deployment>, nowMs: number
   const isComplete =
     conditions.some(({ reason }) => reason === "NewReplicaSetAvailable") && replicas <= updatedReplicas;
   const failure = conditions.find(({ type, status }) => type === "ReplicaFailure" && status === "True");
-  if (failure !== undefined && !isWithinGrace(failure.lastTransitionTime, nowMs, failureGraceMs)) {
+  if (failure !== undefined && !isWithinGracePeriod(failure.lastTransitionTime, nowMs, failureGraceMs)) {
     const knownCausePattern =
       /serviceaccount "[\w.-]+" not found|exceeded quota: [\w.-]+|violates PodSecurity "[\w:.]+"/i;
     const [knownCause] = knownCausePattern.exec(failure.message ?? "") ?? [];
@@ -90,7 +90,7 @@ function statefulOrDaemonSetRollout(
   ];
   const isStillChanging =
     pods.some((pod) => !isReady(pod) || pod.metadata.deletionTimestamp !== undefined) ||
-    changeTimes.some((time) => isWithinGrace(time, nowMs, stallTimeoutMs + (spec.minReadySeconds ?? 0) * 1000));
+    changeTimes.some((time) => isWithinGracePeriod(time, nowMs, stallTimeoutMs + (spec.minReadySeconds ?? 0) * 1000));
   return isStillChanging
     ? progressing
     : { state: "stalled", reason: "its rollout has stopped, and old pods still run" };

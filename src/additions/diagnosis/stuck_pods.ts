@@ -80,6 +80,6 @@ function stuckPodsByNode(state: StorageState) {
   });
 }
 
-const isOwnedBy = ({ metadata }: Observed<Pod>, owner: string) =>
-  metadata.ownerReferences?.some(({ kind }) => kind === owner) === true;
+const isOwnedBy = ({ metadata }: Observed<Pod>, ownerKind: string) =>
+  metadata.ownerReferences?.some(({ kind }) => kind === ownerKind) === true;
 const isStatefulSetPod = (pod: Observed<Pod>) => isOwnedBy(pod, "StatefulSet");

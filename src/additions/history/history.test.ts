@@ -129,7 +129,7 @@ test("no events are lost or duplicated if power fails at any point during a writ
       fixture.record(`word ${"x".repeat(at + 1)}`);
       await fixture.clock.advance(hourMs / 2);
     }
-    fixture.disk.cutPowerAt = fixture.disk.operationCount + operation;
+    fixture.disk.cutPowerAtOperation = fixture.disk.operationCount + operation;
     fixture.record("last");
     for (let minute = 0; minute < 40 && !fixture.disk.isDown; minute++) await fixture.clock.advance(60_000);
     await fixture.cutPower();

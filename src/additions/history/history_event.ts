@@ -50,7 +50,7 @@ export function belongsTo({ namespaceUid, firstMs }: HistoryEvent, { uid, create
 const maxTextLength = 1024;
 const truncate = (text: string) => (text.length > maxTextLength ? `${text.slice(0, maxTextLength - 3)}...` : text);
 
-export function historyEvent(event: Observed<Event>): HistoryEvent {
+export function toHistoryEvent(event: Observed<Event>): HistoryEvent {
   const { metadata, involvedObject, series, source, reportingComponent } = event;
   const lastMs =
     timeMs(series?.lastObservedTime ?? event.lastTimestamp ?? event.eventTime ?? metadata.creationTimestamp) ?? 0;
@@ -136,7 +136,7 @@ export function asEvent(entry: HistoryEvent): Observed<Event> {
 }
 
 /** Converts an Event to an entry, including the last log lines from its annotation. */
-export function historyEventWithLogLines(event: Observed<Event>): HistoryEvent {
+export function toHistoryEventWithLogLines(event: Observed<Event>): HistoryEvent {
   const lines = event.metadata.annotations?.[lastLinesAnnotation];
-  return { ...historyEvent(event), ...(lines === undefined ? {} : { lastLines: lines.split("\n") }) };
+  return { ...toHistoryEvent(event), ...(lines === undefined ? {} : { lastLines: lines.split("\n") }) };
 }

@@ -38,11 +38,11 @@ const dayMs = 86_400_000;
 const formatTimestamp = (ms: number) => `${new Date(ms).toISOString().slice(0, 19).replace(/[-:]/g, "")}Z`;
 const dayOf = (stamp: string) => stamp.slice(0, 8);
 
-function segmentOf(file: string): Segment | undefined {
+function parseSegmentName(file: string): Segment | undefined {
   const [, from, to, revision] = /^v1-(\d{8}T\d{6}Z)-(\d{8}T\d{6}Z)-(\d+)\.jsonl\.gz$/.exec(file) ?? [];
   return from === undefined || to === undefined ? undefined : { file, from, to, revision: Number(revision) };
 }
-const fileOf = ({ from, to, revision }: Omit<Segment, "file">) => `v1-${from}-${to}-${revision}.jsonl.gz`;
+const fileNameOf = ({ from, to, revision }: Omit<Segment, "file">) => `v1-${from}-${to}-${revision}.jsonl.gz`;
 
 /**
  * Whether the file `other` has already been merged into the file `compacted`. Only compaction creates files that span a
@@ -78,7 +78,7 @@ export class HistoryFiles {
     await disk.makeDirectory(directory);
     const rangeAt = (ms: number) => ({ from: formatTimestamp(ms), to: formatTimestamp(ms), revision });
     let ms = nowMs;
-    while (await disk.exists(`${directory}/${fileOf(rangeAt(ms))}`)) ms += 1000;
+    while (await disk.exists(`${directory}/${fileNameOf(rangeAt(ms))}`)) ms += 1000;
     await this.#save(rangeAt(ms), events);
     await this.#compact(formatTimestamp(ms));
     await this.#trim(nowMs);
@@ -98,7 +98,7 @@ export class HistoryFiles {
   async #listSegmentFiles(): Promise<Segment[]> {
     const { disk, directory } = this.#options;
     if (!(await disk.exists(directory))) return [];
-    return (await disk.list(directory)).flatMap((file) => segmentOf(file) ?? []);
+    return (await disk.list(directory)).flatMap((file) => parseSegmentName(file) ?? []);
   }
 
   /**
@@ -114,7 +114,7 @@ export class HistoryFiles {
   async #save(range: Omit<Segment, "file">, events: readonly HistoryEvent[]): Promise<void> {
     const { disk, directory } = this.#options;
     const text = events.map((event) => `${JSON.stringify(event)}\n`).join("");
-    await disk.writeFileAtomic(`${directory}/${fileOf(range)}`, gzipSync(text, { level: 9 }));
+    await disk.writeFileAtomic(`${directory}/${fileNameOf(range)}`, gzipSync(text, { level: 9 }));
   }
 
   async #load({ file }: Segment): Promise<HistoryEvent[]> {
@@ -203,7 +203,7 @@ export class HistoryFiles {
       if (to >= cutoff && bytes <= maxBytes) kept.add(file);
     }
     for (const file of await disk.list(directory))
-      if (!kept.has(file) && (segmentOf(file) !== undefined || file.endsWith(".tmp")))
+      if (!kept.has(file) && (parseSegmentName(file) !== undefined || file.endsWith(".tmp")))
         await disk.remove(`${directory}/${file}`);
   }
 }

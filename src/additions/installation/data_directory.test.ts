@@ -40,7 +40,7 @@ test("entries in the default data directory are always treated as Wherry's", asy
   expect(await removablePathsIn(disk, "/var/lib/wherry")).toEqual([trashIndexName, "upgrade"]);
 });
 
-test("uninstall keeps pre-existing entries, except for a user-provided CA and a store directory that was empty", async () => {
+test("uninstall keeps entries that predate the node, but removes a user-provided CA and an initially empty store directory", async () => {
   const disk = await diskWithFiles("pki/ca.crt pki/ca.key store/lost+found/1 history/log");
   expect(await protectExistingEntries(disk, "/srv/d")).toContain("already contains history.");
   await disk.writeFileAtomic("/srv/d/cluster-uid", new Uint8Array());

@@ -82,7 +82,7 @@ test("saves Compose bind mounts by default, saves other host paths on request, a
   });
 });
 
-test("includes a template's host paths only if Pod Security would admit its pods", () => {
+test("includes the hostPath volumes of a pod template only if Pod Security would admit the pods", () => {
   const spec = podSpec(["/srv/pg"], { nodeSelector: { "kubernetes.io/hostname": "n1" } });
   const deployments = [deployment("db", spec, { labels: composeLabels })];
   expect(takeInventory({ deployments, namespaces: namespaces() })).toHaveLength(1);

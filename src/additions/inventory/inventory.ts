@@ -110,7 +110,7 @@ function dumpItems(input: InventoryInput): UngroupedItem[] {
   );
   return [...Map.groupBy(workloadsWithDump, ({ namespace, name }) => `dump/${namespace}/${name}`)].flatMap(
     ([id, replicas]) =>
-      withoutPendingPods(replicas)
+      withoutPendingReplacements(replicas)
         .toSorted((a, b) => ((a.pod?.metadata.name ?? "") < (b.pod?.metadata.name ?? "") ? -1 : 1))
         .map((workload, rank): UngroupedItem => {
           const { namespace, name, node, pod } = workload;
@@ -122,7 +122,7 @@ function dumpItems(input: InventoryInput): UngroupedItem[] {
 }
 
 /** Omits a Deployment's pending pods if one of its pods is running. During a rollout, the running pod has the data. */
-function withoutPendingPods(replicas: readonly Workload[]): readonly Workload[] {
+function withoutPendingReplacements(replicas: readonly Workload[]): readonly Workload[] {
   const hasRunningPod = replicas.some(
     ({ name, pod }) => name.startsWith("deployment/") && pod?.status.phase === "Running",
   );

@@ -117,10 +117,10 @@ export function volumeItems(
       return [{ ...common, kind: "claim", id: claimItemId(namespace ?? "", claim.metadata.name) }];
     // Each replica of a service has its own image volumes, so the item ID must tell the replicas apart. The oldest
     // replica gets no suffix, and the others get #1, #2 and so on. An older replica has a lower `slot`.
-    const rank = claimedImageVolumes.filter(
+    const olderReplicaCount = claimedImageVolumes.filter(
       (other) => isSameService(other, imageVolume) && other.path === imageVolume.path && other.slot < imageVolume.slot,
     ).length;
-    const id = `image-volume/${imageVolume.namespace}/${imageVolume.project}/${imageVolume.service}${rank === 0 ? "" : `#${rank}`}`;
+    const id = `image-volume/${imageVolume.namespace}/${imageVolume.project}/${imageVolume.service}${olderReplicaCount === 0 ? "" : `#${olderReplicaCount}`}`;
     return [{ ...common, kind: "image-volume", id: `${id}${imageVolume.path}` }];
   });
 }

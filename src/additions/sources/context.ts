@@ -48,6 +48,6 @@ export interface SourceContext {
    * Marks the source's apps as manually managed. If the source deployed plain manifests, also deletes their release
    * history. Runs with the server's permissions, because the user that the source ran as may no longer exist.
    */
-  disownDeployments(sourceName: string): Promise<void>;
+  detachApps(sourceName: string): Promise<void>;
   isAllowed(user: User, permission: Permission): boolean;
 }

@@ -3,7 +3,7 @@ import type { AnyObject } from "../../client/rest/object.ts";
 import { fieldOf, isRecord } from "../../lib/record.ts";
 import type { Bundle } from "../deploy/bundle.ts";
 import { fieldThatStopsWorkload } from "../deploy/execute/stopped.ts";
-import { keyOf, type Manifest, objectReference, podSpecOf, refOf } from "../deploy/manifest.ts";
+import { keyOf, type Manifest, pickObjectRefFields, podSpecOf, refOf } from "../deploy/manifest.ts";
 import type { Change } from "../deploy/preview.ts";
 import type { LiveWorkload } from "../deploy/releases/workloads.ts";
 import { wherryCommand } from "../diagnosis/command_text.ts";
@@ -29,7 +29,7 @@ export function driftOf(
       const override = isLongLivedWorkload
         ? { message: "it was deleted", command: wherryCommand(["source", "sync", sourceName]) }
         : undefined;
-      return [{ object: objectReference(object), isMissing: true, fields: [], override }];
+      return [{ object: pickObjectRefFields(object), isMissing: true, fields: [], override }];
     }
     const paths = fields.slice(0, 10).map(({ path }) => path.slice(0, 200));
     const detectedOverride = manifest && workload && overrideOf(sourceName, manifest, manifests, workload);
@@ -37,12 +37,14 @@ export function driftOf(
     if (paths.length === 0 && detectedOverride !== undefined) paths.push(detectedOverride.field);
     // A planned change without differing fields is not drift. For example, a failed Job is planned for replacement
     // although it matches Git.
-    return paths.length === 0 ? [] : [{ object: objectReference(object), isMissing: false, fields: paths, override }];
+    return paths.length === 0
+      ? []
+      : [{ object: pickObjectRefFields(object), isMissing: false, fields: paths, override }];
   });
   const removedFromGit = changes.filter(
     ({ object, action }) => (action === "orphan" || action === "delete") && !byKey.has(keyOf(object)),
   );
-  return { drift: drift.slice(0, 100), removed: removedFromGit.map(({ object }) => objectReference(object)) };
+  return { drift: drift.slice(0, 100), removed: removedFromGit.map(({ object }) => pickObjectRefFields(object)) };
 }
 
 /**
@@ -58,8 +60,8 @@ function overrideOf(
   const target = `${manifest.kind.singular}/${manifest.name}`;
   const commandFor = (...args: readonly string[]) => wherryCommand(args, manifest.namespace);
   const syncCommand = wherryCommand(["source", "sync", sourceName]);
-  const wanted = (...path: readonly string[]) => fieldOf(manifest.object, "spec", ...path);
-  const actual = (...path: readonly string[]) => fieldOf(object, "spec", ...path);
+  const specFieldInGit = (...path: readonly string[]) => fieldOf(manifest.object, "spec", ...path);
+  const specFieldInCluster = (...path: readonly string[]) => fieldOf(object, "spec", ...path);
   const removeFieldCommand = (path: string) =>
     commandFor("patch", target, "--type=json", "-p", JSON.stringify([{ op: "remove", path }]));
 
@@ -68,7 +70,8 @@ function overrideOf(
       ? undefined
       : fieldThatStopsWorkload(object);
   if (stopField === "replicas") {
-    const startCommand = wanted("replicas") === undefined ? commandFor("scale", target, "--replicas=1") : syncCommand;
+    const startCommand =
+      specFieldInGit("replicas") === undefined ? commandFor("scale", target, "--replicas=1") : syncCommand;
     return { field: "spec.replicas", message: "it is stopped", command: startCommand };
   }
   if (stopField === "suspend")
@@ -77,7 +80,7 @@ function overrideOf(
     return { field: "spec.template.spec.nodeSelector", message: "it is stopped", command: syncCommand };
   // "held" means that the rollout is waiting on purpose: it is paused, or its update strategy requires a manual step.
   if (rollout?.state === "held")
-    return actual("paused") === true
+    return specFieldInCluster("paused") === true
       ? { field: "spec.paused", message: rollout.reason, command: commandFor("rollout", "resume", target) }
       : { field: "spec.updateStrategy", message: rollout.reason, command: commandFor("describe", target) };
 

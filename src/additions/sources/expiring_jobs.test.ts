@@ -9,7 +9,7 @@ test.each([
   [["Succeeded"], 1],
   [["Failed", "Running"], 0],
 ])(
-  "for an unfinished Job with the pod phases %j, 'result not known yet' is reported %d time(s)",
+  "an unfinished Job whose pods have the phases %j gets %d status entries for a pending result",
   async (phases, count) => {
     const ref = { apiVersion: "batch/v1", kind: "Job", namespace: "shop", name: "j" };
     // Safe cast: only the pods' phases are read.

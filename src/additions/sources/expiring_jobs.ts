@@ -9,7 +9,7 @@ import { isForbidden } from "../../kinds/meta/status_error.ts";
 import { fieldOf } from "../../lib/record.ts";
 import type { Bundle } from "../deploy/bundle.ts";
 import { isFinished, isStopped } from "../deploy/execute/stopped.ts";
-import { keyOf, objectReference, refOf } from "../deploy/manifest.ts";
+import { keyOf, pickObjectRefFields, refOf } from "../deploy/manifest.ts";
 import type { Change } from "../deploy/preview.ts";
 import type { RecordedObject } from "../deploy/record/record.ts";
 import type { LiveWorkload } from "../deploy/releases/workloads.ts";
@@ -32,7 +32,7 @@ export function expiringJobs(
     changes.some((one) => keyOf(one.object) === key && /^(create|replace)$/.test(one.action));
   return manifests
     .filter(({ kind, object }) => kind.kind === "Job" && fieldOf(object, "spec", "ttlSecondsAfterFinished") != null)
-    .map((manifest) => objectReference(refOf(manifest)))
+    .map((manifest) => pickObjectRefFields(refOf(manifest)))
     .flatMap((object) => {
       const uid = recorded.find((one) => keyOf(one) === keyOf(object))?.uid;
       if (isNew(keyOf(object))) return uid === undefined ? [] : [{ object, uid }];

@@ -5,7 +5,7 @@
  * The inventory is stored in the source's Secret, so it can be trusted. Every deploy also records its objects in the
  * app's namespace, but users of that namespace can edit that list.
  */
-import { keyOf, objectReference } from "../deploy/manifest.ts";
+import { keyOf, pickObjectRefFields } from "../deploy/manifest.ts";
 import type { Change } from "../deploy/preview.ts";
 import type { RecordedObject } from "../deploy/record/record.ts";
 import type { SourceStatus } from "./source.ts";
@@ -28,7 +28,7 @@ export function nextInventory(
     .map(({ object, action }) => {
       const key = keyOf(object);
       const isCreated = action === "create" || (action === "replace" && oldUids.get(key) !== undefined);
-      return { ...objectReference(object), uid: (isCreated ? newUids.get(key) : undefined) ?? oldUids.get(key) };
+      return { ...pickObjectRefFields(object), uid: (isCreated ? newUids.get(key) : undefined) ?? oldUids.get(key) };
     });
 }
 
@@ -42,10 +42,12 @@ export function appliedObjects({ objects, removed }: SourceStatus): Inventory {
  * Converts the inventory to the deploy planner's format. `isAdopted` stops the planner from pruning an object. It is
  * set if this source did not create the object, or if another source also applies it.
  */
-export function toRecordedObjects(objects: Inventory, others: readonly SourceStatus[]): RecordedObject[] {
-  const shared = new Set(others.flatMap(appliedObjects).map(keyOf));
+export function toRecordedObjects(objects: Inventory, otherSources: readonly SourceStatus[]): RecordedObject[] {
+  const shared = new Set(otherSources.flatMap(appliedObjects).map(keyOf));
   return objects.map((object) =>
-    object.uid === undefined || shared.has(keyOf(object)) ? { ...objectReference(object), isAdopted: true } : object,
+    object.uid === undefined || shared.has(keyOf(object))
+      ? { ...pickObjectRefFields(object), isAdopted: true }
+      : object,
   );
 }
 

@@ -8,7 +8,7 @@ test.each([
   ["my-shop", "store", ["data:deployment:store"]],
   [undefined, "store", []],
 ])(
-  "renaming a project that an older Wherry version deployed needs confirmation, unless the normalized name is unchanged (from %s to %s: %j)",
+  "renaming a project from an older Wherry version is a hazard only if its normalized name changes (from %s to %s: %j)",
   async (deployedProject, name, expectedHazardIds) => {
     const bundle = await new Cluster().bundle({ name, services: service("db") });
     expect(projectSwitchHazards(replacedLegacyProject(deployedProject, bundle), bundle).map(({ id }) => id)).toEqual([

@@ -21,7 +21,10 @@ import type { StoredSource } from "./stored_source.ts";
  * UIDs can be missing after an interrupted apply, or after the source was removed and added again. In older releases,
  * that was the only way to change a source's URL.
  */
-export async function withCreatedUids({ api, manager }: AttemptContext, objects: Inventory): Promise<Inventory> {
+export async function withMissingUidsFilledIn(
+  { api, manager }: AttemptContext,
+  objects: Inventory,
+): Promise<Inventory> {
   const found = await observeObjects(
     api,
     objects.filter(({ uid }) => uid === undefined),

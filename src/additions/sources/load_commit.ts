@@ -14,7 +14,7 @@ import { readWithGeneratedValues } from "../deploy/generated_values.ts";
 import { withGenerated } from "../deploy/read/generated.ts";
 import { limits, type ReadResult } from "../deploy/read/input.ts";
 import { withEventLoopYield } from "../deploy/route/service.ts";
-import { withSettings } from "../deploy/shared_settings.ts";
+import { withSettingsSecret } from "../deploy/shared_settings.ts";
 import type { Images } from "./builds/stored_builds.ts";
 import { NeedsApproval } from "./commit_check.ts";
 import type { SourceContext } from "./context.ts";
@@ -155,7 +155,7 @@ async function readCommit(
     const resolved = await resolveBundle(api, read, requiredNamespace, namespace ?? defaultNamespace);
     // Do not save the variables with the project's settings. They can include build secrets, which the namespace's
     // editors must not see.
-    const bundle = await withSettings(api, resolved, read, { host, port, tls, profiles, variables: null });
+    const bundle = await withSettingsSecret(api, resolved, read, { host, port, tls, profiles, variables: null });
     const owner = { type: "source", name } as const;
     return {
       commit,

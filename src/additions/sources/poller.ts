@@ -9,7 +9,7 @@ import { type LogPosition, logPage } from "./builds/build_log.ts";
 import type { SourceContext } from "./context.ts";
 import type { BuildLogPage } from "./source.ts";
 import { SourceSync } from "./source_sync.ts";
-import { readStoredSource, type StoredSource } from "./stored_source.ts";
+import { parseStoredSource, type StoredSource } from "./stored_source.ts";
 import type { SyncContext } from "./sync/sync_state.ts";
 
 interface Loop {
@@ -47,14 +47,14 @@ export class Poller {
 
   /** Starts, restarts and stops loops to match the stored sources. */
   update(secrets: readonly Observed<Secret>[]): void {
-    const sources = secrets.flatMap((secret) => readStoredSource(secret) ?? []);
+    const sources = secrets.flatMap((secret) => parseStoredSource(secret) ?? []);
     for (const [uid, loop] of this.#loops) {
       if (sources.some((source) => source.uid === uid)) continue;
       loop.stop.abort();
       this.#loops.delete(uid);
       void loop.stopped
         .then(() => loop.sync.cancelBuild("the source was removed"))
-        .then(() => this.#disownDeployments(loop.source.name));
+        .then(() => this.#detachApps(loop.source.name));
     }
     for (const source of sources) {
       const existingLoop = this.#loops.get(source.uid);
@@ -97,10 +97,10 @@ export class Poller {
    * already. This is repeated because a deploy that was still running may have marked them as managed by the source
    * again.
    */
-  async #disownDeployments(name: string): Promise<void> {
+  async #detachApps(name: string): Promise<void> {
     if (this.#signal.aborted || [...this.#loops.values()].some(({ source }) => source.name === name)) return;
-    const { log, disownDeployments } = this.#context;
-    await disownDeployments(name).catch((error: unknown) =>
+    const { log, detachApps } = this.#context;
+    await detachApps(name).catch((error: unknown) =>
       log.warn("cannot release the record of a removed Git source", { source: name, error: describeError(error) }),
     );
   }
@@ -132,7 +132,7 @@ export class Poller {
     const { clock, log } = this.#context;
     let lastError = "";
     let nextPollMs = clock.monotonicMs();
-    let progressChecks = 0;
+    let checksDuringRollout = 0;
     while (!signal.aborted) {
       // Give each iteration its own abort signal, to avoid a memory leak. Every request creates a child of the signal,
       // and children stay in memory until their parent is aborted.
@@ -149,9 +149,9 @@ export class Poller {
       else if (isPollDue)
         nextPollMs =
           clock.monotonicMs() + Math.min(source.definition.spec.intervalSeconds * 1000, sync.msUntilBuildRetry);
-      progressChecks = sync.isProgressing ? progressChecks + 1 : 0;
+      checksDuringRollout = sync.isProgressing ? checksDuringRollout + 1 : 0;
       const intervalMs = sync.hasOpenTrial ? trialCheckIntervalMs : workloadCheckIntervalMs;
-      const waitMs = progressChecks === 0 ? intervalMs : Math.min(progressChecks * 200, 5000);
+      const waitMs = checksDuringRollout === 0 ? intervalMs : Math.min(checksDuringRollout * 200, 5000);
       const untilPollMs = nextPollMs - clock.monotonicMs();
       await sync.trigger.sleep(clock, Math.max(0, Math.min(waitMs, untilPollMs)), seenTriggerCount, signal);
       // Make the next iteration a poll if a poll was triggered, or if the loop has just slept until the poll time. In

@@ -6,7 +6,7 @@
 import { sourceSecretPrefix as prefix } from "../wherry_api/deploy/source_secret.ts";
 
 export {
-  sourceSecretListOptions as sourceSecrets,
+  sourceSecretListOptions,
   sourceSecretRef as secretOfSource,
   sourceSecretType,
 } from "../wherry_api/deploy/source_secret.ts";

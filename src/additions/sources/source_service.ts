@@ -41,7 +41,7 @@ import {
   type Definition,
   encodeValue,
   listStoredSources,
-  readStoredSource,
+  parseStoredSource,
   type StoredSource,
   type SyncControl,
   signedData,
@@ -82,7 +82,7 @@ export class SourceService {
     const secret = await this.#context.client.get(secretKind, secretOfSource(name)).catch((error: unknown) => {
       if (!isNotFound(error)) throw error;
     });
-    const source = secret && readStoredSource(secret);
+    const source = secret && parseStoredSource(secret);
     // Respond with 404 if the caller has no permission on the source, so that its namespace is not revealed.
     if (!source || ![verb, "get"].some((each) => this.#isAllowed(each, source.definition.namespace, name)))
       throw new StatusError(404, "NotFound", `there is no source "${name}" that you may see. Run: wherry source list`);
@@ -155,7 +155,7 @@ export class SourceService {
     const draft = withChange({ ...source.definition, user, type: sourceTypeOf(source) }, change);
     const revision = this.#newRevision();
     const definition = await this.#validateDraft({ name, draft, source, revision, allow: change.allow }, signal);
-    return this.#replace(source, definition, revision);
+    return this.#replaceDefinition(source, definition, revision);
   }
 
   /**
@@ -185,7 +185,7 @@ export class SourceService {
     const revision = this.#newRevision();
     const approval = { commit: commit.id, revision, hazards: ids };
     this.#context.log.info("a commit was approved", { source: name, commit: commit.id, user: this.#caller.name });
-    return this.#replace(source, { ...source.definition, user, approval }, revision);
+    return this.#replaceDefinition(source, { ...source.definition, user, approval }, revision);
   }
 
   async getForUpdate(name: string): Promise<StoredSource> {
@@ -213,7 +213,7 @@ export class SourceService {
     return user;
   }
 
-  #replace(source: StoredSource, definition: Definition, revision: string): Promise<StoredSource> {
+  #replaceDefinition(source: StoredSource, definition: Definition, revision: string): Promise<StoredSource> {
     return this.#modify(source.name, "update", (current) => {
       if (current.uid !== source.uid || !equalJson(current.definition, source.definition))
         throw conflict("the source was changed by another request. Try again");
@@ -222,10 +222,10 @@ export class SourceService {
   }
 
   /** Requests a sync. If `forceRebuild` is true, the images are built again even if their inputs are unchanged. */
-  sync(name: string, rebuilds = false): Promise<StoredSource> {
+  sync(name: string, forceRebuild = false): Promise<StoredSource> {
     return this.#modify(name, "patch", ({ pausedBy }) => {
       if (pausedBy !== undefined) throw conflict(`the source is paused. Run: wherry source resume ${name}`);
-      return { control: { revision: this.#newRevision() }, rebuilds };
+      return { control: { revision: this.#newRevision() }, forceRebuild };
     });
   }
 
@@ -258,7 +258,7 @@ export class SourceService {
   async remove(name: string): Promise<StoredSource> {
     const source = await this.get(name, "delete");
     await this.#context.client.delete(secretKind, secretOfSource(name), { preconditions: { uid: source.uid } });
-    await this.#context.disownDeployments(name);
+    await this.#context.detachApps(name);
     return source;
   }
 
@@ -266,8 +266,8 @@ export class SourceService {
    * Validates a draft definition by fetching the newest commit and previewing it as the caller. Returns the complete
    * definition.
    */
-  async #validateDraft(check: DraftValidationRequest, signal: AbortSignal): Promise<Definition> {
-    const { name, draft, source, defaultNamespace, revision, allow = [] } = check;
+  async #validateDraft(request: DraftValidationRequest, signal: AbortSignal): Promise<Definition> {
+    const { name, draft, source, defaultNamespace, revision, allow = [] } = request;
     const attempt = createAttemptContext(this.#context, draft, signal);
     try {
       const ref = await resolveNewestCommit(this.#context, draft, signal);
@@ -347,16 +347,16 @@ export class SourceService {
     plan: (current: StoredSource) => {
       readonly control: SyncControl;
       readonly definition?: Definition;
-      readonly rebuilds?: boolean;
+      readonly forceRebuild?: boolean;
     },
   ): Promise<StoredSource> {
     const { client, signingKey } = this.#context;
     const read = () => this.get(name, verb);
     return updateSource(client, read, (current) => {
-      const { control, definition, rebuilds } = plan(current);
+      const { control, definition, forceRebuild } = plan(current);
       return {
         control: encodeValue(control),
-        ...(rebuilds && { rebuild: btoa(control.revision) }),
+        ...(forceRebuild && { rebuild: btoa(control.revision) }),
         ...(definition && signedData(signingKey, name, definition)),
       };
     });

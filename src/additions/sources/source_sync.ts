@@ -9,13 +9,13 @@ import { failuresOfDeletedWorkloads } from "../deploy/releases/workloads.ts";
 import type { BuildLog } from "./builds/build_log.ts";
 import type { Commit } from "./git/git.ts";
 import { appliedObjects } from "./inventory.ts";
-import { adoptLegacyProject, withCreatedUids } from "./legacy_project.ts";
+import { adoptLegacyProject, withMissingUidsFilledIn } from "./legacy_project.ts";
 import { type AttemptContext, createAttemptContext, failureOf } from "./load_commit.ts";
 import type { Failure } from "./source.ts";
 import { SourceError } from "./source_error.ts";
 import { authorizeSource } from "./source_user.ts";
 import type { StoredSource } from "./stored_source.ts";
-import { adoptCommit, applyCommit, recordInterruptedApply } from "./sync/apply_commit.ts";
+import { adoptAppliedCommit, applyCommit, recordInterruptedApply } from "./sync/apply_commit.ts";
 import { CommitLoader } from "./sync/commit_loader.ts";
 import { checkTrial, checkWorkloads, failureIfDegraded, measureDrift, withTrialFailure } from "./sync/health.ts";
 import { type SyncContext, SyncState } from "./sync/sync_state.ts";
@@ -135,7 +135,7 @@ export class SourceSync {
 
   async #adoptLegacyObjects(source: StoredSource, attempt: AttemptContext): Promise<void> {
     if (!this.#hasLegacyObjects) return;
-    this.#state.update({ objects: await withCreatedUids(attempt, this.#state.status.objects) });
+    this.#state.update({ objects: await withMissingUidsFilledIn(attempt, this.#state.status.objects) });
     const { previous = [] } = this.#state.previewOptions(source);
     this.#state.legacyProject = await adoptLegacyProject(attempt, source, appliedObjects(this.#state.status), previous);
     this.#hasAdoptedLegacyObjects = true;
@@ -184,7 +184,7 @@ export class SourceSync {
       if ("reason" in loaded) return loaded;
       commit = loaded.commit;
       if ("error" in loaded) throw loaded.error;
-      if (this.#state.isApplied(source, commit.id)) await adoptCommit(this.#state, source, attempt, loaded);
+      if (this.#state.isApplied(source, commit.id)) await adoptAppliedCommit(this.#state, source, attempt, loaded);
       else
         await applyCommit(this.#state, source, attempt, loaded).catch((cause) =>
           recordInterruptedApply(this.#state, source, loaded, cause),

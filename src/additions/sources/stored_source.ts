@@ -11,7 +11,7 @@ import type { Observed } from "../../kinds/kind.ts";
 import { StoredBuilds } from "./builds/stored_builds.ts";
 import { commitStatusSummary, StatusReports, StatusTarget } from "./commit_status/commit_status.ts";
 import { Credentials, type Source, SourceSpec, type SourceState, SourceStatus, SourceType } from "./source.ts";
-import { sourceOfSecret, sourceSecrets, sourceSecretType } from "./source_secrets.ts";
+import { sourceOfSecret, sourceSecretListOptions, sourceSecretType } from "./source_secrets.ts";
 import { StoredWebhook } from "./webhooks/webhook.ts";
 
 const Definition = z.object({
@@ -88,7 +88,7 @@ export function signedData(key: Uint8Array, name: string, definition: Definition
 }
 
 /** Parses a source from its Secret. Returns undefined if the Secret is not a source or has an unknown format. */
-export function readStoredSource({ metadata, type, data = {} }: Observed<Secret>): StoredSource | undefined {
+export function parseStoredSource({ metadata, type, data = {} }: Observed<Secret>): StoredSource | undefined {
   const name = sourceOfSecret(metadata.name);
   const definition = decodeValue(Definition, data.definition);
   if (type !== sourceSecretType || name === undefined || definition === undefined) return undefined;
@@ -115,7 +115,9 @@ export function readStoredSource({ metadata, type, data = {} }: Observed<Secret>
 }
 
 export async function listStoredSources(client: Client): Promise<StoredSource[]> {
-  return (await client.list(secretKind, sourceSecrets)).items.flatMap((secret) => readStoredSource(secret) ?? []);
+  return (await client.list(secretKind, sourceSecretListOptions)).items.flatMap(
+    (secret) => parseStoredSource(secret) ?? [],
+  );
 }
 
 export function sourceTypeOf({ definition, status }: Pick<StoredSource, "definition" | "status">): SourceType {

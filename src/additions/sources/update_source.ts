@@ -3,7 +3,7 @@ import type { Client } from "../../client/client.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { isConflict } from "../../kinds/meta/status_error.ts";
 import { secretOfSource } from "./source_secrets.ts";
-import { readStoredSource, type StoredSource } from "./stored_source.ts";
+import { parseStoredSource, type StoredSource } from "./stored_source.ts";
 
 const maxAttempts = 10;
 
@@ -29,7 +29,7 @@ export async function updateSource(
         "application/merge-patch+json",
         patch,
       );
-      return readStoredSource(secret) ?? current;
+      return parseStoredSource(secret) ?? current;
     } catch (error) {
       if (!isConflict(error) || attempt === maxAttempts) throw error;
     }

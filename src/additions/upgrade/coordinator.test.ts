@@ -46,7 +46,7 @@ class FakeCluster {
   onBackup = (): unknown => undefined;
   #leader = "s1";
   #revision = 0;
-  #leaderTerm = new AbortController();
+  #leadershipAbort = new AbortController();
   readonly #sim: Simulation;
   readonly #client: Client;
 
@@ -71,7 +71,7 @@ class FakeCluster {
   /** Interrupts the coordinator, as an election does. */
   elect(leader = this.#leader): void {
     this.#leader = leader;
-    this.#leaderTerm.abort();
+    this.#leadershipAbort.abort();
   }
 
   async run(request: object): Promise<Upgrade> {
@@ -80,8 +80,8 @@ class FakeCluster {
       "admin",
     );
     while (isUpgradeRunning(this.upgrade)) {
-      this.#leaderTerm = new AbortController();
-      await runUpgrade(this.#asUpgradeCluster(), this.#sim.log, this.#leaderTerm.signal);
+      this.#leadershipAbort = new AbortController();
+      await runUpgrade(this.#asUpgradeCluster(), this.#sim.log, this.#leadershipAbort.signal);
     }
     return this.upgrade;
   }
@@ -315,7 +315,7 @@ scenario("a rollback does not change a node that was upgraded manually", ["s1", 
 });
 
 scenario(
-  "if an upgrade took several runs, a rollback reverts the nodes of every run",
+  "if an upgrade took several runs, a rollback reverts the nodes that any of those runs upgraded",
   ["s1", "s2", "s3"],
   async (cluster) => {
     cluster.node("s3").fault = "crashes";

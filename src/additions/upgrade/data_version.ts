@@ -22,7 +22,7 @@ async function readRequirement(disk: Disk, dataDir: string): Promise<VersionRequ
 }
 
 /** Returns the reason why `version` must not open the data directory, or undefined if it may. */
-export async function whyTooOld(disk: Disk, dataDir: string, version: string): Promise<string | undefined> {
+export async function whyVersionIsTooOld(disk: Disk, dataDir: string, version: string): Promise<string | undefined> {
   const requirement = await readRequirement(disk, dataDir);
   if (requirement === "damaged")
     return `cannot tell which version the data directory requires, because ${requirementPath(dataDir)} is damaged. If this is the newest version that has run here, delete that file`;

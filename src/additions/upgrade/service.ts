@@ -19,7 +19,7 @@ const statusTimeoutMs = 1500;
 
 export function upgradeService(cluster: UpgradeCluster, random: Random): UpgradeService {
   /** Loads the stored state. Throws if an upgrade is in progress. */
-  const loadUnlessRunning = async () => {
+  const loadOrThrowIfRunning = async () => {
     const stored = await cluster.load();
     if (stored.upgrade === undefined || !isUpgradeRunning(stored.upgrade)) return stored;
     throw conflictError('another upgrade is in progress: follow it with "wherry upgrade --wait"');
@@ -31,13 +31,13 @@ export function upgradeService(cluster: UpgradeCluster, random: Random): Upgrade
     },
 
     async upload({ node = cluster.nodeName, ...chunk }) {
-      await loadUnlessRunning();
+      await loadOrThrowIfRunning();
       await cluster.call({ name: node, role: "server" }, { type: "write", ...chunk });
       return { node };
     },
 
     async start(request, user) {
-      const { upgrade: lastUpgrade, revision } = await loadUnlessRunning();
+      const { upgrade: lastUpgrade, revision } = await loadOrThrowIfRunning();
       const { archive, otherArchives, timeoutSeconds, soakSeconds = defaultSoakSeconds, skipBackup } = request;
       try {
         if (!skipBackup && cluster.backUp === undefined)
@@ -60,7 +60,7 @@ export function upgradeService(cluster: UpgradeCluster, random: Random): Upgrade
         // Delete the uploaded archive, unless another client has started an upgrade in the meantime. That upgrade may
         // need the archive.
         if (archive !== undefined)
-          await loadUnlessRunning()
+          await loadOrThrowIfRunning()
             .then(() => cluster.call({ name: archive.node, role: "server" }, { type: "discard" }))
             .catch(() => undefined);
         throw error;

@@ -145,7 +145,7 @@ export function nodeCsrProblem(node: string, csr: Readonly<Fields> | undefined):
   const expectedName = `system:node:${node}`;
   // Each OID is followed by its value: a type byte, a length byte and the content.
   const partsAfterOid = der.split(commonNameOid).slice(1);
-  const hasOnlyNodeName =
+  const allCommonNamesMatch =
     partsAfterOid.length > 0 && partsAfterOid.every((rest) => rest.slice(2, 2 + rest.charCodeAt(1)) === expectedName);
-  return hasOnlyNodeName ? undefined : `can only create a node CSR with CN=${expectedName}`;
+  return allCommonNamesMatch ? undefined : `can only create a node CSR with CN=${expectedName}`;
 }

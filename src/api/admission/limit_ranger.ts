@@ -110,10 +110,13 @@ function problemsOf(item: LimitRangeItem, request: AdmissionRequest): string[] {
   const { spec } = checkMessage(Pod, request.object).object;
   if (spec === undefined) return [];
   if (item.type === "Pod")
-    return amountProblems(item, { requests: podResources(spec, "requests"), limits: podResources(spec, "limits") });
+    return minMaxAndRatioProblems(item, {
+      requests: podResources(spec, "requests"),
+      limits: podResources(spec, "limits"),
+    });
   if (item.type !== "Container") return [];
   return [...spec.containers, ...(spec.initContainers ?? [])].flatMap(({ resources }) =>
-    amountProblems(item, {
+    minMaxAndRatioProblems(item, {
       requests: parseQuantities(resources?.requests),
       limits: parseQuantities(resources?.limits),
     }),
@@ -128,7 +131,7 @@ function pvcProblems(item: LimitRangeItem, { object }: AdmissionRequest): string
   return [...minProblems(item, amounts), ...maxProblems(item, amounts, "requests", ["requests"])];
 }
 
-function amountProblems(item: LimitRangeItem, amounts: RequestsAndLimits): string[] {
+function minMaxAndRatioProblems(item: LimitRangeItem, amounts: RequestsAndLimits): string[] {
   return [
     ...minProblems(item, amounts),
     ...maxProblems(item, amounts, "limits", ["limits", "requests"]),

@@ -94,12 +94,12 @@ export async function kindMatchedByPolicy(
   const kindMatchedBy = (rules: readonly Rule[]) => kindMatchedByRules(rules, request, matchPolicy, kinds);
   if (kindMatchedBy(excludeResourceRules) !== undefined) return undefined;
   const kind = resourceRules.length === 0 ? request.kind : kindMatchedBy(resourceRules);
-  if (kind === undefined || !matchesObject(match.objectSelector, request)) return undefined;
-  return (await matchesNamespace(match.namespaceSelector, request, storage)) ? kind : undefined;
+  if (kind === undefined || !matchesObjectSelector(match.objectSelector, request)) return undefined;
+  return (await matchesNamespaceSelector(match.namespaceSelector, request, storage)) ? kind : undefined;
 }
 
 /** True if the new or the old object matches. */
-export function matchesObject(selector: Selector, { object, old }: AdmissionRequest): boolean {
+export function matchesObjectSelector(selector: Selector, { object, old }: AdmissionRequest): boolean {
   const requirements = requirementsOf(selector) ?? [];
   if (requirements.length === 0) return true;
   return [object, old].some((each) => each !== undefined && matchesLabels(requirements, each.metadata?.labels));
@@ -109,7 +109,7 @@ export function matchesObject(selector: Selector, { object, old }: AdmissionRequ
  * Whether the request's namespace matches the selector. Cluster-scoped objects other than Namespaces always match.
  * Throws NotFound if the namespace does not exist.
  */
-export async function matchesNamespace(
+export async function matchesNamespaceSelector(
   selector: Selector,
   request: AdmissionRequest,
   storage: ObjectStorage,

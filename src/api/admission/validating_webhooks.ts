@@ -31,7 +31,7 @@ export class ValidatingWebhooks implements AdmissionPlugin {
         // If the webhook matches, this is the request converted to the API version that the webhook expects.
         const convertedRequest = await this.#invoker.match(hook, request);
         if (convertedRequest === undefined) return;
-        const response = await this.#invoker.call(hook, convertedRequest, false);
+        const response = await this.#invoker.call(hook, convertedRequest, /* isMutating */ false);
         // There is no response if the call failed and the webhook's failurePolicy is Ignore.
         if (response === undefined)
           request.auditAnnotations.set(

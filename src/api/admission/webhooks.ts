@@ -7,7 +7,7 @@ import type { ObjectStorage } from "../registry/storage/object_storage.ts";
 import type { WebhookClient } from "../webhook_client.ts";
 import { type AdmissionRequest, admissionForbidden } from "./admission.ts";
 import type { MatchConditions } from "./match_conditions.ts";
-import { kindMatchedByRules, matchesNamespace, matchesObject } from "./matching.ts";
+import { kindMatchedByRules, matchesNamespaceSelector, matchesObjectSelector } from "./matching.ts";
 import { convertRequest } from "./request_versions.ts";
 import {
   buildAdmissionReview,
@@ -46,8 +46,8 @@ export class WebhookInvoker {
     const { rules = [], matchConditions = [] } = webhook;
     const kind = kindMatchedByRules(rules, request, webhook.matchPolicy, this.#options.kinds);
     if (kind === undefined) return undefined;
-    if (!matchesObject(webhook.objectSelector, request)) return undefined;
-    if (!(await matchesNamespace(webhook.namespaceSelector, request, this.#options.storage))) return undefined;
+    if (!matchesObjectSelector(webhook.objectSelector, request)) return undefined;
+    if (!(await matchesNamespaceSelector(webhook.namespaceSelector, request, this.#options.storage))) return undefined;
     const convertedRequest = await convertRequest(request, kind);
     if (matchConditions.length === 0) return convertedRequest;
     try {

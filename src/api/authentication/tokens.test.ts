@@ -112,7 +112,7 @@ describe("a ServiceAccount's token", () => {
     expect((await other.authentication.tokens.identityOf(token))?.name).toBe(accountUserName);
   });
 
-  test("stays verifiable after key rotation, which publishes the new key a day before using it", async () => {
+  test("stays verifiable after a key rotation, and the new key is published a day before it is used", async () => {
     const cluster = await startCluster();
     const { keys } = cluster.core.authentication;
     await keys.load();
@@ -150,16 +150,19 @@ test("a legacy token is valid only while its Secret contains it", async () => {
  * Signs a token of the kind that servers on older Wherry releases use to call each other. `serverName` is the calling
  * server. In these tests, only the server "boat" runs an older release.
  */
-async function serverToken({ core, clock }: Awaited<ReturnType<typeof startCluster>>, sub: string): Promise<string> {
+async function signLegacyServerToken(
+  { core, clock }: Awaited<ReturnType<typeof startCluster>>,
+  serverName: string,
+): Promise<string> {
   await core.authentication.keys.load();
   const { privateKey, id } = core.authentication.keys.current();
-  return signJwt({ iss: "wherry/server", sub, exp: Math.floor(clock.now() / 1000) + 600 }, privateKey, id);
+  return signJwt({ iss: "wherry/server", sub: serverName, exp: Math.floor(clock.now() / 1000) + 600 }, privateKey, id);
 }
 
 test("a token without audiences passes a TokenReview only for the API server's audience", async () => {
   const cluster = await startCluster();
   const { tokens } = cluster.core.authentication;
-  const token = await serverToken(cluster, "boat");
+  const token = await signLegacyServerToken(cluster, "boat");
   expect(await tokens.review(token, ["vault"])).toBeUndefined();
   const [serverAudience = ""] = tokens.audiences;
   expect(await tokens.review(token, ["vault", serverAudience])).toMatchObject({ audiences: [serverAudience] });
@@ -196,8 +199,8 @@ test("a bootstrap token authenticates as a bootstrapper only if it is enabled fo
 test("a server-to-server token is rejected if it has expired, or if its server no longer runs an older release", async () => {
   const cluster = await startCluster();
   const { tokens, keys } = cluster.core.authentication;
-  const token = await serverToken(cluster, "boat");
-  expect(await tokens.identityOf(await serverToken(cluster, "upgraded"))).toBeUndefined();
+  const token = await signLegacyServerToken(cluster, "boat");
+  expect(await tokens.identityOf(await signLegacyServerToken(cluster, "upgraded"))).toBeUndefined();
   expect(await tokens.identityOf(token)).toEqual({
     name: "system:wherry:server:boat",
     groups: ["system:wherry:servers", "system:authenticated"],

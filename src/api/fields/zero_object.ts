@@ -28,7 +28,7 @@ const structFieldNames: ReadonlySet<string> = new Set([
  * Overrides `structFieldNames` for field names that are a struct in one Go type and a pointer in another. The key is
  * "TYPE.FIELD", and true means a struct.
  */
-const isStructOverrides: Readonly<Record<string, boolean>> = {
+const structFieldOverrides: Readonly<Record<string, boolean>> = {
   "PersistentVolumeClaimSpec.resources": true,
   "ReplicationControllerSpec.template": false,
 };
@@ -49,7 +49,7 @@ export function zeroObject(schema: Message): Readonly<Fields> {
       const type = fieldType(field);
       const isStruct =
         type.type === "message" &&
-        (isStructOverrides[`${shortName(schema)}.${name}`] ?? (field.required || structFieldNames.has(name)));
+        (structFieldOverrides[`${shortName(schema)}.${name}`] ?? (field.required || structFieldNames.has(name)));
       if (isStruct) zero[name] = type.mapType === "atomic" ? {} : zeroObject(type);
       else if (!field.required) continue;
       else if (type.type === "list") zero[name] = [];

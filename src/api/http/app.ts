@@ -93,13 +93,14 @@ export function createHttpHandler(httpOptions: HttpOptions): ApiHandler {
       authorize(options.authorizer, { identity, verb: req.method.toLowerCase(), path: env.url.pathname });
       return handle(context, identity);
     };
-  const get = (path: string, handle: AuthenticatedHandler) => app.get(path, authenticated(authorizedByPath(handle)));
+  const addGetRoute = (path: string, handle: AuthenticatedHandler) =>
+    app.get(path, authenticated(authorizedByPath(handle)));
   /**
    * Registers a GET route that first reloads the kinds from the stored CRDs. This guarantees that a CRD appears in
    * discovery as soon as a client sees it as Established.
    */
-  const getWithFreshKinds = (path: string, handle: AuthenticatedHandler) =>
-    get(path, async (context, identity) => {
+  const addGetRouteWithFreshKinds = (path: string, handle: AuthenticatedHandler) =>
+    addGetRoute(path, async (context, identity) => {
       await refreshKinds(options);
       return handle(context, identity);
     });
@@ -108,7 +109,7 @@ export function createHttpHandler(httpOptions: HttpOptions): ApiHandler {
     allowAnonymous((context) => healthResponse(path, context.env.url, options.checks ?? []));
   for (const path of ["healthz", "livez", "readyz"] as const) {
     app.get(`/${path}`, health(path));
-    get(`/${path}/:check{.+}`, async ({ req }) => {
+    addGetRoute(`/${path}/:check{.+}`, async ({ req }) => {
       const check = req.param("check") ?? "";
       return (await healthCheckResponse(path, check, options.checks ?? [])) ?? pathNotFound();
     });
@@ -120,11 +121,11 @@ export function createHttpHandler(httpOptions: HttpOptions): ApiHandler {
 
   addWherryRoutes(app, options, authenticated);
 
-  get("/metrics", async () =>
+  addGetRoute("/metrics", async () =>
     textResponse(200, metrics.text(version) + requestControl.metricsText() + ((await options.metrics?.()) ?? "")),
   );
-  get("/.well-known/openid-configuration", (context) => openidConfigResponse(options, context.env.url.host));
-  get("/openid/v1/jwks", () => jwksResponse(options));
+  addGetRoute("/.well-known/openid-configuration", (context) => openidConfigResponse(options, context.env.url.host));
+  addGetRoute("/openid/v1/jwks", () => jwksResponse(options));
   const acceptHeaderOf = (context: Context<HonoEnv>) => context.req.header("accept") ?? null;
   /**
    * Finishes a discovery response. Aggregated discovery gets an ETag, because clients request it before almost every
@@ -136,37 +137,41 @@ export function createHttpHandler(httpOptions: HttpOptions): ApiHandler {
         ? withEtag(context.req.raw, resolved)
         : prettyPrint(context, resolved),
     );
-  getWithFreshKinds("/api", (context) =>
+  addGetRouteWithFreshKinds("/api", (context) =>
     discoveryResponse(context, discovery.core(acceptHeaderOf(context), context.env.url.host)),
   );
   const { aggregator } = options;
-  getWithFreshKinds("/apis", (context) => {
+  addGetRouteWithFreshKinds("/apis", (context) => {
     const local = discovery.groups(acceptHeaderOf(context));
     return discoveryResponse(context, aggregator?.withGroups(local) ?? local);
   });
-  getWithFreshKinds("/apis/:group", (context) => {
+  addGetRouteWithFreshKinds("/apis/:group", (context) => {
     const name = context.req.param("group") ?? "";
     const local = discovery.group(name);
     return prettyPrint(context, aggregator?.withVersions(name, local) ?? local);
   });
-  get("/api/:version", (context) => prettyPrint(context, discovery.resources("", context.req.param("version") ?? "")));
-  getWithFreshKinds("/apis/:group/:version", async (context, identity) => {
+  addGetRoute("/api/:version", (context) =>
+    prettyPrint(context, discovery.resources("", context.req.param("version") ?? "")),
+  );
+  addGetRouteWithFreshKinds("/apis/:group/:version", async (context, identity) => {
     const [group = "", version = ""] = [context.req.param("group"), context.req.param("version")];
     const extension = aggregator?.find(group, version);
     if (!extension || discovery.kindsOf(group, version))
       return prettyPrint(context, discovery.resources(group, version));
     return expectResponse(await aggregator?.proxy(extension, context.req.raw, identity, context.env.peer));
   });
-  getWithFreshKinds("/openapi/v2", async (context) => openApi.v2(context.req.raw, await aggregator?.definitions()));
-  getWithFreshKinds("/openapi/v3", () => aggregator?.withOpenApi(openApi.index()) ?? openApi.index());
-  getWithFreshKinds("/openapi/v3/*", async (context, identity) => {
+  addGetRouteWithFreshKinds("/openapi/v2", async (context) =>
+    openApi.v2(context.req.raw, await aggregator?.definitions()),
+  );
+  addGetRouteWithFreshKinds("/openapi/v3", () => aggregator?.withOpenApi(openApi.index()) ?? openApi.index());
+  addGetRouteWithFreshKinds("/openapi/v3/*", async (context, identity) => {
     const path = context.env.url.pathname.slice("/openapi/v3/".length);
     const local = await openApi.document(path, context.req.raw);
     const extension = local.status === 404 ? aggregator?.findByDocumentPath(path) : undefined;
     if (!extension) return local;
     return expectResponse(await aggregator?.proxy(extension, context.req.raw, identity, context.env.peer));
   });
-  get("/", (context) => prettyPrint(context, jsonResponse(200, { paths: rootPaths(discovery) })));
+  addGetRoute("/", (context) => prettyPrint(context, jsonResponse(200, { paths: rootPaths(discovery) })));
   const resourceRoute = authenticated(async (context, identity) => {
     const { env, req } = context;
     let resource = resolveResourceRequest(options, req.raw, env, identity);

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { VirtualClock } from "../../sim/clock.ts";
 import { Deadlines } from "./deadlines.ts";
 
-test("an expired deadline fires once, and the clock is not read while there are no deadlines", async () => {
+test("an expired deadline fires once, and the clock is not read after the only deadline was cancelled", async () => {
   const clock = new VirtualClock();
   let clockReads = 0;
   const countingClock = {

@@ -70,7 +70,7 @@ export interface HttpOptions {
   readonly images?: () => ImageService | undefined;
   readonly upgrades?: UpgradeService | undefined;
   /** Runs an operation on the volumes of any node. */
-  readonly volumes?: RunNodeOperation;
+  readonly runVolumeOperation?: RunNodeOperation;
   /**
    * Returns traffic statistics for the pods in the namespaces that `isVisible` accepts. If it is absent, the traffic
    * route returns 404.

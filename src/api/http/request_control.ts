@@ -2,8 +2,8 @@
 import { type ProtocolSwitch, type WebSocketAccept, whenWritten } from "../../env/http.ts";
 import { uuid } from "../../env/random.ts";
 import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
-import { durationMs } from "../../kinds/meta/timestamp.ts";
-import { type Attributes, isMaster } from "../authorization.ts";
+import { parseGoDurationMs } from "../../kinds/meta/timestamp.ts";
+import { type Attributes, isInSystemMasters } from "../authorization.ts";
 import type { Identity } from "../core.ts";
 import type { AdmissionTicket, FlowControl, PriorityLevelMetrics } from "../flowcontrol/flow_control.ts";
 import { anonymous, unauthorizedError } from "./authentication.ts";
@@ -109,7 +109,7 @@ export class RequestControl {
     ctx.authenticatedAtMs = this.#options.clock.monotonicMs();
     validateTimeout(ctx);
     // Members of system:masters are always exempt from flow control, so that they can repair broken FlowSchemas.
-    const isExempt = flowControl === undefined || isMaster(identity);
+    const isExempt = flowControl === undefined || isInSystemMasters(identity);
     if (isExempt && audit === undefined) return handle();
     return this.#serveWithFlowControlAndAudit(
       ctx,
@@ -178,7 +178,7 @@ export class RequestControl {
     const { flowControl, audit } = this.#options;
     const attributes = requestAttributes(request.method, ctx, identity);
     const ticket =
-      flowControl && !isMaster(identity) ? await flowControl.admit(attributes, { isStream: true }) : undefined;
+      flowControl && !isInSystemMasters(identity) ? await flowControl.admit(attributes, { isStream: true }) : undefined;
     const auditRecord = audit?.begin(ctx, request, attributes, realIdentity);
     let response: UpgradeResult;
     try {
@@ -290,6 +290,6 @@ function timeoutError(): StatusError {
 
 /** Returns undefined if the duration is invalid or negative. */
 function parseTimeoutMs(text: string): number | undefined {
-  const ms = durationMs(text);
+  const ms = parseGoDurationMs(text);
   return ms !== undefined && ms < 0 ? undefined : ms;
 }

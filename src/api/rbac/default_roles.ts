@@ -281,7 +281,7 @@ function metadataOf(name: string, labels: Record<string, string> = {}, namespace
   };
 }
 
-const gatewayRoutes = "httproutes grpcroutes tlsroutes tcproutes udproutes backendtlspolicies";
+const editableGatewayResources = "httproutes grpcroutes tlsroutes tcproutes udproutes backendtlspolicies";
 const adminGatewayResources = "gateways listenersets referencegrants";
 
 /**
@@ -289,8 +289,8 @@ const adminGatewayResources = "gateways listenersets referencegrants";
  * they open ports. The same applies to ReferenceGrants, because they expose Services and Secrets to other namespaces.
  */
 const gatewayRules: Readonly<Record<string, RuleFactory>> = {
-  view: allow(readVerbs, gatewayGroup, `${gatewayRoutes} ${adminGatewayResources}`),
-  edit: allow(writeVerbs, gatewayGroup, gatewayRoutes),
+  view: allow(readVerbs, gatewayGroup, `${editableGatewayResources} ${adminGatewayResources}`),
+  edit: allow(writeVerbs, gatewayGroup, editableGatewayResources),
   admin: allow(writeVerbs, gatewayGroup, adminGatewayResources),
 };
 

@@ -56,7 +56,7 @@ describe("a permission", () => {
     expect((await rejectionOf(list({ namespace: "shop" }))).code).toBe(403);
   });
 
-  test("with only the patch verb does not allow server-side apply to create an object", async () => {
+  test("to patch, without a permission to create, does not let server-side apply create an object", async () => {
     const cluster = await startCluster();
     const scope = { namespace: "shop" };
     const createRoleWithVerbs = (...verbs: string[]) =>
@@ -182,7 +182,7 @@ describe("a user who grants permissions", () => {
     await cluster.create("rolebindings", binding("b4", "ClusterRole", "view", user("bob")), asClerk);
   });
 
-  test("is rejected if the role has too many permissions to compare with their own", async () => {
+  test("is rejected if the new role has too many permissions for the privilege escalation check", async () => {
     const manyNames = Array.from({ length: 300 }, (_, at) => `r${at}`);
     const error = await rejectionOf(
       cluster.create("roles", role("huge", { verbs: manyNames, apiGroups: manyNames, resources: manyNames }), asClerk),

@@ -49,11 +49,11 @@ import { ObjectStorage, storeUnavailable } from "./storage/object_storage.ts";
 import { StoredValueError } from "./storage/stored_value.ts";
 import { TtlLeases } from "./storage/ttl_leases.ts";
 import { admitSubresource } from "./verbs/admit.ts";
-import { dispatch, methodNotAllowed, unknownResource } from "./verbs/dispatch.ts";
+import { dispatch, methodNotAllowedError, unknownResourceError } from "./verbs/dispatch.ts";
 import { expiredError } from "./watch/change_feed.ts";
 import { WatchHub } from "./watch/hub.ts";
 import { ObjectWatch, parseWatchQuery } from "./watch/watch.ts";
-import { WatchFilters } from "./watch/watch_filter.ts";
+import { SharedWatchFilters } from "./watch/watch_filter.ts";
 import { WatchedObjects } from "./watch/watched_objects.ts";
 
 export interface ApiCoreOptions {
@@ -86,7 +86,7 @@ export interface ApiCoreOptions {
   /** Encrypts some resources in the store. */
   readonly cipher?: ValueCipher;
   /** Loads the built-in CustomResourceDefinitions. A CRD in the store overrides a built-in CRD with the same name. */
-  readonly builtInDefinitions?: CrdTrackerOptions["loadBuiltIn"];
+  readonly loadBuiltInCrds?: CrdTrackerOptions["loadBuiltIn"];
   /** Called after each update that is stored. */
   readonly onUpdated?: Registry["onUpdated"];
 }
@@ -129,7 +129,7 @@ export function createApiCore(options: ApiCoreOptions): RunningApiCore {
   const registry: Registry = {
     storage,
     kinds: options.kinds,
-    definitions: new CrdTracker({ ...options, storage, hub, webhooks, loadBuiltIn: options.builtInDefinitions }),
+    crdTracker: new CrdTracker({ ...options, storage, hub, webhooks, loadBuiltIn: options.loadBuiltInCrds }),
     clock,
     random,
     log,
@@ -143,7 +143,7 @@ export function createApiCore(options: ApiCoreOptions): RunningApiCore {
       ...(extraNodeAccess ? [extraNodeAccess.admission] : []),
     ]),
     hub,
-    watchFilters: new WatchFilters(),
+    watchFilters: new SharedWatchFilters(),
     indexes: new FieldIndexes(storage, hub),
     ttlLeases: new TtlLeases(store, clock),
     leaseRenewals: new LeaseRenewals(clock, (nodeName) => options.isServerReachable?.(nodeName) === true),
@@ -207,7 +207,7 @@ class Core implements RunningApiCore {
       const { group, version, plural } = request.resource;
       // If the resource is unknown, reload the CRDs, because its CRD may just have been created through another server.
       if (registry.kinds.byResourceOrFallback(group, version, plural) === undefined)
-        await registry.definitions.refresh();
+        await registry.crdTracker.refresh();
       const kind = kindOf(registry, request);
       const { namespace, identity, auditAnnotations } = request;
       const response = await dispatch(registry, { kind, namespace, identity, auditAnnotations }, request);
@@ -238,7 +238,7 @@ class Core implements RunningApiCore {
       const start = () => {
         authorize(authorizer, attributesOf(request, "watch"));
         const kind = kindOf(registry, request);
-        if (kind.verbs && !kind.verbs.includes("watch")) throw methodNotAllowed();
+        if (kind.verbs && !kind.verbs.includes("watch")) throw methodNotAllowedError();
         const scope = { kind, namespace: request.namespace, identity: request.identity };
         const nameSelector: Readonly<Record<string, string>> =
           request.name === undefined ? {} : { fieldSelector: `metadata.name=${request.name}` };
@@ -267,12 +267,12 @@ class Core implements RunningApiCore {
   }
 
   refreshKinds(): Promise<void> {
-    return this.#registry.definitions.refresh();
+    return this.#registry.crdTracker.refresh();
   }
 
   close(): void {
     this.#stop();
-    this.#registry.definitions.close();
+    this.#registry.crdTracker.close();
     this.authentication.stop();
     this.#registry.hub.close();
   }
@@ -313,8 +313,8 @@ function statusErrorFromStoreError(error: StoreError): StatusError {
 
 function kindOf(registry: Registry, { resource, namespace, name, subresource }: CoreTarget): AnyKind {
   const kind = registry.kinds.byResourceOrFallback(resource.group, resource.version, resource.plural);
-  if (kind === undefined || (!kind.namespaced && namespace !== undefined)) throw unknownResource();
-  if (subresource !== undefined && name === undefined) throw unknownResource();
+  if (kind === undefined || (!kind.namespaced && namespace !== undefined)) throw unknownResourceError();
+  if (subresource !== undefined && name === undefined) throw unknownResourceError();
   if (kind.namespaced && namespace === undefined && name !== undefined)
     throw badRequest("an empty namespace may not be set when a resource name is provided");
   return kind;

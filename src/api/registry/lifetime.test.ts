@@ -80,7 +80,7 @@ describe("events", () => {
     type: "Normal",
   });
 
-  test("created within five minutes of each other share a store lease (as in etcd), and expire with that lease", async () => {
+  test("share one etcd-style store lease if they are created within five minutes, and expire with that lease", async () => {
     const cluster = await TestCluster.started();
     await cluster.create("events", event("a"));
     await cluster.create("events", event("b"));

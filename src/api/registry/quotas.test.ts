@@ -140,7 +140,7 @@ describe("a quota", () => {
     expect(await quotaUsage(cluster)).toEqual({ "requests.memory": "500Mi" });
   });
 
-  test("rejects the quota controller's first status update if a pod was created after the controller read the quota", async () => {
+  test("rejects the controller's initial usage count if a concurrent pod creation has made it stale", async () => {
     const cluster = await TestCluster.started();
     const quota = await cluster.create("resourcequotas", { metadata: { name: "q" }, spec: { hard: { pods: "1" } } });
     await cluster.create("pods", pod("a"));

@@ -16,13 +16,13 @@ import type { LeaseRenewals } from "./storage/lease_renewals.ts";
 import type { ObjectStorage } from "./storage/object_storage.ts";
 import type { TtlLeases } from "./storage/ttl_leases.ts";
 import type { WatchHub } from "./watch/hub.ts";
-import type { WatchFilters } from "./watch/watch_filter.ts";
+import type { SharedWatchFilters } from "./watch/watch_filter.ts";
 
 /** The dependencies that the handlers of all API verbs (get, create, update and so on) share. */
 export interface Registry {
   readonly storage: ObjectStorage;
   readonly kinds: KindRegistry;
-  readonly definitions: CrdTracker;
+  readonly crdTracker: CrdTracker;
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;
@@ -30,7 +30,7 @@ export interface Registry {
   readonly admission: readonly AdmissionPlugin[];
   /** Distributes the store's change events to all watches. */
   readonly hub: WatchHub;
-  readonly watchFilters: WatchFilters;
+  readonly watchFilters: SharedWatchFilters;
   readonly indexes: FieldIndexes;
   /** The etcd-style leases that make objects such as Events expire. */
   readonly ttlLeases: TtlLeases;

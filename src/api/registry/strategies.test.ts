@@ -111,7 +111,7 @@ test("validates a Binding's node name and labels, and the length of a device hea
   );
 });
 
-test('if several classes are annotated as the default, tables show "(default)" for all such IngressClasses but for only one StorageClass', () => {
+test('with several default classes, tables mark only one StorageClass as "(default)", but every default IngressClass', () => {
   const nameCells = (plural: string, annotation: string) => {
     const items = ["2026-01-02", "2026-01-01", "2026-01-02"].map((day, index) => ({
       metadata: { name: `c${index}`, creationTimestamp: `${day}T00:00:00Z`, annotations: { [annotation]: "true" } },

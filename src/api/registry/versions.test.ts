@@ -103,7 +103,7 @@ describe("an autoscaler served in two versions", () => {
     conditions: [{ type: "AbleToScale", status: "True", lastTransitionTime: "2026-11-23T21:00:00Z" }],
   };
 
-  test("if a v1 client omits the round-trip annotations, a status update keeps the metrics and a spec update keeps the status", async () => {
+  test("a v1 client that omits the round-trip annotations does not erase the metrics (status update) or the status (spec update)", async () => {
     const cluster = await startVersionedCluster();
     const spec = { scaleTargetRef, maxReplicas: 5, metrics };
     const created = await cluster.create(plural, { metadata: { name: "web" }, spec }, viaVersion("v2"));

@@ -29,7 +29,7 @@ function normalizeVersion(text: string): string {
   return `${[major, minor, patch].map((part) => part.replace(/^0+(?=\d)/, "")).join(".")}${rest}`;
 }
 
-function versionOf(text: string, normalize: boolean): VersionValue | CelError {
+function parseVersion(text: string, normalize: boolean): VersionValue | CelError {
   const match = semverPattern.exec(text.length > 1_000 ? "" : normalize ? normalizeVersion(text) : text);
   if (match === null)
     return new CelError(
@@ -61,16 +61,20 @@ function compareVersions(a: VersionValue, b: VersionValue): number {
 }
 
 export const versionLibrary = new Library()
-  .add("semver(string) -> kubernetes.Semver", (text: string) => versionOf(text, /* normalize */ false), traversalCost())
-  .add("semver(string, bool) -> kubernetes.Semver", versionOf, traversalCost())
+  .add(
+    "semver(string) -> kubernetes.Semver",
+    (text: string) => parseVersion(text, /* normalize */ false),
+    traversalCost(),
+  )
+  .add("semver(string, bool) -> kubernetes.Semver", parseVersion, traversalCost())
   .add(
     "isSemver(string) -> bool",
-    (text: string) => versionOf(text, /* normalize */ false) instanceof VersionValue,
+    (text: string) => parseVersion(text, /* normalize */ false) instanceof VersionValue,
     traversalCost(),
   )
   .add(
     "isSemver(string, bool) -> bool",
-    (text: string, normalize: boolean) => versionOf(text, normalize) instanceof VersionValue,
+    (text: string, normalize: boolean) => parseVersion(text, normalize) instanceof VersionValue,
     traversalCost(),
   )
   .add("kubernetes.Semver.major() -> int", ({ numbers }: VersionValue) => numbers[0])

@@ -5,7 +5,7 @@
 
 import type { Backup } from "../../additions/backup/archive.ts";
 import { BackupError } from "../../additions/backup/backup_error.ts";
-import { namesIn, readNamespaceFromBackup } from "../../additions/backup/objects.ts";
+import { objectNamesInBackup, readNamespaceFromBackup } from "../../additions/backup/objects.ts";
 import { restoreBackup } from "../../additions/backup/restore.ts";
 import { restoredSettingsFile } from "../../additions/backup/restored_settings.ts";
 import { protectExistingEntries } from "../../additions/installation/data_directory.ts";
@@ -61,9 +61,14 @@ export async function restoreCluster(cli: Cli, source: RestoreSource, flags: Clu
   const { path, backup, repository } = source;
   const { dataDir, revision } = flags;
   const { manifest } = backup;
-  const nodeMap = parseNodeMap(flags.mapNode ?? [], namesIn(backup, "nodes", revision));
+  const nodeMap = parseNodeMap(flags.mapNode ?? [], objectNamesInBackup(backup, "nodes", revision));
   const resticRepository = repository && requireRestoreTools(cli).restic.open(repository, new AbortController().signal);
-  const inventoryInput = savedInventoryInput(backup, namesIn(backup, "namespaces", revision), revision, env.random);
+  const inventoryInput = savedInventoryInput(
+    backup,
+    objectNamesInBackup(backup, "namespaces", revision),
+    revision,
+    env.random,
+  );
   const contents = new BackupContents(
     source,
     (await resticRepository?.snapshots().catch(rethrowWithNoVolumesHint)) ?? [],
@@ -129,7 +134,7 @@ function rethrowWithNoVolumesHint(error: unknown): never {
 }
 
 function allObjects({ env }: Cli, backup: Backup, revision: number | undefined): unknown {
-  return namesIn(backup, "namespaces", revision).map(
+  return objectNamesInBackup(backup, "namespaces", revision).map(
     (name) => readNamespaceFromBackup(backup, name, revision, env.random).objects,
   );
 }

@@ -57,7 +57,7 @@ export async function openSource(
   if (files === undefined && flags.at !== undefined)
     throw new UsageError(`--at chooses among the backups in a directory or bucket, and ${location} is not one`);
   const archives = await Archives.open(cli, files === undefined ? directoryOf(location) : location, flags);
-  if (files === undefined) return archives.source(baseName(location));
+  if (files === undefined) return archives.readRestoreSource(baseName(location));
   const { name, otherClusterArchives, undecryptableArchives } = await chooseBackup(
     { source: location, files, atMs: flags.at, clusterUid },
     archives,
@@ -69,7 +69,7 @@ export async function openSource(
     await cli.warn(`WARNING: ignoring newer backups that this key does not open: ${undecryptableArchives.join(", ")}`);
   const openOther = async (other: string): Promise<OpenedSource> => {
     await cli.warn(`Using ${other}, the backup of ${parseBackupName(other)?.created}`);
-    return { ...(await archives.source(other)), openOther };
+    return { ...(await archives.readRestoreSource(other)), openOther };
   };
   return openOther(name);
 }
@@ -128,7 +128,7 @@ class Archives implements ArchiveReader {
     }
   }
 
-  async source(name: string): Promise<RestoreSource> {
+  async readRestoreSource(name: string): Promise<RestoreSource> {
     const [cli, to, destination] = [this.#cli, this.#location, this.#destination];
     const { backup, decryption } = await this.#read(name);
     if (!this.#flags.volumes) return { path: this.#pathOf(name), backup, repository: undefined };

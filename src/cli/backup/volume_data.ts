@@ -15,7 +15,7 @@ import {
 import type { BackupProgress } from "../../additions/volumes/backup/volume_backup.ts";
 import { describeError } from "../../env/log.ts";
 import { integerValue, tryParseQuantity } from "../../kinds/machinery/quantity.ts";
-import { durationMs } from "../../kinds/meta/timestamp.ts";
+import { parseGoDurationMs } from "../../kinds/meta/timestamp.ts";
 import type { Cli } from "../cli.ts";
 import { printable } from "../output/table.ts";
 import { connectVolumeCluster } from "../volumes/volume_cluster.ts";
@@ -43,7 +43,7 @@ export const commandLimitOption = new Option(
   "--command-limit <duration>",
   "Stop a namespace's backup commands after this total time on a node (default: 8h)",
 ).argParser((text): number => {
-  const limitMs = Math.round(durationMs(text) ?? 0);
+  const limitMs = Math.round(parseGoDurationMs(text) ?? 0);
   if (limitMs >= 1000 && limitMs <= 7 * 24 * 3_600_000) return limitMs;
   throw new InvalidArgumentError("It must be a duration from 1s to 168h, such as 2h.");
 });

@@ -24,13 +24,13 @@ export interface BuildFlags {
   readonly buildContext?: readonly string[] | undefined;
 }
 
-export async function buildRequestFromFlags(cli: Cli, contextPath: string, flags: BuildFlags): Promise<PreparedBuild> {
+export async function prepareBuildFromFlags(cli: Cli, contextPath: string, flags: BuildFlags): Promise<PreparedBuild> {
   const { workingDirectory, environment } = cli.env;
   const context = absolutePath(workingDirectory, contextPath);
   const build = {
     context,
     dockerfile: flags.file && absolutePath(workingDirectory, flags.file),
-    args: buildArguments(flags.buildArg, environment),
+    args: parseBuildArgs(flags.buildArg, environment),
     target: flags.target,
     labels: flags.label && Object.fromEntries(flags.label.map(splitPair).map(([name, value = ""]) => [name, value])),
     no_cache: flags.cache === false,
@@ -39,7 +39,7 @@ export async function buildRequestFromFlags(cli: Cli, contextPath: string, flags
   };
   const secrets = (flags.secret ?? []).map((text) => parseSecret(cli, text));
   try {
-    return await prepareBuild(diskBuildFiles(cli), flags.name ?? defaultName(context), { build, secrets });
+    return await prepareBuild(diskBuildFiles(cli), flags.name ?? defaultImageName(context), { build, secrets });
   } catch (error) {
     const isUsageError = error instanceof BuildFailed && /^(invalid build|the build context)/.test(error.message);
     throw isUsageError ? new UsageError(error.message) : error;
@@ -50,7 +50,7 @@ export async function buildRequestFromFlags(cli: Cli, contextPath: string, flags
  * Parses the `--build-arg` flags. As in Docker, a plain NAME takes its value from the environment variable NAME, and is
  * omitted if that variable is not set.
  */
-export function buildArguments(
+export function parseBuildArgs(
   pairs: readonly string[] | undefined,
   environment: Readonly<Record<string, string | undefined>>,
 ): Record<string, string> {
@@ -59,7 +59,7 @@ export function buildArguments(
 }
 
 /** Turns a directory's name into a valid image name: "My App" becomes "my-app". */
-function defaultName(directory: string): string {
+function defaultImageName(directory: string): string {
   const words = baseName(directory)
     .toLowerCase()
     .match(/[a-z0-9]+/g);

@@ -17,7 +17,7 @@ const deno = join(root, "node_modules", "@deno", `linux-${process.arch}-glibc`, 
  */
 const expected = {
   serverName: /reached$/,
-  wrongName: /certificate is not valid for "127.0.0.1".*--tls-san 127.0.0.1/,
+  noServerName: /certificate is not valid for "127.0.0.1".*--tls-san 127.0.0.1/,
   wrongServerName: /certificate is not valid for "other.test"/,
   unknownCa: /not signed by the CA in your kubeconfig/,
   expired: /has expired or is not valid yet/,

@@ -16,7 +16,7 @@ import { listObjects, workloadKinds } from "./target.ts";
  */
 export async function planAnonymousVolumeRenewal(
   cli: Cli,
-  { target, composed, workloads }: ComposeDeployment,
+  { target, converted, workloads }: ComposeDeployment,
   names: readonly string[],
   allow: readonly string[] | undefined,
 ): Promise<RemovalRequest | undefined> {
@@ -24,9 +24,9 @@ export async function planAnonymousVolumeRenewal(
   const requestFor = (workloadNames: readonly string[]): RemovalRequest => ({
     ...{ namespace: target.namespace, project: target.name, volumes: true, onlyToTrash: true, allow },
     // Keep the workloads' Services, ConfigMaps and similar objects, because the workloads are re-created right away.
-    keepsAttached: true,
+    keepsServicesAndConfig: true,
     workloads: [...existingWorkloads, ...workloads].filter(({ name }) => workloadNames.includes(name)).map(refOf),
-    declaredMounts: composed.services
+    declaredMounts: converted.services
       .filter(({ workload }) => workloadNames.includes(workload))
       .flatMap(({ mounts }) => mounts.filter(({ identity }) => identity?.type === "anonymous")),
   });

@@ -22,7 +22,7 @@ import { releasePortReservations } from "./port_reservations.ts";
 import { readNamespace } from "./target.ts";
 
 export interface ProjectApplyOptions {
-  readonly isDry: boolean;
+  readonly isDryRun: boolean;
   /** Whether to build the services' images (--build). */
   readonly shouldBuild: boolean;
   readonly allow: readonly string[] | undefined;
@@ -41,15 +41,15 @@ export async function applyProject(
   planned: ComposeDeployment,
   options: ProjectApplyOptions,
 ): Promise<boolean> {
-  const { allow, isDry, plainManifests } = options;
+  const { allow, isDryRun, plainManifests } = options;
   // With --build, the local Docker builds the images. Plan again, ignoring any images that the cluster built earlier.
   const deployment = options.shouldBuild ? await replanDeployment(cli, planned, {}) : planned;
-  const { target, composed, bundle } = deployment;
+  const { target, converted, bundle } = deployment;
   const context = await deployContext(cli);
   const isSelected = manifestFilter(deployment);
   await checkNamespace(cli, target.namespace, plainManifests);
   await checkDataNotInUseOnHost(cli, deployment);
-  for (const note of composed.notes) await cli.warn(`note: ${note}`);
+  for (const note of converted.notes) await cli.warn(`note: ${note}`);
   const check = async () => {
     const result = await preview(context, bundle, { only: isSelected, allow });
     // The non-Compose files have not been applied yet, and may fix problems that this preview reports. So if there are
@@ -64,9 +64,9 @@ export async function applyProject(
     return result;
   };
   const earlyPreview =
-    isDry || plainManifests.length > 0 ? await withAllowFlagHints(check(), /* hazardExitCode */ 2) : undefined;
+    isDryRun || plainManifests.length > 0 ? await withAllowFlagHints(check(), /* hazardExitCode */ 2) : undefined;
   await options.applyPlainManifests();
-  if (isDry) {
+  if (isDryRun) {
     for (const text of earlyPreview?.notes ?? []) await cli.warn(`note: ${text}`);
     for (const manifest of bundle.manifests.filter(isSelected)) {
       const action = earlyPreview?.changes.find(({ object }) => keyOf(object) === keyOf(refOf(manifest)))?.action;
@@ -80,10 +80,10 @@ export async function applyProject(
   const onPreviewed = async (result: Preview) => {
     await reportAllowedHazards(cli, result, allow);
     if (options.shouldBuild) {
-      builtImages = await buildWithLocalDocker(cli, withBaseBuilds(composed.builds, deployment.services));
-      await recordBuilds(context.api, target, composed.builds, {});
+      builtImages = await buildWithLocalDocker(cli, withBaseBuilds(converted.builds, deployment.services));
+      await recordBuilds(context.api, target, converted.builds, {});
     } else
-      for (const { image } of composed.builds.filter(({ service }) => deployment.images[service] === undefined))
+      for (const { image } of converted.builds.filter(({ service }) => deployment.images[service] === undefined))
         await cli.warn(
           `note: ${image} is not built, so the nodes use the image they already have. Use --build to build it and push it to the nodes`,
         );
@@ -120,7 +120,7 @@ export async function applyProject(
   const mustRecreate = (manifest: Manifest) => outdatedWorkloads.has(manifest.name) || isRebuilt(builtImages, manifest);
   const result = await withAllowFlagHints(
     applyBundle({ ...context, report }, bundle, {
-      awaitsReplacement: true,
+      waitsForOldPodsToStop: true,
       only: isSelected,
       allow,
       onPreviewed,
@@ -130,7 +130,7 @@ export async function applyProject(
     }),
     /* hazardExitCode */ 2,
   );
-  if (composed.builds.length > 0) await markDeployedBuilds(context.api, target);
+  if (converted.builds.length > 0) await markDeployedBuilds(context.api, target);
   const orphans = result.preview.changes.filter(({ action }) => action === "orphan");
   const names = orphans.map(({ object: { apiVersion, kind, name } }) =>
     [kind.toLowerCase(), ...apiVersion.split("/").slice(0, -1)].join(".").concat("/", name),
@@ -145,7 +145,7 @@ export async function applyProject(
 /** Returns true if any of the workload's images was rebuilt, which means that its pods must be re-created. */
 function isRebuilt(built: ReadonlyMap<string, PushResult>, manifest: Manifest): boolean {
   const { containers = [], initContainers = [] } = podSpecOf(manifest.object) ?? {};
-  return [...initContainers, ...containers].some(({ image = "" }) => built.get(image)?.isNew);
+  return [...initContainers, ...containers].some(({ image = "" }) => built.get(image)?.hasImageChanged);
 }
 
 /**

@@ -112,9 +112,9 @@ export function healthOf(
   if (container.isReady) return probe === undefined ? "" : "healthy";
   const { periodSeconds = 10, failureThreshold = 3, timeoutSeconds = 1 } = probe ?? {};
   // Add a margin, because a check may run until its timeout and the pod status is updated with a delay.
-  const checksMs =
+  const unhealthyAfterMs =
     probe === undefined ? imageHealthCheckTimeoutMs : (periodSeconds * failureThreshold + timeoutSeconds + 5) * 1000;
-  return nowMs - container.sinceMs > startPeriodMs + checksMs ? "unhealthy" : "starting";
+  return nowMs - container.sinceMs > startPeriodMs + unhealthyAfterMs ? "unhealthy" : "starting";
 }
 
 export async function listContainers(cli: Cli, { name, namespace }: TargetProject): Promise<Container[]> {

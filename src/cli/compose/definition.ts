@@ -27,7 +27,7 @@ export interface ProjectDefinition {
   /** Returns the project with the enabled profiles plus the profiles of `services`. Throws if a service is unknown. */
   enabledProject(services?: readonly string[]): Promise<Project>;
   /** Reads the project again under another name. */
-  renamed(name: string): Promise<ProjectDefinition>;
+  withName(name: string): Promise<ProjectDefinition>;
   /** The contents of the files in `paths`. */
   readonly texts: readonly string[];
   /** The generated values of variables such as SERVICE_PASSWORD_DB. They are stored in the cluster on deploy. */
@@ -151,7 +151,7 @@ export async function readDefinition(
     return {
       ...{ name, givenName, overriddenName, paths, fullProject, enabledProject, generated, settings },
       texts: sources.map(({ text }) => text),
-      renamed: (other) => buildDefinition(other),
+      withName: (other) => buildDefinition(other),
       withGenerated: (values) => readDefinition(cli, sources, { ...options, settings }, name, values),
     };
   }

@@ -18,8 +18,8 @@ import {
   checkRemoval,
   deletedObjectsOf,
   isClaim,
-  noteKeptObjects,
   performRemoval,
+  printKeptObjects,
   printNotes,
   removeOneOffContainers,
 } from "./take_down.ts";
@@ -42,9 +42,9 @@ export async function deleteProject(
   deployment: ComposeDeployment,
   options: ProjectDeleteOptions,
 ): Promise<boolean> {
-  const { target, composed } = deployment;
+  const { target, converted } = deployment;
   const context = await deployContext(cli);
-  const declaredMounts = composed.services.flatMap(({ mounts }) => mounts);
+  const declaredMounts = converted.services.flatMap(({ mounts }) => mounts);
   const baseRequest: RemovalRequest = {
     namespace: target.namespace,
     project: target.name,
@@ -52,14 +52,14 @@ export async function deleteProject(
     allow: options.allow,
   };
   const claims = deletedObjectsOf(await previewRemoval(context, { ...baseRequest, volumes: true })).filter(isClaim);
-  const names = claims.map(({ name }) => name).join(", ");
-  const volumes = options.volumes ?? (claims.length > 0 && (await confirmVolumeDeletion(cli, names)));
-  const request = { ...baseRequest, volumes };
+  const claimNames = claims.map(({ name }) => name).join(", ");
+  const shouldDeleteVolumes = options.volumes ?? (claims.length > 0 && (await confirmVolumeDeletion(cli, claimNames)));
+  const request = { ...baseRequest, volumes: shouldDeleteVolumes };
   // Exit with code 2 if a hazard was not accepted.
   const preview = await withAllowFlagHints(checkRemoval(cli, request), 2);
   const objectsToDelete = deletedObjectsOf(preview);
-  if (!volumes && claims.length > 0)
-    await cli.warn(`volumes were not deleted: ${names} (use --volumes to delete them)`);
+  if (!shouldDeleteVolumes && claims.length > 0)
+    await cli.warn(`volumes were not deleted: ${claimNames} (use --volumes to delete them)`);
   if (options.isDryRun) {
     await printNotes(cli, preview);
     for (const object of objectsToDelete) await options.printDeleted(object);
@@ -70,7 +70,7 @@ export async function deleteProject(
   const timeout = options.timeoutMs > 0 ? abortAfter(context.clock, options.timeoutMs) : undefined;
   try {
     await removeOneOffContainers(cli, await listOneOffContainers(cli, target));
-    await noteKeptObjects(
+    await printKeptObjects(
       cli,
       await performRemoval({ ...context, report, signal: timeout?.signal }, request, options.graceSeconds),
     );
@@ -85,9 +85,9 @@ export async function deleteProject(
   return objectsToDelete.length > 0;
 }
 
-async function confirmVolumeDeletion({ env: { terminal } }: Cli, names: string): Promise<boolean> {
+async function confirmVolumeDeletion({ env: { terminal } }: Cli, claimNames: string): Promise<boolean> {
   if (!terminal.inputIsTerminal) return false;
-  await terminal.write(`Also delete the volumes and all their data (${names})? (yes/no) `);
+  await terminal.write(`Also delete the volumes and all their data (${claimNames})? (yes/no) `);
   for await (const line of readLines(terminal.input())) return line.trim() === "yes";
   return false;
 }

@@ -46,7 +46,7 @@ export interface ComposeDeployment {
   readonly images: BuiltImages;
   /** The log of the builds that this command has run. It is stored with the release. */
   readonly buildLog?: string | undefined;
-  readonly composed: ConvertedProject;
+  readonly converted: ConvertedProject;
   readonly bundle: Bundle;
   /** The workloads of the services to apply. */
   readonly workloads: readonly Manifest[];
@@ -79,23 +79,23 @@ export async function planDeployment(
     options.images ?? (builds.length > 0 ? currentImages(await readBuildHistory(api, target), builds) : {});
   const { settings, projectForImages } = target.definition;
   const domain = savedDomain(target.definition, projectWithGuests);
-  const composed = await convertProject(cli, projectForImages?.(images) ?? projectWithGuests, {
+  const converted = await convertProject(cli, projectForImages?.(images) ?? projectWithGuests, {
     ...options,
     ...domain,
     images,
   });
-  const hostService = composed.domain?.service ?? settings?.hostService;
+  const hostService = converted.domain?.service ?? settings?.hostService;
   const objects = [
     ...(settings ? [settingsSecret(target.name, { ...settings, hostService })] : []),
-    ...composed.objects,
+    ...converted.objects,
   ];
   const source = target.definition.paths.join(", ");
   // Leave the bundle's notes empty. Each command prints the notes itself, before it builds images or asks for
   // confirmation.
   const bundle = {
-    ...composeBundle({ ...composed, objects }, target.namespace, source),
+    ...composeBundle({ ...converted, objects }, target.namespace, source),
     projectName: target.name,
-    domain: composed.domain?.host,
+    domain: converted.domain?.host,
     notes: [],
     generated: target.definition.generated,
   };
@@ -103,7 +103,7 @@ export async function planDeployment(
   const workloads = bundle.manifests.filter(
     ({ object }) => isComposeWorkloadKind(object) && serviceNamesIn(object).some((name) => names.includes(name)),
   );
-  return { target, project, services, images, composed, bundle, workloads };
+  return { target, project, services, images, converted, bundle, workloads };
 }
 
 /**
@@ -157,10 +157,10 @@ export function manifestFilter({ bundle, workloads, alsoApplies }: ComposeDeploy
  */
 export async function checkDataNotInUseOnHost(
   cli: Cli,
-  { target, composed, workloads }: ComposeDeployment,
+  { target, converted, workloads }: ComposeDeployment,
 ): Promise<void> {
   await withAllowFlagHints(checkNoImportInProgress(cli, target));
-  const directories = composed.services
+  const directories = converted.services
     .filter(({ workload }) => workloads.some(({ name }) => name === workload))
     .flatMap(({ mounts }) => mounts)
     .flatMap(({ isWritable, backing }) => (isWritable && backing.type === "hostPath" ? backing.path : []));
@@ -219,7 +219,13 @@ const actionLabels = { created: "Created", configured: "Updated", unchanged: "Un
 export interface DeployOptions
   extends Pick<
     ApplyBundleOptions,
-    "allow" | "awaited" | "awaitsReplacement" | "prunes" | "mustRecreate" | "onPreviewed" | "readyTimeoutMs"
+    | "allow"
+    | "unchangedDependencies"
+    | "waitsForOldPodsToStop"
+    | "prunes"
+    | "mustRecreate"
+    | "onPreviewed"
+    | "readyTimeoutMs"
   > {
   readonly signal?: AbortSignal | undefined;
   /** Reports only changes and errors. */
@@ -252,7 +258,7 @@ export async function applyDeployment(
   deployment: ComposeDeployment,
   options: DeployOptions = {},
 ): Promise<ApplyResult> {
-  const { allow, awaited, prunes, signal, isQuiet } = options;
+  const { allow, unchangedDependencies, prunes, signal, isQuiet } = options;
   const { target } = deployment;
   await checkNamespaceIsFree(cli, target);
   const bundle = { ...deployment.bundle, listeningWorkloads: await findListeningWorkloads(cli, deployment) };
@@ -273,17 +279,17 @@ export async function applyDeployment(
     await releasePortReservations(cli, bundle.manifests.filter(only));
   };
   const applying = applyBundle({ ...context, report, signal }, bundle, {
-    awaitsReplacement: options.awaitsReplacement ?? true,
+    waitsForOldPodsToStop: options.waitsForOldPodsToStop ?? true,
     readyTimeoutMs: options.readyTimeoutMs,
     only,
     allow,
-    awaited,
+    unchangedDependencies,
     prunes,
     mustRecreate,
     onPreviewed,
     release: { via: "cli", buildLog: deployment.buildLog },
   });
   const result = await withAllowFlagHints(applying);
-  if (deployment.composed.builds.length > 0) await markDeployedBuilds(context.api, target);
+  if (deployment.converted.builds.length > 0) await markDeployedBuilds(context.api, target);
   return result;
 }

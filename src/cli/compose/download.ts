@@ -54,13 +54,13 @@ interface Destination {
 async function destinationOf(
   files: LocalFiles,
   { workingDirectory, destinationPath, name }: Download,
-  isDirectory: boolean,
+  isSourceDirectory: boolean,
 ): Promise<Destination> {
   const path = absolutePath(workingDirectory, destinationPath);
   const kind = await files.kindOf(path);
   if (kind === "directory") return { directory: path, parts: name === "" ? [] : [name] };
-  if (isDirectory && kind === "file") throw new Error(`cannot copy a directory to the file ${destinationPath}`);
-  const directory = !isDirectory && /\/\.?$/.test(destinationPath) ? path : directoryOf(path);
+  if (isSourceDirectory && kind === "file") throw new Error(`cannot copy a directory to the file ${destinationPath}`);
+  const directory = !isSourceDirectory && /\/\.?$/.test(destinationPath) ? path : directoryOf(path);
   if ((await files.kindOf(directory)) !== "directory")
     throw new Error(`no such directory: ${directory}. Create it first`);
   return { directory, parts: [baseName(path)] };

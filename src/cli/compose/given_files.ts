@@ -52,7 +52,7 @@ export async function readComposeObjects(
     const options = { environment, profiles };
     if (isOffline || namespace === undefined) {
       const definition = await readDefinition(cli, sources, options);
-      const project = await (await definition.renamed(definition.givenName)).enabledProject();
+      const project = await (await definition.withName(definition.givenName)).enabledProject();
       const { objects, notes } = await convertProject(cli, project, { isLenient });
       for (const note of isOffline ? notes : []) await cli.warn(`note: ${note}`);
       for (const object of objects) onConverted?.(object);
@@ -65,7 +65,7 @@ export async function readComposeObjects(
     const project = await target.definition.enabledProject();
     const deployment = await planDeployment(cli, target, project, Object.keys(project.services), { isLenient });
     onPlanned?.(deployment);
-    return { objects: onPlanned ? [] : deployment.composed.objects, namespace: target.namespace };
+    return { objects: onPlanned ? [] : deployment.converted.objects, namespace: target.namespace };
   } catch (error) {
     if (error instanceof ComposeError) throw new UsageError(error.message);
     throw error;

@@ -120,11 +120,11 @@ export async function awaitWorkloads(
     // Fail early if the new pod of a rolling update has crashed. The old pod keeps running, so `verdictOf` would report
     // "pending" until the timeout.
     for (const workload of workloads.filter((one) => pending.includes(one.name) && usesRollingUpdate(one))) {
-      const exit = await describeCrashLoopOrExit(await deployContext(cli), {
+      const crashMessage = await describeCrashLoopOrExit(await deployContext(cli), {
         ...workload,
         namespace: target.namespace,
       });
-      if (exit !== undefined) throw failureError(exit, workload.name);
+      if (crashMessage !== undefined) throw failureError(crashMessage, workload.name);
     }
     if (clock.monotonicMs() >= deadlineMs)
       throw failureError(`${pending.join(", ")}: not ${goal.state} after ${goal.timeoutMs / 1000} s`, pending[0]);

@@ -1,8 +1,8 @@
 /** Implements `compose stop`, `start` and `restart`, and prints progress in Docker Compose's format. */
 import type { DeployContext } from "../../additions/deploy/context.ts";
-import { reportLostVolumes } from "../../additions/deploy/execute/outcome.ts";
+import { reportMissingImageVolumeData } from "../../additions/deploy/execute/outcome.ts";
 import type { RunRequest } from "../../additions/deploy/plan/run_state.ts";
-import { servicesOf } from "../../additions/deploy/record/services.ts";
+import { recordedServicesOf } from "../../additions/deploy/record/services.ts";
 import { changeRunState, planRunStateOrThrow, type RunOptions } from "../../additions/deploy/stop_start.ts";
 import type { Cli } from "../cli.ts";
 import { deployContext } from "../deploy_context.ts";
@@ -35,7 +35,9 @@ async function checkNoDockerWriters(
 ): Promise<void> {
   if (action === "stop") return;
   const directories = workloads
-    .flatMap((workload) => servicesOf({ ...workload, object: { ...workload.object, kind: workload.kind.kind } }, []))
+    .flatMap((workload) =>
+      recordedServicesOf({ ...workload, object: { ...workload.object, kind: workload.kind.kind } }, []),
+    )
     .flatMap(({ mounts }) => mounts)
     .flatMap(({ isWritable, backing }) => (isWritable && backing.type === "hostPath" ? backing.path : []));
   await checkNotWrittenByDocker(cli, name, directories);
@@ -77,7 +79,7 @@ export async function stopOrStartServices(
   // nothing, and for "resume", because `compose up` prints the warning itself.
   if (request.action === "stop" || request.action === "resume") return;
   const { namespace } = target;
-  await reportLostVolumes(
+  await reportMissingImageVolumeData(
     context,
     request.workloads.map((each) => ({ ...each, namespace })),
   );

@@ -82,13 +82,13 @@ export async function takeDown(cli: Cli, target: TargetProject, options: DownOpt
       if (isComposeWorkloadKind(object)) await reportStep(cli, "Service", object.name, "would be removed");
       else if (isClaim(object)) await reportStep(cli, "Volume", object.name, "would be removed");
     await printNotes(cli, preview);
-    await noteKeptObjects(cli, preview);
+    await printKeptObjects(cli, preview);
     return;
   }
   await rememberCurrentImages((await cli.session()).api, target).catch(ignoreForbiddenOrNotFound);
   await removeOneOffContainers(cli, oneOffsToRemove);
   preview = await performRemoval(await composeContext(cli), request, options.graceSeconds);
-  await noteKeptObjects(cli, preview);
+  await printKeptObjects(cli, preview);
   for (const { name } of deletedObjectsOf(preview).filter(isClaim))
     if (!preview.notes.includes(noTrashNote(name)))
       await cli.warn(`note: to get the volume back from the trash, run: wherry undelete pvc ${name} -n ${namespace}`);
@@ -111,9 +111,9 @@ export const isClaim = ({ kind }: { readonly kind: string }) => kind === "Persis
 
 /** Returns the workloads and mounts that the Compose files declare for `services` (default: all services). */
 async function readDeclarations(cli: Cli, project: Project, services?: ReadonlySet<string>) {
-  const composed = await convertProject(cli, project, { isLenient: true });
-  const chosenServices = composed.services.filter(({ name }) => services?.has(name) !== false);
-  const workloads = composed.objects
+  const converted = await convertProject(cli, project, { isLenient: true });
+  const chosenServices = converted.services.filter(({ name }) => services?.has(name) !== false);
+  const workloads = converted.objects
     .filter(
       (object) =>
         isComposeWorkloadKind(object) && chosenServices.some(({ workload }) => workload === object.metadata.name),
@@ -147,7 +147,7 @@ export async function printNotes(cli: Cli, { notes }: Preview): Promise<void> {
   for (const note of notes) await cli.warn(`note: ${note}`);
 }
 
-export async function noteKeptObjects(cli: Cli, { kept }: Preview): Promise<void> {
+export async function printKeptObjects(cli: Cli, { kept }: Preview): Promise<void> {
   for (const { object, reason } of kept)
     await cli.warn(`note: the ${isClaim(object) ? "volume" : object.kind} ${object.name} is kept, because ${reason}`);
 }

@@ -162,7 +162,11 @@ export async function findTarget(cli: Cli, flags: ProjectFlags): Promise<TargetP
   const matchesName = (exactName: string) => exactName === name || exactName !== normalisedProjectName(exactName);
   const [found] = await findProjectLocations(cli, checkedProjectName(name), cli.flags.namespace, matchesName);
   const exactName = found?.name ?? name;
-  return { name: exactName, namespace: await namespaceOf(cli, exactName, cli.flags.namespace), definition: undefined };
+  return {
+    name: exactName,
+    namespace: await resolveNamespace(cli, exactName, cli.flags.namespace),
+    definition: undefined,
+  };
 }
 
 /**
@@ -224,7 +228,7 @@ export async function resolveTarget(
     (fallbackNamespace === undefined ? localDefinition.name : localDefinition.givenName);
   if (name !== localDefinition.name && fallbackNamespace === undefined)
     await cli.warn(`note: the project was applied as ${name}, and keeps that name`);
-  const namespace = await namespaceOf(
+  const namespace = await resolveNamespace(
     cli,
     name,
     chosenNamespace ?? (inCurrentNamespace || found.length === 0 ? fallbackNamespace : undefined),
@@ -232,7 +236,7 @@ export async function resolveTarget(
   return {
     name,
     namespace,
-    definition: name === localDefinition.name ? localDefinition : await localDefinition.renamed(name),
+    definition: name === localDefinition.name ? localDefinition : await localDefinition.withName(name),
   };
 }
 
@@ -245,7 +249,7 @@ export async function readNamespace(cli: Cli, name: string): Promise<AnyObject |
   });
 }
 
-async function namespaceOf(cli: Cli, name: string, chosenNamespace: string | undefined): Promise<string> {
+async function resolveNamespace(cli: Cli, name: string, chosenNamespace: string | undefined): Promise<string> {
   const { api } = await cli.session();
   const namespace = chosenNamespace ?? (await findProjectNamespace(api, name));
   const existingProject = await projectNameIn(api, namespace, name);

@@ -55,20 +55,20 @@ export async function planImages(
   deployment: ComposeDeployment,
   flags: ImageFlags,
 ): Promise<ImagePlan> {
-  const { project, services, composed, images } = deployment;
+  const { project, services, converted, images } = deployment;
   const servicesToBuild: string[] = [];
   const policyOf = (service: string) =>
     flags.pull === undefined || flags.pull === "policy" ? serviceSpec(project, service).pull_policy : flags.pull;
   for (const service of services) {
-    const build = composed.builds.find((candidate) => candidate.service === service);
+    const build = converted.builds.find((candidate) => candidate.service === service);
     if (
       build &&
       (flags.build ?? (policyOf(service) === "build" || (await isBuiltImageMissing(cli, hosts, deployment, build))))
     )
       servicesToBuild.push(service);
   }
-  const builds = withBaseBuilds(composed.builds, servicesToBuild);
-  const builtEarlier = composed.builds.filter(({ service }) => images[service] !== undefined);
+  const builds = withBaseBuilds(converted.builds, servicesToBuild);
+  const builtEarlier = converted.builds.filter(({ service }) => images[service] !== undefined);
   const pulls: string[] = [];
   for (const service of services) {
     const spec = serviceSpec(project, service);
@@ -134,7 +134,7 @@ export async function prepareImages(
     const failed = await pullImages(cli, await nodeDockerHosts(cli), pulls, { isQuiet: flags.quietPull === true });
     if (failed.length > 0) throw new Error(`nothing was changed, because ${failed.join(", ")} cannot be pulled`);
   }
-  const buildsReplacedByPull = deployment.composed.builds.filter(({ image }) => pulls.includes(image));
+  const buildsReplacedByPull = deployment.converted.builds.filter(({ image }) => pulls.includes(image));
   // Record that these services have no built image any more, so that they use the pulled tag.
   if (buildsReplacedByPull.length > 0)
     await recordBuilds((await cli.session()).api, deployment.target, buildsReplacedByPull, {});

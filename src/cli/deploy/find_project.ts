@@ -152,7 +152,7 @@ async function dockerfileDefinition(
     projectForImages,
     fullProject: projectForImages({}),
     enabledProject: async () => definition.fullProject,
-    renamed: (newName) => dockerfileDefinition(cli, newName, directory, detected, settings),
+    withName: (newName) => dockerfileDefinition(cli, newName, directory, detected, settings),
     withGenerated: async () => definition,
   };
   return definition;

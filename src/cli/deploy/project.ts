@@ -37,16 +37,16 @@ export async function deployProject(
   const preview = await checkDeployment(cli, preBuildPlan, options);
   await checkNothingIsDropped(cli, target, request, preview);
   await noteUnusedVariables(cli, preBuildPlan, request);
-  const { builds } = preBuildPlan.composed;
+  const { builds } = preBuildPlan.converted;
   if (request.isDryRun) {
     const buildNotes = builds.map(({ service }) => `${service} would be built, and replaced if its image changes`);
-    await printChanges(cli, { ...preview, notes: [...preBuildPlan.composed.notes, ...preview.notes, ...buildNotes] });
+    await printChanges(cli, { ...preview, notes: [...preBuildPlan.converted.notes, ...preview.notes, ...buildNotes] });
     return undefined;
   }
   if (!(await projectExists(cli, target))) await warnOfDockerProject(cli, target.name);
   const { images, log } = await withFailureRecorded(cli, preBuildPlan, buildInCluster(cli, preBuildPlan, builds));
   const deployment = { ...(await planWithImages(cli, target, images)), buildLog: log || undefined };
-  for (const note of deployment.composed.notes) await cli.warn(`note: ${note}`);
+  for (const note of deployment.converted.notes) await cli.warn(`note: ${note}`);
   const outdatedWorkloads = await pullAndFindOutdated(cli, deployment);
   const { api } = await cli.session();
   const onPreviewed = () => recordBuilds(api, target, builds, images);
@@ -54,7 +54,7 @@ export async function deployProject(
     ...options,
     onPreviewed,
     mustRecreate: ({ name }) => outdatedWorkloads.includes(name),
-    awaitsReplacement: false,
+    waitsForOldPodsToStop: false,
     readyTimeoutMs: request.timeoutMs,
   });
   return { name: target.name, bundle: deployment.bundle, result, variables: target.definition.settings?.variables };
@@ -97,17 +97,17 @@ async function checkNothingIsDropped(cli: Cli, target: TargetWithFiles, request:
   const { services = [] } = (await readRecord((await cli.session()).api, { type: "compose", name, namespace })) ?? {};
   const ingressChanges = changes.filter(({ object }) => object.kind === "Ingress");
   const losesAllRoutes = ingressChanges.length > 0 && ingressChanges.every(({ action }) => action === "delete");
-  const rejection = (text: string) =>
+  const wouldLoseError = (text: string) =>
     new Error(printableLines(`nothing was changed, because ${name} would lose ${text}`));
   if (losesAllRoutes && host === undefined && request.host !== false) {
     const domain = services.flatMap(({ routes }) => routes)[0]?.split("/")[0] ?? "DOMAIN";
-    throw rejection(`its domain. Keep it with --host ${domain}, or remove it with --no-host`);
+    throw wouldLoseError(`its domain. Keep it with --host ${domain}, or remove it with --no-host`);
   }
   // A Dockerfile app has a single service, named "web".
   const deployedVariables = services.find((service) => isDockerfileApp && service.name === "web")?.variables ?? [];
   const lost = deployedVariables.filter((variable) => !(variable in variables || variable in request.variables));
   if (lost.length > 0)
-    throw rejection(
+    throw wouldLoseError(
       `these variables: ${lost.join(", ")}. Set them with -e or --env-file, or remove them as in -e ${lost[0]}-`,
     );
 }
@@ -116,12 +116,12 @@ async function checkNothingIsDropped(cli: Cli, target: TargetWithFiles, request:
  * Prints a note about variables that the user passed but the Compose files never mention. Such variables do not reach
  * any container.
  */
-async function noteUnusedVariables(cli: Cli, { target, composed }: ComposeDeployment, request: DeployRequest) {
+async function noteUnusedVariables(cli: Cli, { target, converted }: ComposeDeployment, request: DeployRequest) {
   const { texts, settings } = target.definition;
   const isUsed = (name: string) =>
     name.startsWith("COMPOSE_") ||
     texts.some((text) => text.includes(name)) ||
-    composed.services.some(({ variables }) => name in variables);
+    converted.services.some(({ variables }) => name in variables);
   const unused = Object.keys(request.variables).filter((name) => request.variables[name] !== null && !isUsed(name));
   if (unused.length > 0 && !settings?.isDockerfileApp)
     await cli.warn(

@@ -3,7 +3,7 @@ import type { ApplyResult } from "../../additions/deploy/apply.ts";
 import type { Bundle } from "../../additions/deploy/bundle.ts";
 import type { Preview } from "../../additions/deploy/preview.ts";
 import { isComposeWorkloadKind } from "../../additions/deploy/record/workloads.ts";
-import { type ConcludeOptions, concludeRelease } from "../../additions/deploy/releases/conclude.ts";
+import { awaitReleaseOrRollBack, type ConcludeOptions } from "../../additions/deploy/releases/conclude.ts";
 import type { Cli } from "../cli.ts";
 import { composeContext } from "../compose/deployment.ts";
 import { printableLines } from "../sources/source_details.ts";
@@ -32,7 +32,7 @@ export async function awaitRolloutAndReport(
   if (result.isOk) await cli.warn("Waiting for the pods to become ready");
   // Strip control characters from progress lines, because they can include text from containers.
   const context = await composeContext({ ...cli, warn: (line) => cli.warn(printableLines(line)) });
-  const conclusion = await concludeRelease(context, bundle, result, { ...options, via: "cli", variables });
+  const conclusion = await awaitReleaseOrRollBack(context, bundle, result, { ...options, via: "cli", variables });
   const releaseLabel = result.release === undefined ? name : `release ${result.release} of ${name}`;
   if (conclusion.outcome === "deployed") {
     await cli.warn(result.release === undefined ? `${name} is up to date` : `Deployed ${releaseLabel}`);

@@ -5,7 +5,7 @@ import type { Observed } from "../../kinds/kind.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { eventLines } from "./events.ts";
 import { annotationLines, controlledByLines, formatRfc1123, keyValueLines } from "./lines.ts";
-import { commandAndArgsLines, imageLines, schedulingLines, settingLines, volumeLines } from "./pod_template.ts";
+import { commandAndArgsLines, imageAndPortLines, schedulingLines, settingLines, volumeLines } from "./pod_template.ts";
 import type { DescribeTarget } from "./target.ts";
 
 type ContainerStatus = NonNullable<Observed<Pod>["status"]["containerStatuses"]>[number];
@@ -74,7 +74,11 @@ function containerLines(
     const indent = "    ";
     return [
       `  ${container.name}:`,
-      ...imageLines(container, indent, status === undefined ? [] : [status.containerID ?? "", status.imageID ?? ""]),
+      ...imageAndPortLines(
+        container,
+        indent,
+        status === undefined ? [] : [status.containerID ?? "", status.imageID ?? ""],
+      ),
       ...commandAndArgsLines(container, indent),
       ...(status === undefined
         ? []

@@ -27,7 +27,7 @@ export function podTemplateLines(template: DeepReadonly<PodTemplateSpec> | undef
 function templateContainerLines(containers: readonly ReadonlyContainer[], indent: string): string[] {
   return containers.flatMap((container) => [
     `${indent}${container.name}:`,
-    ...imageLines(container, `${indent} `),
+    ...imageAndPortLines(container, `${indent} `),
     ...commandAndArgsLines(container, `${indent} `),
     ...settingLines(container, `${indent} `),
   ]);
@@ -37,7 +37,7 @@ function templateContainerLines(containers: readonly ReadonlyContainer[], indent
  * Formats a container's image and ports. `ids` is the container ID followed by the image ID, or empty if the container
  * has no status.
  */
-export function imageLines(
+export function imageAndPortLines(
   { image, ports = [] }: ReadonlyContainer,
   indent: string,
   ids: readonly string[] = [],

@@ -32,8 +32,8 @@ const storageClassOf = ({
   readonly spec: { readonly storageClassName?: string | undefined };
 }) => metadata.annotations?.[storageClassAnnotation] ?? spec.storageClassName ?? "";
 
-const finalizersLine = ({ finalizers: all = [] }: { readonly finalizers?: readonly string[] | undefined }) =>
-  `Finalizers:\t[${all.join(" ")}]`;
+const finalizersLine = ({ finalizers = [] }: { readonly finalizers?: readonly string[] | undefined }) =>
+  `Finalizers:\t[${finalizers.join(" ")}]`;
 
 const statusLine = (deletedAt: string | undefined, phase: string | undefined, nowMs: number) =>
   deletedAt === undefined ? `Status:\t${phase ?? ""}` : `Status:\tTerminating (lasts ${ageOf(deletedAt, nowMs)})`;
@@ -229,7 +229,7 @@ async function undefinedIfForbiddenOrMissing<T>(reading: Promise<T>): Promise<T 
 export async function describeStorageClass({ api, name, nowMs }: DescribeTarget): Promise<string[]> {
   const storageClass = await readObject(api, storageClassKind, undefined, name);
   const { metadata, parameters = {}, mountOptions = [], allowVolumeExpansion } = storageClass;
-  const allowsExpansion = allowVolumeExpansion === undefined ? "<unset>" : allowVolumeExpansion ? "True" : "False";
+  const expansionText = allowVolumeExpansion === undefined ? "<unset>" : allowVolumeExpansion ? "True" : "False";
   const pairs = Object.entries(parameters).sort(([a], [b]) => (a < b ? -1 : 1));
   return [
     `Name:\t${metadata.name}`,
@@ -242,7 +242,7 @@ export async function describeStorageClass({ api, name, nowMs }: DescribeTarget)
     }`,
     `Provisioner:\t${storageClass.provisioner}`,
     `Parameters:\t${pairs.map(([key, value]) => `${key}=${value}`).join(",") || "<none>"}`,
-    `AllowVolumeExpansion:\t${allowsExpansion}`,
+    `AllowVolumeExpansion:\t${expansionText}`,
     ...(mountOptions.length === 0
       ? ["MountOptions:\t<none>"]
       : ["MountOptions:", ...mountOptions.map((item) => `  ${item}`)]),

@@ -24,7 +24,7 @@ export interface Daemon {
   readonly usesContainerdStore: boolean;
 }
 
-export async function describeDaemon(host: DockerHost): Promise<Daemon> {
+export async function inspectDaemon(host: DockerHost): Promise<Daemon> {
   const text = await readOutput(host.docker(["info", "--format", "{{json .}}"]), `query Docker on ${host.name}`);
   const { ID, Architecture, DriverStatus } = DockerInfo.parse(JSON.parse(text));
   // Older Docker CLIs exit with 0 if the daemon is down.

@@ -2,19 +2,19 @@ import { z } from "zod";
 import { formatMegabytes } from "../../lib/byte_size.ts";
 import { type ArchiveContents, copyAndVerifyArchive, scanArchive } from "../../lib/images/archive.ts";
 import { contentDigestOf, ImageInspection } from "../../lib/images/inspection.ts";
-import { canRun } from "../../lib/images/platform.ts";
+import { canRunImage } from "../../lib/images/platform.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
 import { readOutput, waitForSuccess } from "../ssh.ts";
 import { type DockerHost, inspectImage, shellDockerHost } from "./docker_hosts.ts";
 import { countCommonLayers } from "./layers.ts";
-import { type Daemon, type Destination, describeDaemon, destinationsOf, loadArchive } from "./load_archive.ts";
+import { type Daemon, type Destination, destinationsOf, inspectDaemon, loadArchive } from "./load_archive.ts";
 import { withProgress } from "./progress.ts";
 import { isSameImage } from "./references.ts";
 
 export interface PushResult {
   /** True if the push changed which image the tag refers to on at least one node. */
-  readonly isNew: boolean;
+  readonly hasImageChanged: boolean;
 }
 
 /** Copies one tag from the local Docker daemon to the nodes. */
@@ -32,21 +32,21 @@ export async function pushImage(cli: Cli, name: string, hosts: readonly DockerHo
     throw new UsageError(
       `cannot push ${name}, because a node cannot load an image by its digest. Push one of its tags`,
     );
-  const localDaemon = await describeDaemon(localDocker);
+  const localDaemon = await inspectDaemon(localDocker);
   const platform = { os: localImage.Os ?? "", architecture: localImage.Architecture ?? "" };
   const daemonsToUpdate: Daemon[] = [];
   const imagesBeforePush = new Map<DockerHost, ImageInspection | undefined>();
   for (const host of hosts) {
-    const daemon = await describeDaemon(host);
+    const daemon = await inspectDaemon(host);
     imagesBeforePush.set(host, await inspectImage(host, image));
     // If the node uses the local Docker daemon, there is nothing to send. The daemon ID alone does not prove that,
     // because cloned hosts can share it, so compare the image IDs too.
     const isLocalDaemon = daemon.id === localDaemon.id && imagesBeforePush.get(host)?.Id === localImage.Id;
-    if (isLocalDaemon && canRun(daemon.architecture, platform))
+    if (isLocalDaemon && canRunImage(daemon.architecture, platform))
       await cli.print(`${image} is on ${host.name}: nothing to send`);
     else daemonsToUpdate.push(daemon);
   }
-  if (daemonsToUpdate.length === 0) return { isNew: false };
+  if (daemonsToUpdate.length === 0) return { hasImageChanged: false };
   async function* save(): AsyncGenerator<Uint8Array> {
     const saveProcess = localDocker.docker(["image", "save", image ?? name]);
     yield* saveProcess.output;
@@ -55,7 +55,7 @@ export async function pushImage(cli: Cli, name: string, hosts: readonly DockerHo
   // Read the whole archive once before sending it. The manifest is needed to decide which layers to omit, and `docker
   // save` writes it at the end of the archive.
   const contents = await scanArchive(save());
-  let isNew = false;
+  let hasImageChanged = false;
   for (const destination of await destinationsOf(
     cli,
     contents,
@@ -67,9 +67,10 @@ export async function pushImage(cli: Cli, name: string, hosts: readonly DockerHo
       imagesBeforePush.get(destination.host),
       await inspectImage(destination.host, image),
     ];
-    isNew ||= imageBefore === undefined || imageAfter === undefined || !haveSameContent(imageBefore, imageAfter);
+    hasImageChanged ||=
+      imageBefore === undefined || imageAfter === undefined || !haveSameContent(imageBefore, imageAfter);
   }
-  return { isNew };
+  return { hasImageChanged };
 }
 
 export const haveSameContent = (a: ImageInspection, b: ImageInspection): boolean =>
@@ -106,9 +107,9 @@ async function send(cli: Cli, destination: Destination, { image, contents, save 
   const load = async (commonLayerCount: number) => {
     // Omit the base layers that the node already has, unless the same layer occurs again higher up in the image.
     const neededPaths = layers.slice(commonLayerCount).flatMap((layer) => [layer, contents.links.get(layer)]);
-    const omitted = new Set(layers.slice(0, commonLayerCount).filter((layer) => !neededPaths.includes(layer)));
-    const total = [...contents.sizes].reduce((sum, [path, size]) => (omitted.has(path) ? sum : sum + size), 0);
-    const archive = withProgress(cli, host.name, total, copyAndVerifyArchive(save(), { architecture, omitted }));
+    const omittedLayers = new Set(layers.slice(0, commonLayerCount).filter((layer) => !neededPaths.includes(layer)));
+    const total = [...contents.sizes].reduce((sum, [path, size]) => (omittedLayers.has(path) ? sum : sum + size), 0);
+    const archive = withProgress(cli, host.name, total, copyAndVerifyArchive(save(), { architecture, omittedLayers }));
     await loadArchive(destination, archive, `push ${image} to ${host.name}`);
     bytes += total;
   };

@@ -5,7 +5,7 @@ import { type ApiConnection, resourcePath } from "../../client/rest/api_connecti
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
 
-export async function addCertificateName(api: ApiConnection, host: string): Promise<void> {
+export async function addCertificateSan(api: ApiConnection, host: string): Promise<void> {
   const { namespace, name } = tlsSanConfigMap;
   // A ConfigMap key cannot contain the colons of an IPv6 address.
   const data = { [host.replaceAll(":", "_")]: host };

@@ -32,7 +32,7 @@ export interface MergeOptions {
   /** The name of the new context, cluster and user entries. */
   readonly name: string;
   /** The SSH login, such as USER@HOST. */
-  readonly target: string;
+  readonly sshTarget: string;
   /** The path of the user's kubeconfig. */
   readonly path: string;
   /** The host for the server URL. Defaults to the address at which the server accepted the SSH connection. */
@@ -50,14 +50,14 @@ export interface MergeOptions {
 export function mergeRemoteKubeconfig(
   existing: Kubeconfig,
   sshOutput: string,
-  { name, target, path, host, port, serverName }: MergeOptions,
+  { name, sshTarget, path, host, port, serverName }: MergeOptions,
 ): { readonly file: Kubeconfig; readonly server: string } {
   const firstLineEnd = sshOutput.indexOf("\n");
   const address = sshOutput.slice(0, firstLineEnd).split(" ")[2];
-  const remote = parseKubeconfig(`from ${target}`, parse(sshOutput.slice(firstLineEnd + 1)));
+  const remote = parseKubeconfig(`from ${sshTarget}`, parse(sshOutput.slice(firstLineEnd + 1)));
   const [cluster, user] = [remote.clusters[0], remote.users[0]];
   if (address === undefined || cluster === undefined || user === undefined)
-    throw new Error(`${target} returned no kubeconfig: check that "wherry up" is running there`);
+    throw new Error(`${sshTarget} returned no kubeconfig: check that "wherry up" is running there`);
   const url = new URL(cluster.cluster.server);
   const hostname = host ?? address;
   url.hostname = hostname.includes(":") ? `[${hostname}]` : hostname;
@@ -74,7 +74,7 @@ export function mergeRemoteKubeconfig(
     ...existingContext,
     cluster: name,
     user: name,
-    extensions: [{ name: sshExtension, extension: { target } }],
+    extensions: [{ name: sshExtension, extension: { target: sshTarget } }],
   };
   const file: Kubeconfig = {
     ...existing,

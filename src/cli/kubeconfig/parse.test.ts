@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { clusterAccess, type KubeconfigOverrides } from "./parse.ts";
+import { type KubeconfigOverrides, resolveClusterAccess } from "./parse.ts";
 
 const pem = (label: string, body: string) => `-----BEGIN ${label}-----\n${body}\n-----END ${label}-----\n`;
 const ca = pem("CERTIFICATE", "CA");
@@ -22,7 +22,7 @@ const content = {
 };
 const readText = async (path: string) => (path === "token" ? "token's text\n" : pem("CERTIFICATE", path));
 const resolveAccess = (context?: string, overrides: KubeconfigOverrides = {}) =>
-  clusterAccess({ path: "/k", content, overrides: { context, ...overrides }, readText });
+  resolveClusterAccess({ path: "/k", content, overrides: { context, ...overrides }, readText });
 
 test("resolves the current context's server, CA, token and namespace", async () => {
   expect(await resolveAccess()).toEqual({
@@ -48,7 +48,7 @@ test("reports an unknown context or cluster", async () => {
 });
 
 test("rejects an invalid kubeconfig with its path and the cause", async () => {
-  const broken = clusterAccess({ path: "/k", content: { clusters: [{ name: 1 }] }, overrides: {}, readText });
+  const broken = resolveClusterAccess({ path: "/k", content: { clusters: [{ name: 1 }] }, overrides: {}, readText });
   expect(broken).rejects.toThrow(/kubeconfig \/k cannot be read: .*expected string/s);
 });
 

@@ -79,7 +79,12 @@ export interface KubeconfigSource {
 }
 
 /** Resolves one context. Throws a UsageError that names the file and the problem. */
-export async function clusterAccess({ path, content, overrides, readText }: KubeconfigSource): Promise<ClusterAccess> {
+export async function resolveClusterAccess({
+  path,
+  content,
+  overrides,
+  readText,
+}: KubeconfigSource): Promise<ClusterAccess> {
   const file = parseKubeconfig(path, content);
   const contextName = overrides.context ?? file["current-context"];
   const selectedContext = file.contexts.find(({ name }) => name === contextName)?.context;

@@ -25,14 +25,14 @@ export function setCordoned(
   verb: "cordon" | "uncordon" | "drain",
   flags: CordonFlags,
 ): Promise<void> {
-  const cordoned = verb !== "uncordon";
-  const operation = cordoned ? "cordoned" : "uncordoned";
+  const shouldCordon = verb !== "uncordon";
+  const operation = shouldCordon ? "cordoned" : "uncordoned";
   return patchEach(cli, targets, verb, flags, "kubectl-cordon", ({ spec }, kind) => {
     if (kind.kind !== "Node") throw new UsageError(`cannot ${verb} a ${kind.kind}: only nodes can be ${operation}`);
-    const isUnchanged = (isRecord(spec) && spec.unschedulable === true) === cordoned;
+    const isUnchanged = (isRecord(spec) && spec.unschedulable === true) === shouldCordon;
     return {
       contentType: "application/strategic-merge-patch+json",
-      patch: isUnchanged ? undefined : { spec: { unschedulable: cordoned || null } },
+      patch: isUnchanged ? undefined : { spec: { unschedulable: shouldCordon || null } },
       operation: isUnchanged ? `already ${operation}` : operation,
     };
   });

@@ -50,7 +50,7 @@ export async function resolveExposeTarget(
   return [service === undefined ? "deployment" : "service", name];
 }
 
-export interface HostFlags extends CreateFlags {
+export interface ExposeHostFlags extends CreateFlags {
   readonly port?: number | undefined;
   readonly tls?: TlsMode | undefined;
 }
@@ -91,7 +91,12 @@ export async function portsOfComposeImage(cli: Cli, object: AnyObject): Promise<
  * Adds the HTTP port to the Service that was generated for a Compose service, because an Ingress can only route to a
  * port that the Service lists. Returns the port.
  */
-async function addComposePort(cli: Cli, service: AnyObject, servicePorts: readonly NamedPort[], flags: HostFlags) {
+async function addComposePort(
+  cli: Cli,
+  service: AnyObject,
+  servicePorts: readonly NamedPort[],
+  flags: ExposeHostFlags,
+) {
   const { api, namespace } = await cli.session();
   const name = service.metadata?.name ?? "";
   const tcp = servicePorts.filter(({ protocol = "TCP" }) => protocol === "TCP");
@@ -112,7 +117,7 @@ async function addComposePort(cli: Cli, service: AnyObject, servicePorts: readon
 }
 
 /** Creates an Ingress that routes the host to the Service, and reports the status of its certificate. */
-export async function exposeHost(cli: Cli, service: AnyObject, host: string, flags: HostFlags): Promise<void> {
+export async function exposeHost(cli: Cli, service: AnyObject, host: string, flags: ExposeHostFlags): Promise<void> {
   const name = service.metadata?.name ?? "";
   // Safe cast: the server has validated the Service's ports.
   const ports = (service.spec as { readonly ports?: readonly NamedPort[] } | undefined)?.ports ?? [];
@@ -130,7 +135,7 @@ export async function exposeHost(cli: Cli, service: AnyObject, host: string, fla
   // If the Ingress already exists, add TLS to it instead. `isNewEvent` is a predicate that skips the events from before
   // this command. It is undefined if the Ingress was left unchanged.
   const { ingress, isNewEvent } = await creation.then(
-    (object) => ({ ingress: object, isNewEvent: anyEvent }),
+    (object) => ({ ingress: object, isNewEvent: acceptAllEvents }),
     (error: unknown) => {
       if (!(error instanceof StatusError) || error.code !== 409) throw error;
       return addTls(cli, name, host, flags);
@@ -168,13 +173,13 @@ async function waitUntilServed(cli: Cli, name: string): Promise<void> {
 export const trustInternalCaHint = `To trust the certificate, install the cluster's CA in your browser or system. Print the CA with: wherry get configmap ${internalCaConfigMap.name} -n ${internalCaConfigMap.namespace} -o jsonpath='{.data.ca\\.crt}'`;
 
 type EventFilter = (event: Observed<Event>) => boolean;
-const anyEvent: EventFilter = () => true;
+const acceptAllEvents: EventFilter = () => true;
 
 /**
  * Requests a certificate for an existing Ingress. Throws if that would affect the Ingress's other hosts or replace a
  * user-managed Secret.
  */
-async function addTls(cli: Cli, name: string, host: string, { tls, port, output, dryRun = "none" }: HostFlags) {
+async function addTls(cli: Cli, name: string, host: string, { tls, port, output, dryRun = "none" }: ExposeHostFlags) {
   const { api, namespace } = await cli.session();
   const existing = await readObject(api, ingressKind, namespace, name);
   const problem = whyTlsCannotBeAdded(existing, host, port, tls);

@@ -23,7 +23,7 @@ export const manifestSelectorOption = new Option(
  * from the cluster. A custom resource may define its own `items` field, so it is rejected only if that field contains
  * Kubernetes objects.
  */
-export function rejectImplicitList({ source, kind, name, object: { items } }: Manifest): void {
+export function rejectItemsOnNonList({ source, kind, name, object: { items } }: Manifest): void {
   const isObject = (item: unknown) => isRecord(item) && item.kind !== undefined && item.metadata !== undefined;
   if (Array.isArray(items) && (kind.custom === undefined || items.some(isObject)))
     throw new Error(`error validating "${source}": ${kind.kind} "${name}" has items. For a list, write kind: List`);

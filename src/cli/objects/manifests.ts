@@ -4,12 +4,12 @@ import { type AnyObject, anyObject } from "../../client/rest/object.ts";
 import { DiskError } from "../../env/disk.ts";
 import { badRequest } from "../../kinds/meta/status_error.ts";
 import { isRecord } from "../../lib/record.ts";
-import { separateJsonObjects, yamlDocuments } from "../../lib/yaml/documents.ts";
+import { parseYamlDocuments, separateJsonObjects } from "../../lib/yaml/documents.ts";
 import type { Cli } from "../cli.ts";
 import type { ComposeOptions } from "../compose/given_files.ts";
 import { ExitError, formatError, UsageError } from "../errors.ts";
 import { absolutePath } from "../path.ts";
-import { filterManifests, rejectImplicitList, validateLabelsAndAnnotations } from "./manifest_filter.ts";
+import { filterManifests, rejectItemsOnNonList, validateLabelsAndAnnotations } from "./manifest_filter.ts";
 
 export type { Manifest };
 
@@ -37,7 +37,7 @@ export async function readManifests(
   /** The Compose files found so far. They are merged into one project at the end. */
   const composeFiles: { readonly path: string; readonly text: string }[] = [];
   let hasErrors = false;
-  const report = (error: unknown) => {
+  const reportError = (error: unknown) => {
     if (onError === undefined || error instanceof UsageError) throw error;
     hasErrors = true;
     onError(error);
@@ -52,23 +52,23 @@ export async function readManifests(
           composeFiles.push({ path, text });
           continue;
         }
-        for (const object of await parseDocuments(path, text, report)) {
-          if (isExplicit && isCompose(object)) {
+        for (const object of await parseDocuments(path, text, reportError)) {
+          if (isExplicit && isComposeDocument(object)) {
             composeFiles.push({ path, text });
             break;
           }
           try {
             if (needsDiscovery(cli, object)) await (await import("../client/custom_kinds.ts")).discoverCustomKinds(cli);
             const manifest = toManifest(cli, path, object, namespace);
-            rejectImplicitList(manifest);
+            rejectItemsOnNonList(manifest);
             if (selector) validateLabelsAndAnnotations(manifest);
             manifests.push(manifest);
           } catch (error) {
-            report(error);
+            reportError(error);
           }
         }
       } catch (error) {
-        report(error);
+        reportError(error);
       }
   if (composeFiles.length > 0) {
     const { readComposeObjects } = await import("../compose/given_files.ts");
@@ -149,7 +149,7 @@ export async function forEachManifest(
 }
 
 /** Whether a document is a Compose file: it has `services` or `include`, and neither apiVersion nor kind. */
-function isCompose({ apiVersion, kind, services, include }: AnyObject): boolean {
+function isComposeDocument({ apiVersion, kind, services, include }: AnyObject): boolean {
   return apiVersion === undefined && kind === undefined && (isRecord(services) || include !== undefined);
 }
 
@@ -246,11 +246,11 @@ function decodeUtf8(path: string, bytes: Uint8Array): string {
 }
 
 /** Parses YAML or JSON documents and expands Lists. After a syntax error, returns the documents that precede it. */
-async function parseDocuments(path: string, text: string, report: (error: unknown) => void): Promise<AnyObject[]> {
+async function parseDocuments(path: string, text: string, reportError: (error: unknown) => void): Promise<AnyObject[]> {
   const objects: AnyObject[] = [];
-  for (const document of await yamlDocuments(separateJsonObjects(text))) {
+  for (const document of await parseYamlDocuments(separateJsonObjects(text))) {
     if ("problem" in document) {
-      report(new Error(`error parsing ${path}: ${document.problem}`));
+      reportError(new Error(`error parsing ${path}: ${document.problem}`));
       break;
     }
     const { value } = document;

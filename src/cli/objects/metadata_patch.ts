@@ -19,7 +19,7 @@ export function parseMetadataChanges(args: readonly string[]): Map<string, strin
 }
 
 /** Builds a merge patch of labels or annotations. Throws if a value would be replaced without --overwrite. */
-export function metadataChange(
+export function buildMetadataPatch(
   object: AnyObject,
   field: "labels" | "annotations",
   changes: ReadonlyMap<string, string | null>,

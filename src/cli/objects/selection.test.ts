@@ -76,7 +76,7 @@ test("an empty -n or -l is ignored if the object is named", async () => {
 });
 
 test.each(["label tier=a", "set image main=nginx:2", "rollout restart"])(
-  "%s -f matches -l against the labels in the cluster",
+  "%s -f applies -l to the labels of the live objects, not of the manifests",
   async (command) => {
     const { requests } = await wherry([...command.split(" "), "-f", "-", "-l", "app=web"], {
       input,
@@ -87,7 +87,7 @@ test.each(["label tier=a", "set image main=nginx:2", "rollout restart"])(
   },
 );
 
-test("get -f matches -l against the labels in the cluster", async () => {
+test("get -f applies -l to the labels of the live objects, not of the manifests", async () => {
   const { out } = await wherry(["get", "-f", "-", "-l", "tier=a", "-o", "name"], {
     input,
     respond: ({ path }) =>

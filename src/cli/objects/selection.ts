@@ -53,18 +53,19 @@ export async function selectObjects(
   if (flags.all === true && labelSelector)
     throw new UsageError(`--all and -l ${flags.selector} cannot be used together`);
   const selected: SelectedObject[] = [];
-  const hasSelector = flags.all === true || (labelSelector ?? fieldSelector) !== undefined;
-  const selectsAll = flags.emptySelectorMatchesAll === true && (flags.selector ?? flags.fieldSelector) !== undefined;
+  const hasSelectorOrAllFlag = flags.all === true || (labelSelector ?? fieldSelector) !== undefined;
+  const acceptsEmptySelector =
+    flags.emptySelectorMatchesAll === true && (flags.selector ?? flags.fieldSelector) !== undefined;
   for (const { kind, names } of targets) {
     const scope = !kind.namespaced || flags.allNamespaces === true ? undefined : namespace;
     if (names.length > 0) {
-      if (hasSelector) throw new UsageError("name cannot be provided when a selector is specified");
+      if (hasSelectorOrAllFlag) throw new UsageError("name cannot be provided when a selector is specified");
       if (kind.namespaced && scope === undefined)
         throw new UsageError("a resource cannot be retrieved by name across all namespaces");
       for (const name of names) selected.push({ kind, namespace: scope, name });
       continue;
     }
-    if (!hasSelector && !selectsAll)
+    if (!hasSelectorOrAllFlag && !acceptsEmptySelector)
       throw new UsageError(
         `resource(s) were provided, but no name was specified: name them, or use --all or -l LABELS`,
       );

@@ -7,7 +7,7 @@
 
 import { isRecord } from "../../lib/record.ts";
 import { UsageError } from "../errors.ts";
-import { callFunction, isFunction, isTrue } from "./go_template_functions.ts";
+import { callFunction, isTemplateFunction, isTruthy } from "./go_template_functions.ts";
 import { formatGoValue } from "./go_value.ts";
 
 type Operand =
@@ -26,7 +26,7 @@ interface Binding {
   readonly names: readonly string[];
   readonly pipeline: Pipeline;
   /** True for "=", which assigns to existing variables. False for ":=", which declares new ones. */
-  readonly assigns: boolean;
+  readonly isAssignment: boolean;
 }
 
 type Node =
@@ -144,7 +144,7 @@ function parseBinding(action: string): Binding {
   const remaining = tokens.slice(operatorIndex + 1);
   const pipeline = readPipeline(remaining, action);
   if (remaining.length > 0) throw syntaxError(action, `unexpected "${remaining.join("")}"`);
-  return { names: names.map((name) => name.slice(1)), pipeline, assigns: tokens[operatorIndex] === "=" };
+  return { names: names.map((name) => name.slice(1)), pipeline, isAssignment: tokens[operatorIndex] === "=" };
 }
 
 /** Parses a pipeline. Consumes tokens from the front of `remaining`, up to a ")" or the end. */
@@ -177,7 +177,7 @@ function readOperand(token: string, remaining: string[], action: string): Operan
   if (/^-?\d/.test(token)) return { type: "value", value: Number(token) };
   if (token === "true" || token === "false") return { type: "value", value: token === "true" };
   if (token === "nil") return { type: "value", value: undefined };
-  if (isFunction(token)) return { type: "function", name: token };
+  if (isTemplateFunction(token)) return { type: "function", name: token };
   throw syntaxError(action, /^\w+$/.test(token) ? `function "${token}" not defined` : `unexpected "${token}"`);
 }
 
@@ -194,10 +194,14 @@ function render(nodes: readonly Node[], scope: Scope, write: (text: string) => v
   const variables = new Map(scope.variables);
   const current: Scope = { dot: scope.dot, variables };
   /** "=" assigns to an existing variable, possibly of an outer scope, and ":=" declares a new one. */
-  const bind = (target: Map<string, { value: unknown }>, { names, assigns }: Binding, values: readonly unknown[]) => {
+  const bind = (
+    target: Map<string, { value: unknown }>,
+    { names, isAssignment }: Binding,
+    values: readonly unknown[],
+  ) => {
     for (const [index, name] of names.entries()) {
       const variableSlot = target.get(name);
-      if (!assigns) target.set(name, { value: values[index] });
+      if (!isAssignment) target.set(name, { value: values[index] });
       else if (variableSlot === undefined) throw new UsageError(`undefined variable "$${name}" in the template`);
       else variableSlot.value = values[index];
     }
@@ -223,7 +227,7 @@ function render(nodes: readonly Node[], scope: Scope, write: (text: string) => v
       } else {
         const inner = new Map(variables);
         bind(inner, node.binding, [value]);
-        loopControl = isTrue(value)
+        loopControl = isTruthy(value)
           ? render(node.body, { dot: node.type === "with" ? value : current.dot, variables: inner }, write)
           : render(node.otherwise, { dot: current.dot, variables: inner }, write);
       }

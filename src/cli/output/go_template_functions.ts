@@ -7,7 +7,7 @@ import { formatGoValue } from "./go_value.ts";
 type Argument = () => unknown;
 
 /** Truthiness in text/template: nil, false, 0 and empty strings, lists and maps are false. */
-export function isTrue(value: unknown): boolean {
+export function isTruthy(value: unknown): boolean {
   if (Array.isArray(value)) return value.length > 0;
   if (isRecord(value)) return Object.keys(value).length > 0;
   return Boolean(value);
@@ -15,9 +15,9 @@ export function isTrue(value: unknown): boolean {
 
 /** The text/template functions that are useful for API objects, and kubectl's `exists` and `base64decode`. */
 const functions: Readonly<Record<string, (args: readonly Argument[]) => unknown>> = {
-  and: (args) => firstMatchOrLast(args, (value) => !isTrue(value)),
-  or: (args) => firstMatchOrLast(args, isTrue),
-  not: (args) => !isTrue(args[0]?.()),
+  and: (args) => firstMatchOrLast(args, (value) => !isTruthy(value)),
+  or: (args) => firstMatchOrLast(args, isTruthy),
+  not: (args) => !isTruthy(args[0]?.()),
   len: ([operand]) => {
     const value = operand?.();
     if (typeof value === "string") return new TextEncoder().encode(value).length;
@@ -58,7 +58,7 @@ const functions: Readonly<Record<string, (args: readonly Argument[]) => unknown>
   },
 };
 
-export function isFunction(name: string): boolean {
+export function isTemplateFunction(name: string): boolean {
   return Object.hasOwn(functions, name);
 }
 

@@ -8,9 +8,10 @@ import { ageOf } from "../../lib/duration.ts";
 import { alignTabs, kubectlDescribeTabStops, kubectlTableTabStops } from "../output/tab_writer.ts";
 import { printable } from "../output/table.ts";
 
-function descriptionOf({ restores, source, commit, changes, isFailedBuild }: Release): string {
+function descriptionOf({ restores: restoredRelease, source, commit, changes, isFailedBuild }: Release): string {
   if (isFailedBuild) return commit === undefined ? "build failed" : `build failed: ${commit.subject}`;
-  if (restores !== undefined) return `${source === undefined ? "rollback" : "automatic rollback"} to ${restores}`;
+  if (restoredRelease !== undefined)
+    return `${source === undefined ? "rollback" : "automatic rollback"} to ${restoredRelease}`;
   if (commit !== undefined) return commit.subject;
   const firstChangedObjects = changes.slice(0, 3).map(({ object }) => object);
   return (

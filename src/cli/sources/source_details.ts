@@ -6,7 +6,7 @@
 import type { Commit } from "../../additions/sources/git/git.ts";
 import type { Source } from "../../additions/sources/source.ts";
 import { objectText, shortCommit, stateText } from "../../additions/sources/source_text.ts";
-import { durationText } from "../../kinds/meta/timestamp.ts";
+import { formatGoDuration } from "../../kinds/meta/timestamp.ts";
 import { ageOf } from "../../lib/duration.ts";
 import { alignTabs, kubectlDescribeTabStops, kubectlTableTabStops } from "../output/tab_writer.ts";
 import { printable } from "../output/table.ts";
@@ -114,7 +114,7 @@ export function sourceDetails(source: Source, nowMs: number): string {
     ["Variables", source.variables.join(", ")],
     ["Credentials", source.credentials.join(", ")],
     ["Runs as", source.user],
-    ["Interval", durationText(spec.intervalSeconds * 1000)],
+    ["Interval", formatGoDuration(spec.intervalSeconds * 1000)],
     ["Prune", String(spec.prune)],
     ["Auto rollback", String(spec.autoRollback === true)],
     ...gitProviderRows(source, nowMs),

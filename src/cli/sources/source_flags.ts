@@ -14,7 +14,7 @@ import { readUserFile } from "../read_file.ts";
 import { readVariableFlags } from "../variable_flags.ts";
 import { jsonOption, timeoutOption } from "./source_api.ts";
 
-export function commandWithSettings() {
+export function commandWithSettingFlags() {
   const command = new Command()
     .option("--ref <name>", "Branch or tag (default: the repository's default branch)")
     .option("--path <path>", "Compose file, Dockerfile, manifest or directory in the repository (default: its root)");
@@ -40,7 +40,7 @@ export function commandWithSettings() {
     .addOption(jsonOption);
 }
 
-type SettingFlags = ReturnType<ReturnType<typeof commandWithSettings>["opts"]>;
+type SettingFlags = ReturnType<ReturnType<typeof commandWithSettingFlags>["opts"]>;
 
 /**
  * Converts the flags to a request that changes a Git source's settings. A setting is undefined if its flag was not

@@ -108,10 +108,10 @@ export async function inspectAgentIfNoKubeconfig(cli: Cli, dataDir?: string): Pr
 
 /** Formats the status of the agent on this host for `wherry status`. */
 export function localAgentLines({ nodeName, servers, ready }: LocalAgent): string[] {
-  const notReady = ready === undefined ? "unknown" : `NotReady (${ready.message || "no status reported"})`;
+  const notReadyText = ready === undefined ? "unknown" : `NotReady (${ready.message || "no status reported"})`;
   return [
     "Role:\tagent; to see the whole cluster, run wherry status on a server",
-    `Node ${nodeName}:\t${ready?.status === "True" ? "Ready" : notReady}`,
+    `Node ${nodeName}:\t${ready?.status === "True" ? "Ready" : notReadyText}`,
     ...servers.map(({ url, problem }) => `Server ${url}:\t${problem ?? "reachable"}`),
   ];
 }

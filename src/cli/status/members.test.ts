@@ -24,11 +24,11 @@ test("lists unreachable members with their downtime, and labels a witness (a mem
     ),
   ).toBe("b, w (the witness)");
   const since = { missingSince: "2026-01-01T11:50:00Z" };
-  const lostAtKnownTime = { ...member("b", "voter", false), ...since };
-  const lostBeforeStart = { ...member("c", "voter", false), ...since, missingSinceStart: true };
-  expect(unreachableMembersText({ ...quorumState, members: [a, lostAtKnownTime, lostBeforeStart] }, now)).toBe(
-    "b for 10m, c since this server started 10m ago",
-  );
+  const missingSinceKnownTime = { ...member("b", "voter", false), ...since };
+  const missingSinceServerStart = { ...member("c", "voter", false), ...since, missingSinceStart: true };
+  expect(
+    unreachableMembersText({ ...quorumState, members: [a, missingSinceKnownTime, missingSinceServerStart] }, now),
+  ).toBe("b for 10m, c since this server started 10m ago");
 });
 
 test("lists members whose disk is full, with the directory", () => {

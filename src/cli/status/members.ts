@@ -33,7 +33,7 @@ export async function readMembers(api: ApiConnection): Promise<Members> {
 }
 
 /** Describes how many more server failures the cluster tolerates. Only servers that can write are counted. */
-export function faultToleranceText({ members, tolerates, hasQuorum }: Members): string {
+export function faultToleranceText({ members, tolerates: toleratedFailureCount, hasQuorum }: Members): string {
   const voting = members.filter(({ role }) => role !== "learner");
   const connectedCount = voting.filter((member) => member.connected).length;
   const connectedText = `${connectedCount} of ${voting.length} voting ${voting.length === 1 ? "member" : "members"} connected`;
@@ -43,9 +43,9 @@ export function faultToleranceText({ members, tolerates, hasQuorum }: Members): 
   if (writableCount <= voting.length / 2)
     return `${countText}: too few to accept writes; failed pods cannot be replaced`;
   if (voting.length === 1) return "single server: no failover";
-  return tolerates === 0
+  return toleratedFailureCount === 0
     ? `${countText}: the next failure blocks writes, and freezes any pods whose volumes have automatic failover`
-    : `${countText}: tolerates the loss of ${tolerates} more`;
+    : `${countText}: tolerates the loss of ${toleratedFailureCount} more`;
 }
 
 /**
@@ -66,6 +66,8 @@ export function unreachableMembersText({ members }: Members, nowMs: number): str
 
 /** The members whose disk is full, each with its directory; "" if there are none. */
 export function fullDisksText({ members }: Members): string {
-  const full = members.flatMap(({ name, fullDisk }) => (fullDisk === undefined ? [] : [`${name} (${fullDisk})`]));
+  const full = members.flatMap(({ name, fullDisk: fullDirectory }) =>
+    fullDirectory === undefined ? [] : [`${name} (${fullDirectory})`],
+  );
   return full.length === 0 ? "" : `${full.join(", ")}: free up disk space; writes then resume automatically`;
 }

@@ -7,7 +7,7 @@ import type { Finding } from "../../additions/diagnosis/finding.ts";
 import type { ClusterSnapshot } from "../../additions/diagnosis/findings/cluster_findings.ts";
 import { protectionFindings } from "../../additions/diagnosis/storage/protection_findings.ts";
 import { volumeFindings } from "../../additions/diagnosis/storage/volume_problems.ts";
-import { type VolumeProtection, volumeProtection } from "../../additions/diagnosis/storage/volume_protection.ts";
+import { listVolumeProtections, type VolumeProtection } from "../../additions/diagnosis/storage/volume_protection.ts";
 import { readReplicationLagMs } from "../../additions/volumes/listing/replication_lag.ts";
 import { type ReplicaState, replicationParameters } from "../../kinds/storage/replicated.ts";
 import { humanDuration } from "../../lib/duration.ts";
@@ -52,7 +52,7 @@ export const volumeProblemsOf = (input: Input) =>
 export async function readVolumesReport(cli: Cli, input: Input): Promise<VolumesReport> {
   const cluster = await connectVolumeCluster(cli);
   const volumes = await Promise.all(
-    volumeProtection(input).map(async (row) =>
+    listVolumeProtections(input).map(async (row) =>
       volumeStatus(row, await readReplicationLagMs(cluster, row.volume), input.nowMs),
     ),
   );

@@ -8,7 +8,9 @@ import { isRecord } from "../../lib/record.ts";
 export const channelProtocols = ["v5.channel.k8s.io"];
 
 /** The channel numbers. The first byte of each WebSocket message identifies its channel. */
-const [stdin, stdout, stderr, statusChannel, resize, halfClose] = [0, 1, 2, 3, 4, 255];
+const [stdinChannel, stdoutChannel, stderrChannel, statusChannel, resizeChannel, halfCloseChannel] = [
+  0, 1, 2, 3, 4, 255,
+];
 
 export interface StreamOptions {
   readonly stdin: boolean;
@@ -49,7 +51,7 @@ export async function streamContainer(
     const size = terminal.size();
     if (size === undefined) return;
     const text = `${JSON.stringify({ Width: size.columns, Height: size.rows })}\n`;
-    void connection.send(frame(resize ?? 4, new TextEncoder().encode(text)));
+    void connection.send(frame(resizeChannel ?? 4, new TextEncoder().encode(text)));
   };
   const stopResizing = options.tty ? terminal.onResize(sendSize) : () => undefined;
   if (options.tty) {
@@ -58,15 +60,15 @@ export async function streamContainer(
   }
   if (options.stdin)
     void (async () => {
-      for await (const bytes of terminal.input()) await connection.send(frame(stdin ?? 0, bytes));
-      await connection.send(Uint8Array.of(halfClose ?? 255, stdin ?? 0));
+      for await (const bytes of terminal.input()) await connection.send(frame(stdinChannel ?? 0, bytes));
+      await connection.send(Uint8Array.of(halfCloseChannel ?? 255, stdinChannel ?? 0));
       // Ignore input errors, because the status channel reports the result.
     })().catch(() => undefined);
   try {
     for await (const message of connection.messages) {
       const bytes = message.subarray(1);
-      if (message[0] === stdout) await terminal.write(bytes);
-      else if (message[0] === stderr) await terminal.writeError(bytes);
+      if (message[0] === stdoutChannel) await terminal.write(bytes);
+      else if (message[0] === stderrChannel) await terminal.writeError(bytes);
       else if (message[0] === statusChannel) {
         const code = exitCode(new TextDecoder().decode(bytes));
         connection.close(1000);

@@ -6,7 +6,7 @@
 import { isReady } from "../../additions/diagnosis/pod_view.ts";
 import { takeInventory } from "../../additions/inventory/inventory.ts";
 import type { VolumeCluster } from "../../additions/volumes/cluster.ts";
-import { whyNotPlaceable } from "../../additions/volumes/groups/placement.ts";
+import { unschedulableReasonsByNode } from "../../additions/volumes/groups/placement.ts";
 import { readInventoryInput } from "../../additions/volumes/groups/read_inventory.ts";
 import { queryStandbyProblem } from "../../additions/volumes/replication/copy_status.ts";
 import {
@@ -40,7 +40,7 @@ const catchUpTimeoutMs = 60_000;
 const protectedTimeoutMs = 3000;
 const dayMs = 86_400_000;
 
-export interface Preparation {
+export interface VolumeMovePreparation {
   /** The reasons why volume groups cannot be moved. */
   readonly errors: readonly string[];
   /** The volumes that can stay on the node, because their workload already has a pod on every other server. */
@@ -56,7 +56,7 @@ export async function prepareVolumeMoves(
   node: string,
   pods: readonly Observed<Pod>[],
   remainingMs: () => number,
-): Promise<Preparation> {
+): Promise<VolumeMovePreparation> {
   const cluster = await connectVolumeCluster(cli);
   const [errors, stayingVolumes]: [string[], string[]] = [[], []];
   try {
@@ -136,7 +136,7 @@ async function prepareGroup(
   if (record.state === "Switching") return undefined;
   // Prefer the current standby.
   const servers = availableServers.toSorted((a, b) => Number(b === record.standby) - Number(a === record.standby));
-  const placementProblems = await whyNotPlaceable(cluster, group, servers);
+  const placementProblems = await unschedulableReasonsByNode(cluster, group, servers);
   const names = group.members.map((member) => member.name);
   const serverProblems = await Promise.all(
     servers.map(

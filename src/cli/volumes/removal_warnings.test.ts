@@ -46,10 +46,12 @@ test("warns that the node's host paths are lost", () => {
   expect(removalWarnings(items, "n1", []).slice(1, -1)).toEqual(["  shop (host path)  unknown size  /srv/pg"]);
 });
 
-test("warns that pods will freeze if automatic failover is active, and warns if a workload's volumes were copied at different times", () => {
+test("warns about pods that automatic failover will freeze, and about volumes that were copied at different times", () => {
   const record = { standby: "b", state: "Protected" } as const;
   const copy = { node: "b", volume: "pv-db", ageMs: 5000 };
   // `armed` means that automatic failover is active.
   expect(warning({ ...record, armed: true }, "a", [copy])).toMatch(/pods there freeze.*only if three votes remain/);
-  expect(warning(record, "a", [{ ...copy, isMixed: true }])).toMatch(/not from one instant.*pv-db --allow-mixed$/);
+  expect(warning(record, "a", [{ ...copy, mayBeInconsistent: true }])).toMatch(
+    /not from one instant.*pv-db --allow-mixed$/,
+  );
 });

@@ -10,7 +10,7 @@ export interface RemainingCopy {
   readonly volume: string;
   readonly ageMs: number;
   /** True if the workload has several volumes, and this node copied them at different times. */
-  readonly isMixed?: boolean;
+  readonly mayBeInconsistent?: boolean;
 }
 
 /**
@@ -63,13 +63,13 @@ function replicatedVolumeWarning(
   if (record.holder !== node) return undefined;
   const [best] = copies
     .filter((copy) => copy.volume === name)
-    .sort((a, b) => Number(a.isMixed ?? false) - Number(b.isMixed ?? false) || a.ageMs - b.ageMs);
+    .sort((a, b) => Number(a.mayBeInconsistent ?? false) - Number(b.mayBeInconsistent ?? false) || a.ageMs - b.ageMs);
   if (best === undefined)
     return `${subject} has no complete copy on a reachable node, so the cluster loses it. Copy the data before you run wherry uninstall there.`;
   const command = `wherry volume promote ${name}${best.node === record.standby ? "" : ` --to ${best.node}`}`;
-  const mixedNote = best.isMixed ? ", and not from one instant with the workload's other volumes" : "";
+  const mixedNote = best.mayBeInconsistent ? ", and not from one instant with the workload's other volumes" : "";
   const nextStep = record.armed
     ? `${freezeNote}, and it fails over only if three votes remain. Otherwise, run`
     : `To use it, stop its pods on ${node} and run`;
-  return `${subject} was on ${node}. Its copy on ${best.node} is ${humanDuration(best.ageMs)} old${mixedNote}. ${nextStep}: ${command}${best.isMixed ? " --allow-mixed" : ""}`;
+  return `${subject} was on ${node}. Its copy on ${best.node} is ${humanDuration(best.ageMs)} old${mixedNote}. ${nextStep}: ${command}${best.mayBeInconsistent ? " --allow-mixed" : ""}`;
 }

@@ -31,7 +31,7 @@ export async function* watchEvents(
   signal?: AbortSignal,
 ): AsyncGenerator<WatchedEvent> {
   const query = [...(request.query ?? []), ["watch", "true"] as const];
-  for await (const line of readLines(untilTimeout(await api.stream({ ...request, query }, signal)))) {
+  for await (const line of readLines(endQuietlyOnTimeout(await api.stream({ ...request, query }, signal)))) {
     if (line.trim() === "") continue;
     const event = parseEvent(api, line);
     if (!isRecord(event)) continue;
@@ -49,7 +49,7 @@ function parseEvent({ server }: RestClient, line: string): unknown {
   }
 }
 
-async function* untilTimeout(stream: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+async function* endQuietlyOnTimeout(stream: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   try {
     yield* stream;
   } catch (error) {

@@ -72,7 +72,7 @@ export function runCertificateSigning(context: CertificateSigningContext, signal
       else updatedCsr.status.conditions?.push(conditionOf("Failed", "SignerValidationFailure", problem));
       await client.updateStatus(certificateSigningRequestKind, updatedCsr);
     } else if (problem === undefined && signer === builtInSigners.kubeletClient) {
-      const message = await autoApprovalMessage(context, request, identity?.commonName ?? "");
+      const message = await checkAutoApproval(context, request, identity?.commonName ?? "");
       if (message === undefined) return { requeueAfterMs: remainingMs };
       updatedCsr.status.conditions = [
         ...(updatedCsr.status.conditions ?? []),
@@ -122,18 +122,18 @@ export function signerProblem(signer: string, identity: CsrIdentity, usages: rea
   if (identity.organizations.length !== 1 || identity.organizations[0] !== nodesGroup)
     return `subject organization is not ${nodesGroup}`;
   if (!identity.commonName.startsWith(nodePrefix)) return `subject common name does not begin with ${nodePrefix}`;
-  const addressCount = identity.dnsNames.length + identity.ipAddresses.length;
+  const dnsAndIpSanCount = identity.dnsNames.length + identity.ipAddresses.length;
   if (identity.otherNames.length > 0) return "email and URI subjectAltNames are not allowed";
   if (signer === builtInSigners.kubeletClient)
-    return addressCount > 0 ? "DNS and IP subjectAltNames are not allowed" : undefined;
-  return addressCount === 0 ? "DNS or IP subjectAltName is required" : undefined;
+    return dnsAndIpSanCount > 0 ? "DNS and IP subjectAltNames are not allowed" : undefined;
+  return dnsAndIpSanCount === 0 ? "DNS or IP subjectAltName is required" : undefined;
 }
 
 /**
  * Checks whether RBAC allows the requester to get a node client certificate. Returns the message for the Approved
  * condition if so, and undefined otherwise.
  */
-async function autoApprovalMessage(
+async function checkAutoApproval(
   { client }: ControlContext,
   { spec }: Csr,
   commonName: string,

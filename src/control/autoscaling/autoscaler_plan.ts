@@ -67,7 +67,7 @@ export function decideWithoutMetrics(
   const { minReplicas = 1, maxReplicas } = spec;
   // If a user scaled the target to zero, autoscaling is paused. If the autoscaler scaled it to zero, autoscaling
   // continues.
-  if (current === 0 && !isScaledToZero(status.conditions)) return { replicas: 0, reason: "" };
+  if (current === 0 && !hasScaledToZeroCondition(status.conditions)) return { replicas: 0, reason: "" };
   if (current > maxReplicas)
     return { replicas: maxReplicas, reason: "Current number of replicas above Spec.MaxReplicas" };
   if (current < minReplicas)
@@ -153,7 +153,7 @@ export function planAutoscaler(inputs: AutoscalerInputs): AutoscalerPlan {
   return { ...plan, replicas, reason, proposedReplicas: highestProposal.replicas, metrics: metricStatuses };
 }
 
-export function isScaledToZero(conditions: DeepReadonly<HorizontalPodAutoscalerCondition[]> = []): boolean {
+export function hasScaledToZeroCondition(conditions: DeepReadonly<HorizontalPodAutoscalerCondition[]> = []): boolean {
   return conditions.some(({ type, status }) => type === "ScaledToZero" && status === "True");
 }
 

@@ -25,7 +25,7 @@ const cpu: MetricSpec = {
 /** Runs an autoscaler and its target Deployment on a fake node. The Deployment starts with `initialReplicas` pods. */
 async function withAutoscaler(
   spec: Partial<HorizontalPodAutoscalerSpec>,
-  readExtension: ExtensionApiReader | undefined,
+  readExtensionApi: ExtensionApiReader | undefined,
   check: (cluster: TestCluster, replicas: () => number | undefined) => Promise<void>,
   initialReplicas = 2,
 ): Promise<void> {
@@ -35,7 +35,7 @@ async function withAutoscaler(
     runFakeNode(cluster, { readyAfterMs: () => 500 });
     const kinds = new KindRegistry(allKinds);
     cluster.run(runDeploymentController, runReplicaSetController, (context, signal) =>
-      runAutoscalerController({ ...context, kinds, readExtension }, signal),
+      runAutoscalerController({ ...context, kinds, readExtensionApi }, signal),
     );
     await client.create(deploymentKind, deploymentOf("web", { replicas: initialReplicas }));
     const fullSpec = { minReplicas: 1, maxReplicas: 8, scaleTargetRef, metrics: [cpu], ...spec };

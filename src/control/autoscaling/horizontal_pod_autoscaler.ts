@@ -17,7 +17,7 @@ import type { ObservedPod } from "../pod_state.ts";
 import {
   type AutoscalerProblem,
   decideWithoutMetrics,
-  isScaledToZero,
+  hasScaledToZeroCondition,
   planAutoscaler,
   setCondition,
   toleranceOf,
@@ -79,7 +79,7 @@ export function runAutoscalerController(
     let kind: AnyKind;
     let scale: DeepReadonly<Scale>;
     try {
-      kind = kindOf(autoscaler);
+      kind = targetKindOf(autoscaler);
       scale = await client.getScale(kind, target);
     } catch (error) {
       await reportGetScaleFailure(autoscaler, error);
@@ -101,7 +101,7 @@ export function runAutoscalerController(
     // If a user has scaled the target up from zero, set the ScaledToZero condition to False. This matters if the user
     // later pauses autoscaling by setting the replicas to zero. With a stale True condition, the autoscaler would
     // mistake that pause for its own scale-down, and would keep autoscaling.
-    if (currentReplicas > 0 && replicas > 0 && isScaledToZero(conditions))
+    if (currentReplicas > 0 && replicas > 0 && hasScaledToZeroCondition(conditions))
       updateScaledToZeroCondition(conditions, currentReplicas, nowMs);
     if (shouldRescale && replicas === 0) {
       // Write the ScaledToZero condition before scaling. A target that is at zero without this condition looks paused
@@ -144,7 +144,7 @@ export function runAutoscalerController(
     });
   };
 
-  const kindOf = ({ spec }: Observed<HorizontalPodAutoscaler>): AnyKind => {
+  const targetKindOf = ({ spec }: Observed<HorizontalPodAutoscaler>): AnyKind => {
     const { apiVersion = "", kind } = spec.scaleTargetRef;
     const group = apiVersion.includes("/") ? apiVersion.slice(0, apiVersion.indexOf("/")) : "";
     const found =
@@ -194,8 +194,8 @@ export function runAutoscalerController(
       namespace: metadata.namespace ?? "",
       selector: scale.status?.selector ?? "",
       pods: targetPods,
-      desiredReplicas: scale.spec?.replicas ?? 0,
-      actualReplicas: scale.status?.replicas ?? 0,
+      specReplicas: scale.spec?.replicas ?? 0,
+      statusReplicas: scale.status?.replicas ?? 0,
       tolerance: toleranceOf(spec),
       nowMs: clock.now(),
     };

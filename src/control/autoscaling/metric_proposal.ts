@@ -15,9 +15,9 @@ export interface WorkloadState {
   readonly selector: string;
   readonly pods: readonly ObservedPod[];
   /** `spec.replicas` of the target's scale subresource. */
-  readonly desiredReplicas: number;
+  readonly specReplicas: number;
   /** `status.replicas` of the target's scale subresource. */
-  readonly actualReplicas: number;
+  readonly statusReplicas: number;
   readonly tolerance: Tolerance;
   readonly nowMs: number;
 }
@@ -81,8 +81,8 @@ export async function proposeByMetric(
           throw new Error(`unable to get metric ${metric.name}: ${describeError(error)}`);
         });
       const average = { milli: milliOf(target.averageValue) };
-      const { tolerance, desiredReplicas, nowMs } = workload;
-      const load = replicasForPodMetrics({ average, tolerance }, desiredReplicas, workload.pods, readings, nowMs);
+      const { tolerance, specReplicas, nowMs } = workload;
+      const load = replicasForPodMetrics({ average, tolerance }, specReplicas, workload.pods, readings, nowMs);
       const current = { averageValue: formatMilli(load.averageMilli) };
       const status = { type: "Pods", pods: { metric: mutableCopy(metric), current } };
       return { replicas: load.replicas, name: `pods metric ${metric.name}`, status };
@@ -150,7 +150,7 @@ async function replicasForResourceMetric(
   resource: string,
   { averageValue, averageUtilization = 0 }: DeepReadonly<MetricTarget>,
   container: string | undefined,
-  { namespace, selector, pods, desiredReplicas, tolerance, nowMs }: WorkloadState,
+  { namespace, selector, pods, specReplicas, tolerance, nowMs }: WorkloadState,
   metrics: MetricsClient,
 ): Promise<{ readonly replicas: number; readonly current: MetricValueStatus }> {
   const readings = await metrics
@@ -160,7 +160,7 @@ async function replicasForResourceMetric(
     });
   const average = averageValue === undefined ? { percent: averageUtilization } : { milli: milliOf(averageValue) };
   const target = { resource, average, tolerance, ...(container === undefined ? {} : { container }) };
-  const { replicas, averageMilli, percent } = replicasForPodMetrics(target, desiredReplicas, pods, readings, nowMs);
+  const { replicas, averageMilli, percent } = replicasForPodMetrics(target, specReplicas, pods, readings, nowMs);
   const format = resource === "memory" ? "BinarySI" : "DecimalSI";
   return {
     replicas,
@@ -179,18 +179,18 @@ async function replicasForResourceMetric(
 function replicasForSingleValue(
   milli: number,
   { value, averageValue }: DeepReadonly<MetricTarget>,
-  { desiredReplicas, actualReplicas, pods, tolerance }: WorkloadState,
+  { specReplicas, statusReplicas, pods, tolerance }: WorkloadState,
 ): { readonly replicas: number; readonly current: MetricValueStatus } {
   if (averageValue === undefined) {
-    const replicas = replicasByRatio(milli / milliOf(value), desiredReplicas, pods, tolerance);
+    const replicas = replicasByRatio(milli / milliOf(value), specReplicas, pods, tolerance);
     return { replicas, current: { value: formatMilli(milli) } };
   }
   const targetPerPod = milliOf(averageValue);
   return {
-    replicas: isWithinTolerance(tolerance, milli / (targetPerPod * actualReplicas))
-      ? actualReplicas
+    replicas: isWithinTolerance(tolerance, milli / (targetPerPod * statusReplicas))
+      ? statusReplicas
       : Math.ceil(milli / targetPerPod),
-    current: { averageValue: formatMilli(actualReplicas === 0 ? milli : Math.ceil(milli / actualReplicas)) },
+    current: { averageValue: formatMilli(statusReplicas === 0 ? milli : Math.ceil(milli / statusReplicas)) },
   };
 }
 

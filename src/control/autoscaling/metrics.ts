@@ -4,7 +4,7 @@ import { describeError } from "../../env/log.ts";
 import type { CrossVersionObjectReference, MetricIdentifier } from "../../kinds/autoscaling/autoscaler.ts";
 import { milliValue, parseQuantity } from "../../kinds/machinery/quantity.ts";
 import { selectorString } from "../../kinds/meta/label_selector.ts";
-import { durationMs, timeMs } from "../../kinds/meta/timestamp.ts";
+import { parseGoDurationMs, timeMs } from "../../kinds/meta/timestamp.ts";
 import { podMetricsKind } from "../../kinds/metrics/usage.ts";
 import type { KindRegistry } from "../../kinds/registry.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
@@ -19,7 +19,7 @@ export type ExtensionApiReader = (path: string) => Promise<unknown>;
 export interface MetricsContext {
   readonly client: Client;
   readonly kinds: KindRegistry;
-  readonly readExtension?: ExtensionApiReader | undefined;
+  readonly readExtensionApi?: ExtensionApiReader | undefined;
 }
 
 /** A client of the metrics APIs. All values are in milli-units. Error messages match Kubernetes. */
@@ -57,7 +57,7 @@ export class MetricsClient {
       readings.set(metadata.name, {
         milli,
         atMs: timeMs(timestamp) ?? 0,
-        windowMs: durationMs(window) ?? defaultWindowMs,
+        windowMs: parseGoDurationMs(window) ?? defaultWindowMs,
       });
     }
     return readings;
@@ -100,7 +100,7 @@ export class MetricsClient {
     const query = new URLSearchParams(labelSelector === "" ? {} : { labelSelector });
     const path = `/apis/external.metrics.k8s.io/v1beta1/namespaces/${namespace}/${encodeURIComponent(metric.name)}?${query}`;
     const response = await fetchFromApi("external metrics", async () => {
-      const found = await this.#context.readExtension?.(path);
+      const found = await this.#context.readExtensionApi?.(path);
       if (found !== undefined) return ExternalMetricValueList.parse(found);
       throw new Error(`the server could not find the requested resource (get ${metric.name}.external.metrics.k8s.io)`);
     });
@@ -123,7 +123,7 @@ export class MetricsClient {
     const response = await fetchFromApi("custom metrics", async () => {
       for (const version of ["v1beta2", "v1beta1"]) {
         const path = `/apis/custom.metrics.k8s.io/${version}/${metricPath}?${parameters}`;
-        const found = await this.#context.readExtension?.(path);
+        const found = await this.#context.readExtensionApi?.(path);
         if (found !== undefined) return MetricValueList.parse(found);
       }
       throw new Error("no custom metrics API (custom.metrics.k8s.io) registered");

@@ -32,7 +32,7 @@ const budgetOf = (name: string, spec: object) => ({
   metadata: { namespace: "default", name },
   spec: { selector: { matchLabels: labels }, ...spec },
 });
-const aPod = (name: string, ownerReferences: OwnerReference[] = []): Pod => ({
+const podOf = (name: string, ownerReferences: OwnerReference[] = []): Pod => ({
   metadata: { namespace: "default", name, labels, ownerReferences },
   spec: { containers: [{ name: "main", image: "nginx:1" }] },
 });
@@ -79,7 +79,7 @@ test("a pod in disruptedPods does not count as healthy until the entry expires a
   simulate(2, async (sim) => {
     const cluster = startCluster(sim);
     runFakeNode(cluster, { readyAfterMs: () => 100 });
-    for (const name of ["a", "b"]) await cluster.client.create(podKind, aPod(name));
+    for (const name of ["a", "b"]) await cluster.client.create(podKind, podOf(name));
     await cluster.client.create(podDisruptionBudgetKind, budgetOf("guard", { minAvailable: 1 }));
     await sim.clock.advance(5000);
     const copy = mutableCopy(
@@ -106,7 +106,7 @@ test("a budget allows no disruptions if its expected pod count is unknown", () =
     const cluster = startCluster(sim);
     runFakeNode(cluster, { readyAfterMs: () => 100 });
     const owner = { apiVersion: "v1", kind: "ConfigMap", name: "odd", uid: "odd", controller: true };
-    await cluster.client.create(podKind, aPod("odd", [owner]));
+    await cluster.client.create(podKind, podOf("odd", [owner]));
     await cluster.client.create(podDisruptionBudgetKind, budgetOf("relative", { maxUnavailable: 1 }));
     await cluster.client.create(podDisruptionBudgetKind, budgetOf("absolute", { minAvailable: 0 }));
     await sim.clock.advance(5000);
@@ -133,7 +133,7 @@ test("a budget emits an event if it matches no pods or only unmanaged pods", () 
     await cluster.client.create(podDisruptionBudgetKind, budgetOf("early", { maxUnavailable: 1 }));
     await sim.clock.advance(1000);
     expect(await eventsOf(cluster)).toContainEqual(["early NoPods", "No matching pods found"]);
-    await cluster.client.create(podKind, aPod("alone"));
+    await cluster.client.create(podKind, podOf("alone"));
     await sim.clock.advance(5000);
     expect(await eventsOf(cluster)).toContainEqual([
       "early UnmanagedPods",
@@ -149,8 +149,8 @@ test("DisruptionTarget is cleared after two minutes if the pod was not deleted",
     const disruptedStatus = (reason: string) => ({
       conditions: [{ type: "DisruptionTarget", status: "True", reason, lastTransitionTime }],
     });
-    await cluster.client.create(podKind, { ...aPod("spared"), status: disruptedStatus("EvictionByEvictionAPI") });
-    await cluster.client.create(podKind, { ...aPod("kubelet"), status: disruptedStatus("TerminationByKubelet") });
+    await cluster.client.create(podKind, { ...podOf("spared"), status: disruptedStatus("EvictionByEvictionAPI") });
+    await cluster.client.create(podKind, { ...podOf("kubelet"), status: disruptedStatus("TerminationByKubelet") });
     const conditionStatus = async (name: string) => {
       const pod = await cluster.client.get(podKind, { namespace: "default", name });
       return podCondition(pod, "DisruptionTarget")?.status;

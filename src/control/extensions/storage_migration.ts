@@ -47,7 +47,7 @@ const retryTimeoutMs = 10 * 60_000;
  * A special queue key. Reconciling it resets the StorageMigrating condition of each CRD whose migration was deleted
  * while running. The slash keeps the key from colliding with a migration's name.
  */
-const abandonedKey = "/abandoned";
+const clearAbandonedKey = "/abandoned";
 const migratingCondition = "StorageMigrating";
 
 const reasons: Readonly<Record<MigrationState, string>> = {
@@ -71,10 +71,10 @@ export function runStorageMigrations(context: Context, signal: AbortSignal): Pro
     add: ({ metadata }) => queue.add(metadata.name),
     delete: ({ metadata }) => {
       failingSinceMs.delete(metadata.uid);
-      queue.add(abandonedKey);
+      queue.add(clearAbandonedKey);
     },
   });
-  queue.add(abandonedKey);
+  queue.add(clearAbandonedKey);
 
   const clearAbandoned = async () => {
     const active = migrations.list().filter((each) => !isFinished(each));
@@ -90,7 +90,7 @@ export function runStorageMigrations(context: Context, signal: AbortSignal): Pro
   };
 
   const reconcile: ControllerOptions["reconcile"] = async (name) => {
-    if (name === abandonedKey) return clearAbandoned();
+    if (name === clearAbandonedKey) return clearAbandoned();
     const migration = migrations.get(undefined, name);
     if (migration === undefined || isFinished(migration)) return;
     const { uid } = migration.metadata;

@@ -11,18 +11,18 @@ test("renewal is due after two thirds of the lifetime, or after half if the life
   expect(days).toEqual([60, 30, 3]);
 });
 
-test("renewal is postponed while a reachable host fails validation, so that the host stays in the certificate", () => {
+test("renewal is postponed while a host with DNS records fails validation, so that the host stays in the certificate", () => {
   const current = { certificate: "", key: "", names: ["a", "b"], notBeforeMs: 0, notAfterMs: 90 * dayMs };
   // Returns the hosts that would be ordered on the given day of the certificate's 90-day lifetime. Renewal is due from
   // day 60, and can be postponed until day 67.5, when a quarter of the lifetime remains.
-  const orderedHosts = (hosts: string[], failingHost: string, lacksDnsRecords: boolean, day: number) =>
+  const hostsToOrderOn = (hosts: string[], failingHost: string, lacksDnsRecords: boolean, day: number) =>
     hostsToOrder(hosts, [{ host: failingHost, lacksDnsRecords }], current, day >= 60, day * dayMs);
-  expect(orderedHosts(["a", "b"], "b", /* lacksDnsRecords */ false, /* day */ 61)).toEqual([]);
-  expect(orderedHosts(["a", "b"], "b", false, 68)).toEqual(["a"]);
-  expect(orderedHosts(["a", "b"], "b", true, 61)).toEqual(["a"]);
-  expect(orderedHosts(["a", "b"], "b", true, 10)).toEqual([]);
-  expect(orderedHosts(["a", "b", "c"], "c", false, 10)).toEqual([]);
-  expect(orderedHosts(["a", "b", "c", "d"], "c", false, 10)).toEqual(["a", "b", "d"]);
+  expect(hostsToOrderOn(["a", "b"], "b", /* lacksDnsRecords */ false, /* day */ 61)).toEqual([]);
+  expect(hostsToOrderOn(["a", "b"], "b", false, 68)).toEqual(["a"]);
+  expect(hostsToOrderOn(["a", "b"], "b", true, 61)).toEqual(["a"]);
+  expect(hostsToOrderOn(["a", "b"], "b", true, 10)).toEqual([]);
+  expect(hostsToOrderOn(["a", "b", "c"], "c", false, 10)).toEqual([]);
+  expect(hostsToOrderOn(["a", "b", "c", "d"], "c", false, 10)).toEqual(["a", "b", "d"]);
 });
 
 test("the internal CA does not issue a wildcard that covers another namespace's host", () => {

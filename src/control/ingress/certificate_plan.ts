@@ -3,7 +3,7 @@
 import { consoleHosts, isConsoleIngress } from "../../additions/wherry_api/networking/console_ingress.ts";
 import { type TlsMode, tlsAnnotation } from "../../additions/wherry_api/networking/tls_annotation.ts";
 import { matchesHost, parseTlsSecret, type ServedCertificate } from "../../ingress/certificates.ts";
-import { tlsModeOf, tlsOf, tlsRetryAnnotation } from "../../ingress/managed_tls.ts";
+import { effectiveTlsOf, tlsModeOf, tlsRetryAnnotation } from "../../ingress/managed_tls.ts";
 import type { HostOwners } from "../../ingress/owners/host_owners.ts";
 import type { Secret } from "../../kinds/core/secret.ts";
 import type { Observed } from "../../kinds/kind.ts";
@@ -37,11 +37,11 @@ export function certificateSpecs(
     // certificate for another namespace's hosts. Replace such a wildcard with the matching hosts that this namespace
     // owns.
     const narrowWildcard = (host: string, issuer: TlsMode) =>
-      issuer === "internal" && owners.foreignHostUnder(namespace, host) !== undefined
+      issuer === "internal" && owners.findOtherNamespaceHostUnder(namespace, host) !== undefined
         ? owners.hostsUnder(host).filter((entry) => owners.ownerOf(entry) === namespace)
         : host;
     if (mode === undefined) continue;
-    for (const { hosts = [], secretName = "" } of tlsOf(ingress)) {
+    for (const { hosts = [], secretName = "" } of effectiveTlsOf(ingress)) {
       const key = `${namespace}/${secretName}`;
       const existingSpec = specs.get(key);
       const allHosts = new Set([
@@ -116,7 +116,7 @@ export function secretState(
   const current = "problem" in found ? undefined : found;
   const mode = labels?.[managedLabel];
   if (mode === undefined) {
-    const why = takeOverProblem(secret, current, spec.hosts);
+    const why = whyCannotTakeOver(secret, current, spec.hosts);
     if (why !== undefined) return { owner: "other", reason: why };
     return { owner: "user", current, renewAtMs: current === undefined ? 0 : current.notAfterMs - takeOverBeforeMs };
   }
@@ -126,7 +126,7 @@ export function secretState(
 }
 
 /** Returns the reason why Wherry must not overwrite a Secret that it did not create, or undefined if it may. */
-function takeOverProblem(
+function whyCannotTakeOver(
   { metadata, type, data }: Observed<Secret>,
   current: ServedCertificate | undefined,
   hosts: readonly string[],

@@ -18,16 +18,16 @@ const managedMetadata = { labels: { "wherry.io/tls": "auto" } };
 /** Starts a cluster and a test CA. Add a host to the returned `failingHosts` set to make its validation fail. */
 async function setUp({ hasNode = true } = {}) {
   const cluster = new CertificateCluster();
-  const failing = new Set<string>();
+  const failingHosts = new Set<string>();
   const startCa = () =>
-    startTestCa(async (name, token) => (failing.has(name) ? "" : cluster.responseTo(name, challengePath + token)));
+    startTestCa(async (name, token) => (failingHosts.has(name) ? "" : cluster.responseTo(name, challengePath + token)));
   const ca = await startCa();
   if (hasNode) await cluster.addNode();
   cluster.startController({ directoryUrl: ca.directoryUrl });
   return {
     cluster,
     ca,
-    failing,
+    failingHosts,
     startCa,
     orders: () => ca.calls.filter((call) => call.startsWith("newOrder")).map((call) => call.slice("newOrder ".length)),
     async [Symbol.asyncDispose]() {
@@ -78,8 +78,8 @@ test.concurrent("postpones the DNS check until a node is serving Ingresses", asy
 
 test.concurrent("a failed host's back-off survives a leader change, and is reset by the retry annotation", async () => {
   await using fixture = await setUp();
-  const { cluster, ca, failing } = fixture;
-  failing.add(host);
+  const { cluster, ca, failingHosts } = fixture;
+  failingHosts.add(host);
   await cluster.addIngress("web", [host]);
   expect(await cluster.waitForEvent("web CertificateRefused")).toMatch(
     /validation of shop.* failed: .*wherry.io\/tls-retry/,
@@ -88,7 +88,7 @@ test.concurrent("a failed host's back-off survives a leader change, and is reset
   await cluster.addIngress("web", [otherHost]);
   expect((await cluster.waitForCertificate("web")).names).toEqual([otherHost]);
 
-  failing.clear();
+  failingHosts.clear();
   cluster.startController({ directoryUrl: ca.directoryUrl });
   await cluster.addIngress("renamed", [host]);
   await cluster.waitForEvent("renamed CertificateRefused");
@@ -135,7 +135,7 @@ test.concurrent("a failing host does not block the other hosts of the same Secre
   const hosts = [host, "gone.example.com", otherHost];
   const old = await certificateFor(hosts, 70);
   cluster.dns.set("gone.example.com", []);
-  fixture.failing.add(otherHost);
+  fixture.failingHosts.add(otherHost);
   await cluster.addSecret("web", old, managedMetadata);
   await cluster.addIngress("web", hosts);
   expect((await cluster.waitForCertificate("web", old.certificatePem)).names).toEqual([host]);

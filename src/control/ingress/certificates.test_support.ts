@@ -45,14 +45,14 @@ export class CertificateCluster implements Disposable {
    * HTTP status. "node" means that the node itself responds at this address too. Unlisted addresses are unreachable.
    */
   readonly otherServers = new Map<string, number | "node">();
-  readonly #stop = new AbortController();
-  #stopController = new AbortController();
+  readonly #clusterAbort = new AbortController();
+  #certificateControllerAbort = new AbortController();
   readonly #options = { client: this.client, clock: realClock, random: realRandom, log: silentLog };
   readonly #informers = new Informers(this.#options);
   readonly #routes = new ObservedRoutes(
     { ...this.#options, informers: this.#informers, services: this.#informers.of(serviceKind) },
     () => {},
-    this.#stop.signal,
+    this.#clusterAbort.signal,
   );
   readonly #http: HttpClient = {
     fetch: async (url, init) => {
@@ -69,19 +69,19 @@ export class CertificateCluster implements Disposable {
   constructor() {
     this.#informers.of(secretKind);
     this.#informers.of(eventKind);
-    this.#informers.start(this.#stop.signal);
+    this.#informers.start(this.#clusterAbort.signal);
   }
 
   /** Returns the fixed response body that the node serves for a host and path, such as an ACME challenge response. */
   responseTo(host: string, path: string): string | undefined {
-    const httpListener = this.#routes.current().http.listeners.find(({ port }) => port === 80);
+    const httpListener = this.#routes.desiredProxyState().http.listeners.find(({ port }) => port === 80);
     const filter = routeFor(httpListener?.hosts ?? [], host, path)?.filters?.[0];
     return filter?.type === "answer" ? filter.body : undefined;
   }
 
   /** The PEM of the first certificate that the node serves. */
   get servedCertificate(): string | undefined {
-    return this.#routes.current().http.certificates[0]?.certificate;
+    return this.#routes.desiredProxyState().http.certificates[0]?.certificate;
   }
 
   async addNode(): Promise<void> {
@@ -92,8 +92,8 @@ export class CertificateCluster implements Disposable {
 
   /** Starts the certificate controller as a newly elected leader would, and stops the previous instance. */
   startController(settings: Pick<CertificateOptions, "directoryUrl"> & Partial<CertificateOptions>): void {
-    this.#stopController.abort();
-    this.#stopController = new AbortController();
+    this.#certificateControllerAbort.abort();
+    this.#certificateControllerAbort = new AbortController();
     const certificates: CertificateOptions = {
       pki,
       http: this.#http,
@@ -103,8 +103,8 @@ export class CertificateCluster implements Disposable {
       ...settings,
     };
     const informers = new Informers(this.#options);
-    void runCertificates({ ...this.#options, informers, certificates }, this.#stopController.signal);
-    informers.start(this.#stopController.signal);
+    void runCertificates({ ...this.#options, informers, certificates }, this.#certificateControllerAbort.signal);
+    informers.start(this.#certificateControllerAbort.signal);
   }
 
   async addIngress(name: string, hosts: readonly string[], mode = "auto"): Promise<void> {
@@ -161,7 +161,7 @@ export class CertificateCluster implements Disposable {
   }
 
   [Symbol.dispose](): void {
-    this.#stopController.abort();
-    this.#stop.abort();
+    this.#certificateControllerAbort.abort();
+    this.#clusterAbort.abort();
   }
 }

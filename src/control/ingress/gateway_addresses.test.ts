@@ -49,7 +49,7 @@ test("with an address pool, each Gateway gets a dedicated address and node port"
     const { addresses } = (await clock.complete(client.get(gatewayKind, gateway), 100)).status;
     expect(addresses).toEqual([{ type: "IPAddress", value: "192.0.2.100" }]);
     expect(slices.list()[0]).toMatchObject({ ports: [{ port: 30_080 }], endpoints: [{ addresses: ["192.0.2.1"] }] });
-    expect(routes.current().http.listeners).toMatchObject([{ port: 30_080, publicPort: 80 }]);
+    expect(routes.desiredProxyState().http.listeners).toMatchObject([{ port: 30_080, publicPort: 80 }]);
   }));
 
 test("deletes the leftover Services of Wherry's Gateways if the address pool has been removed", () =>

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { kubernetesService } from "../../additions/wherry_api/networking/held_ports.ts";
+import { kubernetesServiceRef } from "../../additions/wherry_api/networking/held_ports.ts";
 import { hostReportAnnotations } from "../../additions/wherry_api/node/host_report.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
@@ -21,7 +21,7 @@ test("a listener is Programmed only if its port is not already in use", () =>
     const { client, clock, informers } = cluster;
     const [gateways, services] = [informers.of(gatewayKind), informers.of(serviceKind)];
     await client.create(namespaceKind, { metadata: { name: "kube-system" } });
-    await client.create(serviceKind, { metadata: { ...kubernetesService }, spec: { ports: [{ port: 443 }] } });
+    await client.create(serviceKind, { metadata: { ...kubernetesServiceRef }, spec: { ports: [{ port: 443 }] } });
     const message = "port 8080 is in use by nginx (process 812)";
     await client.create(nodeKind, {
       metadata: {

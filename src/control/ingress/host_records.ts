@@ -1,8 +1,8 @@
 import {
   formatHostRecord,
   type HostRoles,
-  hostRecordAnnotation,
-  hostReleaseMinutes,
+  hostReleaseDelayMinutes,
+  ownedHostsAnnotation,
   recordedHostRoles,
 } from "../../additions/wherry_api/networking/host_record.ts";
 import type { Client } from "../../client/client.ts";
@@ -21,7 +21,8 @@ export class HostReleaseTimers {
 
   /** The hosts to release now, and the time until the next one is due. */
   update(unused: ReadonlySet<string>, nowMs: number): { released: Set<string>; nextInMs: number | undefined } {
-    const releaseTimeOf = (host: string) => this.#releaseAtMsByHost.get(host) ?? nowMs + hostReleaseMinutes * 60_000;
+    const releaseTimeOf = (host: string) =>
+      this.#releaseAtMsByHost.get(host) ?? nowMs + hostReleaseDelayMinutes * 60_000;
     this.#releaseAtMsByHost = new Map([...unused].map((host) => [host, releaseTimeOf(host)]));
     const released = new Set([...unused].filter((host) => releaseTimeOf(host) <= nowMs));
     const next = [...this.#releaseAtMsByHost.values()].filter((dueMs) => dueMs > nowMs).sort((a, b) => a - b)[0];
@@ -48,7 +49,7 @@ export async function writeHostRecords(
     const { name, uid, annotations } = namespace.metadata;
     const roles: HostRoles = records.get(name) ?? new Map();
     const text = roles.size > 0 || name === markerNamespace ? formatHostRecord(uid, roles) : undefined;
-    if (text === annotations?.[hostRecordAnnotation]) return [];
+    if (text === annotations?.[ownedHostsAnnotation]) return [];
     const before = recordedHostRoles(namespace);
     const isMarker = name === markerNamespace && before === undefined;
     const gainsHost = [...roles].some(([host, role]) => role === "owner" && before?.get(host) !== "owner");
@@ -57,7 +58,7 @@ export async function writeHostRecords(
   const failures = new ErrorCollector();
   for (const { name, text, isMarker } of changes.sort((a, b) => a.order - b.order)) {
     if (isMarker && !failures.isEmpty) break;
-    const patch = { metadata: { annotations: { [hostRecordAnnotation]: text ?? null } } };
+    const patch = { metadata: { annotations: { [ownedHostsAnnotation]: text ?? null } } };
     await failures.attempt(() => client.patch(namespaceKind, { name }, "application/merge-patch+json", patch));
   }
   failures.throwFirst();

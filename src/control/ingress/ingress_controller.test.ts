@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { hostRecordAnnotation } from "../../additions/wherry_api/networking/host_record.ts";
+import { ownedHostsAnnotation } from "../../additions/wherry_api/networking/host_record.ts";
 import { eventKind } from "../../kinds/core/event.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
@@ -53,21 +53,21 @@ test("an Ingress lists the ready nodes' addresses until another controller takes
       await clock.advance(1000);
       return addresses();
     };
-    const annotate = (value: string) =>
+    const setAddressesAnnotation = (value: string) =>
       client.patch(ingressKind, { namespace: "default", name: "web" }, mergePatch, {
         metadata: { annotations: { "wherry.io/addresses": value } },
       });
     const both = "192.0.2.1,192.0.2.2";
     expect(await addressesAfterSettingReady("b", "192.0.2.2", true)).toBe(both);
     expect(await addressesAfterSettingReady("a", "192.0.2.1", false)).toBe("192.0.2.2");
-    await annotate("one");
+    await setAddressesAnnotation("one");
     expect(await addressesAfterSettingReady("a", "192.0.2.1", true)).toBe("192.0.2.2");
-    await annotate("all");
+    await setAddressesAnnotation("all");
     await clock.runUntil(() => addresses() === both, 1000, "every node's address");
-    await annotate("one");
+    await setAddressesAnnotation("one");
     await clock.runUntil(() => addresses() === "192.0.2.1", 1000, "one address");
     // An invalid value falls back to the default, "all".
-    await annotate("every");
+    await setAddressesAnnotation("every");
     await clock.runUntil(() => addresses() === both, 1000, "the default");
 
     const reasons = () => events.list().map(({ reason, count }) => `${reason} ${count}`);
@@ -135,7 +135,7 @@ test("a namespace loses ownership of a host two minutes after its last Ingress f
     cluster.run(runIngressController);
     const ownedHostsAfter = async (ms: number) => {
       await clock.advance(ms);
-      return (await client.get(namespaceKind, { name: "shop" })).metadata.annotations?.[hostRecordAnnotation];
+      return (await client.get(namespaceKind, { name: "shop" })).metadata.annotations?.[ownedHostsAnnotation];
     };
     const metadata = { namespace: "shop", name: "web" };
     await client.create(ingressKind, { metadata, spec: { rules: [{ host: "shop.test" }] } });

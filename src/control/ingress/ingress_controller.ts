@@ -88,7 +88,7 @@ export async function runIngressController(context: IngressContext, signal: Abor
   /** The UIDs of the Gateway API objects that have already been reported as too large for the proxy's configuration. */
   let warnedUids = new Set<string>();
   let hasEnsuredClasses = false;
-  let hasRoutes = false;
+  let hasServedRoutes = false;
   queue.add(singletonKey);
   hostRecordQueue.add(singletonKey);
 
@@ -97,7 +97,7 @@ export async function runIngressController(context: IngressContext, signal: Abor
     update: (service, old) => !jsonEqual(routingFields(service), routingFields(old)) && enqueue(),
     delete: enqueue,
   });
-  const enqueueAfterEndpointChange = () => hasRoutes && queue.addAfter(singletonKey, endpointsDelayMs);
+  const enqueueAfterEndpointChange = () => hasServedRoutes && queue.addAfter(singletonKey, endpointsDelayMs);
   slices.on({
     add: enqueueAfterEndpointChange,
     update: enqueueAfterEndpointChange,
@@ -148,11 +148,11 @@ export async function runIngressController(context: IngressContext, signal: Abor
       serviceErrors,
     });
     latestGatewayPorts = gatewayPorts;
-    const observed = routes.reports();
+    const observed = routes.routesWithShedReports();
     for (const { object, message } of observed.warnings)
       if (!warnedUids.has(object.metadata.uid)) events.report(object, "Warning", tooLargeReason, message);
     warnedUids = new Set(observed.warnings.map(({ object }) => object.metadata.uid));
-    hasRoutes = observed.ingresses.served.length + observed.gateways.routes.length > 0;
+    hasServedRoutes = observed.ingresses.served.length + observed.gateways.routes.length > 0;
     const ingressPorts = observed.ingresses.served.length > 0 ? [80, 443] : [];
     context.httpPorts?.set([...ingressPorts, ...observed.gateways.listeners.map(({ port }) => port)]);
     const addresses = servingAddresses(nodes.list());

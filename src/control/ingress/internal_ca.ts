@@ -5,7 +5,7 @@ import { configMapKind } from "../../kinds/core/config_map.ts";
 import { isAlreadyExists } from "../../kinds/meta/status_error.ts";
 import { mergeIntoSecret, readSecret, secretText } from "./secret_data.ts";
 
-const caSecret = { namespace: "kube-system", name: "wherry-internal-authority" };
+const caSecretRef = { namespace: "kube-system", name: "wherry-internal-authority" };
 const caValidityDays = 3650;
 const certificateDays = 90;
 
@@ -28,13 +28,13 @@ export async function issueFromInternalCa(
 }
 
 async function ensureCa(client: Client, pki: Pick<Pki, "createCa">): Promise<KeyPair> {
-  const secret = await readSecret(client, caSecret);
+  const secret = await readSecret(client, caSecretRef);
   const [certificatePem, privateKeyPem] = [secretText(secret, "tls.crt"), secretText(secret, "tls.key")];
   const exists = certificatePem !== undefined && privateKeyPem !== undefined;
   const pair = exists ? { certificatePem, privateKeyPem } : await pki.createCa("Wherry internal", caValidityDays);
   if (!exists) {
     const texts = { "tls.crt": pair.certificatePem, "tls.key": pair.privateKeyPem };
-    await mergeIntoSecret(client, caSecret, texts, { type: "kubernetes.io/tls" });
+    await mergeIntoSecret(client, caSecretRef, texts, { type: "kubernetes.io/tls" });
   }
   return pair;
 }

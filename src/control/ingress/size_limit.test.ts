@@ -41,7 +41,7 @@ test(
           .map(({ involvedObject }) => involvedObject.name)
           .sort(),
       ).toEqual(["i26", "i27"]);
-      const hosts = routes.current().http.certificates.flatMap((certificate) => certificate.hosts);
+      const hosts = routes.desiredProxyState().http.certificates.flatMap((certificate) => certificate.hosts);
       expect([hosts.length, hosts.at(-1)]).toEqual([16, "h25.example.com"]);
     }),
   30_000,

@@ -10,7 +10,7 @@ import { runNodeLifecycleController } from "./node_lifecycle.ts";
  * Disconnects a server (a control plane node), and measures the seconds until its pods are marked not ready.
  * `isUnresponsive` means that the whole host is down, not just the server process.
  */
-const secondsUntilUnready = (isUnresponsive: boolean) =>
+const simulateServerLoss = (isUnresponsive: boolean) =>
   simulate(1, async (sim) => {
     const cluster = testCluster(sim);
     let reachable = true;
@@ -51,8 +51,8 @@ const secondsUntilUnready = (isUnresponsive: boolean) =>
   });
 
 test("a lost server's pods become unready after a grace period, or immediately if its host is unresponsive", async () => {
-  expect((await secondsUntilUnready(/* isUnresponsive */ true)).value).toBeLessThanOrEqual(2);
-  const { value } = await secondsUntilUnready(/* isUnresponsive */ false);
+  expect((await simulateServerLoss(/* isUnresponsive */ true)).value).toBeLessThanOrEqual(2);
+  const { value } = await simulateServerLoss(/* isUnresponsive */ false);
   expect(value).toBeGreaterThanOrEqual(6);
   expect(value).toBeLessThanOrEqual(9);
 });

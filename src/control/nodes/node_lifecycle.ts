@@ -185,11 +185,11 @@ export function runNodeLifecycleController(
     const msSinceHeartbeat = clock.monotonicMs() - (lastHeartbeatMs.get(name) ?? 0);
     const address = node.status.addresses?.find(({ type }) => type === "InternalIP")?.address;
     const isHostDown = async () => address !== undefined && (await isHostUnresponsive?.(address)) === true;
-    const limitMs = agentConnected === undefined ? leaseGraceMs : agentGraceMs;
+    const graceMs = agentConnected === undefined ? leaseGraceMs : agentGraceMs;
     const isLost =
       serverReachable === false
         ? msSinceHeartbeat >= serverGraceMs || (await isHostDown())
-        : msSinceHeartbeat >= limitMs;
+        : msSinceHeartbeat >= graceMs;
     if (isLost) {
       const conditions = unknownConditions(node, clock.now());
       if (!jsonEqual(conditions, node.status.conditions ?? [])) {

@@ -28,7 +28,7 @@ export type CollectionPlan =
   | { readonly action: "delete"; readonly policy: "Background" | "Foreground" | "Orphan" };
 
 /** Decides what to do with an object, given the states of its owners. */
-export function planCollection(
+export function planGarbageCollection(
   object: AnyObserved,
   states: ReadonlyMap<string, OwnerState>,
   hasDependents: boolean,
@@ -138,7 +138,7 @@ export function runGarbageCollector(
       queue.addRateLimited(cached.metadata.uid);
       return;
     }
-    const plan = planCollection(latest, states, dependentsOf(latest.metadata.uid).length > 0);
+    const plan = planGarbageCollection(latest, states, dependentsOf(latest.metadata.uid).length > 0);
     if (plan.action === "release") {
       const remaining = owners.filter(({ uid }) => !plan.ownerUids.includes(uid));
       await setOwners(client, kind, latest, remaining);
@@ -186,7 +186,7 @@ export function runGarbageCollector(
     }
   };
 
-  const blockersOf = (uid: string): AnyObserved[] =>
+  const blockingDependentsOf = (uid: string): AnyObserved[] =>
     dependentsOf(uid).filter(({ metadata }) =>
       metadata.ownerReferences?.some((reference) => reference.uid === uid && reference.blockOwnerDeletion === true),
     );
@@ -197,7 +197,7 @@ export function runGarbageCollector(
     for (const each of waiting) {
       if (!isDeletingDependents(each)) continue;
       if (each.metadata.uid === uid) return true;
-      for (const blocker of blockersOf(each.metadata.uid)) waiting.add(blocker);
+      for (const blocker of blockingDependentsOf(each.metadata.uid)) waiting.add(blocker);
     }
     return false;
   };
@@ -205,7 +205,7 @@ export function runGarbageCollector(
   const finishForegroundDeletion = async (kind: AnyKind, owner: AnyObserved) => {
     const { uid } = owner.metadata;
     // An ownership cycle would deadlock, so do not wait for a dependent that is itself waiting for this owner.
-    const blocking = blockersOf(uid).filter((dependent) => !waitsFor(dependent, uid));
+    const blocking = blockingDependentsOf(uid).filter((dependent) => !waitsFor(dependent, uid));
     if (blocking.length === 0) await removeFinalizer(kind, owner, foregroundFinalizer);
     for (const { metadata } of blocking) if (metadata.deletionTimestamp === undefined) queue.add(metadata.uid);
   };

@@ -33,7 +33,7 @@ export class ClusterState {
     const { name } = node.metadata;
     const existing = this.#views.get(name);
     if (existing === undefined) this.#sortedNames = undefined;
-    this.#set(name, nodeView(node, existing?.pods ?? this.#podsOf(name)));
+    this.#setView(name, nodeView(node, existing?.pods ?? this.#podsOf(name)));
   }
 
   removeNode(name: string): void {
@@ -47,7 +47,7 @@ export class ClusterState {
     this.removePod(pod.metadata.uid);
     this.#placements.set(pod.metadata.uid, { pod, nodeName });
     const view = this.#views.get(nodeName);
-    if (view !== undefined) this.#set(nodeName, withPod(view, pod));
+    if (view !== undefined) this.#setView(nodeName, withPod(view, pod));
   }
 
   removePod(uid: string): void {
@@ -56,7 +56,7 @@ export class ClusterState {
     this.#placements.delete(uid);
     const view = this.#views.get(placement.nodeName);
     if (view !== undefined)
-      this.#set(
+      this.#setView(
         placement.nodeName,
         withoutPods(view, (pod) => pod === placement.pod),
       );
@@ -66,7 +66,7 @@ export class ClusterState {
     return [...this.#placements.values()].filter(({ nodeName }) => nodeName === name).map(({ pod }) => pod);
   }
 
-  #set(name: string, view: NodeView): void {
+  #setView(name: string, view: NodeView): void {
     this.#views.set(name, view);
     this.#sortedViews = undefined;
   }

@@ -14,7 +14,7 @@ import type { PluginHost, SchedulerPlugin } from "./plugin.ts";
  * volumes on a node, the new pod must run on that node. Here, "image volumes" are the volumes for a Dockerfile's VOLUME
  * paths, not Kubernetes' `image` volumes.
  */
-export function composeImageVolumes(host: PluginHost): SchedulerPlugin {
+export function createComposeImageVolumesPlugin(host: PluginHost): SchedulerPlugin {
   const volumes = host.informers.of(persistentVolumeKind);
   const namespaces = host.informers.of(namespaceKind);
   const retryIfImageVolume = (volume: Parameters<typeof imageVolumeOf>[0]) => {
@@ -37,7 +37,7 @@ export function composeImageVolumes(host: PluginHost): SchedulerPlugin {
       // Find the nodes that have a replica's data but no pod that uses it, and collect their volumes. All image volumes
       // of one replica have the same `slot` ID, so a node has unused data if it has more distinct slots than running
       // replicas.
-      const unusedVolumes = serviceVolumes.filter(({ node }) => {
+      const volumesOnNodesWithUnusedData = serviceVolumes.filter(({ node }) => {
         const slots = new Set(serviceVolumes.filter((other) => other.node === node).map(({ slot }) => slot));
         const runningReplicas = nodes
           .find((view) => view.node.metadata.name === node)
@@ -46,13 +46,13 @@ export function composeImageVolumes(host: PluginHost): SchedulerPlugin {
           );
         return slots.size > (runningReplicas?.length ?? 0);
       });
-      if (unusedVolumes.length === 0) return undefined;
-      const claimLocations = unusedVolumes.map(({ claim, node }) => `${claim} on ${node}`).join(", ");
+      if (volumesOnNodesWithUnusedData.length === 0) return undefined;
+      const claimLocations = volumesOnNodesWithUnusedData.map(({ claim, node }) => `${claim} on ${node}`).join(", ");
       const reasons = [
         `node(s) didn't have the service's image volumes (delete the claims to start empty: ${claimLocations})`,
       ];
       return (view) =>
-        unusedVolumes.some(({ node }) => node === view.node.metadata.name)
+        volumesOnNodesWithUnusedData.some(({ node }) => node === view.node.metadata.name)
           ? undefined
           : { reasons, isResolvableByPreemption: false };
     },

@@ -136,14 +136,16 @@ test("a pod prefers a node that already has its large image", () => {
 test("if a pod selects its node by name, the unschedulable message omits the taints of other nodes", () => {
   const terms = [{ matchFields: [{ key: "metadata.name", operator: "In", values: ["b"] }] }];
   const nodeAffinity = { requiredDuringSchedulingIgnoredDuringExecution: { nodeSelectorTerms: terms } };
-  const taints = { taints: [{ key: "own", effect: "NoSchedule" }] };
-  expect(scheduleOrExplain(aPod("new", {}, { affinity: { nodeAffinity } }), {}, { a: taints })).toBe("b");
-  expect(scheduleOrExplain(aPod("new", {}, { affinity: { nodeAffinity } }), {}, { a: taints, b: taints })).toStartWith(
+  const taintedSpec = { taints: [{ key: "own", effect: "NoSchedule" }] };
+  expect(scheduleOrExplain(aPod("new", {}, { affinity: { nodeAffinity } }), {}, { a: taintedSpec })).toBe("b");
+  expect(
+    scheduleOrExplain(aPod("new", {}, { affinity: { nodeAffinity } }), {}, { a: taintedSpec, b: taintedSpec }),
+  ).toStartWith(
     unavailableMessage("1 node(s) had untolerated taint(s), 2 node(s) didn't satisfy plugin(s) [NodeAffinity]"),
   );
 });
 
-test("a pod with affinity joins matching pods; if none exist, it is scheduled only if it matches its own term", () => {
+test("a pod with affinity is placed near matching pods; if there are none, its own labels must match the affinity selector", () => {
   const follower = aPod("new", { app: "web" }, withAffinity(term("zone")));
   expect(scheduleOrExplain(follower, { c: [aPod("x", db)] })).toBe("c");
   expect(scheduleOrExplain(follower, {})).toStartWith(unavailableMessage("3 node(s) didn't match pod affinity rules"));

@@ -1,4 +1,4 @@
-import { composeImageVolumes } from "./image_volumes.ts";
+import { createComposeImageVolumesPlugin } from "./image_volumes.ts";
 import { nodeFilters } from "./node_filters.ts";
 import type { PluginFactory, SchedulerPlugin } from "./plugin.ts";
 import { podAffinity } from "./pod_affinity.ts";
@@ -19,7 +19,7 @@ export const plugins: readonly PluginFactory[] = [
   volumeRestrictions,
   volumeLimits,
   volumeBinding,
-  composeImageVolumes,
+  createComposeImageVolumesPlugin,
   asFactory(topologySpread),
   podAffinity,
   asFactory(resourceClaims),

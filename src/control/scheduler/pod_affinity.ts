@@ -44,8 +44,8 @@ export function podAffinity({ informers, retry }: PluginHost): SchedulerPlugin {
   return createPodAffinityPlugin((name) => namespaces.get(undefined, name)?.metadata.labels);
 }
 
-export function createPodAffinityPlugin(labelsOf: NamespaceLabels): SchedulerPlugin {
-  const matches = termMatcher(labelsOf);
+export function createPodAffinityPlugin(namespaceLabelsOf: NamespaceLabels): SchedulerPlugin {
+  const matches = termMatcher(namespaceLabelsOf);
   return {
     name: "InterPodAffinity",
     prepare(pod, nodes) {
@@ -96,9 +96,9 @@ export function createPodAffinityPlugin(labelsOf: NamespaceLabels): SchedulerPlu
 export function affinityScores(
   pod: ObservedPod,
   nodes: readonly NodeView[],
-  labelsOf: NamespaceLabels,
+  namespaceLabelsOf: NamespaceLabels,
 ): ((view: NodeView) => number) | undefined {
-  const matches = termMatcher(labelsOf);
+  const matches = termMatcher(namespaceLabelsOf);
   const podPreferences = preferencesOf(pod);
   const scores = new DomainTotals();
   const nodesToScan = podPreferences.length > 0 || nodes.some(hasAffinityPods) ? nodes : noNodes;
@@ -119,7 +119,7 @@ export function affinityScores(
 const hasAffinityPods = ({ affinityPodCount }: NodeView) => affinityPodCount > 0;
 
 interface PodGroup {
-  readonly sample: ObservedPod;
+  readonly samplePod: ObservedPod;
   readonly views: NodeView[];
   /** The number of these pods on each of the nodes, in the same order. */
   readonly counts: number[];
@@ -132,14 +132,14 @@ const groupCache = new WeakMap<readonly NodeView[], ReadonlyMap<string, PodGroup
  * Groups the pods on `nodes`, and lists the nodes of each group. The pods in a group are equivalent for affinity: they
  * have the same namespace, labels and affinity terms.
  */
-function groupsOn(nodes: readonly NodeView[]): ReadonlyMap<string, PodGroup> {
+function podGroupsOn(nodes: readonly NodeView[]): ReadonlyMap<string, PodGroup> {
   const cached = groupCache.get(nodes);
   if (cached !== undefined) return cached;
   const groups = new Map<string, PodGroup>();
   for (const view of nodes) {
     for (const [key, { sample, count }] of view.equivalentPods) {
       const group = groups.get(key);
-      if (group === undefined) groups.set(key, { sample, views: [view], counts: [count] });
+      if (group === undefined) groups.set(key, { samplePod: sample, views: [view], counts: [count] });
       else {
         group.views.push(view);
         group.counts.push(count);
@@ -159,8 +159,8 @@ function forEachGroup<T>(
   evaluate: (other: ObservedPod) => readonly T[],
   report: (view: NodeView, result: T, count: number) => void,
 ): void {
-  for (const { sample, views, counts } of groupsOn(nodes).values())
-    for (const result of evaluate(sample))
+  for (const { samplePod, views, counts } of podGroupsOn(nodes).values())
+    for (const result of evaluate(samplePod))
       for (const [at, view] of views.entries()) report(view, result, counts[at] ?? 0);
 }
 
@@ -187,7 +187,7 @@ function preferencesOf({ spec }: ObservedPod): { readonly term: Term; readonly w
  * Returns a predicate that tests whether an affinity term of the pod `termPod` matches the pod `other`. Without
  * `namespaces` or `namespaceSelector`, the term applies to the namespace of `termPod`.
  */
-function termMatcher(labelsOf: NamespaceLabels) {
+function termMatcher(namespaceLabelsOf: NamespaceLabels) {
   return ({ namespaces = [], namespaceSelector, labelSelector }: Term, termPod: ObservedPod, other: ObservedPod) => {
     const { namespace = "", labels } = other.metadata;
     const usesTermPodNamespace = namespaces.length === 0 && namespaceSelector === undefined;
@@ -195,7 +195,7 @@ function termMatcher(labelsOf: NamespaceLabels) {
       ? namespace === termPod.metadata.namespace
       : namespaces.includes(namespace);
     return (
-      (isInNamespace || matchesSelectorCached(namespaceSelector, labelsOf(namespace))) &&
+      (isInNamespace || matchesSelectorCached(namespaceSelector, namespaceLabelsOf(namespace))) &&
       matchesSelectorCached(labelSelector, labels)
     );
   };

@@ -30,20 +30,20 @@ export function podRequests(pod: ObservedPod): Amounts {
   const total = new Map<string, number>();
   for (const container of containers) addAmounts(total, effectiveRequestsOf(container));
   const sidecars = new Map<string, number>();
-  const peak = new Map<string, number>();
+  const initPeak = new Map<string, number>();
   for (const container of initContainers) {
     const containerRequests = effectiveRequestsOf(container);
     if (container.restartPolicy === "Always") {
       addAmounts(sidecars, containerRequests);
-      raiseTo(peak, sidecars);
+      raiseTo(initPeak, sidecars);
     } else {
       const withSidecars = new Map(sidecars);
       addAmounts(withSidecars, containerRequests);
-      raiseTo(peak, withSidecars);
+      raiseTo(initPeak, withSidecars);
     }
   }
   addAmounts(total, sidecars);
-  raiseTo(total, peak);
+  raiseTo(total, initPeak);
   // Pod-level requests override those of the containers.
   for (const [name, amount] of amountsOf(resources?.requests)) total.set(name, amount);
   addAmounts(total, amountsOf(overhead));

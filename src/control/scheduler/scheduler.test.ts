@@ -242,10 +242,10 @@ test("the unschedulable message counts the nodes for each reason", () => {
 
 test("pods of one owner are spread, and other pods prefer the least allocated node", () => {
   const ownerReferences = [{ apiVersion: "apps/v1", kind: "ReplicaSet", name: "rs", uid: "rs", controller: true }];
-  const busy = nodeView(aNode("a"), [aPod("x", specWithRequests("1"))]);
-  const sibling = nodeView(aNode("b"), [aPod("y", {}, { ownerReferences })]);
-  expect(chooseNode(aPod("p"), [busy, sibling]).nodeName).toBe("b");
-  expect(chooseNode(aPod("p", {}, { ownerReferences }), [busy, sibling]).nodeName).toBe("a");
+  const busyNode = nodeView(aNode("a"), [aPod("x", specWithRequests("1"))]);
+  const nodeWithSiblingPod = nodeView(aNode("b"), [aPod("y", {}, { ownerReferences })]);
+  expect(chooseNode(aPod("p"), [busyNode, nodeWithSiblingPod]).nodeName).toBe("b");
+  expect(chooseNode(aPod("p", {}, { ownerReferences }), [busyNode, nodeWithSiblingPod]).nodeName).toBe("a");
 });
 
 test("no node is ever overcommitted, for any mix of pods", () => {
@@ -269,7 +269,7 @@ test("no node is ever overcommitted, for any mix of pods", () => {
   }
 });
 
-const rejectedByResourceFit: ReadonlySet<string> = new Set(["NodeResourcesFit"]);
+const resourceFitPluginSet: ReadonlySet<string> = new Set(["NodeResourcesFit"]);
 const matchAll = () => true;
 
 test("the queue orders pods by priority and retries unschedulable pods after a back-off", () =>
@@ -279,7 +279,7 @@ test("the queue orders pods by priority and retries unschedulable pods after a b
     queue.add("high", "2", 10);
     expect(await queue.next()).toBe("high");
     expect(await queue.next()).toBe("low");
-    queue.markUnschedulable("low", rejectedByResourceFit);
+    queue.markUnschedulable("low", resourceFitPluginSet);
     let dequeued: string | undefined;
     queue.next().then((key) => {
       dequeued = key;
@@ -288,16 +288,16 @@ test("the queue orders pods by priority and retries unschedulable pods after a b
     queue.wake((_, rejectedBy) => rejectedBy.has("VolumeBinding"));
     await clock.advance(5000);
     expect(dequeued).toBeUndefined();
-    queue.wake((key, rejectedBy) => key === "low" && rejectedBy === rejectedByResourceFit);
+    queue.wake((key, rejectedBy) => key === "low" && rejectedBy === resourceFitPluginSet);
     await clock.advance(0);
     expect(dequeued).toBe("low");
-    queue.markUnschedulable("low", rejectedByResourceFit);
+    queue.markUnschedulable("low", resourceFitPluginSet);
     queue.wake(matchAll);
     // The back-off doubles after the second failed attempt.
     const startMs = clock.monotonicMs();
     expect(await clock.complete(queue.next(), 5000)).toBe("low");
     expect(clock.monotonicMs() - startMs).toBe(2000);
-    queue.markUnschedulable("low", rejectedByResourceFit);
+    queue.markUnschedulable("low", resourceFitPluginSet);
     expect(await clock.complete(queue.next(), 400_000)).toBe("low");
     expect(clock.monotonicMs() - startMs).toBe(302_000);
     queue.close();
@@ -311,7 +311,7 @@ test("waking with skipBackoff skips the back-off", () =>
     queue.add("high", "2", 10);
     for (const key of ["high", "low"]) {
       expect(await queue.next()).toBe(key);
-      queue.markUnschedulable(key, rejectedByResourceFit);
+      queue.markUnschedulable(key, resourceFitPluginSet);
     }
     queue.wake(matchAll);
     queue.wake(matchAll, true);

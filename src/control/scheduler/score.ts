@@ -19,12 +19,12 @@ export function bestNode(
   labelsOf: NamespaceLabels = () => undefined,
 ): NodeView | undefined {
   if (feasibleNodes.length < 2) return feasibleNodes[0];
-  const skewOf = topologySpreadScorer(pod, allNodes) ?? ((view: NodeView) => siblingCount(pod, view));
+  const spreadPenaltyOf = topologySpreadScorer(pod, allNodes) ?? ((view: NodeView) => siblingCount(pod, view));
   const podAffinityScoreOf = affinityScores(pod, allNodes, labelsOf);
   const components: readonly [weight: number, values: readonly number[]][] = [
     [1, feasibleNodes.map((view) => resourceScore(pod, view))],
     [1, imageLocalityScores(pod, feasibleNodes, allNodes)],
-    [2, scaleAndInvert(feasibleNodes.map(skewOf))],
+    [2, scaleAndInvert(feasibleNodes.map(spreadPenaltyOf))],
     [3, scaleAndInvert(feasibleNodes.map((view) => untoleratedSoftTaintCount(pod, view)))],
     [2, scaleTo100(feasibleNodes.map((view) => nodeAffinityScore(pod, view)))],
     [2, podAffinityScoreOf ? minMaxScaled(feasibleNodes.map(podAffinityScoreOf)) : []],

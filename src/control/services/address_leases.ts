@@ -134,11 +134,11 @@ export async function runAddressLeases(
 
   const reconcile: ControllerOptions["reconcile"] = async () => {
     const existingLeases = leases.list();
-    const wanted = allowedNodesByAddress();
-    if (wanted.size === 0 && existingLeases.length === 0) return undefined;
+    const allowedNodesByPoolAddress = allowedNodesByAddress();
+    if (allowedNodesByPoolAddress.size === 0 && existingLeases.length === 0) return undefined;
     const liveNodes = nodes.list().filter(isAlive);
     const assignments = planAddressLeases({
-      addresses: wanted,
+      addresses: allowedNodesByPoolAddress,
       nodes: liveNodes
         .map((node) => ({ name: node.metadata.name, networks: hostReportOf(node)?.networks }))
         .sort((a, b) => (a.name < b.name ? -1 : 1)),
@@ -170,7 +170,7 @@ export async function runAddressLeases(
         );
     }
     for (const { metadata } of existingLeases)
-      if (!wanted.has(metadata.labels?.[addressLabel] ?? ""))
+      if (!allowedNodesByPoolAddress.has(metadata.labels?.[addressLabel] ?? ""))
         await ignoreStaleCacheErrors(client.delete(leaseKind, metadata, { preconditions: { uid: metadata.uid } }));
     return nodes.list().length > 1 ? { requeueAfterMs: livenessPollMs } : undefined;
   };

@@ -34,16 +34,16 @@ export function runEndpointSliceController(context: ControlContext, signal: Abor
   const enqueue = (service: ObservedService) => queue.add(keyOf(service));
   services.on({ add: enqueue, update: enqueue, delete: enqueue });
   enqueueServicesOnPodChange(pods, services, queue);
-  const enqueueService = (slice: Observed<EndpointSlice>) => {
+  const enqueueServiceOfSlice = (slice: Observed<EndpointSlice>) => {
     for (const key of serviceKeysOfManagedSlice(slice)) queue.add(key);
   };
   slices.on({
-    add: enqueueService,
+    add: enqueueServiceOfSlice,
     update: (slice, old) => {
-      enqueueService(old);
-      enqueueService(slice);
+      enqueueServiceOfSlice(old);
+      enqueueServiceOfSlice(slice);
     },
-    delete: enqueueService,
+    delete: enqueueServiceOfSlice,
   });
 
   const reconcile: ControllerOptions["reconcile"] = async (key) => {

@@ -1,8 +1,8 @@
 import {
   formatHeldPorts,
-  heldPortsCondition,
   isKubernetesService,
   portsAvailableCondition,
+  portsHeldCondition,
 } from "../../additions/wherry_api/networking/held_ports.ts";
 import { type ControllerOptions, runController } from "../../client/controller.ts";
 import { rfc3339 } from "../../env/clock.ts";
@@ -32,7 +32,7 @@ export interface LoadBalancerOptions {
   /**
    * True if another controller assigns the addresses. This controller then only records which ports each Service holds.
    */
-  readonly isDisabled?: boolean;
+  readonly isAddressAssignmentDisabled?: boolean;
 }
 
 interface LoadBalancerContext extends ControlContext {
@@ -44,7 +44,7 @@ interface LoadBalancerContext extends ControlContext {
 /** A Service has this condition, set to False, while it has no address or lacks the address that it requested. */
 const addressAssignedCondition = "AddressAssigned";
 
-const managedConditionTypes = [addressAssignedCondition, heldPortsCondition, portsAvailableCondition];
+const managedConditionTypes = [addressAssignedCondition, portsHeldCondition, portsAvailableCondition];
 /** The maximum number of conflicts to list in a message, because a Service can have thousands of ports. */
 const maxReportedConflicts = 3;
 /**
@@ -70,7 +70,7 @@ function desiredStatus(plan: ServicePlan, nowMs: number): ServiceStatus | undefi
     ...(problem ? [{ type: addressAssignedCondition, status: "False", ...problem }] : []),
     ...(conflict ? [{ type: portsAvailableCondition, status: "False", reason: "PortTaken", message: conflict }] : []),
     ...(needsPortsHeldCondition
-      ? [{ type: heldPortsCondition, status: "True", reason: "Held", message: formatHeldPorts(heldPorts) }]
+      ? [{ type: portsHeldCondition, status: "True", reason: "Held", message: formatHeldPorts(heldPorts) }]
       : []),
   ];
   const current = (status.conditions ?? []).filter(({ type }) => managedConditionTypes.includes(type));
@@ -129,7 +129,7 @@ export function runLoadBalancerController(context: LoadBalancerContext, signal: 
       ...loadBalancer,
       peerAddresses: loadBalancer.peerAddresses?.() ?? [],
       hasNamespace: (name) => namespaces.get(undefined, name) !== undefined,
-      assignsAddresses: !loadBalancer.isDisabled,
+      assignsAddresses: !loadBalancer.isAddressAssignmentDisabled,
       httpPorts: httpPorts?.inUse ?? [],
     });
     const failures = new ErrorCollector();

@@ -301,22 +301,21 @@ const sharingKeyOf = (service: ObservedService) => annotationOf(service, sharing
  * Whether two Services may share an address. As in MetalLB, they must have the same sharing key and no port in common.
  * If either uses externalTrafficPolicy Local, they must also have the same selector.
  */
-function mayShare(candidate: ObservedService, other: ObservedService): boolean {
-  const key = sharingKeyOf(candidate);
+function mayShare(service: ObservedService, other: ObservedService): boolean {
+  const key = sharingKeyOf(service);
   if (key === "" || key !== sharingKeyOf(other)) return false;
-  if (portsOf(candidate).some((port) => portsOf(other).includes(port))) return false;
+  if (portsOf(service).some((port) => portsOf(other).includes(port))) return false;
   const usesClusterPolicy = (service: ObservedService) => service.spec.externalTrafficPolicy !== "Local";
   return (
-    (usesClusterPolicy(candidate) && usesClusterPolicy(other)) ||
-    jsonEqual(candidate.spec.selector, other.spec.selector)
+    (usesClusterPolicy(service) && usesClusterPolicy(other)) || jsonEqual(service.spec.selector, other.spec.selector)
   );
 }
 
-function sharingAdvice(candidate: ObservedService, other: ObservedService): string {
-  const key = sharingKeyOf(candidate);
-  if (key === "" || key !== sharingKeyOf(other))
+function sharingAdvice(holder: ObservedService, requester: ObservedService): string {
+  const key = sharingKeyOf(holder);
+  if (key === "" || key !== sharingKeyOf(requester))
     return `; to share it, both need the same value of the annotation ${sharingAnnotations[0]}`;
-  const port = portsOf(candidate).find((each) => portsOf(other).includes(each));
+  const port = portsOf(holder).find((each) => portsOf(requester).includes(each));
   return port === undefined
     ? "; with externalTrafficPolicy Local, only Services that select the same pods can share an address"
     : ` with port ${port}`;

@@ -14,7 +14,7 @@ import type { Node } from "../../kinds/core/node.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { ObservedService } from "./service_pods.ts";
 
-export interface PortView {
+export interface PortOwnersInput {
   readonly services: readonly ObservedService[];
   readonly nodes: readonly Observed<Node>[];
   /** The TCP ports on which Wherry's own server process listens. */
@@ -73,7 +73,7 @@ export class PortOwners {
   readonly #nodeAddresses: ReadonlySet<string | undefined>;
   readonly #serverPorts: ReadonlySet<string>;
 
-  constructor({ services, nodes, serverPorts, usesNodeAddresses }: PortView) {
+  constructor({ services, nodes, serverPorts, usesNodeAddresses }: PortOwnersInput) {
     this.#nodeAddresses = new Set(nodes.flatMap(({ status }) => status.addresses?.map(({ address }) => address) ?? []));
     this.#serverPorts = new Set(serverPorts.map((port) => formatPort({ port })));
     const oldestFirst = services.filter((service) => !isKubernetesService(service)).sort(olderFirst);

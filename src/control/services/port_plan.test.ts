@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import {
   addressPoolEntry,
   formatHeldPorts,
-  heldPortsCondition,
+  portsHeldCondition,
 } from "../../additions/wherry_api/networking/held_ports.ts";
 import { hostReportAnnotations } from "../../additions/wherry_api/node/host_report.ts";
 import { ingressReadyCondition } from "../../ingress/node_condition.ts";
@@ -55,7 +55,7 @@ const nodePortSpec = (port: number): Spec => ({ type: "NodePort", ports: [{ port
  */
 class Cluster {
   readonly #services = new Map<string, Observed<Service>>();
-  view: Partial<PortPlanView> = {};
+  viewOverrides: Partial<PortPlanView> = {};
 
   constructor(isUpgrade = false) {
     this.put("default", { clusterIP: "10.43.0.1" });
@@ -77,10 +77,10 @@ class Cluster {
   plan() {
     const base = { nodes, hostPods: [], serverPorts: [6443], httpPorts: [80], assignsAddresses: true };
     const services = [...this.#services.values()];
-    const plans = planPorts({ ...base, nodesWithEndpoints: () => new Set(), services, ...this.view });
+    const plans = planPorts({ ...base, nodesWithEndpoints: () => new Set(), services, ...this.viewOverrides });
     const results = plans.map(({ service, addresses, heldPorts, problem, conflicts }) => {
       const { namespace = "" } = service.metadata;
-      const record = { type: heldPortsCondition, status: "True", reason: "Held", lastTransitionTime: "" };
+      const record = { type: portsHeldCondition, status: "True", reason: "Held", lastTransitionTime: "" };
       const conditions = [{ ...record, message: formatHeldPorts(heldPorts) }];
       const loadBalancer = { ingress: addresses.map((ip) => ({ ip })) };
       this.#services.set(namespace, { ...service, status: { conditions, loadBalancer } });
@@ -123,7 +123,7 @@ test.each([
   [secondaryAddress, 22, `a process on ${nodeIpB}`],
   ["10.43.0.1", 443, "a Service's cluster IP"],
   ["10.42.0.7", 443, "the pod network"],
-])("an external IP cannot have %s:%d", (address, port, holder) => {
+])("a Service cannot use the external IP and port %s:%d", (address, port, holder) => {
   const { thief } = new Cluster().put("thief", externalIpSpec(address, port)).plan();
   expect([thief?.held, thief?.rejection]).toEqual([
     [],
@@ -180,7 +180,7 @@ test("a load balancer keeps its port despite a conflicting host port or a lack o
     containers: [{ name: "c", image: "x", ports: [{ containerPort: 1, hostPort: 81 }] }],
   };
   const pod: Observed<Pod> = { apiVersion: "v1", kind: "Pod", metadata: metadataOf("thief", "p"), spec, status: {} };
-  cluster.view = { hostPods: [pod] };
+  cluster.viewOverrides = { hostPods: [pod] };
   expect(cluster.plan().shop?.addresses).toEqual([nodeIpA, nodeIpB]);
   cluster.put("shop", { ...loadBalancerSpec(81), externalTrafficPolicy: "Local" }).put("thief", loadBalancerSpec(81));
   for (const plan of [cluster.plan(), cluster.plan()])
@@ -189,7 +189,7 @@ test("a load balancer keeps its port despite a conflicting host port or a lack o
 
 test("a Service cannot take another Service's port on a pool address, either by address sharing or with an external IP", () => {
   const cluster = new Cluster();
-  cluster.view = { pool: AddressPool.parse([nonNodeIp]) };
+  cluster.viewOverrides = { pool: AddressPool.parse([nonNodeIp]) };
   const sharing = { "metallb.io/allow-shared-ip": "key" };
   const { shop, thief } = cluster
     .put("thief", loadBalancerSpec(81), sharing)
@@ -203,7 +203,7 @@ test("a Service cannot take another Service's port on a pool address, either by 
 
 test("Ingresses and Gateways block new node ports on their ports, but existing node ports keep working", () => {
   const cluster = new Cluster().put("shop", nodePortSpec(30081));
-  cluster.view = { httpPorts: [30080, 30081] };
+  cluster.viewOverrides = { httpPorts: [30080, 30081] };
   cluster.plan();
   const { shop, thief, default: api } = cluster.put("thief", nodePortSpec(30080)).plan();
   expect([shop?.rejection, thief?.rejection]).toEqual([
@@ -220,7 +220,7 @@ test("an external IP cannot use the port on which a Raft peer listens", () => {
     .put("thief", externalIpSpec(nonNodeIp, 7000))
     .put("shop", externalIpSpec(nodeIpA, 7000));
   cluster.plan();
-  cluster.view = { peerAddresses: [`${nonNodeIp}:7000`] };
+  cluster.viewOverrides = { peerAddresses: [`${nonNodeIp}:7000`] };
   const { shop, thief } = cluster.plan();
   expect(thief).toMatchObject({ held: [], rejection: expect.stringContaining("witness") });
   expect(shop?.held).toEqual([`${nodeIpA}:7000/TCP`]);
@@ -235,7 +235,9 @@ test.each([4789, 51_820])(
       const before = cluster.plan();
       expect(before.shop?.rejection).toBeUndefined();
       const annotations = hostReportAnnotations({ ports: [`${port}/UDP`, "53/UDP"], networks: [] });
-      cluster.view = { nodes: nodes.map((node) => ({ ...node, metadata: { ...node.metadata, annotations } })) };
+      cluster.viewOverrides = {
+        nodes: nodes.map((node) => ({ ...node, metadata: { ...node.metadata, annotations } })),
+      };
       for (const { shop, other } of [cluster.plan(), cluster.plan()]) {
         expect(shop).toMatchObject({ addresses: [], rejection: expect.stringContaining(`${port}/UDP`) });
         expect(shop?.held).not.toContain(`${nodeIpA}:${port}/UDP`);
@@ -254,7 +256,7 @@ test("a conflict message names what really occupies the port, not a Gateway list
     reason: "PortTaken",
     message: "port 22 is in use by sshd",
   };
-  cluster.view = {
+  cluster.viewOverrides = {
     httpPorts: [22, 6443, 7000],
     nodes: nodes.map((node) => ({
       ...node,
@@ -275,6 +277,6 @@ test("a conflict message names what really occupies the port, not a Gateway list
 test("the status of the kubernetes Service records whether there is an address pool", () => {
   const cluster = new Cluster();
   expect(cluster.plan().default?.held).not.toContain(addressPoolEntry);
-  cluster.view = { pool: AddressPool.parse([nonNodeIp]) };
+  cluster.viewOverrides = { pool: AddressPool.parse([nonNodeIp]) };
   expect(cluster.plan().default?.held).toContain(addressPoolEntry);
 });

@@ -88,9 +88,9 @@ export function planPorts(view: PortPlanView): ServicePlan[] {
     return { ...resultOf(service), heldPorts: owners.heldBy(service), conflicts };
   });
   if (kubernetesService === undefined) return plans;
-  const held = new Set([...serverPorts.map((port) => formatPort({ port })), ...httpEntries]);
-  if (pool !== undefined) held.add(addressPoolEntry);
-  return [...plans, { ...resultOf(kubernetesService), heldPorts: held, conflicts: [] }];
+  const reservedEntries = new Set([...serverPorts.map((port) => formatPort({ port })), ...httpEntries]);
+  if (pool !== undefined) reservedEntries.add(addressPoolEntry);
+  return [...plans, { ...resultOf(kubernetesService), heldPorts: reservedEntries, conflicts: [] }];
 }
 
 /**

@@ -112,7 +112,7 @@ function isExclusive({ spec }: DeepReadonly<PersistentVolume>): boolean {
 }
 
 /** Whether a pod may still write to its volumes. */
-export function usesVolumes(pod: ObservedPod): boolean {
+export function mayStillUseVolumes(pod: ObservedPod): boolean {
   if (isPodTerminal(pod)) return false;
   if (pod.metadata.deletionTimestamp === undefined) return true;
   return pod.status.containerStatuses?.some(({ state }) => !state?.terminated && !state?.waiting) ?? false;

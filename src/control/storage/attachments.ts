@@ -14,8 +14,8 @@ import { volumeAttachmentKind } from "../../kinds/storage/volume_attachment.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
 import { jsonEqual } from "../json_equal.ts";
 import type { ObservedPod } from "../pod_state.ts";
-import { type Attachment, type DesiredVolume, planAttachments, usesVolumes } from "./attachment_plan.ts";
-import { byClaim, claimKeysOf, claimNamesOf } from "./pod_claims.ts";
+import { type Attachment, type DesiredVolume, mayStillUseVolumes, planAttachments } from "./attachment_plan.ts";
+import { claimIndexName, claimKeysOf, claimNamesOf } from "./pod_claims.ts";
 
 const byNode = "node";
 const byVolume = "volume";
@@ -50,7 +50,7 @@ export function runAttachDetachController(context: ControlContext, signal: Abort
   /** The monotonic time at which each attachment stopped being needed, keyed by attachment name. */
   const unusedSince = new Map<string, number>();
   pods.addIndex(byNode, ({ spec }) => (spec.nodeName ? [spec.nodeName] : []));
-  pods.addIndex(byClaim, claimKeysOf);
+  pods.addIndex(claimIndexName, claimKeysOf);
   attachments.addIndex(byNode, ({ spec }) => [spec.nodeName]);
   attachments.addIndex(byVolume, ({ spec: { source } }) => [source.persistentVolumeName ?? ""]);
 
@@ -58,7 +58,7 @@ export function runAttachDetachController(context: ControlContext, signal: Abort
     if (pod.spec.nodeName && claimNamesOf(pod).length > 0) queue.add(pod.spec.nodeName);
   };
   const enqueueClaim = (key: string) => {
-    for (const pod of pods.byIndex(byClaim, key)) enqueuePod(pod);
+    for (const pod of pods.byIndex(claimIndexName, key)) enqueuePod(pod);
   };
   const enqueueAttachment = ({ spec }: Attachment) => {
     queue.add(spec.nodeName);
@@ -82,7 +82,7 @@ export function runAttachDetachController(context: ControlContext, signal: Abort
   const desiredVolumesOn = (nodeName: string): DesiredVolume[] => {
     const desiredByName = new Map<string, DesiredVolume & { readonly pods: ObservedPod[] }>();
     for (const pod of pods.byIndex(byNode, nodeName)) {
-      if (!usesVolumes(pod)) continue;
+      if (!mayStillUseVolumes(pod)) continue;
       for (const name of claimNamesOf(pod)) {
         const claim = claims.get(pod.metadata.namespace, name);
         const volume = volumes.byKey(claim?.spec.volumeName ?? "");
@@ -202,7 +202,7 @@ export function runAttachDetachController(context: ControlContext, signal: Abort
     const claim = volume.spec.claimRef;
     const otherNodeNames = new Set(otherAttachments.map(({ spec }) => spec.nodeName));
     const others = pods
-      .byIndex(byClaim, `${claim?.namespace}/${claim?.name}`)
+      .byIndex(claimIndexName, `${claim?.namespace}/${claim?.name}`)
       .filter((pod) => !waitingPods.includes(pod) && otherNodeNames.has(pod.spec.nodeName ?? ""))
       .map(({ metadata }) => metadata.name);
     const why =

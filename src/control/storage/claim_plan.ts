@@ -7,7 +7,7 @@ import {
   bestVolume,
   type Claim,
   hasAnnotation,
-  isReservedFor,
+  isBoundOrPreBoundTo,
   type StoredVolume,
   storageClassNameOf,
   whyVolumeMismatches,
@@ -57,7 +57,7 @@ function planBound(claim: Claim, volumes: readonly StoredVolume[]): ClaimPlan {
   const volume = volumes.find(({ metadata }) => metadata.name === volumeName);
   if (volume === undefined)
     return markLost("ClaimLost", "Bound claim has lost its PersistentVolume. Data on the volume is lost!");
-  if (volume.spec.claimRef !== undefined && !isReservedFor(volume, claim))
+  if (volume.spec.claimRef !== undefined && !isBoundOrPreBoundTo(volume, claim))
     return markLost("ClaimMisbound", "Two claims are bound to the same volume, this one is bound incorrectly");
   return { action: "bind", volume };
 }
@@ -70,7 +70,7 @@ function planPreBound(claim: Claim, volumes: readonly StoredVolume[]): ClaimPlan
   if (deletionTimestamp !== undefined)
     return { action: "wait", event: warningEvent("FailedBinding", `volume "${name}" is being deleted.`) };
   if (volume.spec.claimRef !== undefined) {
-    if (isReservedFor(volume, claim)) return { action: "bind", volume };
+    if (isBoundOrPreBoundTo(volume, claim)) return { action: "bind", volume };
     return {
       action: "wait",
       event: warningEvent("FailedBinding", `volume "${name}" already bound to a different claim.`),

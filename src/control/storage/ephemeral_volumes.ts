@@ -7,7 +7,7 @@ import { mutableCopy } from "../../kinds/kind.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
 import { controllerReference } from "../ownership.ts";
 import { isPodTerminal, type ObservedPod } from "../pod_state.ts";
-import { byClaim, claimKeysOf, claimNameOf } from "./pod_claims.ts";
+import { claimIndexName, claimKeysOf, claimNameOf } from "./pod_claims.ts";
 
 /** Creates the claims of generic ephemeral volumes. The pod owns them, so they are deleted with it. */
 export function runEphemeralVolumes(context: ControlContext, signal: AbortSignal): Promise<void> {
@@ -16,7 +16,7 @@ export function runEphemeralVolumes(context: ControlContext, signal: AbortSignal
   const claims = informers.of(persistentVolumeClaimKind);
   const events = eventRecorder(context, "ephemeral_volume");
   const queue = new WorkQueue(clock);
-  pods.addIndex(byClaim, claimKeysOf);
+  pods.addIndex(claimIndexName, claimKeysOf);
   const enqueue = (pod: ObservedPod) => {
     const isActive = pod.metadata.deletionTimestamp === undefined && !isPodTerminal(pod);
     if (isActive && pod.spec.volumes?.some(({ ephemeral }) => ephemeral !== undefined)) queue.add(keyOf(pod));
@@ -26,7 +26,7 @@ export function runEphemeralVolumes(context: ControlContext, signal: AbortSignal
   // re-created. If it was an unrelated claim with the same name, the pod's own claim can now be created.
   claims.on({
     delete: (claim) => {
-      for (const pod of pods.byIndex(byClaim, keyOf(claim))) enqueue(pod);
+      for (const pod of pods.byIndex(claimIndexName, keyOf(claim))) enqueue(pod);
     },
   });
 

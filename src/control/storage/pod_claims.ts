@@ -16,7 +16,7 @@ export function claimNamesOf({ metadata, spec }: ObservedPod): string[] {
 }
 
 /** The name of the pod index that is keyed by "NAMESPACE/CLAIM". */
-export const byClaim = "claim";
+export const claimIndexName = "claim";
 export function claimKeysOf(pod: ObservedPod): string[] {
   return claimNamesOf(pod).map((name) => `${pod.metadata.namespace}/${name}`);
 }

@@ -7,7 +7,7 @@ import { podKind } from "../../kinds/core/pod.ts";
 import { mutableCopy, type Observed } from "../../kinds/kind.ts";
 import type { ControlContext } from "../context.ts";
 import { isPodTerminal, type ObservedPod } from "../pod_state.ts";
-import { byClaim, claimKeysOf, claimNamesOf } from "./pod_claims.ts";
+import { claimIndexName, claimKeysOf, claimNamesOf } from "./pod_claims.ts";
 
 const claimProtectionFinalizer = "kubernetes.io/pvc-protection";
 const volumeProtectionFinalizer = "kubernetes.io/pv-protection";
@@ -21,7 +21,7 @@ export function runStorageProtectionController(context: ControlContext, signal: 
   const claims = informers.of(persistentVolumeClaimKind);
   const volumes = informers.of(persistentVolumeKind);
   const pods = informers.of(podKind);
-  pods.addIndex(byClaim, claimKeysOf);
+  pods.addIndex(claimIndexName, claimKeysOf);
   const queue = new WorkQueue(clock);
   const enqueue = (object: Pick<Observed<PersistentVolumeClaim>, "metadata">) => {
     if (object.metadata.deletionTimestamp !== undefined) queue.add(keyOf(object));
@@ -41,7 +41,7 @@ export function runStorageProtectionController(context: ControlContext, signal: 
     const claim = key.includes("/") ? claims.byKey(key) : undefined;
     const volume = key.includes("/") ? undefined : volumes.byKey(key);
     if (claim?.metadata.deletionTimestamp !== undefined) {
-      const isUsed = pods.byIndex(byClaim, key).some((pod) => pod.spec.nodeName && !isPodTerminal(pod));
+      const isUsed = pods.byIndex(claimIndexName, key).some((pod) => pod.spec.nodeName && !isPodTerminal(pod));
       const finalizers = withoutFinalizer(claim.metadata.finalizers, claimProtectionFinalizer);
       if (isUsed || finalizers === undefined) return;
       // Save a copy of the claim first, so that its deletion can be undone.

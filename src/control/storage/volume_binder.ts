@@ -14,8 +14,8 @@ import { type ControlContext, eventRecorder } from "../context.ts";
 import { jsonEqual } from "../json_equal.ts";
 import { isPodTerminal, type ObservedPod } from "../pod_state.ts";
 import { type ClaimEvent, planClaim } from "./claim_plan.ts";
-import { byClaim, claimKeysOf, claimNamesOf } from "./pod_claims.ts";
-import { type Claim, hasAnnotation, isReservedFor, type StoredVolume } from "./volume_match.ts";
+import { claimIndexName, claimKeysOf, claimNamesOf } from "./pod_claims.ts";
+import { type Claim, hasAnnotation, isBoundOrPreBoundTo, type StoredVolume } from "./volume_match.ts";
 import { planVolume } from "./volume_plan.ts";
 
 /** A pending claim's event is repeated at this interval, because events expire after an hour. */
@@ -40,7 +40,7 @@ export function runVolumeBinder(context: ControlContext, signal: AbortSignal): P
   // Claims and volumes share this queue. A claim's key is "NAMESPACE/NAME", and a volume's key is its name.
   const queue = new WorkQueue(clock);
   const lastEvents = new Map<string, { readonly text: string; readonly atMs: number }>();
-  pods.addIndex(byClaim, claimKeysOf);
+  pods.addIndex(claimIndexName, claimKeysOf);
   volumes.addIndex(byClaimRef, ({ spec: { claimRef } }) =>
     claimRef === undefined ? [] : [`${claimRef.namespace}/${claimRef.name}`],
   );
@@ -150,7 +150,7 @@ export function runVolumeBinder(context: ControlContext, signal: AbortSignal): P
 
   const reconcileClaim = async (key: string, claim: Claim) => {
     const waitingPods = pods
-      .byIndex(byClaim, key)
+      .byIndex(claimIndexName, key)
       .filter((pod) => !pod.spec.nodeName && !isPodTerminal(pod))
       .map(({ metadata }) => metadata.name)
       .sort();
@@ -190,7 +190,10 @@ export function runVolumeBinder(context: ControlContext, signal: AbortSignal): P
         const liveVolume = volumeName
           ? await undefinedIfNotFound(client.get(persistentVolumeKind, { name: volumeName }))
           : undefined;
-        if (liveVolume !== undefined && (liveVolume.spec.claimRef === undefined || isReservedFor(liveVolume, claim))) {
+        if (
+          liveVolume !== undefined &&
+          (liveVolume.spec.claimRef === undefined || isBoundOrPreBoundTo(liveVolume, claim))
+        ) {
           await bind(claim, liveVolume);
           return undefined;
         }

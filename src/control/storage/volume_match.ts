@@ -23,7 +23,7 @@ export const requestedStorageOf = ({ spec }: Claim) => parseQuantity(spec.resour
 export const capacityOf = ({ spec }: StoredVolume) => parseQuantity(spec.capacity?.storage ?? "0");
 
 /** Whether the volume is bound or pre-bound to the claim. */
-export function isReservedFor({ spec: { claimRef } }: StoredVolume, { metadata }: Claim): boolean {
+export function isBoundOrPreBoundTo({ spec: { claimRef } }: StoredVolume, { metadata }: Claim): boolean {
   if (claimRef === undefined || claimRef.name !== metadata.name || claimRef.namespace !== metadata.namespace)
     return false;
   return !claimRef.uid || claimRef.uid === metadata.uid;
@@ -80,7 +80,7 @@ export function bestVolume(
       (volume.spec.volumeAttributesClassName ?? "") === (claim.spec.volumeAttributesClassName ?? "") &&
       compareQuantities(capacityOf(volume), requested) >= 0,
   );
-  const preBound = candidates.find((volume) => isReservedFor(volume, claim));
+  const preBound = candidates.find((volume) => isBoundOrPreBoundTo(volume, claim));
   if (preBound !== undefined) return isAccessible(preBound) ? preBound : undefined;
   if (onlyPreBound) return undefined;
   const availableVolumes = candidates.filter(

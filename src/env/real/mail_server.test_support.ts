@@ -28,7 +28,7 @@ export async function startMailServer(identity: TlsIdentity, usesImplicitTls: bo
     new TLSSocket(socket, { isServer: true, secureContext: createSecureContext(identity) });
   const server = createServer((socket) => {
     socket.on("error", () => undefined);
-    serve(usesImplicitTls ? wrapInTls(socket) : socket, usesImplicitTls, true);
+    serve(usesImplicitTls ? wrapInTls(socket) : socket, usesImplicitTls, /* sendGreeting */ true);
   });
 
   const serve = (socket: Socket, isEncrypted: boolean, sendGreeting: boolean) => {
@@ -56,7 +56,7 @@ export async function startMailServer(identity: TlsIdentity, usesImplicitTls: bo
         reply("220 go ahead");
         socket.removeAllListeners("data");
         // Continue the session over TLS, without a second greeting.
-        serve(wrapInTls(socket), true, false);
+        serve(wrapInTls(socket), /* isEncrypted */ true, /* sendGreeting */ false);
       } else if (command === "AUTH" && argument === "PLAIN") {
         signedInAs = Buffer.from(initialResponse, "base64").toString().slice(1).replace("\0", " ");
         reply("235 welcome");

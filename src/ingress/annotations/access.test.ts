@@ -127,7 +127,7 @@ test.each<AnnotationValues>([
   { "limit-rps": "0" },
   { "auth-tls-verify-client": "off" },
   { satisfy: "any" },
-])("%j needs neither a filter nor an event", (annotations) => {
+])("the annotations %j produce no filter and no event", (annotations) => {
   expect(translate(annotations)).toEqual({ response: "web", filters: [], events: [] });
 });
 

@@ -1,7 +1,7 @@
 import { X509Certificate } from "node:crypto";
 import type { Secret } from "../../kinds/core/secret.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { type ClientCertificate, clientCertificateHeaders } from "../http_access.ts";
+import { type ClientCertificateFilter, clientCertificateHeaders } from "../http_access.ts";
 import type { HttpFilter } from "../http_state.ts";
 import { pemBlocks } from "../pem.ts";
 import { planRegex } from "../regex/regex_plan.ts";
@@ -63,14 +63,14 @@ export function clientCertificateFilter(annotations: Annotations, context: Annot
     ...optionalProperty("subjectPattern", subjectPatternOf(annotations)),
     ...optionalProperty("errorPage", errorPageOf(annotations)),
     passCertificate: annotations.flag("auth-tls-pass-certificate-to-upstream") === true,
-  } satisfies Partial<ClientCertificate>;
+  } satisfies Partial<ClientCertificateFilter>;
   const caBundle = resolveCaBundle(secretName ?? "", context);
   if (!("problem" in caBundle)) return { type: "clientCertificate", ...caBundle, ...settings };
   annotations.markUnenforceable("auth-tls-secret", caBundle.problem);
   return undefined;
 }
 
-type CaBundleResult = Pick<ClientCertificate, "ca" | "crl"> | { readonly problem: string };
+type CaBundleResult = Pick<ClientCertificateFilter, "ca" | "crl"> | { readonly problem: string };
 
 /** Caches the result for each version of a Secret, because routes are recomputed whenever an endpoint changes. */
 const caBundleCache = new WeakMap<Observed<Secret>, CaBundleResult>();

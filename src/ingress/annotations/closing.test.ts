@@ -156,9 +156,12 @@ describe("a host-wide restriction that cannot be enforced", () => {
     expect(responsesAndWarnings(annotations)).toEqual(["503", "404", "c", "neighbour"]);
   });
 
-  test.each(["", "*.test"])("on the catch-all or wildcard host %j makes every matching hostname return 503", (host) => {
-    expect(responsesAndWarnings(snippet, host)).toEqual(["503", "503", "c", "neighbour"]);
-  });
+  test.each(["", "*.test"])(
+    "on the catch-all or wildcard host %j makes that host's other Ingresses return 503 for every matching hostname",
+    (host) => {
+      expect(responsesAndWarnings(snippet, host)).toEqual(["503", "503", "c", "neighbour"]);
+    },
+  );
 
   test("blocks another Ingress's default backend, but not its rules for other hosts", () => {
     const paths = ["shop.test", "blog.test"].map((host) => ({ host, path: "/b", to: "b" }));

@@ -21,7 +21,7 @@ export const closedRouteEventReason = "NotServed";
  * control cannot be enforced. Call this after every parser has run. If `annotations` belong to a backend Service, pass
  * its name as `serviceName`.
  */
-export function reportUnappliedAndCheckClosed(
+export function reportUnappliedAnnotations(
   annotations: Annotations,
   { ingress, report }: AnnotationContext,
   serviceName?: string,

@@ -92,10 +92,10 @@ export class Annotations {
   }
 
   /** Takes the annotation and parses its value. If `parse` returns undefined, the annotation is recorded as ignored. */
-  read<T>(name: string, reader: (text: string) => T | undefined): T | undefined {
+  read<T>(name: string, parse: (text: string) => T | undefined): T | undefined {
     const text = this.take(name);
     if (text === undefined) return undefined;
-    const value = reader(text);
+    const value = parse(text);
     if (value === undefined) this.ignore(name, `cannot be read: ${JSON.stringify(text)}`);
     return value;
   }

@@ -4,7 +4,7 @@ import { ingressRoutes } from "../ingress_routes.ts";
 import { clusterOf, ingressOf, responseFor, stored } from "../objects.test_support.ts";
 import { Annotations } from "./reader.ts";
 import { servedSchemes } from "./traefik.ts";
-import { traefikBackend } from "./traefik_services.ts";
+import { traefikBackendOverrides } from "./traefik_services.ts";
 
 type Values = Readonly<Record<string, string>>;
 
@@ -60,7 +60,7 @@ function backendOf(
     spec: {},
   });
   const events: string[] = [];
-  const backend = traefikBackend(
+  const backend = traefikBackendOverrides(
     { service, port, target: { endpoints: [] } },
     {
       ingress: ingressOf("web", { className, annotations }),

@@ -18,10 +18,10 @@ const httpsEntryPoints = ["websecure", "https"];
  * Returns the three spellings of a setting: with Traefik's prefix, with the generic prefix, and in Traefik 1's dotted
  * label syntax.
  */
-const annotationNamesFor = (name: string, label: string) => [
+const annotationNamesFor = (name: string, dottedName: string) => [
   traefikPrefix + name,
   `ingress.kubernetes.io/${name}`,
-  label,
+  dottedName,
 ];
 const entryPointAnnotations = [
   `${traefikPrefix}router.entrypoints`,

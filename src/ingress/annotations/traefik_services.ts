@@ -3,7 +3,7 @@ import { createHash } from "node:crypto";
 import type { HttpBackend } from "../http_state.ts";
 import { classNameOf, isWrittenForTraefik, traefikPrefix } from "../ingress_classes.ts";
 import type { PortLookupResult } from "../service_backends.ts";
-import { closedRouteFilter, reportUnappliedAndCheckClosed } from "./closing.ts";
+import { closedRouteFilter, reportUnappliedAnnotations } from "./closing.ts";
 import type { AnnotationContext } from "./context.ts";
 import { Annotations } from "./reader.ts";
 import { optionalProperty, parseHttpToken, patternParser } from "./values.ts";
@@ -20,7 +20,7 @@ const stickyAnnotation = `${traefikPrefix}service.sticky.cookie`;
  * Ingress overrides the derived protocol. If the Service has an access-control annotation that Wherry cannot enforce,
  * the backend is "closed": it responds with 503.
  */
-export function traefikBackend({ service, port }: ResolvedServicePort, context: AnnotationContext): Overrides {
+export function traefikBackendOverrides({ service, port }: ResolvedServicePort, context: AnnotationContext): Overrides {
   const { ingress } = context;
   if (classNameOf(ingress) === "nginx") return {};
   const { namespace, name, annotations = {} } = service.metadata;
@@ -37,7 +37,7 @@ export function traefikBackend({ service, port }: ResolvedServicePort, context: 
     ...optionalProperty("protocol", protocol),
     ...optionalProperty("affinityCookie", affinityCookie),
     // The call returns true if the annotations request access control that cannot be enforced.
-    ...(reportUnappliedAndCheckClosed(reader, context, name) ? { filters: [closedRouteFilter] } : {}),
+    ...(reportUnappliedAnnotations(reader, context, name) ? { filters: [closedRouteFilter] } : {}),
   };
 }
 

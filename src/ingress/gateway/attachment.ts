@@ -37,7 +37,7 @@ export function servedGateways(objects: GatewayObjects, owners?: HostOwners) {
     parentRefKey(spec.parentRef, metadata.namespace),
   );
   /** The listeners, keyed by the Gateway or ListenerSet that declares them. */
-  const listeners = new Map<string, readonly ResolvedListener[]>();
+  const listenersByParentKey = new Map<string, readonly ResolvedListener[]>();
   const served = objects.gateways.filter(({ spec }) => classNames.has(spec.gatewayClassName)).sort(olderFirst);
   const gateways = served.map((gateway): ServedGateway => {
     const { metadata, spec } = gateway;
@@ -48,11 +48,11 @@ export function servedGateways(objects: GatewayObjects, owners?: HostOwners) {
     );
     const gatewayListeners = listenersOf(gateway, allowedSets, objects, owners);
     const byParent = Map.groupBy(gatewayListeners, ({ parent }) => parent);
-    listeners.set(parentKey("Gateway", metadata), byParent.get(gateway) ?? []);
-    for (const set of sets) listeners.set(parentKey("ListenerSet", set.metadata), byParent.get(set) ?? []);
+    listenersByParentKey.set(parentKey("Gateway", metadata), byParent.get(gateway) ?? []);
+    for (const set of sets) listenersByParentKey.set(parentKey("ListenerSet", set.metadata), byParent.get(set) ?? []);
     return { gateway, sets, listeners: gatewayListeners };
   });
-  return { classes, gateways, listeners };
+  return { classes, gateways, listeners: listenersByParentKey };
 }
 
 export interface ServedGateway {

@@ -104,7 +104,7 @@ export class BackendTlsPolicies {
         const remark = "the policy does not apply to TCPRoutes, UDPRoutes and TLS passthrough";
         const acceptedCondition = isAppliedValues.has(true)
           ? withAppendedMessage(
-              this.#targetProblem(policy) ?? outdatedCondition ?? accepted,
+              this.#targetFailureCondition(policy) ?? outdatedCondition ?? accepted,
               isAppliedValues.has(false) ? remark : undefined,
             )
           : falseCondition("Accepted", "Invalid", remark);
@@ -114,7 +114,7 @@ export class BackendTlsPolicies {
     });
   }
 
-  #targetProblem(policy: Policy): GatewayCondition | undefined {
+  #targetFailureCondition(policy: Policy): GatewayCondition | undefined {
     const { namespace = "" } = policy.metadata;
     for (const target of policy.spec.targetRefs) {
       const { kind, name, sectionName } = target;

@@ -100,10 +100,10 @@ export const falseCondition = (type: string, reason: string, message: string): G
 });
 
 /** Appends a note to the condition's message, for example that a setting has no effect. The status does not change. */
-export function withAppendedMessage(condition: GatewayCondition, remark: string | undefined): GatewayCondition {
-  return remark === undefined
+export function withAppendedMessage(condition: GatewayCondition, note: string | undefined): GatewayCondition {
+  return note === undefined
     ? condition
-    : { ...condition, message: [condition.message, remark].filter(Boolean).join("; ") };
+    : { ...condition, message: [condition.message, note].filter(Boolean).join("; ") };
 }
 
 /** Sorts the oldest first, and then by namespace and name, as the Gateway API specifies. */

@@ -31,7 +31,7 @@ export interface ForwardedPort {
    * The two possible names ("NAMESPACE/NAME") of the Service that exposes the port. The first name applies if the
    * cluster has a load balancer address pool, and the second name applies otherwise.
    */
-  readonly services: readonly string[];
+  readonly candidateServiceKeys: readonly string[];
   readonly port: number;
   readonly protocol: "TCP" | "UDP";
   readonly backends: readonly Pick<HttpBackend, "weight" | "endpoints">[];
@@ -153,7 +153,7 @@ function forwardedPort(listener: ResolvedListener, { streams }: RouteAssignments
   const { gateway, port, transport } = listener;
   const names = [gatewayServiceName(gateway), portServiceName(gateway, port, transport)];
   return {
-    services: names.map((name) => `${gateway.metadata.namespace}/${name}`),
+    candidateServiceKeys: names.map((name) => `${gateway.metadata.namespace}/${name}`),
     port,
     protocol: transport,
     backends: streams.find((stream) => stream.listener === listener)?.backends ?? [],
@@ -170,7 +170,7 @@ function groupByPort(listeners: readonly ResolvedListener[]) {
   const rejected = new Map<ResolvedListener, PortProblem>();
   for (const listener of listeners) {
     const { proxyPort: port, spec } = listener;
-    if (port === undefined || listener.awaitsService) continue;
+    if (port === undefined || listener.awaitsNodePort) continue;
     const [first] = listenersByPort.get(port) ?? [];
     const establishedProtocol = { 80: "HTTP", 443: "HTTPS" }[port] ?? first?.spec.protocol ?? spec.protocol;
     if (protocolFamily(establishedProtocol) === protocolFamily(spec.protocol))

@@ -4,7 +4,7 @@ import type { ListenerSet } from "../../kinds/gateway/listener_set.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { ServedCertificate } from "../certificates.ts";
-import type { ClientCertificate } from "../http_access.ts";
+import type { ClientCertificateFilter } from "../http_access.ts";
 import type { HostOwners } from "../owners/host_owners.ts";
 import {
   falseCondition,
@@ -36,12 +36,12 @@ export interface ResolvedListener extends GatewayPort {
    * The proxy must not open the listener while this is true. During that time, `proxyPort` is only a placeholder (the
    * port from the spec), and another Gateway may be using that port on the nodes.
    */
-  readonly awaitsService: boolean;
+  readonly awaitsNodePort: boolean;
   /** The route kinds that the listener accepts. */
   readonly kinds: readonly RouteKind[];
   readonly certificates: readonly ServedCertificate[];
   /** The filter that verifies client certificates. It runs before each route's own filters. */
-  readonly clientValidation: ClientCertificate | undefined;
+  readonly clientValidation: ClientCertificateFilter | undefined;
   /** Whether routes may attach to the listener. */
   readonly isAccepted: boolean;
   /** Whether the listener's configuration is complete. Its port may still be unavailable. */
@@ -111,7 +111,7 @@ export function listenersOf(
       port,
       transport,
       proxyPort: protocol === transport ? undefined : (nodePortOf(port) ?? port),
-      awaitsService: objects.hasAddressPool === true && nodePortOf(port) === undefined,
+      awaitsNodePort: objects.hasAddressPool === true && nodePortOf(port) === undefined,
       hostname,
       isPassthrough,
       kinds,
@@ -214,7 +214,7 @@ function clientValidationOf(
   { metadata: { namespace = "" }, spec: { tls } }: Observed<Gateway>,
   { protocol, port }: Spec,
   objects: GatewayObjects,
-): { readonly filter?: ClientCertificate; readonly problem?: GatewayCondition | undefined } {
+): { readonly filter?: ClientCertificateFilter; readonly problem?: GatewayCondition | undefined } {
   const { validation } =
     tls?.frontend?.perPort?.find((item) => item.port === port)?.tls ?? tls?.frontend?.default ?? {};
   if (protocol !== "HTTPS" || validation === undefined) return {};

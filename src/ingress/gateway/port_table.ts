@@ -67,7 +67,10 @@ export function gatewayHosts(
 ): HttpHost[] {
   const httpListeners = listeners.filter(({ spec }) => spec.protocol !== "TLS");
   if (httpListeners.length === 0) return [];
-  const names = new Set([...httpListeners.map(({ hostname }) => hostname), ...assignments.map(({ host }) => host)]);
+  const hostsOnPort = new Set([
+    ...httpListeners.map(({ hostname }) => hostname),
+    ...assignments.map(({ host }) => host),
+  ]);
   const isWildcard = ({ host }: ListenerRoute) => wildcardRank(host) > 0;
   const wildcardRoutes = assignments.filter(isWildcard);
   const exactRoutesByHost = Map.groupBy(
@@ -77,7 +80,7 @@ export function gatewayHosts(
   // Also consider the hosts that a namespace owns but that have no listener or route on this port. If a wildcard route
   // that is not allowed to serve such a host would match it, the host gets a separate table without that route.
   // Otherwise it needs no table.
-  return [...new Set([...names, ...owners.hosts()])].sort().flatMap((name) => {
+  return [...new Set([...hostsOnPort, ...owners.hosts()])].sort().flatMap((name) => {
     const applicableListeners = bestListeners(httpListeners, name, owners);
     const matchingRoutes = [...(exactRoutesByHost.get(name) ?? []), ...wildcardRoutes].filter(
       ({ listener, host }) => applicableListeners.has(listener) && coversHost(host, name),
@@ -85,7 +88,7 @@ export function gatewayHosts(
     const allowedRoutes = matchingRoutes.filter(({ listener, route }) =>
       owners.allowsFallbackRoutes(namespaceOfRoute(route) ?? "", name, listener.id),
     );
-    if (!names.has(name) && allowedRoutes.length === matchingRoutes.length) return [];
+    if (!hostsOnPort.has(name) && allowedRoutes.length === matchingRoutes.length) return [];
     allowedRoutes.sort((a, b) => byPrecedence(a, b) || compareRoutes(a.route, b.route));
     return {
       name,

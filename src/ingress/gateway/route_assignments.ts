@@ -107,7 +107,7 @@ export class RouteAssignments {
         );
         for (const route of routes) this.routes.push({ ...assignment, route });
         if (attached.kind === "HTTPRoute" || attached.kind === "GRPCRoute") {
-          if (listener.isProgrammed && !listener.awaitsService) this.#httpHosts.add(`${listener.proxyPort} ${host}`);
+          if (listener.isProgrammed && !listener.awaitsNodePort) this.#httpHosts.add(`${listener.proxyPort} ${host}`);
           continue;
         }
         const key = `${listener.id} ${assignment.declaredHost}`;

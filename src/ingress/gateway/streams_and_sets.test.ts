@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { formatHostRecord, hostRecordAnnotation } from "../../additions/wherry_api/networking/host_record.ts";
+import { formatHostRecord, ownedHostsAnnotation } from "../../additions/wherry_api/networking/host_record.ts";
 import type { ConfigMap } from "../../kinds/core/config_map.ts";
 import type { Namespace } from "../../kinds/core/namespace.ts";
 import type { Service } from "../../kinds/core/service.ts";
@@ -68,7 +68,7 @@ function translate(objects: Partial<GatewayObjects>, ingressHosts: string[] = []
   };
   // Turn on host ownership, which restricts each hostname to one namespace. Ownership is enforced only after the leader
   // has annotated kube-system (`markerNamespace`), so add that annotation.
-  const annotations = { [hostRecordAnnotation]: formatHostRecord("uid", new Map()) };
+  const annotations = { [ownedHostsAnnotation]: formatHostRecord("uid", new Map()) };
   const marker = stored<Namespace>({ metadata: { name: markerNamespace, uid: "uid", annotations } });
   return gatewayRoutes(all, new HostOwners(gatewayClaims(all), [marker]), ingressHosts);
 }
@@ -297,7 +297,7 @@ test.each([true, false])(
   },
 );
 
-test("a route without hostnames claims its path for its own namespace, unless the cluster has a load balancer address pool", () => {
+test("a route without hostnames reserves its path for its namespace only if Gateways share the nodes' addresses (no address pool)", () => {
   const claimsOf = (hasAddressPool: boolean) =>
     gatewayClaims({
       hasAddressPool,

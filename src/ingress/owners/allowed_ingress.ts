@@ -1,6 +1,6 @@
 import type { Observed } from "../../kinds/kind.ts";
 import type { Ingress } from "../../kinds/networking/ingress.ts";
-import { isChallengePath, tlsOf } from "../managed_tls.ts";
+import { effectiveTlsOf, isChallengePath } from "../managed_tls.ts";
 import type { HostOwners } from "./host_owners.ts";
 import { hasLiteralFirstSegment, pseudoHostForPath } from "./hostless_paths.ts";
 
@@ -27,7 +27,7 @@ export function allowedIngress(ingress: Observed<Ingress>, owners: HostOwners): 
     new Set(hosts.map((host) => host.toLowerCase()).filter((host) => !owners.allows(namespace, host)));
   const rejectedInRules = disallowedHosts(rules.map(({ host = "" }) => host));
   const rejectedInTls = disallowedHosts(
-    tlsOf(ingress).flatMap(({ hosts = [], secretName }) => (secretName ? hosts : [])),
+    effectiveTlsOf(ingress).flatMap(({ hosts = [], secretName }) => (secretName ? hosts : [])),
   );
   const hasRegexes = Object.keys(ingress.metadata.annotations ?? {}).some((key) =>
     /\/(use-regex|rewrite-target)$/.test(key),
@@ -37,13 +37,13 @@ export function allowedIngress(ingress: Observed<Ingress>, owners: HostOwners): 
     // namespace owns any path without a host.
     const mayMatchOtherPaths = hasRegexes && path !== "/" && !hasLiteralFirstSegment(path);
     const mayUsePath = isChallengePath(path) || owners.allows(namespace, pseudoHostForPath(path));
-    const conflictingClaim = mayUsePath
+    const conflictingPseudoHost = mayUsePath
       ? mayMatchOtherPaths
         ? owners.findOtherNamespacePath(namespace)
         : undefined
       : pseudoHostForPath(path);
-    if (conflictingClaim !== undefined) rejectedInRules.add(conflictingClaim);
-    return conflictingClaim === undefined;
+    if (conflictingPseudoHost !== undefined) rejectedInRules.add(conflictingPseudoHost);
+    return conflictingPseudoHost === undefined;
   };
   const remainingRules = rules.flatMap((rule) => {
     if (rule.host || rule.http === undefined) return rejectedInRules.has(rule.host?.toLowerCase() ?? "") ? [] : [rule];

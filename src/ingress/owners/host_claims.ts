@@ -15,7 +15,7 @@ import { type AttachedRoute, attachRoutes, servedGateways } from "../gateway/att
 import type { GatewayObjects } from "../gateway/gateway_objects.ts";
 import { grpcRules, httpRules } from "../gateway/rules.ts";
 import { createServingCheck } from "../ingress_classes.ts";
-import { isChallengePath, tlsOf } from "../managed_tls.ts";
+import { effectiveTlsOf, isChallengePath } from "../managed_tls.ts";
 import { defaultBackendPseudoHost, type HostClaim } from "./host_owners.ts";
 import { pseudoHostForPath } from "./hostless_paths.ts";
 import { ingressesOverRouteLimit } from "./namespace_limits.ts";
@@ -64,7 +64,7 @@ function claimsOfIngress(ingress: Observed<Ingress>): HostClaim[] {
   }
   if (defaultBackend !== undefined && !isCanary)
     claims.push(createClaim("", "route"), createClaim(defaultBackendPseudoHost, "route"));
-  for (const { hosts = [], secretName } of tlsOf(ingress))
+  for (const { hosts = [], secretName } of effectiveTlsOf(ingress))
     if (secretName)
       for (const host of hosts.length > 0 ? hosts : [""]) claims.push(createClaim(host.toLowerCase(), "certificate"));
   return claims;

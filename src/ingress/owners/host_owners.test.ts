@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import {
   formatHostRecord,
-  hostRecordAnnotation,
+  ownedHostsAnnotation,
   shareHostsAnnotation,
 } from "../../additions/wherry_api/networking/host_record.ts";
 import { tlsAnnotation } from "../../additions/wherry_api/networking/tls_annotation.ts";
@@ -119,7 +119,7 @@ class Cluster {
     const records = owners.records(releaseUnusedHosts ? owners.unusedHosts() : undefined);
     this.namespaces = this.namespaces.map((namespace) => {
       const { name, uid } = namespace.metadata;
-      const annotations = { [hostRecordAnnotation]: formatHostRecord(uid, records.get(name) ?? new Map()) };
+      const annotations = { [ownedHostsAnnotation]: formatHostRecord(uid, records.get(name) ?? new Map()) };
       return { ...namespace, metadata: { ...namespace.metadata, annotations } };
     });
     return this;
@@ -250,14 +250,16 @@ test("host-wide annotations affect other namespaces only if they come from the h
 });
 
 test("a canary in another namespace applies only if the owner shares the host", () => {
-  const backends = (cluster: Cluster) => routeFor(cluster.translate().httpHosts, host, "/")?.backends.length;
+  const backendCount = (cluster: Cluster) => routeFor(cluster.translate().httpHosts, host, "/")?.backends.length;
   const cluster = new Cluster(/* isUpgrade */ true)
     .putIngress("shop", [`${host}/`])
     .putIngress("thief", [`${host}/`], { annotations: canary })
     .recordOwners();
-  expect(backends(cluster)).toBe(1);
-  expect(backends(cluster.putIngress("shop", [`${host}/`], { annotations: shareWith("thief") }))).toBe(2);
-  expect(backends(new Cluster().putIngress("shop", ["/"]).putIngress("thief", ["/"], { annotations: canary }))).toBe(1);
+  expect(backendCount(cluster)).toBe(1);
+  expect(backendCount(cluster.putIngress("shop", [`${host}/`], { annotations: shareWith("thief") }))).toBe(2);
+  expect(
+    backendCount(new Cluster().putIngress("shop", ["/"]).putIngress("thief", ["/"], { annotations: canary })),
+  ).toBe(1);
 });
 
 test("an upgrade preserves existing host sharing until the owner sets the sharing annotation", () => {
@@ -372,7 +374,7 @@ test("a rejected listener and a rejected route report the owner in their status"
   expect(routes[0]?.parents[0]?.conditions[0]).toMatchObject(rejection);
 });
 
-test("the route limit drops a namespace's largest Ingresses without exposing their protected paths", () => {
+test("the route limit drops the largest Ingresses, and their protected paths do not fall through to other routes", () => {
   const generate = (count: number, text: (at: number) => string) => Array.from({ length: count }, (_, at) => text(at));
   const cluster = new Cluster().putIngress("shop", [`${host}/`]).putIngress("thief", ["thief.test/"]);
   // Each rule without a host is added to every host, so these 201 rules expand to more routes than the limit allows.

@@ -5,7 +5,7 @@
 
 import {
   type HostRole,
-  hostReleaseMinutes,
+  hostReleaseDelayMinutes,
   recordedHostRoles,
   shareHostsAnnotation,
 } from "../../additions/wherry_api/networking/host_record.ts";
@@ -107,13 +107,13 @@ export class HostOwners {
     return [...this.#byHost.keys()].filter((host) => host !== defaultBackendPseudoHost && !isPathClaim(host));
   }
 
-  /** The hosts that have a record but no claim. The leader releases them after `hostReleaseMinutes`. */
+  /** The hosts that have a record but no claim. The leader releases them after `hostReleaseDelayMinutes`. */
   unusedHosts(): ReadonlySet<string> {
     return this.#unusedHosts;
   }
 
   /** Finds a host that a certificate for `wildcard` would cover, but that `namespace` must not serve. */
-  foreignHostUnder(namespace: string, wildcard: string): string | undefined {
+  findOtherNamespaceHostUnder(namespace: string, wildcard: string): string | undefined {
     if (!wildcard.startsWith("*.")) return undefined;
     return this.hostsUnder(wildcard).find((host) => !this.allowsFallbackRoutes(namespace, host));
   }
@@ -180,7 +180,7 @@ export class HostOwners {
         : `, which has ${reservingClaim === defaultBackendPseudoHost ? "the default backend" : describe(reservingClaim)}`;
     const ownershipText = `${describe(host)} belongs to namespace "${this.ownerOf(host)}"${reasonClause}`;
     if (this.#unusedHosts.has(reservingClaim))
-      return `${ownershipText}. That namespace has stopped using it, so it is released within ${hostReleaseMinutes} minutes`;
+      return `${ownershipText}. That namespace has stopped using it, so it is released within ${hostReleaseDelayMinutes} minutes`;
     return (
       `${ownershipText}. Use ${isPathClaim(host) ? "a" : "another"} host, or ask that namespace to ` +
       `add "${namespace}" to the annotation ${shareHostsAnnotation} of its Ingress, Gateway or route`

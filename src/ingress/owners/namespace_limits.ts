@@ -12,7 +12,7 @@ export const maxRoutes = 10_000;
  * Large annotations count towards the limit, because each route holds a copy of them. Every 2 KiB of annotations adds 1
  * to the cost of each route of the Ingress.
  */
-const bytesPerRoute = 2048;
+const bytesPerCostUnit = 2048;
 
 /** The maximum size of the routes and certificates of all namespaces together. size_limit.ts enforces it. */
 export const maxStateBytes = 16 * 1024 * 1024;
@@ -104,7 +104,7 @@ function costOf(ingress: Observed<Ingress>): IngressCost {
   const { metadata, spec } = ingress;
   const settings = Object.entries(metadata.annotations ?? {}).filter(([key]) => classify(key) !== undefined);
   const settingBytes = settings.reduce((sum, [, value]) => sum + value.length, 0);
-  const weight = (path = "") => 1 + Math.floor((settingBytes + path.length) / bytesPerRoute);
+  const weight = (path = "") => 1 + Math.floor((settingBytes + path.length) / bytesPerCostUnit);
   const rules = (spec.rules ?? []).map(({ host = "", http }) => ({
     host: host.toLowerCase(),
     routes: http?.paths.reduce((sum, { path }) => sum + weight(path), 0) ?? weight(),

@@ -1,4 +1,4 @@
-import { hostRecordAnnotation } from "../../additions/wherry_api/networking/host_record.ts";
+import { ownedHostsAnnotation } from "../../additions/wherry_api/networking/host_record.ts";
 import type { Informer } from "../../client/informer.ts";
 import type { Informers } from "../../client/informers.ts";
 import { type Namespace, namespaceKind } from "../../kinds/core/namespace.ts";
@@ -34,10 +34,10 @@ export class ObservedHosts {
     this.gateways = new ObservedGateways(informers, invalidate);
     onSpecChange(this.ingresses, invalidate);
     onSpecChange(this.classes, invalidate);
-    const recordOf = ({ metadata }: Observed<Namespace>) => metadata.annotations?.[hostRecordAnnotation];
+    const ownedHostsAnnotationOf = ({ metadata }: Observed<Namespace>) => metadata.annotations?.[ownedHostsAnnotation];
     this.namespaces.on({
       add: invalidate,
-      update: (namespace, old) => recordOf(namespace) !== recordOf(old) && invalidate(),
+      update: (namespace, old) => ownedHostsAnnotationOf(namespace) !== ownedHostsAnnotationOf(old) && invalidate(),
       delete: invalidate,
     });
     this.synced = Promise.all(

@@ -162,7 +162,7 @@ test("serves the oldest objects, regardless of the order of the input", () => {
   expect(buildProxyState({ secrets: largeSecrets, ingresses: ingresses.toReversed() }).http).toEqual(http);
 });
 
-test("a request for a shed route gets 503 instead of falling through to a broader route", () => {
+test("a route that is dropped by the size limit returns 503 instead of falling through to a broader route", () => {
   const publicIngress = ingressOf("open", { paths: [{ host: hostOf(0), to: "web" }] });
   const paths = range(18).map((index) => ({ host: hostOf(0), path: `/admin${index}`, to: "web" }));
   const { http } = buildProxyState({
@@ -180,7 +180,7 @@ test("Ingresses and HTTPRoutes share one limit", () => {
   ).toEqual([false, false, true]);
 });
 
-test("a shed HTTPRoute is not accepted", () => {
+test("an HTTPRoute that is dropped by the size limit returns 503 and reports ConfigurationTooLarge", () => {
   const { http, reports } = buildProxyState(largeHttpRoutes);
   expect(backendOrStatus(http, hostOf(17), "/", 80)).toBe("503");
   const accepted = reports.gateways.routes.map(({ parents }) => parents[0]?.conditions[0]?.reason);

@@ -113,7 +113,7 @@ class Parser {
     while (!/^(?:$|[|)])/.test(this.#rest)) {
       const flags = this.#take(/^\(\?([a-zA-Z-]+)\)/)?.[1];
       if (flags !== undefined) this.#setFlags(flags);
-      else if (!this.#take(/^\(\?#[^)]*\)/)) items.push(this.#withQuantifier(this.#atom()));
+      else if (!this.#take(/^\(\?#[^)]*\)/)) items.push(this.#parseOptionalRepeat(this.#atom()));
     }
     return { kind: "sequence", items };
   }
@@ -137,7 +137,7 @@ class Parser {
     return bounds;
   }
 
-  #withQuantifier(body: RegexNode): RegexNode {
+  #parseOptionalRepeat(body: RegexNode): RegexNode {
     const bounds = this.#parseQuantifier();
     if (bounds === undefined) return body;
     if (this.#take(/^\+/)) throw new RegexError("possessive quantifiers are not supported");

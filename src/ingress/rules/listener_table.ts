@@ -27,7 +27,7 @@ interface Claim {
  * Builds the per-host routing tables for the HTTP or HTTPS listener. `ingresses` must be sorted oldest first, and must
  * not include canaries.
  */
-export function listenerHosts(
+export function buildListenerHosts(
   ingresses: readonly ParsedIngress[],
   acmeChallengeRoutes: readonly HostRoute[],
   listener: ListenerContext,
@@ -113,7 +113,7 @@ class ListenerTable {
         parsed.report("AnnotationIgnored", `app-root has no effect: ${reason}`);
         continue;
       }
-      const winner = this.#claim(`${host} app-root`, { parsed, rule })?.parsed;
+      const winner = this.#claimOrGetWinner(`${host} app-root`, { parsed, rule })?.parsed;
       if (winner === undefined) {
         const action = redirectAction(parsed, [redirectFilter(appRoot, rule.variables)], this.#listener);
         this.#add({ host, key: `ingress/${parsed.name}/app-root` }, { type: "exact", value: "/" }, action);
@@ -126,7 +126,7 @@ class ListenerTable {
   }
 
   addRule(parsed: ParsedIngress, rule: Rule): void {
-    const earlierClaim = this.#claim(locationKey(rule), { parsed, rule });
+    const earlierClaim = this.#claimOrGetWinner(locationKey(rule), { parsed, rule });
     if (earlierClaim !== undefined && earlierClaim.parsed !== parsed && !this.#httpsOnly.has(parsed))
       parsed.report(
         "PathTaken",
@@ -159,7 +159,8 @@ class ListenerTable {
       if (rule.type === "Exact" && !shouldRedirect) continue;
       const withoutSlash = { host: rule.host, path: withoutTrailingSlash(rule.path) };
       if (this.#claims.has(locationKey({ ...withoutSlash, type: "Prefix" }))) continue;
-      if (this.#claim(locationKey({ ...withoutSlash, type: "Exact" }), { parsed, rule }) !== undefined) continue;
+      if (this.#claimOrGetWinner(locationKey({ ...withoutSlash, type: "Exact" }), { parsed, rule }) !== undefined)
+        continue;
       const action = shouldRedirect
         ? {
             ...redirectAction(parsed, [slashRedirect(parsed.settings.redirects.isRelative)], this.#listener),
@@ -200,14 +201,14 @@ class ListenerTable {
       parsed.report("DefaultBackendLimited", `the default backend serves only ${parsed.hosts.join(", ")}: ${reason}`);
       return;
     }
-    const winner = this.#claim(locationKey(rule), { parsed, rule })?.parsed;
+    const winner = this.#claimOrGetWinner(locationKey(rule), { parsed, rule })?.parsed;
     if (winner === undefined) this.#add(rule, matchAllPaths, ruleAction(parsed, rule, this.#listener), this.defaults);
     else if (parsed.hosts.length === 0 && !this.#httpsOnly.has(parsed))
       parsed.report("DefaultBackendTaken", `the default backend of ${describeWinner(winner, parsed)} applies`);
   }
 
   /** Claims a location. If it is already claimed, returns the earlier claim instead. */
-  #claim(location: string, claim: Claim): Claim | undefined {
+  #claimOrGetWinner(location: string, claim: Claim): Claim | undefined {
     const earlierClaim = this.#claims.get(location);
     if (earlierClaim === undefined) this.#claims.set(location, claim);
     return earlierClaim;

@@ -1,7 +1,7 @@
 import type { IngressBackend } from "../../kinds/networking/ingress.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { accessFilters } from "../annotations/access.ts";
-import { reportUnappliedAndCheckClosed } from "../annotations/closing.ts";
+import { reportUnappliedAnnotations } from "../annotations/closing.ts";
 import type { AnnotationContext } from "../annotations/context.ts";
 import { Annotations } from "../annotations/reader.ts";
 import type { RuleVariables } from "../annotations/templates.ts";
@@ -49,7 +49,7 @@ export function parseIngress(context: AnnotationContext): ParsedIngress {
   // If `accessFilters` cannot enforce an access-control annotation, it returns a filter of type "answer", which rejects
   // every request with a fixed response.
   const rejectsAllRequests =
-    reportUnappliedAndCheckClosed(annotations, context) || accessControlFilters.some(({ type }) => type === "answer");
+    reportUnappliedAnnotations(annotations, context) || accessControlFilters.some(({ type }) => type === "answer");
 
   const ruleOf = (index: number, location: Pick<Rule, "host" | "path" | "type">, backend: Rule["backend"]): Rule => {
     const { service } = backend;

@@ -5,7 +5,7 @@ import { type BalancingSettings, balancingForRule } from "../annotations/balanci
 import { closedRouteFilter } from "../annotations/closing.ts";
 import { redirectFilter } from "../annotations/redirects.ts";
 import { headerFilters, rewriteFilter } from "../annotations/rewrites.ts";
-import { traefikBackend } from "../annotations/traefik_services.ts";
+import { traefikBackendOverrides } from "../annotations/traefik_services.ts";
 import { backendProtocolAndTls } from "../annotations/upstream.ts";
 import { apiServerBackend } from "../console_routes.ts";
 import type { HttpBackend, HttpFilter, HttpRoute } from "../http_state.ts";
@@ -148,7 +148,7 @@ function backendOf(
   const port = service.port?.name || service.port?.number || 0;
   const key = `${namespace}/${service.name}:${port}`;
   const found = findServicePort(owner.objects, namespace, service.name, port);
-  if (!("problem" in found)) return { ...commonFields, key, ...found.target, ...traefikBackend(found, owner) };
+  if (!("problem" in found)) return { ...commonFields, key, ...found.target, ...traefikBackendOverrides(found, owner) };
   owner.report("BackendMissing", found.problem);
   return { ...commonFields, key, endpoints: [] };
 }

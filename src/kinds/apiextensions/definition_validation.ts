@@ -156,10 +156,10 @@ function deprecationProblems({ deprecated, deprecationWarning: text }: Version):
   const problems: string[] = [];
   if (text.length > 256) problems.push("must be <= 256 characters long");
   if (text === "") problems.push("must not be an empty string");
-  const unprintable = text.search(/[\p{C}\p{Zl}\p{Zp}]/u);
-  if (unprintable >= 0)
+  const unprintableIndex = text.search(/[\p{C}\p{Zl}\p{Zp}]/u);
+  if (unprintableIndex >= 0)
     problems.push(
-      `must only contain printable UTF-8 characters; non-printable character found at index ${unprintable}`,
+      `must only contain printable UTF-8 characters; non-printable character found at index ${unprintableIndex}`,
     );
   return problems;
 }

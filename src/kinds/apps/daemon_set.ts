@@ -1,4 +1,4 @@
-import { defaultPodTemplate } from "../core/pod/defaults.ts";
+import { setPodTemplateDefaults } from "../core/pod/defaults.ts";
 import { PodTemplateSpec } from "../core/pod/spec.ts";
 import { templateColumns } from "../core/pod/template_columns.ts";
 import { validatePodTemplate } from "../core/pod/validation.ts";
@@ -99,7 +99,7 @@ function defaultDaemonSet({ spec }: DaemonSet): void {
     spec.updateStrategy.rollingUpdate.maxUnavailable ??= 1;
     spec.updateStrategy.rollingUpdate.maxSurge ??= 0;
   }
-  defaultPodTemplate(spec.template);
+  setPodTemplateDefaults(spec.template);
 }
 
 function validateUpdateStrategy({ type, rollingUpdate }: DaemonSetUpdateStrategy, path: string): Errors {

@@ -1,4 +1,4 @@
-import { defaultPodTemplate } from "../core/pod/defaults.ts";
+import { setPodTemplateDefaults } from "../core/pod/defaults.ts";
 import { PodTemplateSpec } from "../core/pod/spec.ts";
 import { templateColumns } from "../core/pod/template_columns.ts";
 import { hostNameWarnings } from "../core/pod/warnings.ts";
@@ -90,7 +90,7 @@ export const Deployment = message("io.k8s.api.apps.v1.Deployment", {
 });
 export type Deployment = Infer<typeof Deployment>;
 
-function defaultDeployment({ spec }: Deployment): void {
+function setDeploymentDefaults({ spec }: Deployment): void {
   if (spec === undefined) return;
   spec.replicas ??= 1;
   spec.strategy ??= {};
@@ -102,7 +102,7 @@ function defaultDeployment({ spec }: Deployment): void {
   }
   spec.revisionHistoryLimit ??= 10;
   spec.progressDeadlineSeconds ??= 600;
-  defaultPodTemplate(spec.template);
+  setPodTemplateDefaults(spec.template);
 }
 
 function validateDeploymentSpec(spec: DeploymentSpec | undefined): Errors {
@@ -191,7 +191,7 @@ export const deploymentKind = defineKind<typeof Deployment>({
       cell: ({ spec }) => displaySelector(spec.selector),
     }),
   ],
-  defaults: defaultDeployment,
+  defaults: setDeploymentDefaults,
   prepareForCreate(deployment) {
     deployment.status = {};
   },

@@ -1,4 +1,4 @@
-import { defaultPodTemplate } from "../core/pod/defaults.ts";
+import { setPodTemplateDefaults } from "../core/pod/defaults.ts";
 import { PodTemplateSpec } from "../core/pod/spec.ts";
 import { templateColumns } from "../core/pod/template_columns.ts";
 import { hostNameWarnings } from "../core/pod/warnings.ts";
@@ -105,7 +105,7 @@ export const replicaSetKind = defineKind<typeof ReplicaSet>({
     if (set.spec === undefined) return;
     set.spec.replicas ??= 1;
     set.spec.template ??= {};
-    defaultPodTemplate(set.spec.template);
+    setPodTemplateDefaults(set.spec.template);
   },
   prepareForCreate(set) {
     set.status = { replicas: 0 };

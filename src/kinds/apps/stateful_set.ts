@@ -1,5 +1,9 @@
-import { claimWarnings, defaultPersistentVolumeClaim, PersistentVolumeClaim } from "../core/persistent_volume_claim.ts";
-import { defaultPodTemplate } from "../core/pod/defaults.ts";
+import {
+  claimWarnings,
+  PersistentVolumeClaim,
+  setPersistentVolumeClaimDefaults,
+} from "../core/persistent_volume_claim.ts";
+import { setPodTemplateDefaults } from "../core/pod/defaults.ts";
 import { PodTemplateSpec } from "../core/pod/spec.ts";
 import { templateColumns } from "../core/pod/template_columns.ts";
 import { defineKind, type Observed } from "../kind.ts";
@@ -117,11 +121,11 @@ function defaultStatefulSet({ spec }: StatefulSet): void {
   spec.persistentVolumeClaimRetentionPolicy ??= {};
   spec.persistentVolumeClaimRetentionPolicy.whenDeleted ||= "Retain";
   spec.persistentVolumeClaimRetentionPolicy.whenScaled ||= "Retain";
-  defaultPodTemplate(spec.template);
+  setPodTemplateDefaults(spec.template);
   for (const claim of spec.volumeClaimTemplates ?? []) {
     claim.apiVersion = "v1";
     claim.kind = "PersistentVolumeClaim";
-    defaultPersistentVolumeClaim(claim);
+    setPersistentVolumeClaimDefaults(claim);
   }
 }
 

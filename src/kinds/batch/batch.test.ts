@@ -41,7 +41,7 @@ describe("a Job", () => {
     });
   });
 
-  test("gets the generated labels only if metadata.labels is unset, and not if metadata.labels merely repeats the template's labels", () => {
+  test("gets the generated labels in its own metadata only if it has no labels of its own", () => {
     const labelsOf = (labels: Fields | undefined) => {
       const spec = { template: { ...template(), metadata: { labels: { app: "web" } } } };
       return storedObject(jobKind, { metadata: { ...metadata, labels }, spec }).metadata.labels;

@@ -1,5 +1,5 @@
 import { ageOf } from "../../lib/duration.ts";
-import { defaultPodTemplate } from "../core/pod/defaults.ts";
+import { setPodTemplateDefaults } from "../core/pod/defaults.ts";
 import { templateColumns } from "../core/pod/template_columns.ts";
 import { hostNameWarnings } from "../core/pod/warnings.ts";
 import { ObjectReference } from "../core/reference.ts";
@@ -165,7 +165,7 @@ export const cronJobKind = defineKind<typeof CronJob>({
     spec.successfulJobsHistoryLimit ??= 3;
     spec.failedJobsHistoryLimit ??= 1;
     spec.jobTemplate.spec ??= { template: {} };
-    defaultPodTemplate(spec.jobTemplate.spec.template);
+    setPodTemplateDefaults(spec.jobTemplate.spec.template);
   },
   prepareForCreate(cronJob) {
     cronJob.status = {};

@@ -1,4 +1,4 @@
-import { durationMs } from "../meta/timestamp.ts";
+import { parseGoDurationMs } from "../meta/timestamp.ts";
 
 interface Field {
   readonly low: number;
@@ -73,7 +73,7 @@ export function parseSchedule(schedule: string): Schedule | string {
 function parseTimes(text: string): Schedule["times"] | string {
   if (text.startsWith("@every ")) {
     const duration = text.slice("@every ".length);
-    const ms = durationMs(duration);
+    const ms = parseGoDurationMs(duration);
     if (ms === undefined) return `failed to parse duration ${text}: time: invalid duration ${JSON.stringify(duration)}`;
     return { everyMs: Math.max(1, Math.floor(ms / 1000)) * 1000 };
   }

@@ -1,5 +1,5 @@
 import { humanDuration } from "../../lib/duration.ts";
-import { defaultPodTemplate } from "../core/pod/defaults.ts";
+import { setPodTemplateDefaults } from "../core/pod/defaults.ts";
 import { templateColumns } from "../core/pod/template_columns.ts";
 import { hostNameWarnings } from "../core/pod/warnings.ts";
 import { defineKind, type Observed } from "../kind.ts";
@@ -37,7 +37,7 @@ function setJobDefaults(job: Job): void {
   spec.manualSelector ??= false;
   setFailurePolicyDefaults(spec);
   spec.podReplacementPolicy ??= spec.podFailurePolicy === undefined ? "TerminatingOrFailed" : "Failed";
-  defaultPodTemplate(spec.template);
+  setPodTemplateDefaults(spec.template);
   inheritTemplateLabels(job);
 }
 

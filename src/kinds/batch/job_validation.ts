@@ -267,7 +267,7 @@ export function validateJobUpdate(spec: DeepReadonly<JobSpec>, old: DeepReadonly
   else if (completions !== undefined && completions !== old.completions && completions !== spec.parallelism)
     errors.push(invalidValue("spec.completions", completions, "can only be modified in tandem with spec.parallelism"));
   errors.push(...checkImmutable(spec.selector, old.selector, "spec.selector"));
-  const allowedTemplate = isIdle ? withMutableFieldsOf(spec.template, old.template) : old.template;
+  const allowedTemplate = isIdle ? withMutableFieldsFrom(spec.template, old.template) : old.template;
   errors.push(...checkImmutable(spec.template, allowedTemplate, "spec.template"));
   for (const field of [
     "completionMode",
@@ -284,7 +284,7 @@ export function validateJobUpdate(spec: DeepReadonly<JobSpec>, old: DeepReadonly
  * Returns a copy of `old` whose mutable fields are taken from `template`. While a Job is idle, the mutable fields are
  * labels, annotations, scheduling constraints and container resources.
  */
-function withMutableFieldsOf(
+function withMutableFieldsFrom(
   template: DeepReadonly<PodTemplateSpec>,
   old: DeepReadonly<PodTemplateSpec>,
 ): DeepReadonly<PodTemplateSpec> {

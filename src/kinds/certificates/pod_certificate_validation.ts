@@ -50,7 +50,7 @@ function validateStub(der: Uint8Array): Errors {
   const request = readSigningRequest(der);
   if (request === undefined) return [invalidField(stubPath, "must be a valid PKCS#10 CSR")];
   const errors = validateKey(request.publicKey);
-  return errors.length > 0 || request.isSelfSigned() ? errors : [invalidField(stubPath, "invalid signature")];
+  return errors.length > 0 || request.hasValidSignature() ? errors : [invalidField(stubPath, "invalid signature")];
 }
 
 function validateKey({ asymmetricKeyType: type, asymmetricKeyDetails: details }: KeyObject): Errors {

@@ -20,7 +20,7 @@ const rsaPssOid = "2a864886f70d01010a";
 export interface SigningRequest {
   readonly publicKey: KeyObject;
   /** Whether the request is signed by its own key, which proves that the requester has the private key. */
-  isSelfSigned(): boolean;
+  hasValidSignature(): boolean;
 }
 
 /** Reads a DER-encoded PKCS#10 request (RFC 2986). */
@@ -36,7 +36,7 @@ export function readSigningRequest(der: Uint8Array): SigningRequest | undefined 
     // Skip the first byte of the BIT STRING, which holds the number of unused bits.
     return {
       publicKey: key,
-      isSelfSigned: () => isSignatureValid(info.encoded, signature.content.subarray(1), oidHex, key),
+      hasValidSignature: () => isSignatureValid(info.encoded, signature.content.subarray(1), oidHex, key),
     };
   } catch {
     return undefined;

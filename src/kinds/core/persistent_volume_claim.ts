@@ -96,7 +96,7 @@ export function checkAccessModes(modes: readonly string[] | undefined, path: str
   return errors;
 }
 
-export function defaultPersistentVolumeClaim(claim: PersistentVolumeClaim): void {
+export function setPersistentVolumeClaimDefaults(claim: PersistentVolumeClaim): void {
   claim.status ??= {};
   claim.status.phase ||= "Pending";
   if (claim.spec !== undefined) claim.spec.volumeMode ??= "Filesystem";
@@ -262,7 +262,7 @@ export const persistentVolumeClaimKind = defineKind<typeof PersistentVolumeClaim
       cell: ({ spec }) => spec.volumeMode ?? "<unset>",
     }),
   ],
-  defaults: defaultPersistentVolumeClaim,
+  defaults: setPersistentVolumeClaimDefaults,
   prepareForCreate(claim) {
     claim.status = { phase: "Pending" };
     if (claim.spec !== undefined) alignDataSources(claim.spec);

@@ -278,11 +278,11 @@ export function validatePersistentVolumeSpec(spec: DeepReadonly<PersistentVolume
   errors.push(...checkOneOf(spec.volumeMode, volumeModes, `${path}.volumeMode`, "optional"));
   const attributesClassName = spec.volumeAttributesClassName;
   if (attributesClassName === undefined) return errors;
-  const at = `${path}.volumeAttributesClassName`;
+  const attributesClassPath = `${path}.volumeAttributesClassName`;
   errors.push(
     ...(attributesClassName === ""
-      ? [requiredValue(at, "an empty string is disallowed")]
-      : checkDnsSubdomain(attributesClassName, at)),
+      ? [requiredValue(attributesClassPath, "an empty string is disallowed")]
+      : checkDnsSubdomain(attributesClassName, attributesClassPath)),
   );
   if (spec.csi === undefined)
     errors.push(requiredValue(`${path}.csi`, "has to be specified when using volumeAttributesClassName"));

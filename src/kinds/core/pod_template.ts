@@ -3,7 +3,7 @@ import { nameColumn } from "../machinery/columns.ts";
 import { displayLabels } from "../meta/label_selector.ts";
 import { ObjectMeta } from "../meta/meta.ts";
 import { type Infer, message, optional, string } from "../schema.ts";
-import { defaultPodTemplate } from "./pod/defaults.ts";
+import { setPodTemplateDefaults } from "./pod/defaults.ts";
 import { PodTemplateSpec } from "./pod/spec.ts";
 import { templateColumns } from "./pod/template_columns.ts";
 import { validatePodTemplate } from "./pod/validation.ts";
@@ -42,7 +42,7 @@ export const podTemplateKind = defineKind<typeof PodTemplate>({
   ],
   defaults(object) {
     object.template ??= {};
-    defaultPodTemplate(object.template);
+    setPodTemplateDefaults(object.template);
   },
   validate: ({ template }) => validatePodTemplate(template ?? {}, "template"),
   warnsOnlyOnGenerationChange: true,

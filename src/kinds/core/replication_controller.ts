@@ -6,7 +6,7 @@ import { displayLabels, matchesMap, selectorString } from "../meta/label_selecto
 import { ObjectMeta } from "../meta/meta.ts";
 import { invalidValue, requiredValue } from "../meta/status_error.ts";
 import { type Infer, int32, int64, list, map, message, optional, required, string, time } from "../schema.ts";
-import { defaultPodTemplate } from "./pod/defaults.ts";
+import { setPodTemplateDefaults } from "./pod/defaults.ts";
 import { PodTemplateSpec } from "./pod/spec.ts";
 import { templateColumns } from "./pod/template_columns.ts";
 import { validatePodTemplate } from "./pod/validation.ts";
@@ -58,7 +58,7 @@ function applyDefaults(controller: ReplicationController): void {
   if (spec === undefined) return;
   spec.replicas ??= 1;
   if (spec.template === undefined) return;
-  defaultPodTemplate(spec.template);
+  setPodTemplateDefaults(spec.template);
   // The selector defaults to the template's labels.
   const labels = spec.template.metadata?.labels;
   if (labels === undefined) return;

@@ -37,7 +37,7 @@ export function customKinds(definition: Definition, serving: ServingOptions = {}
   const storageVersion = allVersions.find((version) => version.storage) ?? allVersions[0];
   if (storageVersion === undefined) return [];
   const isTerminating = definition.metadata.deletionTimestamp !== undefined;
-  const versions = createVersionConversion({
+  const versionConversion = createVersionConversion({
     group,
     plural,
     storedVersion: apiVersion(storageVersion),
@@ -49,7 +49,7 @@ export function customKinds(definition: Definition, serving: ServingOptions = {}
   });
   return allVersions
     .filter((version) => version.served || (isTerminating && version === storageVersion))
-    .map((version) => kindOf(definition, version, versions, serving));
+    .map((version) => kindOf(definition, version, versionConversion, serving));
 }
 
 /** Dependencies that only the API server provides. */
@@ -67,7 +67,7 @@ const acceptAllSchema: JsonSchema = { type: "object", "x-kubernetes-preserve-unk
 function kindOf(
   definition: Definition,
   version: Version,
-  versions: Versions,
+  versionConversion: Versions,
   { loadCompiler, ...serving }: ServingOptions,
 ): AnyKind {
   let { compiler } = serving;
@@ -87,7 +87,7 @@ function kindOf(
     group,
     version: version.name,
     apiVersion,
-    versions,
+    versions: versionConversion,
     ...(version.deprecated
       ? { deprecationWarning: version.deprecationWarning ?? `${apiVersion} ${kind} is deprecated` }
       : {}),
@@ -147,10 +147,12 @@ function selectableFields({ selectableFields = [] }: Version): Readonly<Record<s
 function validateScale({ specReplicasPath, statusReplicasPath }: ScalePaths, object: KubeObject): FieldError[] {
   return [specReplicasPath, statusReplicasPath].flatMap((path) => {
     const replicas = fieldAt(object, path);
-    const at = path.replace(/^\./, "");
+    const fieldPath = path.replace(/^\./, "");
     if (typeof replicas !== "number") return [];
-    if (replicas < 0) return [invalidValue(at, replicas, "should be a non-negative integer")];
-    return replicas > maxReplicas ? [invalidValue(at, replicas, `should be less than or equal to ${maxReplicas}`)] : [];
+    if (replicas < 0) return [invalidValue(fieldPath, replicas, "should be a non-negative integer")];
+    return replicas > maxReplicas
+      ? [invalidValue(fieldPath, replicas, `should be less than or equal to ${maxReplicas}`)]
+      : [];
   });
 }
 

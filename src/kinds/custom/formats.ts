@@ -1,6 +1,6 @@
 import { cidrFamily, ipFamily } from "../../lib/ip.ts";
 import { dnsLabelProblems, dnsSubdomainProblems } from "../machinery/names.ts";
-import { durationMs } from "../meta/timestamp.ts";
+import { parseGoDurationMs } from "../meta/timestamp.ts";
 
 type FormatValidator = (text: string) => boolean;
 
@@ -42,7 +42,7 @@ const formats: Readonly<Record<string, FormatValidator>> = {
   password: () => true,
   date: isDate,
   duration: (text) =>
-    durationMs(text) !== undefined ||
+    parseGoDurationMs(text) !== undefined ||
     /^-?\d+(?:\.\d+)?\s*(?:ns|nano|us|µs|micro|ms|milli|s|sec|m|min|h|hr|hour|d|day|w|wk|week)s?$/.test(text),
   datetime: isDateTime,
   "k8s-short-name": (text) => dnsLabelProblems(text).length === 0,

@@ -240,7 +240,7 @@ describe("a value of the wrong type", () => {
     expect(() => checkMessage(DeleteOptions, { gracePeriodSeconds: "0" })).toThrow(TypeMismatch);
   });
 
-  test("includes an object with the wrong kind or apiVersion, which is rejected", () => {
+  test("is rejected if it is an object of a different kind or apiVersion", () => {
     expect(() => checkObject(deploymentKind, { apiVersion: "v1", kind: "Deployment" })).toThrow(
       "the API version in the data (v1) does not match the expected API version (apps/v1)",
     );

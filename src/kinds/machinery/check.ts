@@ -2,7 +2,7 @@ import { stringifyJson } from "../../lib/json/text.ts";
 import { isRecord } from "../../lib/record.ts";
 import type { AnyKind, CheckOptions, CheckResult, Kind, KubeObject } from "../kind.ts";
 import { badRequest } from "../meta/status_error.ts";
-import { canonicalMicroTime, canonicalTime, durationMs, TimeError } from "../meta/timestamp.ts";
+import { canonicalMicroTime, canonicalTime, parseGoDurationMs, TimeError } from "../meta/timestamp.ts";
 import { fieldType, type Infer, type Message, type Type } from "../schema.ts";
 import { goFieldType, goType, shortName, zeroValueFactory } from "./go_type.ts";
 import { isZero, omitsZero } from "./omitted_zeroes.ts";
@@ -336,11 +336,11 @@ function createMapCheck(valueType: Type): Check {
   };
 }
 
-const numberOf = (value: unknown) => (typeof value === "bigint" ? Number(value) : value);
+const bigintToNumber = (value: unknown) => (typeof value === "bigint" ? Number(value) : value);
 
 function createIntegerCheck(minimum: number, maximum: number): Check {
   return (rawValue, state, goType) => {
-    const value = numberOf(rawValue);
+    const value = bigintToNumber(rawValue);
     if (typeof value !== "number") throw state.mismatchError(value, goType);
     if (!Number.isInteger(value) || value < minimum || value > maximum)
       throw state.mismatchError(value, goType, `number ${JSON.stringify(value)}`);
@@ -388,7 +388,7 @@ const scalarChecks: Readonly<Record<Exclude<Type["type"], "message" | "list" | "
   int32: checkInt32,
   int64: checkInt64,
   double(rawValue, state, goType) {
-    const value = numberOf(rawValue);
+    const value = bigintToNumber(rawValue);
     if (typeof value !== "number") throw state.mismatchError(value, goType);
     return value;
   },
@@ -410,7 +410,8 @@ const scalarChecks: Readonly<Record<Exclude<Type["type"], "message" | "list" | "
   microTime: createStringCheck(canonicalMicroTime),
   duration(value, state, goType) {
     if (typeof value !== "string") throw state.mismatchError(value, goType);
-    if (durationMs(value) === undefined) throw new TypeMismatch(`time: invalid duration ${JSON.stringify(value)}`);
+    if (parseGoDurationMs(value) === undefined)
+      throw new TypeMismatch(`time: invalid duration ${JSON.stringify(value)}`);
     return value;
   },
   fieldsV1(value, state, goType) {

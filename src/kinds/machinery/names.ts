@@ -15,7 +15,7 @@ export function byteLength(text: string): number {
   return text.length;
 }
 
-export function tooManyCharacters(limit: number): string {
+export function tooLongMessage(limit: number): string {
   return `must be no more than ${limit} characters`;
 }
 
@@ -43,7 +43,7 @@ const label1035RegExp = anchoredRegExp(label1035Pattern);
 /** RFC 1123 label: at most 63 characters. */
 export const dnsLabelProblems: NameCheck = (value) => {
   const problems: string[] = [];
-  if (byteLength(value) > 63) problems.push(tooManyCharacters(63));
+  if (byteLength(value) > 63) problems.push(tooLongMessage(63));
   if (labelRegExp.test(value)) return problems;
   if (subdomainRegExp.test(value)) problems.push("must not contain dots");
   else
@@ -61,7 +61,7 @@ export const dnsLabelProblems: NameCheck = (value) => {
 /** RFC 1123 subdomain: at most 253 characters. */
 export const dnsSubdomainProblems: NameCheck = (value) => {
   const problems: string[] = [];
-  if (byteLength(value) > 253) problems.push(tooManyCharacters(253));
+  if (byteLength(value) > 253) problems.push(tooLongMessage(253));
   if (!subdomainRegExp.test(value))
     problems.push(
       regexErrorMessage(
@@ -76,7 +76,7 @@ export const dnsSubdomainProblems: NameCheck = (value) => {
 /** A wildcard host of an Ingress: "*." followed by a subdomain. */
 export const wildcardSubdomainProblems: NameCheck = (value) => {
   const problems: string[] = [];
-  if (byteLength(value) > 253) problems.push(tooManyCharacters(253));
+  if (byteLength(value) > 253) problems.push(tooLongMessage(253));
   if (!value.startsWith("*.") || !subdomainRegExp.test(value.slice(2)))
     problems.push(
       regexErrorMessage(
@@ -91,7 +91,7 @@ export const wildcardSubdomainProblems: NameCheck = (value) => {
 /** RFC 1035 label: starts with a letter. */
 export const dns1035LabelProblems: NameCheck = (value) => {
   const problems: string[] = [];
-  if (byteLength(value) > 63) problems.push(tooManyCharacters(63));
+  if (byteLength(value) > 63) problems.push(tooLongMessage(63));
   if (!label1035RegExp.test(value))
     problems.push(
       regexErrorMessage(
@@ -140,7 +140,7 @@ export const qualifiedNameProblems: NameCheck = (value) => {
     else problems.push(...dnsSubdomainProblems(prefix).map((problem) => `prefix part ${problem}`));
   }
   if (name === "") problems.push("name part must be non-empty");
-  else if (byteLength(name) > 63) problems.push(`name part ${tooManyCharacters(63)}`);
+  else if (byteLength(name) > 63) problems.push(`name part ${tooLongMessage(63)}`);
   if (!qualifiedNameRegExp.test(name)) problems.push(`name part ${qualifiedNameMessage}`);
   return problems;
 };
@@ -150,7 +150,7 @@ const labelValueRegExp = anchoredRegExp(labelValuePattern);
 
 export const labelValueProblems: NameCheck = (value) => {
   const problems: string[] = [];
-  if (byteLength(value) > 63) problems.push(tooManyCharacters(63));
+  if (byteLength(value) > 63) problems.push(tooLongMessage(63));
   if (!labelValueRegExp.test(value))
     problems.push(
       regexErrorMessage(
@@ -170,7 +170,7 @@ export const labelValueProblems: NameCheck = (value) => {
  */
 export const portNameProblems: NameCheck = (value) => {
   const problems: string[] = [];
-  if (byteLength(value) > 15) problems.push(tooManyCharacters(15));
+  if (byteLength(value) > 15) problems.push(tooLongMessage(15));
   if (!/^[-a-z0-9]+$/.test(value))
     problems.push("must contain only alpha-numeric characters (a-z, 0-9), and hyphens (-)");
   if (!/[a-z]/.test(value)) problems.push("must contain at least one letter (a-z)");
@@ -193,7 +193,7 @@ export const envNameProblems: NameCheck = (value) => {
 /** Validates a ConfigMap or Secret key, which must be usable as a file name. */
 export const configKeyProblems: NameCheck = (value) => {
   const problems: string[] = [];
-  if (byteLength(value) > 253) problems.push(tooManyCharacters(253));
+  if (byteLength(value) > 253) problems.push(tooLongMessage(253));
   if (!/^[-._a-zA-Z0-9]+$/.test(value))
     problems.push(
       regexErrorMessage(

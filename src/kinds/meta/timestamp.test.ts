@@ -3,9 +3,9 @@ import fc from "fast-check";
 import {
   canonicalMicroTime,
   canonicalTime,
-  durationMs,
-  durationText,
+  formatGoDuration,
   formatTime,
+  parseGoDurationMs,
   TimeError,
   timeMs,
 } from "./timestamp.ts";
@@ -76,7 +76,7 @@ describe("a duration", () => {
   ];
   for (const [text, ms] of cases)
     test(`${JSON.stringify(text)} is ${ms} ms`, () => {
-      const found = durationMs(text);
+      const found = parseGoDurationMs(text);
       if (ms === undefined) expect(found).toBeUndefined();
       else expect(found).toBeCloseTo(ms, 6);
     });
@@ -91,7 +91,7 @@ test("a duration round-trips through Go's format", () => {
     [7_200_000, "2h0m0s"],
   ];
   for (const [ms, text] of cases) {
-    expect(durationText(ms)).toBe(text);
-    expect(durationMs(text)).toBe(ms);
+    expect(formatGoDuration(ms)).toBe(text);
+    expect(parseGoDurationMs(text)).toBe(ms);
   }
 });

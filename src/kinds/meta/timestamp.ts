@@ -109,7 +109,7 @@ const unitMs: ReadonlyMap<string, number> = new Map([
 export const goDurationPattern = /^([+-]?)((?:(?:\d+(?:\.\d*)?|\.\d+)(?:ns|us|µs|μs|ms|s|m|h))+)$/;
 
 /** Converts a Go duration ("1h30m", "1.5s", "-2m") to milliseconds. Returns undefined if it is invalid. */
-export function durationMs(text: string): number | undefined {
+export function parseGoDurationMs(text: string): number | undefined {
   if (/^[+-]?0$/.test(text)) return 0;
   const match = goDurationPattern.exec(text);
   if (match === null) return undefined;
@@ -121,7 +121,7 @@ export function durationMs(text: string): number | undefined {
 }
 
 /** Formats milliseconds as a Go duration, such as "1m30s", "2h0m0s" or "500ms". */
-export function durationText(milliseconds: number): string {
+export function formatGoDuration(milliseconds: number): string {
   if (milliseconds > 0 && milliseconds < 1000) return `${milliseconds}ms`;
   const minutes = Math.floor(milliseconds / 60_000);
   const seconds = `${(milliseconds % 60_000) / 1000}s`;

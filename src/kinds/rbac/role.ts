@@ -23,5 +23,5 @@ export const roleKind = defineKind<typeof Role>({
   nameRule: "path",
   schema: Role,
   columns: [nameColumn, creationColumn],
-  validate: ({ rules }) => validateRules(rules, true),
+  validate: ({ rules }) => validateRules(rules, /* namespaced */ true),
 });

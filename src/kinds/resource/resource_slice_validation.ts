@@ -35,7 +35,7 @@ const maxDevices = 128;
  * Replaces `maxDevices` if any device in the slice has taints or consumes counters. The limit is lower, because such
  * devices take more space to store.
  */
-const maxLargeDevices = 64;
+const maxDevicesWithTaintsOrCounters = 64;
 const maxCounterSets = 8;
 const maxCounters = 32;
 const maxCounterConsumptions = 2;
@@ -63,17 +63,21 @@ export function validateSliceSpec(spec: Spec, old: Spec | undefined): Errors {
   errors.push(...validateNodeSelection(spec));
   if (sharedCounters !== undefined && devices !== undefined)
     errors.push(invalidValue("spec", "", "only one of `sharedCounters` or `devices` is allowed"));
-  const hasLargeDevices = devices?.some(
+  const hasTaintsOrCounters = devices?.some(
     ({ taints = [], consumesCounters = [] }) => taints.length + consumesCounters.length > 0,
   );
   errors.push(
-    ...checkList(devices, hasLargeDevices ? maxLargeDevices : maxDevices, "spec.devices", (device, fieldPath) =>
-      validateDevice(
-        device,
-        old?.devices?.find(({ name }) => name === device.name),
-        spec.perDeviceNodeSelection === true,
-        fieldPath,
-      ),
+    ...checkList(
+      devices,
+      hasTaintsOrCounters ? maxDevicesWithTaintsOrCounters : maxDevices,
+      "spec.devices",
+      (device, fieldPath) =>
+        validateDevice(
+          device,
+          old?.devices?.find(({ name }) => name === device.name),
+          spec.perDeviceNodeSelection === true,
+          fieldPath,
+        ),
     ),
     ...checkUnique(devices, "spec.devices", ({ name }) => name),
     ...checkList(sharedCounters, maxCounterSets, "spec.sharedCounters", ({ name, counters }, fieldPath) => [

@@ -13,7 +13,7 @@ import type { PersistentVolumeClaim } from "../core/persistent_volume_claim.ts";
 import type { Observed } from "../kind.ts";
 import type { Errors } from "../machinery/validation.ts";
 import { invalidValue, notSupportedValue } from "../meta/status_error.ts";
-import { durationMs, formatTime, timeMs } from "../meta/timestamp.ts";
+import { formatTime, parseGoDurationMs, timeMs } from "../meta/timestamp.ts";
 import type { DeepReadonly } from "../schema.ts";
 import { volumeAnnotations } from "./volume_annotations.ts";
 
@@ -62,7 +62,7 @@ export function checkReplicationParameters(parameters: StringMap, path: string):
   return Object.entries(parameters).flatMap(([key, value]) => {
     const minMs = minDurationsMs.get(key);
     if (minMs === undefined) return [notSupportedValue(path, key, [...minDurationsMs.keys()])];
-    if ((durationMs(value) ?? 0) >= minMs) return [];
+    if ((parseGoDurationMs(value) ?? 0) >= minMs) return [];
     return [invalidValue(`${path}[${key}]`, value, `must be a duration of at least ${minMs / 1000}s, such as "60s"`)];
   });
 }
@@ -70,10 +70,10 @@ export function checkReplicationParameters(parameters: StringMap, path: string):
 /** Returns a volume's replication parameters, which were copied from its class into `spec.csi.volumeAttributes`. */
 export function replicationParameters({ spec }: Observed<PersistentVolume>): ReplicationParameters {
   const { failoverAfter = "", maxLoss = "" } = spec.csi?.volumeAttributes ?? {};
-  const failoverAfterMs = durationMs(failoverAfter);
+  const failoverAfterMs = parseGoDurationMs(failoverAfter);
   return {
     failoverAfterMs: failoverAfterMs === undefined ? undefined : Math.max(failoverAfterMs, fencingMs),
-    maxLossMs: Math.max(durationMs(maxLoss) ?? defaultMaxLossMs, maxLossLowerBoundMs),
+    maxLossMs: Math.max(parseGoDurationMs(maxLoss) ?? defaultMaxLossMs, maxLossLowerBoundMs),
   };
 }
 

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { tarHeader } from "../tar.ts";
 import { blobPathOf, chunksOf, classicFiles, configOf, type Files, ociFiles, tarOf } from "./archive.test_support.ts";
 import { archivedImages, copyAndVerifyArchive, findUnpackFailure, scanArchive } from "./archive.ts";
-import { canRun } from "./platform.ts";
+import { canRunImage } from "./platform.ts";
 
 /** Returns the bytes that Docker would receive, and the error if the copy failed. */
 async function verifyAndCopy(archive: Uint8Array, architecture = "amd64") {
@@ -84,12 +84,12 @@ test("a layer may be a symlink to an identical layer, and paths may start with .
 
 test("a node runs Linux images of its own architecture and of its 32-bit predecessor", () => {
   const runnableArchitectures = (node: string) =>
-    ["amd64", "386", "arm64", "arm"].filter((architecture) => canRun(node, { os: "linux", architecture }));
+    ["amd64", "386", "arm64", "arm"].filter((architecture) => canRunImage(node, { os: "linux", architecture }));
   expect([runnableArchitectures("amd64"), runnableArchitectures("aarch64")]).toEqual([
     ["amd64", "386"],
     ["arm64", "arm"],
   ]);
-  expect(canRun("amd64", { os: "windows", architecture: "amd64" })).toBe(false);
+  expect(canRunImage("amd64", { os: "windows", architecture: "amd64" })).toBe(false);
 });
 
 test("detects a failed unpack in the output of docker load", () => {
@@ -100,7 +100,9 @@ test("detects a failed unpack in the output of docker load", () => {
 test.each(formats)(
   "with the rename option, the copy of a %s archive contains only the new image name",
   async (_, files) => {
-    const contents = await scanArchive(copyAndVerifyArchive(chunksOf(tarOf(files("amd64"))), { rename: "renamed:1" }));
+    const contents = await scanArchive(
+      copyAndVerifyArchive(chunksOf(tarOf(files("amd64"))), { renameTo: "renamed:1" }),
+    );
     expect(archivedImages(contents).map(({ names }) => names)).toEqual([["renamed:1"]]);
     expect(["index.json", "oci-layout", "repositories"].filter((path) => contents.sizes.has(path))).toEqual([]);
   },

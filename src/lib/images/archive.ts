@@ -9,8 +9,8 @@
 import { createHash } from "node:crypto";
 import { posix } from "node:path";
 import { z } from "zod";
-import { type ReadEntry, readTar, TruncatedArchive, tarEnd, tarHeader, tarPadding } from "../tar.ts";
-import { canRun, goArchitecture, type Platform, platformProblem } from "./platform.ts";
+import { readTar, type StreamedTarEntry, TruncatedArchive, tarEnd, tarHeader, tarPadding } from "../tar.ts";
+import { canRunImage, goArchitecture, type Platform, platformProblem } from "./platform.ts";
 
 export class ArchiveError extends Error {
   override readonly name = "ArchiveError";
@@ -67,7 +67,7 @@ const emptyContents = (): ArchiveContents => ({ sizes: new Map(), links: new Map
 /** Yields the archive's entries, and adds each to `contents`. The caller must read each entry's content. */
 async function* readAndRecordEntries(archive: AsyncIterable<Uint8Array>, contents: ArchiveContents) {
   let documentBytes = 0;
-  async function* recordContent(path: string, { size, content }: ReadEntry): AsyncGenerator<Uint8Array> {
+  async function* recordContent(path: string, { size, content }: StreamedTarEntry): AsyncGenerator<Uint8Array> {
     const digest = /^blobs\/sha256\/([0-9a-f]{64})$/.exec(path)?.[1];
     const hash = createHash("sha256");
     const chunks: Uint8Array[] = [];
@@ -179,7 +179,7 @@ function selectVariant({ sizes, links }: ArchiveContents, image: DescribedImage,
   const isNative = ({ platform }: (typeof variants)[number]) =>
     goArchitecture(platform.architecture) === goArchitecture(architecture ?? "");
   const runnableVariants = variants
-    .filter(({ platform }) => architecture === undefined || canRun(architecture, platform))
+    .filter(({ platform }) => architecture === undefined || canRunImage(architecture, platform))
     .toSorted((a, b) => Number(isNative(b)) - Number(isNative(a)));
   if (architecture !== undefined && variants.length > 0) {
     const platforms = variants.map(({ platform }) => platform);
@@ -237,9 +237,9 @@ export interface VerifyOptions {
    * The paths of layers to leave out of the copy, because the node already has them. The input archive must still
    * contain these layers.
    */
-  readonly omitted?: ReadonlySet<string>;
+  readonly omittedLayers?: ReadonlySet<string>;
   /** Makes the copy contain only the first image, under this name. Use it for an archive from an untrusted source. */
-  readonly rename?: string;
+  readonly renameTo?: string;
 }
 
 /**
@@ -248,12 +248,12 @@ export interface VerifyOptions {
  */
 export async function* copyAndVerifyArchive(
   archive: AsyncIterable<Uint8Array>,
-  { architecture, omitted, rename }: VerifyOptions = {},
+  { architecture, omittedLayers, renameTo }: VerifyOptions = {},
 ): AsyncGenerator<Uint8Array> {
   const contents = emptyContents();
   try {
     for await (const { content, ...header } of readAndRecordEntries(archive, contents)) {
-      if (indexFiles.includes(header.path) || omitted?.has(header.path)) {
+      if (indexFiles.includes(header.path) || omittedLayers?.has(header.path)) {
         for await (const _ of content);
         continue;
       }
@@ -265,10 +265,10 @@ export async function* copyAndVerifyArchive(
     throw asArchiveError(error);
   }
   const images = archivedImages(contents, architecture);
-  if (rename !== undefined) for (const path of indexFiles) contents.documents.delete(path);
-  const listed = rename === undefined ? images : images.slice(0, 1).map((image) => ({ ...image, names: [rename] }));
+  if (renameTo !== undefined) for (const path of indexFiles) contents.documents.delete(path);
+  const listed = renameTo === undefined ? images : images.slice(0, 1).map((image) => ({ ...image, names: [renameTo] }));
   const manifest =
-    architecture === undefined && rename === undefined ? undefined : replacementManifest(contents, listed);
+    architecture === undefined && renameTo === undefined ? undefined : replacementManifest(contents, listed);
   if (manifest !== undefined) contents.documents.set("manifest.json", manifest);
   const trailingEntries = indexFiles.flatMap((path) => {
     const bytes = contents.documents.get(path);

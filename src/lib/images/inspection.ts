@@ -6,7 +6,7 @@ import { createHash } from "node:crypto";
 import { z } from "zod";
 import { isRecord } from "../record.ts";
 
-const strings = z
+const stringListOrEmpty = z
   .array(z.string())
   .nullish()
   .transform((list) => list ?? []);
@@ -17,11 +17,11 @@ export const ImageInspection = z.object({
    * the manifest or index.
    */
   Id: z.string(),
-  RepoTags: strings,
-  RepoDigests: strings,
+  RepoTags: stringListOrEmpty,
+  RepoDigests: stringListOrEmpty,
   Os: z.string().optional(),
   Architecture: z.string().optional(),
-  RootFS: z.object({ Layers: strings }).nullish(),
+  RootFS: z.object({ Layers: stringListOrEmpty }).nullish(),
   Config: z.record(z.string(), z.unknown()).nullish(),
   /** Set by the classic builder and by `docker commit`. */
   Parent: z.string().nullish(),

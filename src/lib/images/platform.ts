@@ -16,7 +16,7 @@ export const goArchitecture = (name: string): string => aliases[name] ?? name;
 const platformName = ({ os, architecture }: Platform): string => `${os || "linux"}/${architecture}`;
 
 /** Whether a Linux node with this architecture runs the image without emulation. */
-export function canRun(architecture: string, image: Platform): boolean {
+export function canRunImage(architecture: string, image: Platform): boolean {
   const [nodeArchitecture, imageArchitecture] = [goArchitecture(architecture), goArchitecture(image.architecture)];
   return (
     ["", "linux"].includes(image.os) &&
@@ -26,7 +26,7 @@ export function canRun(architecture: string, image: Platform): boolean {
 
 /** Returns an error message if the node can run none of the image's platforms. Otherwise returns undefined. */
 export function platformProblem(image: string, platforms: readonly Platform[], architecture: string) {
-  if (platforms.some((platform) => canRun(architecture, platform))) return undefined;
+  if (platforms.some((platform) => canRunImage(architecture, platform))) return undefined;
   const nodePlatform = `linux/${goArchitecture(architecture)}`;
   const available = [...new Set(platforms.map(platformName))].join(" and ");
   return `the image ${image} is built for ${available}, but the node's architecture is ${nodePlatform}. Build or pull it with --platform ${nodePlatform}`;

@@ -1,10 +1,10 @@
 import { expect, test } from "bun:test";
-import { separateJsonObjects, yamlDocuments } from "./documents.ts";
+import { parseYamlDocuments, separateJsonObjects } from "./documents.ts";
 
 const object = { kind: "ConfigMap", data: { a: "b" } };
 
 test.each(["\n", "\r\n", "\r"])("lines may end in %j", async (end) => {
-  expect(await yamlDocuments(["kind: ConfigMap", "data:", "  a: b", ""].join(end))).toEqual([{ value: object }]);
+  expect(await parseYamlDocuments(["kind: ConfigMap", "data:", "  a: b", ""].join(end))).toEqual([{ value: object }]);
 });
 
 const pasteMistakes: readonly [string, string, string][] = [
@@ -21,23 +21,23 @@ const pasteMistakes: readonly [string, string, string][] = [
   ],
 ];
 test.each(pasteMistakes)("%s is reported as the cause", async (_, text, cause) => {
-  expect(await yamlDocuments(text)).toEqual([{ problem: expect.stringContaining(cause) }]);
+  expect(await parseYamlDocuments(text)).toEqual([{ problem: expect.stringContaining(cause) }]);
 });
 
 test("fences and no-break spaces inside a string are accepted", async () => {
-  const [document] = await yamlDocuments("a: |\n  ```\n  price:\u00a05\nb: 'price:\u00a05'\n");
+  const [document] = await parseYamlDocuments("a: |\n  ```\n  price:\u00a05\nb: 'price:\u00a05'\n");
   expect(document).toEqual({ value: { a: "```\nprice:\u00a05\n", b: "price:\u00a05" } });
 });
 
 test.each(["", " ", "\n", "\n---\n"])("reads JSON objects that are separated by %j", async (separator) => {
   const values = [{ a: '}{"\\' }, { b: { c: [{}] } }, {}];
   const text = values.map((value) => JSON.stringify(value, undefined, 2)).join(separator);
-  expect(await yamlDocuments(separateJsonObjects(`${text}\n`))).toEqual(values.map((value) => ({ value })));
+  expect(await parseYamlDocuments(separateJsonObjects(`${text}\n`))).toEqual(values.map((value) => ({ value })));
 });
 
 test.each(['{"a":1}{"b":2}{"c":', '{"a":1}{"b":2} x', '{"a":1}{"b":'])(
   "reports the incomplete JSON %s",
   async (text) => {
-    expect((await yamlDocuments(separateJsonObjects(text))).at(-1)).toHaveProperty("problem");
+    expect((await parseYamlDocuments(separateJsonObjects(text))).at(-1)).toHaveProperty("problem");
   },
 );

@@ -6,21 +6,21 @@ import { normalizeLineEndings } from "./text.ts";
 export type YamlDocument = { readonly value: unknown } | { readonly problem: string };
 
 /** Parses the documents of a YAML or JSON text, as kubectl does. Parsing stops at the first invalid document. */
-export async function yamlDocuments(text: string): Promise<YamlDocument[]> {
+export async function parseYamlDocuments(text: string): Promise<YamlDocument[]> {
   const { LineCounter, parseAllDocuments, visit } = await import("yaml");
   const lines = new LineCounter();
   const documents: YamlDocument[] = [];
   // Use YAML 1.1 scalars (yes, on, 0755) and merge keys, as kubectl does.
   const options = { version: "1.1", merge: true, customTags: kubernetesTags, lineCounter: lines } as const;
   for (const document of parseAllDocuments(normalizeLineEndings(text), options)) {
-    let spaceProblem: string | undefined;
+    let noBreakSpaceMessage: string | undefined;
     visit(document, {
       Scalar: (_, { type, source = "", range }) => {
-        if (type === "PLAIN") spaceProblem ??= noBreakSpaceProblem(source, lines.linePos(range?.[0] ?? 0).line);
+        if (type === "PLAIN") noBreakSpaceMessage ??= noBreakSpaceProblem(source, lines.linePos(range?.[0] ?? 0).line);
       },
     });
     const [problem] = document.errors;
-    const cause = fenceProblem(text) ?? spaceProblem ?? (problem && yamlErrorMessage(problem.message));
+    const cause = fenceProblem(text) ?? noBreakSpaceMessage ?? (problem && yamlErrorMessage(problem.message));
     if (cause !== undefined) return [...documents, { problem: cause }];
     const parsed: unknown = document.toJS({ maxAliasCount: 100 });
     documents.push({ value: parseJson(stringifyJson(parsed) ?? "null") });

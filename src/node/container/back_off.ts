@@ -8,20 +8,20 @@ import { nextBackoffMs } from "../../lib/backoff.ts";
 export class BackOff {
   readonly #firstMs: number;
   readonly #maxMs: number;
-  readonly #resetMs: number;
+  readonly #resetAfterMs: number;
   readonly #entries = new Map<string, { delayMs: number; updatedMs: number }>();
 
-  constructor(firstMs = 10_000, maxMs = 300_000, resetMs = 2 * maxMs) {
-    this.#resetMs = resetMs;
+  constructor(firstMs = 10_000, maxMs = 300_000, resetAfterMs = 2 * maxMs) {
+    this.#resetAfterMs = resetAfterMs;
     this.#firstMs = firstMs;
     this.#maxMs = maxMs;
   }
 
   /** Returns how much longer to wait before retrying, or 0 to retry now. */
-  remainingDelayMs(key: string, failedMs: number, nowMs: number): number {
+  remainingDelayMs(key: string, failedAtMs: number, nowMs: number): number {
     const entry = this.#entries.get(key);
-    if (entry === undefined || failedMs - entry.updatedMs > this.#resetMs) return 0;
-    return Math.min(Math.max(0, failedMs + entry.delayMs - nowMs), entry.delayMs);
+    if (entry === undefined || failedAtMs - entry.updatedMs > this.#resetAfterMs) return 0;
+    return Math.min(Math.max(0, failedAtMs + entry.delayMs - nowMs), entry.delayMs);
   }
 
   /** The key's current back-off delay, including any part that has already elapsed. 0 if no retry has been recorded. */
@@ -30,9 +30,9 @@ export class BackOff {
   }
 
   /** Records a retry, which doubles the next delay. */
-  recordRetry(key: string, failedMs: number, nowMs: number): void {
+  recordRetry(key: string, failedAtMs: number, nowMs: number): void {
     const entry = this.#entries.get(key);
-    const shouldReset = entry === undefined || failedMs - entry.updatedMs > this.#resetMs;
+    const shouldReset = entry === undefined || failedAtMs - entry.updatedMs > this.#resetAfterMs;
     const delayMs = shouldReset ? this.#firstMs : nextBackoffMs(entry.delayMs, this.#maxMs);
     this.#entries.set(key, { delayMs, updatedMs: nowMs });
   }

@@ -26,7 +26,7 @@ export const gracePeriodLabel = "io.kubernetes.pod.terminationGracePeriod";
 
 const maxUserId = 2 ** 31 - 1;
 
-export function identityOf(pod: Observed<Pod>): { namespace: string; name: string; uid: string } {
+export function podIdentityOf(pod: Observed<Pod>): { namespace: string; name: string; uid: string } {
   return { namespace: pod.metadata.namespace ?? "default", name: pod.metadata.name, uid: pod.metadata.uid };
 }
 
@@ -66,7 +66,7 @@ export function sandboxConfig(
   const unsupported = unsupportedFieldMessage(spec);
   if (unsupported !== undefined) throw new ConfigError(unsupported);
   return {
-    pod: identityOf(pod),
+    pod: podIdentityOf(pod),
     attempt,
     hostname: kernelHostname(pod, clusterDomain),
     network: spec.hostNetwork ? "host" : "pod",
@@ -204,7 +204,7 @@ export function containerConfig(input: ContainerConfigInput): ContainerConfig {
     .filter((mount) => mount.recursiveReadOnly)
     .map((mount) => mount.containerPath);
   return {
-    pod: identityOf(pod),
+    pod: podIdentityOf(pod),
     name: container.name,
     attempt: input.attempt,
     image: container.image ?? "",

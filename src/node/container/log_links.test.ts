@@ -21,7 +21,7 @@ const podLogDir = "/var/log/pods/shop_web-1_u1";
 const linkPath = (id: string) => `/var/log/containers/web-1_shop_app-${id}.log`;
 
 /** Resolves symlinks like stat(2): `kindOf` returns undefined for a dangling symlink. */
-class LinkedFiles extends SimPodFiles {
+class SymlinkResolvingFiles extends SimPodFiles {
   readonly dockerFiles = new Set<string>();
   override async kindOf(path: string): Promise<"file" | "directory" | undefined> {
     const target = this.files.get(path);
@@ -32,7 +32,7 @@ class LinkedFiles extends SimPodFiles {
 }
 
 test("a container has log symlinks under /var/log until the container is removed", async () => {
-  const files = new LinkedFiles();
+  const files = new SymlinkResolvingFiles();
   const links = new LogLinks(files, async () => "/docker", silentLog);
   await links.update("u1", [container("a", 0)]);
   expect([...files.files.keys()]).toEqual([`${podLogDir}/app/0.log`, linkPath("a")]);
@@ -49,7 +49,7 @@ test("a container has log symlinks under /var/log until the container is removed
 });
 
 test("only dangling symlinks are removed", async () => {
-  const files = new LinkedFiles();
+  const files = new SymlinkResolvingFiles();
   const links = new LogLinks(files, async () => "/docker", silentLog);
   await links.update("u1", [container("a", 0)]);
   await links.update("u2", [{ ...container("b", 0), pod: { namespace: "shop", name: "web-2", uid: "u2" } }]);

@@ -218,9 +218,9 @@ export function containerRuntimeContract(name: string, create: () => Promise<Run
       const options = { follow: true, timestamps: false, stdout: true, stderr: true };
       const { sandboxId, id } = await startPod();
       const untilExit = collect(await fixture.runtime.logs(id, options, new AbortController().signal));
-      const reader = new AbortController();
-      const untilAbort = collect(await fixture.runtime.logs(id, options, reader.signal));
-      reader.abort();
+      const readerAbort = new AbortController();
+      const untilAbort = collect(await fixture.runtime.logs(id, options, readerAbort.signal));
+      readerAbort.abort();
       expect(await untilAbort).toEqual([]);
       await fixture.runtime.stopContainer(id, 5);
       expect(await untilExit).toEqual([]);

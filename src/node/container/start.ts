@@ -29,7 +29,7 @@ export interface PreparedContainer {
 }
 
 const configRetryMs = 5000;
-const sourcesMaxAgeMs = 1000;
+const configSourcesMaxAgeMs = 1000;
 
 export class ContainerStarter {
   readonly #podContext: PodContext;
@@ -111,7 +111,7 @@ export class ContainerStarter {
       this.#podContext.recordEvent(type, reason, message, name);
     const startedMs = clock.monotonicMs();
     // An unresponsive storage server may block the pod's start, but must not block its termination.
-    const volumes = Promise.race([this.#directory.prepare(pod, podIp), this.#podContext.rejectsOnTermination]);
+    const volumes = Promise.race([this.#directory.prepare(pod, podIp), this.#podContext.terminationRejection]);
     const [pullResult, { volumeStorage: storage, sources: preparedSources, readAtMs }] = await Promise.all([
       puller.ensure(identity.uid, container, recordEvent, terminationSignal, (image) =>
         readPullCredentials(client, pod, image),
@@ -147,7 +147,7 @@ export class ContainerStarter {
       handlers.find((one) => one.name === (runtimeHandler ?? ""))?.recursiveReadOnly ?? false;
     // The container must start with current ConfigMaps and Secrets, even after a restart, an init container or a slow
     // pull. These objects are therefore reloaded below, unless they were just read.
-    const areSourcesFresh = readAtMs >= startedMs && clock.monotonicMs() - readAtMs < sourcesMaxAgeMs;
+    const areSourcesFresh = readAtMs >= startedMs && clock.monotonicMs() - readAtMs < configSourcesMaxAgeMs;
     // Before reloading, check whether a volume has been put on hold in the meantime. A hold is an annotation that
     // blocks pods from starting on a volume while its data is being replaced or moved.
     if (!areSourcesFresh) await this.#directory.checkHolds(pod);

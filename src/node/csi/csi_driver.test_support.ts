@@ -84,7 +84,7 @@ export class TestDriver {
 
   #nodeService(): GrpcMethods {
     const methods = new Map<string, UnaryMethod>();
-    const on = <Request extends object, Result>(
+    const registerMethod = <Request extends object, Result>(
       method: MethodName,
       {
         path,
@@ -106,7 +106,7 @@ export class TestDriver {
           return response.encode(await handle(decoded));
         },
       });
-    on("getInfo", csiNodeService.getInfo, () => {
+    registerMethod("getInfo", csiNodeService.getInfo, () => {
       const { nodeId = "boat-1", maxVolumes = 0, topology = {} } = this.#options;
       return {
         nodeId,
@@ -114,12 +114,12 @@ export class TestDriver {
         accessibleTopology: { segments: toEntries(topology) },
       };
     });
-    on("getCapabilities", csiNodeService.getCapabilities, () => ({
+    registerMethod("getCapabilities", csiNodeService.getCapabilities, () => ({
       capabilities: (this.#options.capabilities ?? ["stageUnstageVolume"]).map((name) => ({
         rpc: { type: nodeCapabilities[name] },
       })),
     }));
-    on("stageVolume", csiNodeService.stageVolume, async (request) => {
+    registerMethod("stageVolume", csiNodeService.stageVolume, async (request) => {
       if (request.volumeCapability?.block === undefined)
         await this.#options.mounts.mount(
           `/volumes/${request.volumeId}`,
@@ -128,11 +128,11 @@ export class TestDriver {
         );
       return {};
     });
-    on("unstageVolume", csiNodeService.unstageVolume, async ({ stagingTargetPath }) => {
+    registerMethod("unstageVolume", csiNodeService.unstageVolume, async ({ stagingTargetPath }) => {
       await this.#options.mounts.unmount(stagingTargetPath);
       return {};
     });
-    on(
+    registerMethod(
       "publishVolume",
       csiNodeService.publishVolume,
       async (request: Decoded<typeof csiNodeService.publishVolume.request>) => {
@@ -141,14 +141,14 @@ export class TestDriver {
         return {};
       },
     );
-    on("unpublishVolume", csiNodeService.unpublishVolume, async ({ targetPath }) => {
+    registerMethod("unpublishVolume", csiNodeService.unpublishVolume, async ({ targetPath }) => {
       await this.#options.mounts.unmount(targetPath);
       return {};
     });
-    on("expandVolume", csiNodeService.expandVolume, ({ capacityRange }) => ({
+    registerMethod("expandVolume", csiNodeService.expandVolume, ({ capacityRange }) => ({
       capacityBytes: capacityRange?.requiredBytes ?? 0,
     }));
-    on("getVolumeStats", csiNodeService.getVolumeStats, () => ({
+    registerMethod("getVolumeStats", csiNodeService.getVolumeStats, () => ({
       usage: [{ available: 60, total: 100, used: 40, unit: 1 }],
     }));
     return methods;

@@ -6,11 +6,11 @@ import {
   bool,
   type Decoded,
   int64,
-  list,
   message,
   nested,
   oneof,
   repeated,
+  repeatedScalar,
   string,
   uint32,
 } from "../../protocols/protobuf/schema.ts";
@@ -50,7 +50,7 @@ export const usageUnits = { bytes: 1, inodes: 2 } as const;
 
 const MountVolume = message("MountVolume", {
   fsType: string(1),
-  mountFlags: list(string(2)),
+  mountFlags: repeatedScalar(string(2)),
   volumeMountGroup: string(3),
 });
 const AccessMode = message("AccessMode", { mode: uint32(1) });
@@ -151,7 +151,7 @@ export const pluginRegistration = {
       type: string(1),
       name: string(2),
       endpoint: string(3),
-      supportedVersions: list(string(4)),
+      supportedVersions: repeatedScalar(string(4)),
     }),
   },
   notify: {

@@ -108,8 +108,8 @@ export class CsiNodePublisher {
       const oldAnnotation = annotations[nodeIdAnnotation];
       const desired = change(parseNodeIds(oldAnnotation), labels);
       const newAnnotation = Object.keys(desired.nodeIds).length === 0 ? undefined : JSON.stringify(desired.nodeIds);
-      const hasLabels = Object.entries(desired.labels).every(([key, value]) => labels[key] === value);
-      if (hasLabels && newAnnotation === oldAnnotation) return;
+      const areLabelsUpToDate = Object.entries(desired.labels).every(([key, value]) => labels[key] === value);
+      if (areLabelsUpToDate && newAnnotation === oldAnnotation) return;
       const metadata = {
         resourceVersion,
         labels: desired.labels,

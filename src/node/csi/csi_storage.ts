@@ -107,7 +107,7 @@ export class CsiStorage implements StoragePlugin {
 
     const driver = this.#driverFor(volume);
     // This is "" if the volume needs no staging.
-    const staging = await withVolumeError("MountVolume.MountDevice failed", volume, async () => {
+    const stagingDirectory = await withVolumeError("MountVolume.MountDevice failed", volume, async () => {
       if (volume.isInline || !(await driver.supports("stageUnstageVolume"))) return "";
       const path = stagingPath(kubeletRoot, volume);
       data = { ...data, stagingPath: path };
@@ -117,10 +117,10 @@ export class CsiStorage implements StoragePlugin {
     });
     await withVolumeError("MountVolume.SetUp failed", volume, async () => {
       await dataFiles.write(podDirectory, { ...data, targetPath: target });
-      await this.#publish(driver, mountContext, staging, target);
+      await this.#publish(driver, mountContext, stagingDirectory, target);
       await this.#applyFsGroup(driver, mountContext, target);
     });
-    await this.#expand(driver, mountContext, staging, target);
+    await this.#expand(driver, mountContext, stagingDirectory, target);
     return target;
   }
 
@@ -139,7 +139,7 @@ export class CsiStorage implements StoragePlugin {
         podDirectory: request.podDirectory,
       });
       const driver = this.#driverFor(volume);
-      const staging =
+      const stagingDirectory =
         !volume.isInline && (await driver.supports("stageUnstageVolume")) ? stagingPath(kubeletRoot, volume) : "";
       const mountContext = {
         request,
@@ -149,9 +149,9 @@ export class CsiStorage implements StoragePlugin {
       };
       if (driverSpec?.requiresRepublish && (await files.isMounted(target)))
         await withVolumeError("MountVolume.SetUp failed", volume, () =>
-          this.#publish(driver, mountContext, staging, target),
+          this.#publish(driver, mountContext, stagingDirectory, target),
         );
-      await this.#expand(driver, mountContext, staging, target);
+      await this.#expand(driver, mountContext, stagingDirectory, target);
     });
   }
 
@@ -163,14 +163,19 @@ export class CsiStorage implements StoragePlugin {
     try {
       if (!(await driver.supports("getVolumeStats"))) return undefined;
       const isStaged = !volume.isInline && (await driver.supports("stageUnstageVolume"));
-      const staging = isStaged ? kubeletRoot.toContainerPath(stagingPath(kubeletRoot, volume)) : "";
-      return await driver.stats(volume.handle, kubeletRoot.toContainerPath(path), staging);
+      const stagingDirectory = isStaged ? kubeletRoot.toContainerPath(stagingPath(kubeletRoot, volume)) : "";
+      return await driver.stats(volume.handle, kubeletRoot.toContainerPath(path), stagingDirectory);
     } catch {
       return undefined;
     }
   }
 
-  async #expand(driver: CsiDriver, { request, volume }: MountContext, staging: string, target: string): Promise<void> {
+  async #expand(
+    driver: CsiDriver,
+    { request, volume }: MountContext,
+    stagingDirectory: string,
+    target: string,
+  ): Promise<void> {
     const { client, kubeletRoot } = this.#options;
     const requiredBytes = pendingExpansionBytes(request);
     if (requiredBytes === undefined || !(await driver.supports("expandVolume"))) return;
@@ -178,7 +183,7 @@ export class CsiStorage implements StoragePlugin {
       driver.expand({
         volumeId: volume.handle,
         volumePath: kubeletRoot.toContainerPath(target),
-        stagingTargetPath: staging === "" ? "" : kubeletRoot.toContainerPath(staging),
+        stagingTargetPath: stagingDirectory === "" ? "" : kubeletRoot.toContainerPath(stagingDirectory),
         capacityRange: { requiredBytes },
         volumeCapability: await volumeCapabilityOf(driver, volume, request.pod),
         secrets: toEntries(await readSecret(client, volume.expandSecret)),
@@ -225,7 +230,12 @@ export class CsiStorage implements StoragePlugin {
     });
   }
 
-  async #publish(driver: CsiDriver, mountContext: MountContext, staging: string, target: string): Promise<void> {
+  async #publish(
+    driver: CsiDriver,
+    mountContext: MountContext,
+    stagingDirectory: string,
+    target: string,
+  ): Promise<void> {
     const { client, files, kubeletRoot } = this.#options;
     const { request, volume, driverSpec, publishContext } = mountContext;
     // The driver creates the target itself: a directory, or a file for a block device.
@@ -234,7 +244,7 @@ export class CsiStorage implements StoragePlugin {
     await driver.publish({
       volumeId: volume.handle,
       publishContext: toEntries(publishContext),
-      stagingTargetPath: staging === "" ? "" : kubeletRoot.toContainerPath(staging),
+      stagingTargetPath: stagingDirectory === "" ? "" : kubeletRoot.toContainerPath(stagingDirectory),
       targetPath: kubeletRoot.toContainerPath(target),
       volumeCapability: await volumeCapabilityOf(driver, volume, request.pod),
       readonly: request.readOnly,
@@ -263,11 +273,12 @@ export class CsiStorage implements StoragePlugin {
 
   async #release(pod: PodLocation, data: VolumeData): Promise<void> {
     const { files, kubeletRoot, attachments, dataFiles } = this.#options;
-    const { driverName, volumeHandle: handle, stagingPath: staging, targetPath: target } = data;
+    const { driverName, volumeHandle: handle, stagingPath: stagingDirectory, targetPath: target } = data;
     const otherPodsData = await this.#volumeDataOfOtherPods(pod, data);
-    const shouldUnstage = staging !== undefined && !otherPodsData.some((other) => other.stagingPath === staging);
+    const shouldUnstage =
+      stagingDirectory !== undefined && !otherPodsData.some((other) => other.stagingPath === stagingDirectory);
     const mounted = await Promise.all(
-      [target, shouldUnstage ? staging : undefined].map((path) => path && files.isMounted(path)),
+      [target, shouldUnstage ? stagingDirectory : undefined].map((path) => path && files.isMounted(path)),
     );
     const driver = this.#options.drivers.find(driverName);
     // If the driver is not registered, fail only if a path is still mounted. If nothing is mounted, as after a reboot,
@@ -283,9 +294,9 @@ export class CsiStorage implements StoragePlugin {
       if (target.startsWith(kubeletRoot.pluginsDir)) await this.#removeParentIfEmpty(target);
     }
     if (shouldUnstage) {
-      await ignoreNotFound(driver?.unstage(handle, kubeletRoot.toContainerPath(staging)));
-      await files.unmount(staging);
-      await this.#removeParentIfEmpty(staging);
+      await ignoreNotFound(driver?.unstage(handle, kubeletRoot.toContainerPath(stagingDirectory)));
+      await files.unmount(stagingDirectory);
+      await this.#removeParentIfEmpty(stagingDirectory);
     }
     if (data.isAttachable && !otherPodsData.some(({ isAttachable }) => isAttachable))
       await attachments.release({ driver: driverName, handle });

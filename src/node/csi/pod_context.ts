@@ -14,9 +14,9 @@ const defaultTokenSeconds = 3600;
 /**
  * Reads and decodes a Secret. Returns an empty map if `secretRef` is undefined. Throws if the Secret does not exist.
  */
-export async function readSecret(client: Client, name: SecretRef | undefined): Promise<StringMap> {
-  if (name === undefined) return {};
-  const { data = {} } = await client.get(secretKind, name);
+export async function readSecret(client: Client, secretRef: SecretRef | undefined): Promise<StringMap> {
+  if (secretRef === undefined) return {};
+  const { data = {} } = await client.get(secretKind, secretRef);
   return Object.fromEntries(
     Object.entries(data).map(([key, value]) => [key, Buffer.from(value, "base64").toString("utf8")]),
   );

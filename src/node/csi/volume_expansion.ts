@@ -68,7 +68,7 @@ export async function finishExpansion(
 
 function withResizeCompleted(claim: PersistentVolumeClaim, storage: string): PersistentVolumeClaim {
   const { allocatedResourceStatuses = {}, conditions = [], ...status } = claim.status ?? {};
-  const { storage: _, ...statuses } = allocatedResourceStatuses;
+  const { storage: _, ...otherResourceStatuses } = allocatedResourceStatuses;
   const otherConditions = conditions.filter(({ type }) => !resizeConditionTypes.includes(type));
   return {
     ...claim,
@@ -76,7 +76,7 @@ function withResizeCompleted(claim: PersistentVolumeClaim, storage: string): Per
       ...status,
       capacity: { ...status.capacity, storage },
       ...(otherConditions.length > 0 ? { conditions: otherConditions } : {}),
-      ...(Object.keys(statuses).length > 0 ? { allocatedResourceStatuses: statuses } : {}),
+      ...(Object.keys(otherResourceStatuses).length > 0 ? { allocatedResourceStatuses: otherResourceStatuses } : {}),
     },
   };
 }

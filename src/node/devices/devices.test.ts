@@ -23,9 +23,9 @@ class NodeWithPlugin extends TestNode {
     return this;
   }
 
-  registerPlugin(changes = {}): Promise<void> {
+  registerPlugin(overrides = {}): Promise<void> {
     this.plugins.serve(socket, this.plugin.methods);
-    const registered = this.plugin.register(this.plugins.connect(`${directory}/kubelet.sock`), changes);
+    const registered = this.plugin.register(this.plugins.connect(`${directory}/kubelet.sock`), overrides);
     return this.clock.complete(registered, 60_000);
   }
 

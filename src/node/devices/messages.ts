@@ -1,5 +1,14 @@
 /** The gRPC messages of the kubelet's deviceplugin/v1beta1 and podresources/v1 APIs. */
-import { bool, int64, list, message, nested, repeated, string, uint32 } from "../../protocols/protobuf/schema.ts";
+import {
+  bool,
+  int64,
+  message,
+  nested,
+  repeated,
+  repeatedScalar,
+  string,
+  uint32,
+} from "../../protocols/protobuf/schema.ts";
 
 export const apiVersion = "v1beta1";
 
@@ -7,7 +16,7 @@ const empty = message("Empty", {});
 const stringMap = (fieldNumber: number) =>
   repeated(fieldNumber, message("Entry", { key: string(1), value: string(2) }));
 const Topology = message("TopologyInfo", { nodes: repeated(1, message("NUMANode", { id: int64(1) })) });
-const DeviceIds = message("DeviceIds", { deviceIds: list(string(1)) });
+const DeviceIds = message("DeviceIds", { deviceIds: repeatedScalar(string(1)) });
 
 export const registerRpc = {
   path: "/v1beta1.Registration/Register",
@@ -26,9 +35,9 @@ const ContainerAllocation = message("ContainerAllocateResponse", {
   cdiDevices: repeated(5, message("CDIDevice", { name: string(1) })),
 });
 
-const PreferredAllocationRequest = message("ContainerPreferredAllocationRequest", {
-  available: list(string(1)),
-  mustInclude: list(string(2)),
+const ContainerPreferredAllocationRequest = message("ContainerPreferredAllocationRequest", {
+  available: repeatedScalar(string(1)),
+  mustInclude: repeatedScalar(string(2)),
   size: uint32(3),
 });
 
@@ -48,7 +57,7 @@ export const devicePlugin = {
   },
   getPreferredAllocation: {
     path: "/v1beta1.DevicePlugin/GetPreferredAllocation",
-    request: message("PreferredAllocationRequest", { containers: repeated(1, PreferredAllocationRequest) }),
+    request: message("PreferredAllocationRequest", { containers: repeated(1, ContainerPreferredAllocationRequest) }),
     response: message("PreferredAllocationResponse", { containers: repeated(1, DeviceIds) }),
   },
   allocate: {
@@ -61,7 +70,7 @@ export const devicePlugin = {
 
 const ContainerDevices = message("ContainerDevices", {
   resourceName: string(1),
-  deviceIds: list(string(2)),
+  deviceIds: repeatedScalar(string(2)),
   topology: nested(3, Topology),
 });
 const PodResources = message("PodResources", {

@@ -209,7 +209,11 @@ export function observedContainer(inspected: InspectedContainer): ObservedContai
  */
 const tagsOf = (names: readonly string[]) => names.filter((name) => !name.includes("<none>") && !name.includes("@"));
 
-export function listedImage({ Id, RepoTags, Size }: z.infer<typeof ImageSummaries>[number]): ObservedImage {
+export function observedImageFromSummary({
+  Id,
+  RepoTags,
+  Size,
+}: z.infer<typeof ImageSummaries>[number]): ObservedImage {
   return { id: Id, tags: tagsOf(RepoTags), sizeBytes: Size, user: "" };
 }
 

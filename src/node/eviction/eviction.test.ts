@@ -10,7 +10,7 @@ afterEach(() => node.stop());
 /** Sets the host's free memory, regardless of what its containers use. */
 function setFreeMemory(mebibytes: number): void {
   const text = `MemTotal: ${simHostInfo.memoryBytes / 1024} kB\nMemFree: ${mebibytes * 1024} kB\nInactive(file): 0 kB\n`;
-  node.kernelFiles.texts.set("/proc/meminfo", text);
+  node.kernelFiles.contentsByPath.set("/proc/meminfo", text);
 }
 
 const startNode = (...pods: readonly PodToCreate[]) => startNodeWith({}, ...pods);
@@ -113,7 +113,7 @@ test("with reserved memory, a pod is evicted when the pods' cgroup is nearly ful
   expect(node.nodeObject()?.status.allocatable).toMatchObject({ memory: "400Mi", pods: "1" });
   await node.createPod("surplus", { containers: [{ name: "main", image: "nginx" }] });
   await node.until(() => node.pod("surplus")?.status.reason === "OutOfpods", "the rejection of the second pod");
-  node.kernelFiles.texts.set("/sys/fs/cgroup/wherry.slice/memory.current", String(450 * 2 ** 20));
+  node.kernelFiles.contentsByPath.set("/sys/fs/cgroup/wherry.slice/memory.current", String(450 * 2 ** 20));
   await node.until(() => node.pod("greedy")?.status.reason === "Evicted", "the eviction");
   expect(node.pod("greedy")?.status.message).toContain("available: 50Mi");
 });

@@ -5,7 +5,7 @@
  * measurements and carries out the decisions.
  */
 import type { EventRecorder, EventSubject } from "../../client/events.ts";
-import { type Clock, nextAlignedTick, sleep } from "../../env/clock.ts";
+import { type Clock, sleep, sleepUntilNextTick } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
@@ -13,7 +13,7 @@ import type { ContainerRuntime } from "../container/runtime.ts";
 import type { HostInfo } from "../host.ts";
 import type { Cgroups } from "../metrics/cgroups.ts";
 import type { DiskStats, FileSystemStats } from "../metrics/disk_stats.ts";
-import { hostProcesses, hostWorkingSetBytes } from "../metrics/host_stats.ts";
+import { hostProcessCounts, hostWorkingSetBytes } from "../metrics/host_stats.ts";
 import type { KernelFiles } from "../metrics/kernel_files.ts";
 import type { KubeletOperationMetrics } from "../metrics/operation_metrics.ts";
 import type { PodDiskUsage, PodDiskUsageMeter } from "../metrics/pod_disk_usage.ts";
@@ -51,7 +51,7 @@ export interface EvictionOptions {
    * Frees disk space by purging the trash, where Wherry keeps deleted volumes. Stops once the free space is above the
    * threshold. Never throws.
    */
-  readonly emptyTrash?: ((threshold: Threshold) => Promise<void>) | undefined;
+  readonly reclaimVolumeSpace?: ((threshold: Threshold) => Promise<void>) | undefined;
   /**
    * Frees the resources that image builds use. Stops the running build if there is one; otherwise deletes the build
    * caches. Returns false if there was nothing to free.
@@ -111,7 +111,7 @@ export class EvictionManager {
       } catch (error) {
         log.warn("cannot measure the node's available resources", { error: describeError(error) });
       }
-      await (delayMs === intervalMs ? nextAlignedTick : sleep)(clock, delayMs, signal);
+      await (delayMs === intervalMs ? sleepUntilNextTick : sleep)(clock, delayMs, signal);
     }
   }
 
@@ -125,9 +125,14 @@ export class EvictionManager {
     let observations = await this.#observe();
     // The first pass may stop a build, and the second may delete the caches.
     for (let pass = 0; pass < 2 && reclaimBuilds !== undefined; pass++) {
-      const { thresholds, transitionMs } = settings;
-      const evictionSignal = assessPressure(thresholds, observations, this.#state, clock.monotonicMs(), transitionMs)
-        .mostUrgentShortage?.threshold.signal;
+      const { thresholds, pressureTransitionMs } = settings;
+      const evictionSignal = assessPressure(
+        thresholds,
+        observations,
+        this.#state,
+        clock.monotonicMs(),
+        pressureTransitionMs,
+      ).mostUrgentShortage?.threshold.signal;
       if (evictionSignal === undefined || evictionSignal === "pid.available") break;
       const reclaiming = reclaimBuilds(evictionSignal === "memory.available" ? "memory" : "disk").catch(
         (error: unknown) => log.warn("cannot free the resources of image builds", { error: describeError(error) }),
@@ -152,7 +157,7 @@ export class EvictionManager {
     const hostBytes = hostWorkingSetBytes(files);
     const podsBytes = reservedBytes > 0 ? cgroups.podsWorkingSetBytes() : undefined;
     const usedMemoryBytes = podsBytes === undefined ? hostBytes : Math.max(hostBytes ?? 0, podsBytes + reservedBytes);
-    const processes = hostProcesses(files);
+    const processes = hostProcessCounts(files);
     const [nodeFs, imageFs] = await Promise.all([disks.fileSystem(dataDir), this.#imageFileSystem()]);
     if (nodeFs === undefined) this.#reportUnmeasured("the file system of the data directory", `cannot read ${dataDir}`);
     return {
@@ -230,7 +235,7 @@ export class EvictionManager {
   async #sync(observations: Observations): Promise<string[]> {
     const { settings, clock, onConditionsChanged } = this.#options;
     const evaluate = (measured: Observations) =>
-      assessPressure(settings.thresholds, measured, this.#state, clock.monotonicMs(), settings.transitionMs);
+      assessPressure(settings.thresholds, measured, this.#state, clock.monotonicMs(), settings.pressureTransitionMs);
     const { state, conditions, mostUrgentShortage } = evaluate(observations);
     this.#state = state;
     const before = this.#conditions;
@@ -248,7 +253,7 @@ export class EvictionManager {
       await this.#options.imageGc.removeUnused();
       const remainingShortage = evaluate(await this.#observe()).mostUrgentShortage;
       if (remainingShortage === undefined) return [];
-      await this.#options.emptyTrash?.(remainingShortage.threshold);
+      await this.#options.reclaimVolumeSpace?.(remainingShortage.threshold);
       // Evict a pod only if the same shortage persists. If a different resource is now the most urgent, leave it to the
       // next pass, which tries to reclaim that resource before it evicts anything.
       if (evaluate(await this.#observe()).mostUrgentShortage?.threshold !== remainingShortage.threshold) return [];

@@ -44,7 +44,7 @@ test("removes an image only if Wherry pulled it and no user has tagged it, even 
   for (const name of ["present:1", "tool:1", "moved:1", "shop:1", "db:1"]) {
     docker.addImage(name, { isPulled: true });
     const pull = { isPublic: true, digest: undefined, isNewToNode: name !== "present:1" };
-    await origins.record(name, { id: docker.image(name)?.id ?? "" }, pull);
+    await origins.recordPull(name, { id: docker.image(name)?.id ?? "" }, pull);
   }
   docker.moveTag("moved:1");
   docker.tagImage("db:1", "db:known-good");
@@ -83,7 +83,7 @@ test("keeps the images that rollbacks need, and removes nothing if the list of t
   for (const name of ["id:1", "digest:1", "name:1", "unused:1"]) {
     docker.addImage(name, { isPulled: true });
     const pull = { isPublic: true, digest: undefined, isNewToNode: true };
-    await origins.record(name, { id: docker.image(name)?.id ?? "" }, pull);
+    await origins.recordPull(name, { id: docker.image(name)?.id ?? "" }, pull);
   }
   let kept: string[] | undefined;
   const gc = new ImageGc({ runtime, origins, settings, listRollbackImages: async () => kept, clock, log });

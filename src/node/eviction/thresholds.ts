@@ -3,7 +3,7 @@
  * "memory.available<100Mi,nodefs.available<10%". This module does no I/O.
  */
 import { integerValue, tryParseQuantity } from "../../kinds/machinery/quantity.ts";
-import { durationMs } from "../../kinds/meta/timestamp.ts";
+import { parseGoDurationMs } from "../../kinds/meta/timestamp.ts";
 
 export const signals = [
   "memory.available",
@@ -68,7 +68,7 @@ export function parseThresholds(flags: ThresholdFlags): Threshold[] {
   const graceOf = (signal: Signal) => {
     const text = gracePeriods.get(signal);
     if (text === undefined) throw new Error(`grace period must be specified for the soft eviction threshold ${signal}`);
-    const graceMs = durationMs(text);
+    const graceMs = parseGoDurationMs(text);
     if (graceMs === undefined || graceMs < 0)
       throw new Error(`invalid eviction grace period specified: ${text}, must be a positive value`);
     return graceMs;

@@ -26,12 +26,12 @@ import { type ContainerConfig, type ContainerRuntime, RuntimeError } from "../co
 import type { DockerVolumes, MountedVolume } from "./docker_volumes.ts";
 import {
   createVolume,
-  dockerVolumesOn,
   ensureClaim,
   ensureRecreateStrategy,
   listRecordedVolumes,
   markUsed,
   type RecordedVolume,
+  recordedDockerVolumesOn,
   unavailableSlots,
 } from "./records.ts";
 
@@ -180,7 +180,7 @@ export class ImageVolumes {
       if (volumes.length > 0) found.push({ pod, service, volumes });
     }
     const mounted = found.flatMap(({ volumes }) => volumes.map(({ name }) => name));
-    for (const name of new Set([...mounted, ...(await dockerVolumesOn(client, nodeName))]))
+    for (const name of new Set([...mounted, ...(await recordedDockerVolumesOn(client, nodeName))]))
       for (const { id } of await docker.containersUsing(name)) this.#containerIdsWithVolumesToKeep.add(id);
     return found;
   }

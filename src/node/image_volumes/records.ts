@@ -100,7 +100,7 @@ export async function unavailableSlots(client: Client, service: ComposeService):
 }
 
 /** The names of all recorded Docker volumes of a node. */
-export async function dockerVolumesOn(client: Client, node: string): Promise<string[]> {
+export async function recordedDockerVolumesOn(client: Client, node: string): Promise<string[]> {
   const { items } = await client.list(persistentVolumeKind, { labelSelector: imageVolumeKey });
   return items.map(imageVolumeOf).flatMap((record) => (record?.node === node ? [record.dockerVolume] : []));
 }

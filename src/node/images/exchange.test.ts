@@ -35,7 +35,7 @@ function createNode(
   let origins = new ImageOrigins(files, "data", runtime);
   const createExchange = () => new ImageExchange({ runtime, clock, architecture, origins, peers: { offers } });
   let exchange = createExchange();
-  const ensure = (image: string, imagePullPolicy = "IfNotPresent", logins: readonly RegistryCredentials[] = []) =>
+  const ensureImage = (image: string, imagePullPolicy = "IfNotPresent", logins: readonly RegistryCredentials[] = []) =>
     new ImagePuller(runtime, clock, exchange, origins).ensure(
       "pod",
       { name: "main", image, imagePullPolicy },
@@ -44,10 +44,11 @@ function createNode(
       async () => logins,
     );
   return {
-    ...{ docker, events, served, ensure },
+    ...{ docker, events, served, ensureImage },
     isGcCandidate: (image: string) => origins.wasAddedByPull(docker.image(image)?.id ?? ""),
     policy: (image: string) => origins.policy(docker.image(image) ?? { id: "", tags: [] }, image),
-    tryPull: async (...args: Parameters<typeof ensure>) => "image" in (await clock.complete(ensure(...args), 600_000)),
+    tryPull: async (...args: Parameters<typeof ensureImage>) =>
+      "image" in (await clock.complete(ensureImage(...args), 600_000)),
     restart() {
       origins = new ImageOrigins(files, "data", runtime);
       exchange = createExchange();
@@ -71,7 +72,7 @@ test("a locally built or public image is fetched from another node, and concurre
   await first.tryPull("open:1");
   first.restart();
   const second = createNode("n2", [first]);
-  const pulls = ["built:1", "built:1", "open:1"].map((image) => second.ensure(image));
+  const pulls = ["built:1", "built:1", "open:1"].map((image) => second.ensureImage(image));
   for (const outcome of await clock.complete(Promise.all(pulls), 600_000)) expect(outcome).toHaveProperty("image");
   expect(first.served.sort()).toEqual(["built:1", "open:1"]);
   expect(second.events).toContainEqual(expect.stringMatching(/^Successfully pulled image "open:1" from the node n1 /));
@@ -115,7 +116,7 @@ test("an image is fetched even if its ID differs between the nodes' image stores
   expect(await third.tryPull("shop:1")).toBe(true);
 });
 
-const offerFaultsByMessage: Readonly<Record<string, OfferModifier>> = {
+const offerModifiersByExpectedMessage: Readonly<Record<string, OfferModifier>> = {
   "have different images with that name": (offer) => ({ ...offer, id: offer.node }),
   "failed: broken": (offer) => ({ ...offer, archive: () => Promise.reject(new Error("broken")) }),
   "failed: silent": (offer) => ({
@@ -124,7 +125,7 @@ const offerFaultsByMessage: Readonly<Record<string, OfferModifier>> = {
       new Promise((_, reject) => signal.addEventListener("abort", () => reject(new Error("silent")))),
   }),
 };
-for (const [reason, modifyOffer] of Object.entries(offerFaultsByMessage))
+for (const [reason, modifyOffer] of Object.entries(offerModifiersByExpectedMessage))
   test(`pulls from the registry if no peer's copy is usable, and reports "${reason}"`, async () => {
     const peerNodes = [createNode("n1"), createNode("n2")];
     for (const { docker } of peerNodes) docker.addImage("shop:1");

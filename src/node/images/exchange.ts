@@ -4,7 +4,7 @@
  */
 import type { Clock } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
-import { canRun, type Platform } from "../../lib/images/platform.ts";
+import { canRunImage, type Platform } from "../../lib/images/platform.ts";
 import type { ContainerRuntime, ObservedImage } from "../container/runtime.ts";
 import { isSameImage } from "./image_policy.ts";
 import type { ImageOrigins } from "./origins.ts";
@@ -99,7 +99,7 @@ export class ImageExchange {
   async #fetchFromAny(image: string, name: string, signal: AbortSignal, onFailure: (reason: string) => void) {
     const { peers, architecture } = this.#options;
     const allOffers = await peers.offers(image);
-    const offers = allOffers.filter((offer) => canRun(architecture, platformOf(offer)));
+    const offers = allOffers.filter((offer) => canRunImage(architecture, platformOf(offer)));
     // Warn about a wrong architecture only for a non-public image. For a public image, this node can usually pull the
     // right architecture from the registry.
     const wrongArchitectureOffer = offers.length === 0 ? allOffers.find(({ isPublic }) => !isPublic) : undefined;
@@ -129,7 +129,7 @@ export class ImageExchange {
     const imagesBefore = await runtime.listImages();
     const { isPublic, digest } = offer;
     // Record the origin first. Otherwise, after a crash during the load, the image would appear to be locally built.
-    if (isPublic) await origins.record(name, offer, { isPublic, digest, isNewToNode: false });
+    if (isPublic) await origins.recordPull(name, offer, { isPublic, digest, isNewToNode: false });
     const controller = new AbortController();
     const abort = () => controller.abort();
     let idleTimer = clock.schedule(idleTimeoutMs, abort);
@@ -157,7 +157,7 @@ export class ImageExchange {
     // Record the origin again with the loaded image's ID. That ID differs from the offered ID if the two nodes use
     // different Docker image stores (classic or containerd).
     const isNewToNode = !imagesBefore.some(({ id }) => id === loaded.id);
-    if (isPublic) await origins.record(name, loaded, { isPublic, digest, isNewToNode });
+    if (isPublic) await origins.recordPull(name, loaded, { isPublic, digest, isNewToNode });
     return loaded;
   }
 }

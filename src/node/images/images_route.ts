@@ -20,7 +20,8 @@ export async function handleImagesRequest(
   if (method === "POST") return recordPull(name ?? "", query.get("id"), runtime, origins);
   if (method !== "GET" && method !== "HEAD") return new Response("405: Method Not Allowed\n", { status: 405 });
   if (name === null) return Response.json(await list(runtime, origins));
-  const image = (await inspect(name, runtime)) ?? (await inspect((await origins.idOf(name)) ?? "", runtime));
+  const image =
+    (await inspect(name, runtime)) ?? (await inspect((await origins.imageIdForDigest(name)) ?? "", runtime));
   if (image === undefined) return Response.json([]);
   const { tags, sizeBytes, id } = image;
   const digests: string[] = [];
@@ -50,7 +51,7 @@ async function recordPull(name: string, id: string | null, runtime: Runtime, ori
   if (image === undefined || image.id !== id)
     return new Response(`the name "${name}" does not refer to the image ${id} on this node\n`, { status: 409 });
   // Record the pull as private, because the Docker CLI may have used credentials.
-  await origins.record(name, image, {
+  await origins.recordPull(name, image, {
     isPublic: false,
     digest: digestsInRepositoryOf(name, image)[0],
     isNewToNode: false,

@@ -52,21 +52,21 @@ test.each(["registry.example", "registry.example:5000"])(
 
 test("a recorded pull applies only to the same name and content", async () => {
   const origins = openOrigins();
-  await origins.record("shop:1", { id: "sha256:1", content: "c" }, pullRecord(true));
+  await origins.recordPull("shop:1", { id: "sha256:1", content: "c" }, pullRecord(true));
   const allFlags = "isPullable isRemovable followsRegistry isShareable isPublic";
   expect(await policyFlags(origins, image(["shop:1"]), "docker.io/library/shop:1")).toBe(allFlags);
   expect(await policyFlags(origins, image(["shop:1"], { id: "sha256:other-store", content: "c" }))).toBe(allFlags);
   expect(await policyFlags(origins, image(["good:1", "shop:1"]))).toBe("isShareable");
   expect(await policyFlags(origins, image(["shop:1"], { id: "sha256:built", sources: [] }))).toBe("isShareable");
   // The tag moves to a new image in the registry. A user then gives the earlier image the same tag again.
-  await origins.record("shop:1", { id: "sha256:2" }, pullRecord(true));
+  await origins.recordPull("shop:1", { id: "sha256:2" }, pullRecord(true));
   expect(await policyFlags(origins, image(["shop:1"]))).toBe("isShareable");
   expect(await policyFlags(origins, image([]))).toBe("isRemovable isShareable");
 });
 
 test("an image that needed credentials is not shared under any name", async () => {
   const origins = openOrigins();
-  await origins.record("shop:1", { id: "sha256:1" }, pullRecord(false));
+  await origins.recordPull("shop:1", { id: "sha256:1" }, pullRecord(false));
   expect(await policyFlags(origins, image(["shop:1"]))).toBe("isPullable isRemovable followsRegistry");
   expect(await policyFlags(origins, image(["mine:1"], { sources: [] }))).toBe("");
 });
@@ -77,7 +77,7 @@ test("records from earlier Wherry versions are migrated, and those versions can 
     files.writeFile(`/data/${name}.json`, Buffer.from(JSON.stringify({ version: 1, images })), 0o600);
   await write("pulled-images", ["sha256:1", "sha256:2"]);
   await write("public-images", { "docker.io/library/open:1": "sha256:1" });
-  await openOrigins(files).record("new:1", { id: "sha256:3" }, pullRecord(true));
+  await openOrigins(files).recordPull("new:1", { id: "sha256:3" }, pullRecord(true));
   const origins = openOrigins(files);
   expect(await policyFlags(origins, image(["open:1"]))).toContain("isPullable isRemovable");
   expect(await policyFlags(origins, image(["private:1"], { id: "sha256:2", sources: [] }))).toBe("");
@@ -117,8 +117,8 @@ test("an image's content digest depends only on its layers and config", () => {
 
 test("the images route reports a pulled image's digest even after the image has lost its tag", async () => {
   const origins = openOrigins();
-  await origins.record("shop:1", { id: "sha256:1" }, { ...pullRecord(true), digest: "shop@sha256:a" });
-  await origins.record("shop:1", { id: "sha256:2" }, { ...pullRecord(true), digest: "shop@sha256:b" });
+  await origins.recordPull("shop:1", { id: "sha256:1" }, { ...pullRecord(true), digest: "shop@sha256:a" });
+  await origins.recordPull("shop:1", { id: "sha256:2" }, { ...pullRecord(true), digest: "shop@sha256:b" });
   const runtime = { imageStatus: async () => image([]), listImages: async () => [] };
   const response = await handleImagesRequest("GET", new URLSearchParams({ name: "sha256:1" }), runtime, origins);
   expect(await response.json()).toMatchObject([{ digests: [], pulledAs: "shop@sha256:a" }]);

@@ -88,7 +88,7 @@ export class ImageOrigins {
    * Returns the ID of the image with this registry digest. Unlike a lookup in Docker, this also finds images that were
    * copied from another node, for which Docker has no digest.
    */
-  async idOf(digest: string): Promise<string | undefined> {
+  async imageIdForDigest(digest: string): Promise<string | undefined> {
     return (await this.#load()).pulls.findLast((pull) => pull.digest === digest)?.id;
   }
 
@@ -107,7 +107,7 @@ export class ImageOrigins {
   /**
    * Records a pull, and waits until it is on disk. If the write fails, the pull is still remembered until a restart.
    */
-  record(reference: string, image: Pick<PullRecord, "id" | "content">, { isPublic, digest, isNewToNode }: NewPull) {
+  recordPull(reference: string, image: Pick<PullRecord, "id" | "content">, { isPublic, digest, isNewToNode }: NewPull) {
     const name = normalizedName(reference);
     const { id, content } = image;
     return this.#updateAndSave((state) => {

@@ -20,9 +20,9 @@ const dockerHub = "docker.io";
 /** The image's repository with its registry: "docker.io/library/nginx" for "nginx:1.27". */
 export function repositoryOf(image: string): string {
   const [first = "", ...rest] = image.split("/");
-  const isHost = rest.length > 0 && (/[.:]/.test(first) || first === "localhost");
-  const path = (isHost ? rest.join("/") : image).replace(/@.*$/, "").replace(/:[^/:]*$/, "");
-  if (isHost && first !== dockerHub && first !== "index.docker.io") return `${first}/${path}`;
+  const startsWithRegistry = rest.length > 0 && (/[.:]/.test(first) || first === "localhost");
+  const path = (startsWithRegistry ? rest.join("/") : image).replace(/@.*$/, "").replace(/:[^/:]*$/, "");
+  if (startsWithRegistry && first !== dockerHub && first !== "index.docker.io") return `${first}/${path}`;
   return `${dockerHub}/${path.includes("/") ? path : `library/${path}`}`;
 }
 

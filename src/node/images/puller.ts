@@ -179,7 +179,7 @@ export class ImagePuller {
       // Ignore a failure to record the pull, so that a full disk does not fail the pull. An unrecorded image is simply
       // never garbage-collected.
       await this.#origins
-        .record(image, pulledImage, { isPublic: credentials.length === 0, digest, isNewToNode })
+        .recordPull(image, pulledImage, { isPublic: credentials.length === 0, digest, isNewToNode })
         .catch(() => {});
       return this.#reportPulled(backOffKey, `"${image}"`, pulledImage, startedMs, recordEvent);
     } catch (error) {

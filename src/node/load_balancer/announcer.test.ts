@@ -135,7 +135,7 @@ test("with two servers, the standby takes over without a quorum", () =>
     await waitForIpOn("a", 1500);
   }));
 
-test("a Lease change moves the IP at once, and a shutdown releases an IP only if it has a standby", () =>
+test("a Lease change moves the IP at once, and a node that shuts down releases the IP only if a standby exists", () =>
   simulate(4, async (sim) => {
     const { hosts, writeLease, waitForIpOn } = startAnnouncers(sim, ["a", "b"]);
     await writeLease({ holder: "a", standby: "b" });

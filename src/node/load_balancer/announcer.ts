@@ -186,7 +186,7 @@ class AddressReconciler {
       const hasReply = pollResult.repliedAddresses.has(address);
       // Restart the takeover delay if a host replied, or if the IP is new. Do the same if the IP was not probed,
       // because a missing reply then proves nothing.
-      if (hasReply || !pollResult.probed.has(address) || !this.#lastReplyMsByAddress.has(address))
+      if (hasReply || !pollResult.probedAddresses.has(address) || !this.#lastReplyMsByAddress.has(address))
         this.#lastReplyMsByAddress.set(address, nowMs);
       // If another host still replies for an IP that this node holds, reset the tick count so that gratuitous ARP is
       // repeated.

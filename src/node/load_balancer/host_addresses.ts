@@ -39,5 +39,5 @@ export interface ArpObservations {
    * The IPs for which a probe was sent. An IP is not probed if it is outside this host's networks, or if this host
    * cannot listen for ARP.
    */
-  readonly probed: ReadonlySet<string>;
+  readonly probedAddresses: ReadonlySet<string>;
 }

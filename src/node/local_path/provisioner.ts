@@ -1,6 +1,6 @@
 import {
   deletableHostPath,
-  isReleased,
+  isReleasedOrDeleting,
   localPathFinalizer,
   localPathLocation,
   localPathProvisioner,
@@ -192,12 +192,12 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
   };
 
   const reclaim = async (cached: Volume): Promise<{ readonly requeueAfterMs: number } | undefined> => {
-    if (!isReleased(cached)) return undefined;
+    if (!isReleasedOrDeleting(cached)) return undefined;
     const { name } = cached.metadata;
     if (await options.isInUse(name)) return { requeueAfterMs: inUseRetryMs };
     // Read the current reclaim policy from the API, not from the cache.
     const volume = await client.get(persistentVolumeKind, { name });
-    if (volume.metadata.uid !== cached.metadata.uid || !isReleased(volume)) return undefined;
+    if (volume.metadata.uid !== cached.metadata.uid || !isReleasedOrDeleting(volume)) return undefined;
     const { uid, resourceVersion } = volume.metadata;
     // As in Kubernetes, the data of a manually created hostPath volume is deleted only if it is under /tmp.
     const hostPathUnderTmp = deletableHostPath(volume);
@@ -228,7 +228,7 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
     return undefined;
   };
 
-  const reportSpace = async () => {
+  const reportFreeSpace = async () => {
     for (const storageClass of classes.list().filter(isLocalPathClass)) {
       const freeBytes = await directories.freeBytes(baseDirectoryOf(storageClass));
       await reportStorageCapacity(client, { className: storageClass.metadata.name, nodeName, freeBytes });
@@ -237,7 +237,7 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
   };
 
   const reconcile: ControllerOptions["reconcile"] = async (key) => {
-    if (key === capacityKey) return reportSpace();
+    if (key === capacityKey) return reportFreeSpace();
     if (!key.includes("/")) {
       const volume = volumes.byKey(key);
       return volume && reclaim(volume);

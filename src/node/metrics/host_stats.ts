@@ -68,7 +68,7 @@ export function hostBlockDevices(files: KernelFiles): ReadonlyMap<string, string
 }
 
 /** The number of processes on the host, and the kernel's limit. */
-export function hostProcesses(files: KernelFiles): { readonly current: number; readonly max: number } {
+export function hostProcessCounts(files: KernelFiles): { readonly current: number; readonly max: number } {
   const [, , , runningAndTotal = ""] = (files.read("/proc/loadavg") ?? "").split(" ");
   const threadsMax = Number(files.read("/proc/sys/kernel/threads-max")) || Number.POSITIVE_INFINITY;
   const pidMax = Number(files.read("/proc/sys/kernel/pid_max")) || Number.POSITIVE_INFINITY;

@@ -13,7 +13,7 @@ export interface MinuteSample {
 
 export class MinuteSamples {
   /** The minute that follows the last recorded minute. */
-  #endMinute: number;
+  #nextMinute: number;
   /** Ring buffers, which grow until they hold `retentionMinutes` samples. */
   #cpuMillis = new Uint16Array(16);
   #memoryKib = new Uint32Array(16);
@@ -23,25 +23,25 @@ export class MinuteSamples {
    * caller increments once a minute.
    */
   constructor(minute: number) {
-    this.#endMinute = minute;
+    this.#nextMinute = minute;
     this.#cpuMillis.fill(noSample);
   }
 
   get endMinute(): number {
-    return this.#endMinute;
+    return this.#nextMinute;
   }
 
   /** Records a sample. `minute` must not be earlier than the last recorded minute. */
   record(minute: number, { cpuMillis, memoryBytes }: MinuteSample): void {
     // Mark any skipped minutes as having no sample.
-    for (; this.#endMinute < minute; this.#endMinute++) this.#put(this.#endMinute, noSample, 0);
+    for (; this.#nextMinute < minute; this.#nextMinute++) this.#put(this.#nextMinute, noSample, 0);
     this.#put(minute, Math.min(Math.round(cpuMillis), noSample - 1), Math.round(memoryBytes / 1024));
-    this.#endMinute = minute + 1;
+    this.#nextMinute = minute + 1;
   }
 
   at(minute: number): MinuteSample | undefined {
     const size = this.#cpuMillis.length;
-    if (minute >= this.#endMinute || minute < this.#endMinute - size) return undefined;
+    if (minute >= this.#nextMinute || minute < this.#nextMinute - size) return undefined;
     const cpuMillis = this.#cpuMillis[minute % size] ?? noSample;
     if (cpuMillis === noSample) return undefined;
     return { cpuMillis, memoryBytes: (this.#memoryKib[minute % size] ?? 0) * 1024 };
@@ -63,7 +63,7 @@ export class MinuteSamples {
     const size = Math.min(cpu.length * 2, retentionMinutes);
     this.#cpuMillis = new Uint16Array(size).fill(noSample);
     this.#memoryKib = new Uint32Array(size);
-    for (let minute = Math.max(0, this.#endMinute - cpu.length); minute < this.#endMinute; minute++) {
+    for (let minute = Math.max(0, this.#nextMinute - cpu.length); minute < this.#nextMinute; minute++) {
       this.#cpuMillis[minute % size] = cpu[minute % cpu.length] ?? noSample;
       this.#memoryKib[minute % size] = kibibytes[minute % cpu.length] ?? 0;
     }

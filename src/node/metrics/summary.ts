@@ -9,7 +9,7 @@ import {
   hostCpuMicros,
   hostInterfaceStats,
   hostMemory,
-  hostProcesses,
+  hostProcessCounts,
   hostStartedAtMs,
   hostWorkingSetBytes,
   type InterfaceStats,
@@ -158,7 +158,7 @@ export async function statsSummary(sources: SummarySources, onlyCpuAndMemory: bo
   );
   const interfaces = [...statsByInterface].filter(([name]) => isHostInterface(name));
   const [firstInterface] = interfaces;
-  const processes = hostProcesses(files);
+  const processes = hostProcessCounts(files);
   return {
     node: {
       nodeName,

@@ -8,7 +8,7 @@ import type {
   UsageReport,
   UsageTimeSeries,
 } from "../../additions/wherry_api/metrics/usage_report.ts";
-import { type Clock, nextAlignedTick } from "../../env/clock.ts";
+import { type Clock, sleepUntilNextTick } from "../../env/clock.ts";
 import type { ObservedContainer } from "../container/runtime.ts";
 import { Cgroups } from "./cgroups.ts";
 import { hostCpuMicros, hostWorkingSetBytes } from "./host_stats.ts";
@@ -66,7 +66,7 @@ export class UsageTracker {
       const minute = this.#minuteNow();
       if (minute !== lastMinute) this.#recordMinute(minute);
       lastMinute = minute;
-      await nextAlignedTick(this.#options.clock, sampleIntervalMs, signal);
+      await sleepUntilNextTick(this.#options.clock, sampleIntervalMs, signal);
     }
   }
 

@@ -1,4 +1,4 @@
-import { type Clock, nextAlignedTick } from "../../env/clock.ts";
+import { type Clock, sleepUntilNextTick } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import type { EndpointGate } from "./endpoint_gate.ts";
 import type { NetworkRepairResult, PodNetwork } from "./pod_network_link.ts";
@@ -37,7 +37,7 @@ export class NetworkRepair {
   /** Runs until `signal` is aborted. Never throws. */
   async run(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
-      await nextAlignedTick(this.#options.clock, intervalMs, signal);
+      await sleepUntilNextTick(this.#options.clock, intervalMs, signal);
       if (!signal.aborted) this.#report(await this.#repair());
     }
   }
@@ -47,10 +47,10 @@ export class NetworkRepair {
     try {
       const network = await podNetwork.restore();
       const rules = await policies.checkAndRepair(network.rulesMayHaveChanged === true);
-      const serviceProblem = endpointGate.problem?.();
+      const endpointProblem = endpointGate.problem?.();
       return {
         restored: [...network.restored, ...rules.restored],
-        problems: [...network.problems, ...rules.problems, ...(serviceProblem === undefined ? [] : [serviceProblem])],
+        problems: [...network.problems, ...rules.problems, ...(endpointProblem === undefined ? [] : [endpointProblem])],
       };
     } catch (error) {
       return { restored: [], problems: [describeError(error)] };

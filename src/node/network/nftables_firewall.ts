@@ -44,11 +44,11 @@ export function firewallChains(listing: string): FirewallChain[] {
     [, name = name] = /^\s+chain (\S+) \{/.exec(line) ?? [];
     const [, hook] = /^\s+type filter hook (input|forward) /.exec(line) ?? [];
     const isIptables = family !== "inet" && iptablesTables.has(table) && /^[A-Z]+$/.test(name);
-    const isForeignChain =
+    const isHostFirewallChain =
       (family === "inet" || family === "ip" || (family === "ip6" && hook === "input")) &&
       !isIptables &&
       !/^wherry|^firewalld_policy_drop$/.test(table);
-    if ((hook === "input" || hook === "forward") && isForeignChain) chains.push({ family, table, name, hook });
+    if ((hook === "input" || hook === "forward") && isHostFirewallChain) chains.push({ family, table, name, hook });
   }
   return chains;
 }
@@ -61,13 +61,13 @@ const proxiedMatch = `ct mark & 0x${(0x8000 | Number(externalConnectionMark)).to
 /** Matches connections that lack `externalConnectionMark`, the mark for clients outside the cluster. */
 const notExternalMatch = `ct mark & ${externalConnectionMark} == 0x0`;
 
-function wantedMatches({ family, hook }: FirewallChain, foreignRules: string, config: FirewallConfig): string[] {
-  if (!/policy drop|\b(drop|reject|jump|goto|queue)\b/.test(foreignRules)) return [];
+function wantedMatches({ family, hook }: FirewallChain, hostRules: string, config: FirewallConfig): string[] {
+  if (!/policy drop|\b(drop|reject|jump|goto|queue)\b/.test(hostRules)) return [];
   if (hook === "forward")
     return [`iifname "${config.bridge}"`, `oifname "${config.bridge}" ${notExternalMatch}`, proxiedMatch];
   // If the chain already accepts DNATed connections, as firewalld's chain does, IPv4 needs no rule. IPv6 still needs a
   // rule, because IPv6 connections to the proxy are marked but not DNATed.
-  if (family === "ip6" || /^\s*ct status dnat accept/m.test(foreignRules))
+  if (family === "ip6" || /^\s*ct status dnat accept/m.test(hostRules))
     return family !== "ip" && config.ipv6Ports.length > 0 ? [proxiedMatch] : [];
   return [`ip daddr ${config.proxyAddress} ct status dnat ${notExternalMatch}`, proxiedMatch];
 }

@@ -69,7 +69,7 @@ test("the WireGuard configuration has each peer's key, allowed IPs and endpoint"
   expect(publicKeyOf(privateKey ?? "")).toBe(expectedPublicKey ?? "");
 });
 
-test("a node that may be behind NAT (mayRoam) sends WireGuard keepalives, and peers keep the endpoint they learned for it", () => {
+test("a node that may be behind NAT sends WireGuard keepalives, and its peers omit its Endpoint after a handshake", () => {
   const underlay = { isOnLink: false, device: "eth0", mtu: 1500, linkMtu: 1500 };
   const peer = (publicKey: string, mayRoam: boolean) =>
     nodePathOf(

@@ -118,13 +118,14 @@ export function wireguardConfig(
   privateKey: string,
   nodePaths: readonly NodePath[],
   {
-    mayRoam = false,
+    mayRoam: mayBeBehindNat = false,
     handshakenPeers = new Set(),
   }: { readonly mayRoam?: boolean | undefined; readonly handshakenPeers?: ReadonlySet<string> } = {},
 ): string {
-  const peers = nodePaths.map(({ publicKey = "", podCidr, via, mayRoam: peerMayRoam }) => {
-    const endpoint = peerMayRoam && handshakenPeers.has(publicKey) ? "" : `Endpoint = ${via}:${wireguard.port}\n`;
-    const keepalive = mayRoam ? `PersistentKeepalive = ${keepaliveSeconds}\n` : "";
+  const peers = nodePaths.map(({ publicKey = "", podCidr, via, mayRoam: peerMayBeBehindNat }) => {
+    const endpoint =
+      peerMayBeBehindNat && handshakenPeers.has(publicKey) ? "" : `Endpoint = ${via}:${wireguard.port}\n`;
+    const keepalive = mayBeBehindNat ? `PersistentKeepalive = ${keepaliveSeconds}\n` : "";
     return `[Peer]\nPublicKey = ${publicKey}\nAllowedIPs = ${podCidr}\n${endpoint}${keepalive}`;
   });
   return `[Interface]\nPrivateKey = ${privateKey}\nListenPort = ${wireguard.port}\n${peers.join("")}`;

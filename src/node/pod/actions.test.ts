@@ -67,20 +67,20 @@ const plannedStarts = (planInput: PlanInput) =>
 describe("the plan for a pod", () => {
   test("creates a sandbox and starts all containers for a new pod", () => {
     const plan = planPod(input(podOf(), [], []));
-    expect(plan).toMatchObject({ newSandboxAttempt: 0, kill: [], stopSandboxes: [], finished: false });
+    expect(plan).toMatchObject({ newSandboxAttempt: 0, kill: [], sandboxIdsToStop: [], finished: false });
     expect(plan.start).toMatchObject([{ container: { name: "main" }, attempt: 0 }]);
   });
 
   test("is empty if the pod matches its spec", () => {
     expect(planPod(input(podOf(), [sandbox()], [container()]))).toEqual({
-      stopSandboxes: [],
+      sandboxIdsToStop: [],
       kill: [],
       resize: [],
-      removeUnstarted: [],
+      unstartedIdsToRemove: [],
       start: [],
       backingOff: [],
-      removeContainers: [],
-      removeSandboxes: [],
+      containerIdsToRemove: [],
+      sandboxIdsToRemove: [],
       finished: false,
     });
   });
@@ -98,7 +98,7 @@ describe("the plan for a pod", () => {
       const plan = planPod(input(podOf({ restartPolicy }), [sandbox()], [exited(code)]));
       expect([restartPolicy, code, plan.start.length === 1]).toEqual([restartPolicy, code, isRestarted]);
       expect(plan.finished).toBe(!isRestarted);
-      expect(plan.stopSandboxes).toEqual(isRestarted ? [] : ["s0"]);
+      expect(plan.sandboxIdsToStop).toEqual(isRestarted ? [] : ["s0"]);
     }
   });
 
@@ -109,13 +109,13 @@ describe("the plan for a pod", () => {
 
   test("creates a new sandbox if the old sandbox has exited", () => {
     const plan = planPod(input(podOf(), [sandbox({ state: "exited" })], [exited(137)]));
-    expect(plan).toMatchObject({ newSandboxAttempt: 1, stopSandboxes: [] });
+    expect(plan).toMatchObject({ newSandboxAttempt: 1, sandboxIdsToStop: [] });
     expect(plan.start).toMatchObject([{ attempt: 1 }]);
   });
 
   test("stops the containers of a dead sandbox before creating a new sandbox", () => {
     const plan = planPod(input(podOf(), [sandbox({ state: "exited" })], [container()]));
-    expect(plan).toMatchObject({ newSandboxAttempt: 1, stopSandboxes: ["s0"] });
+    expect(plan).toMatchObject({ newSandboxAttempt: 1, sandboxIdsToStop: ["s0"] });
   });
 
   test("does not rerun a pod with the restart policy Never after its sandbox died", () => {
@@ -123,7 +123,7 @@ describe("the plan for a pod", () => {
     const init = exited(0, { id: "i", name: "init" });
     const deadSandboxes = [sandbox({ state: "exited" })];
     const plan = planPod(input(neverRestartPod, deadSandboxes, [init, container()]));
-    expect(plan).toMatchObject({ start: [], stopSandboxes: ["s0"] });
+    expect(plan).toMatchObject({ start: [], sandboxIdsToStop: ["s0"] });
     expect(plan.newSandboxAttempt).toBeUndefined();
     expect(planPod(input(neverRestartPod, deadSandboxes, [init, exited(137)]))).toMatchObject({
       start: [],
@@ -135,9 +135,9 @@ describe("the plan for a pod", () => {
 
   test("stops containers whose sandbox is gone before it starts new instances", () => {
     const plan = planPod(input(podOf(), [], [container()]));
-    expect(plan).toMatchObject({ newSandboxAttempt: 0, stopSandboxes: ["s0"], start: [{ attempt: 1 }] });
+    expect(plan).toMatchObject({ newSandboxAttempt: 0, sandboxIdsToStop: ["s0"], start: [{ attempt: 1 }] });
     const replaced = planPod(input(podOf(), [sandbox({ id: "s1", attempt: 1 })], [container({ sandboxId: "s0" })]));
-    expect(replaced).toMatchObject({ stopSandboxes: ["s0"], start: [{ attempt: 1 }] });
+    expect(replaced).toMatchObject({ sandboxIdsToStop: ["s0"], start: [{ attempt: 1 }] });
   });
 
   test("removes sandboxes that never ran, without stopping them", () => {
@@ -148,11 +148,11 @@ describe("the plan for a pod", () => {
     const withRunningSandbox = planPod(
       input(podOf(), [...unstarted, sandbox({ id: "s2", attempt: 2 })], [container({ sandboxId: "s2" })]),
     );
-    expect(withRunningSandbox).toMatchObject({ stopSandboxes: [], removeSandboxes: ["s1", "s3"], start: [] });
+    expect(withRunningSandbox).toMatchObject({ sandboxIdsToStop: [], sandboxIdsToRemove: ["s1", "s3"], start: [] });
     const withoutRunningSandbox = planPod(input(podOf(), unstarted, []));
     expect(withoutRunningSandbox).toMatchObject({
-      stopSandboxes: [],
-      removeSandboxes: ["s1", "s3"],
+      sandboxIdsToStop: [],
+      sandboxIdsToRemove: ["s1", "s3"],
       newSandboxAttempt: 4,
     });
   });
@@ -160,9 +160,9 @@ describe("the plan for a pod", () => {
   test("reuses the attempt number of a container that was created but never ran", () => {
     const unstartedContainer = container({ state: "created" });
     const planForOldSandbox = planPod(input(podOf(), [sandbox({ state: "exited" })], [unstartedContainer]));
-    expect(planForOldSandbox).toMatchObject({ removeUnstarted: ["c0"], start: [{ attempt: 0 }] });
+    expect(planForOldSandbox).toMatchObject({ unstartedIdsToRemove: ["c0"], start: [{ attempt: 0 }] });
     const inCurrentSandbox = planPod(input(podOf(), [sandbox()], [unstartedContainer]));
-    expect(inCurrentSandbox).toMatchObject({ removeUnstarted: [], start: [{ attempt: 0 }] });
+    expect(inCurrentSandbox).toMatchObject({ unstartedIdsToRemove: [], start: [{ attempt: 0 }] });
   });
 
   test("does not rerun a succeeded container when the sandbox is replaced", () => {
@@ -262,8 +262,8 @@ describe("the plan for a pod", () => {
     const old = [0, 1, 2].map((attempt) => exited(1, { id: `c${attempt}`, attempt }));
     const sandboxes = [sandbox({ id: "old", state: "exited" }), sandbox({ attempt: 1 })];
     const plan = planPod(input(podOf(), sandboxes, [...old, container({ id: "c3", attempt: 3 })]));
-    expect(plan.removeContainers).toEqual(["c1", "c0"]);
-    expect(plan.removeSandboxes).toEqual(["old"]);
+    expect(plan.containerIdsToRemove).toEqual(["c1", "c0"]);
+    expect(plan.sandboxIdsToRemove).toEqual(["old"]);
   });
 });
 

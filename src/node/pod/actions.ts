@@ -64,7 +64,7 @@ export interface PodPlan {
   /**
    * The IDs of obsolete sandboxes. These sandboxes and their containers are stopped before a new sandbox is created.
    */
-  readonly stopSandboxes: readonly string[];
+  readonly sandboxIdsToStop: readonly string[];
   /** The attempt number of the new sandbox. Set only if a sandbox must be created before the containers start. */
   readonly newSandboxAttempt?: number;
   readonly kill: readonly ContainerKill[];
@@ -72,12 +72,12 @@ export interface PodPlan {
   /**
    * Containers that never ran and whose sandbox is gone. They are removed first, and their attempt numbers are reused.
    */
-  readonly removeUnstarted: readonly string[];
+  readonly unstartedIdsToRemove: readonly string[];
   readonly start: readonly ContainerStart[];
   /** The names of the containers that are in back-off. */
   readonly backingOff: readonly string[];
-  readonly removeContainers: readonly string[];
-  readonly removeSandboxes: readonly string[];
+  readonly containerIdsToRemove: readonly string[];
+  readonly sandboxIdsToRemove: readonly string[];
   /** True if no container will run again, so the sandbox can be stopped. */
   readonly finished: boolean;
   /** Sync again after this many milliseconds, even without an event. */
@@ -133,7 +133,7 @@ export function planPod(input: PlanInput): PodPlan {
   const hasNoSandbox = sandbox === undefined;
   const kill: ContainerKill[] = [];
   const resize: ContainerResize[] = [];
-  const removeUnstarted: string[] = [];
+  const unstartedIdsToRemove: string[] = [];
   const backingOff: string[] = [];
   let retryMs: number | undefined;
   const retryAfter = (ms: number) => {
@@ -152,7 +152,7 @@ export function planPod(input: PlanInput): PodPlan {
     // An earlier kubelet process created this container, but exited before starting it.
     if (isInSandbox && latest.state === "created") return { container, attempt: latest.attempt, isInit };
     if (latest.state === "created") {
-      removeUnstarted.push(latest.id);
+      unstartedIdsToRemove.push(latest.id);
       return { container, attempt: latest.attempt, isInit };
     }
     const attempt = latest.attempt + 1;
@@ -247,15 +247,15 @@ export function planPod(input: PlanInput): PodPlan {
   const removedSandboxIds = observed.containers
     .filter(({ state, sandboxId }) => state === "running" && !observed.sandboxes.some(({ id }) => id === sandboxId))
     .map(({ sandboxId }) => sandboxId);
-  const stopSandboxes = [...new Set([...obsoleteSandboxIds, ...removedSandboxIds])];
+  const sandboxIdsToStop = [...new Set([...obsoleteSandboxIds, ...removedSandboxIds])];
   const wantsSandbox = !finished && hasNoSandbox && start.length > 0;
   const attempts = observed.sandboxes.map(({ attempt }) => attempt);
   return {
-    stopSandboxes,
+    sandboxIdsToStop,
     ...(wantsSandbox ? { newSandboxAttempt: attempts.length === 0 ? 0 : Math.max(...attempts) + 1 } : {}),
     kill,
     resize,
-    removeUnstarted,
+    unstartedIdsToRemove,
     start,
     backingOff,
     ...selectGarbage(pod, observed, sandbox),
@@ -353,16 +353,16 @@ function selectGarbage(
   pod: Observed<Pod>,
   observed: PodObservation,
   current: ObservedSandbox | undefined,
-): Pick<PodPlan, "removeContainers" | "removeSandboxes"> {
+): Pick<PodPlan, "containerIdsToRemove" | "sandboxIdsToRemove"> {
   const names = [...(pod.spec.initContainers ?? []), ...pod.spec.containers].map(({ name }) => name);
-  const removeContainers = names.flatMap((name) =>
+  const containerIdsToRemove = names.flatMap((name) =>
     instancesOf(observed, name)
       .slice(2)
       .filter(({ state }) => state !== "running")
       .map(({ id }) => id),
   );
   const newest = [...observed.sandboxes].sort((a, b) => b.attempt - a.attempt)[0];
-  const removeSandboxes = observed.sandboxes
+  const sandboxIdsToRemove = observed.sandboxes
     .filter(
       ({ id, state }) =>
         id !== current?.id &&
@@ -370,5 +370,5 @@ function selectGarbage(
         !hasRunningContainer(observed, id),
     )
     .map(({ id }) => id);
-  return { removeContainers, removeSandboxes };
+  return { containerIdsToRemove, sandboxIdsToRemove };
 }

@@ -20,7 +20,7 @@ import { throwIfPathsHeld } from "../volumes/path_holds.ts";
 import type { MountedStorage } from "../volumes/pod_storage.ts";
 import {
   type AnyVolume,
-  isFromApi,
+  hasContentFromApi,
   mountedVolumes,
   setUpVolume,
   volumeMounts,
@@ -28,7 +28,7 @@ import {
 } from "../volumes/pod_volumes.ts";
 import { PodTokens, tokenProjections } from "../volumes/service_account_tokens.ts";
 import { VolumeError } from "../volumes/volume_error.ts";
-import { composeHosts, hostsFile, resolvConf } from "./dns_files.ts";
+import { composeHostsEntries, hostsFile, resolvConf } from "./dns_files.ts";
 import { waitForPredecessors } from "./predecessors.ts";
 import { readSources, readVolumeSources } from "./sources.ts";
 import type { PodContext } from "./worker_context.ts";
@@ -140,7 +140,7 @@ export class PodDirectory {
     const serviceList = composeSettingsOf(pod)?.serviceHosts && (await context.client.list(serviceKind, { namespace }));
     const hosts =
       hostsFile(pod, podIp, hostInfo.hosts, dns.clusterDomain) +
-      composeHosts(pod, { nodeIp: context.nodeIp, podIp }, serviceList?.items ?? []);
+      composeHostsEntries(pod, { nodeIp: context.nodeIp, podIp }, serviceList?.items ?? []);
     await Promise.all([
       files.writeFile(`${podDirectory}/etc-hosts`, encoder.encode(hosts), 0o644),
       files.writeFile(`${podDirectory}/resolv.conf`, encoder.encode(resolver.text), 0o644),
@@ -202,7 +202,7 @@ export class PodDirectory {
   async #updateApiVolumes(pod: Observed<Pod>, podIp: string, objects: EnvironmentSources): Promise<void> {
     const { context, podDirectory } = this.#podContext;
     const sources = { ...objects, certificates: await this.#certificates.sync(pod) };
-    const apiVolumes = mountedVolumes(pod).filter(isFromApi);
+    const apiVolumes = mountedVolumes(pod).filter(hasContentFromApi);
     const inputs = volumeInputs(pod, podIp, apiVolumes, sources);
     if (sameValue(inputs, this.#writtenInputs)) return;
     this.#writtenInputs = [];
@@ -281,7 +281,7 @@ export class PodDirectory {
    */
   async refresh(pod: Observed<Pod>, podIp: string): Promise<number | undefined> {
     const { context, podDirectory, log, terminationSignal } = this.#podContext;
-    const apiVolumes = mountedVolumes(pod).filter(isFromApi);
+    const apiVolumes = mountedVolumes(pod).filter(hasContentFromApi);
     const storageVolumes = mountedVolumes(pod).filter((volume) => context.storage.handles(volume));
     if (apiVolumes.length + storageVolumes.length === 0) return undefined;
     const remainingMs = this.#refreshDueMs - context.clock.monotonicMs();

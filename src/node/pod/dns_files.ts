@@ -135,7 +135,7 @@ export function hostsFile(
  * Builds the extra /etc/hosts lines for a pod that was converted from a Docker Compose service. The lines never need
  * updating, because cluster IPs do not change.
  */
-export function composeHosts(
+export function composeHostsEntries(
   pod: Observed<Pod>,
   { nodeIp, podIp }: { readonly nodeIp: string; readonly podIp: string },
   services: readonly Observed<Service>[],

@@ -29,10 +29,10 @@ export class FinalExits {
     const isSandboxRunning = (id: string) => observed.sandboxes.some((one) => one.id === id && one.state === "running");
     const containers = observed.containers.map((container) => {
       const { id, name, state, exitCode, sandboxId, lost } = container;
-      const policy = settings[name]?.staysExited;
+      const staysExited = settings[name]?.staysExited;
       // A `lost` container was removed while it was running, so its exit was never observed.
-      if (policy === undefined || state !== "exited" || lost) return container;
-      if (policy === "on-success" && exitCode !== 0) return container;
+      if (staysExited === undefined || state !== "exited" || lost) return container;
+      if (staysExited === "on-success" && exitCode !== 0) return container;
       const reported = pod.status.containerStatuses?.find((status) => status.name === name)?.state?.terminated;
       // The pod's status may already record this exit as final, for example from before a kubelet restart.
       const isReported = pod.status.phase === "Succeeded" && reported?.containerID === `docker://${id}`;

@@ -37,7 +37,7 @@ export async function waitForPredecessors(podContext: PodContext, pod: Observed<
     );
   while (predecessor !== undefined) {
     await sleep(context.clock, pollMs, terminationSignal);
-    if (terminationSignal.aborted) return podContext.rejectsOnTermination;
+    if (terminationSignal.aborted) return podContext.terminationRejection;
     predecessor = context.terminatingPods().find(isPredecessor);
   }
 }

@@ -116,7 +116,7 @@ test("a container start event triggers a list call, unless a pod worker refreshe
   });
 });
 
-test("refreshes that arrive during a list call share the next call, and a failed call is followed by a list of all pods", async () => {
+test("refreshes requested during a list call are batched into one call, and after a failed call the next refresh lists all pods", async () => {
   await simulate(1, async ({ clock, log }) => {
     const podFilters: unknown[] = [];
     const changed: string[] = [];

@@ -3,7 +3,7 @@
  * runtime events for that pod, and the whole cache is refreshed periodically. Only one list call runs at a time, so an
  * older result never overwrites a newer one.
  */
-import { type Clock, nextAlignedTick, sleep, type Timer } from "../../env/clock.ts";
+import { type Clock, sleep, sleepUntilNextTick, type Timer } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import type { PodIdentity } from "../container/names.ts";
 import type { ContainerRuntime, ObservedContainer, ObservedSandbox } from "../container/runtime.ts";
@@ -214,7 +214,7 @@ export class RuntimeCache {
         () => true,
         () => false,
       );
-      await (succeeded ? nextAlignedTick(clock, pollMs, signal) : sleep(clock, retryMs, signal));
+      await (succeeded ? sleepUntilNextTick(clock, pollMs, signal) : sleep(clock, retryMs, signal));
     }
   }
 }

@@ -5,7 +5,7 @@ import { TestNode, web } from "../kubelet.test_support.ts";
 let node: TestNode;
 beforeEach(async () => {
   node = new TestNode();
-  node.docker.handlers = [...node.docker.handlers, { name: "runsc", recursiveReadOnly: false }];
+  node.docker.runtimeHandlers = [...node.docker.runtimeHandlers, { name: "runsc", recursiveReadOnly: false }];
   node.start();
   for (const handler of ["runsc", "kata"])
     await node.clock.complete(node.client.create(runtimeClassKind, { metadata: { name: handler }, handler }), 1000);
@@ -34,7 +34,7 @@ test("a pod waits until Docker has its runtime handler", async () => {
   await node.until(() => node.nodeReady(), "a ready node");
   expect(node.nodeObject()?.status.features).toEqual({ supplementalGroupsPolicy: true });
   expect(node.nodeObject()?.status.runtimeHandlers?.map(({ name = "" }) => name)).toEqual(["", "runc", "runsc"]);
-  node.docker.handlers = [...node.docker.handlers, { name: "kata", recursiveReadOnly: false }];
+  node.docker.runtimeHandlers = [...node.docker.runtimeHandlers, { name: "kata", recursiveReadOnly: false }];
   await node.until(() => node.isReady("p"), "a ready pod");
   expect(handlers()).toEqual(["kata"]);
 });

@@ -60,12 +60,12 @@ export class PodSandboxes {
   }
 
   async #startAndAttach(id: string, address: string | undefined): Promise<void> {
-    const { context, rejectsOnTermination } = this.#podContext;
+    const { context, terminationRejection } = this.#podContext;
     try {
-      const networkReady = Promise.race([context.networkReady(), rejectsOnTermination]);
+      const networkReadyOrTerminated = Promise.race([context.networkReady(), terminationRejection]);
       const [{ pid }] = await Promise.all([
         this.#podContext.runInStartQueue(() => context.runtime.startPodSandbox(id)),
-        networkReady,
+        networkReadyOrTerminated,
       ]);
       await this.attach(id, pid, address);
     } catch (error) {
@@ -76,16 +76,16 @@ export class PodSandboxes {
 
   /** Attaches the sandbox to the pod network. `address` is undefined for a host-network pod. */
   async attach(sandboxId: string, pid: number, address: string | undefined): Promise<void> {
-    const { context, identity, rejectsOnTermination } = this.#podContext;
+    const { context, identity, terminationRejection } = this.#podContext;
     if (address !== undefined) {
-      await Promise.race([context.networkReady(), rejectsOnTermination]);
+      await Promise.race([context.networkReady(), terminationRejection]);
       const { pod } = this.#podContext;
       const policiesEnforced = pod && context.policies.waitUntilEnforced(pod, address.split("/")[0] ?? address);
       // Wait for the NetworkPolicy rules only if the sandbox is new. If containers have already run in it, the kernel
       // still has the rules, so a restarted kubelet need not wait for the API server.
       const { containers } = this.#podContext.observation();
       const hasRun = containers.some((one) => one.sandboxId === sandboxId && one.state !== "created");
-      if (!hasRun) await Promise.race([policiesEnforced, rejectsOnTermination]);
+      if (!hasRun) await Promise.race([policiesEnforced, terminationRejection]);
       // Do not reattach while a runtime with its own network stack, such as gVisor, holds the pod's IP. Reattaching
       // would replace the veth that the runtime is using.
       const sandbox = this.#podContext.observation().sandboxes.find(({ id }) => id === sandboxId);

@@ -254,13 +254,13 @@ export function podStatus(input: StatusInput): PodStatus {
         const [latest] = instancesOf(observed, container.name);
         return latest?.state === "exited" && latest.exitCode === 0;
       });
-  const initStatuses = initContainers.map((container) => containerStatus(input, container, true));
+  const initStatuses = initContainers.map((container) => containerStatus(input, container, /* isInit */ true));
   const mainStatuses = pod.spec.containers
-    .map((container) => containerStatus(input, container, false))
+    .map((container) => containerStatus(input, container, /* isInit */ false))
     .sort((a, b) => (a.name < b.name ? -1 : 1));
   const ephemeral = ephemeralContainers(pod).map((container) => {
     // Ephemeral containers have no readiness.
-    const { started, ...status } = containerStatus(input, container, false);
+    const { started, ...status } = containerStatus(input, container, /* isInit */ false);
     return { ...status, ready: false };
   });
   const phase = phaseOf(input, mainStatuses, initialised);
@@ -305,7 +305,7 @@ export function podStatus(input: StatusInput): PodStatus {
     .map(({ name }) => name)
     .filter((name) => !readiness.get(name));
   const containersReady = unready.length === 0 && !isTerminal && initialised;
-  const readyReason: readonly [string?, string?] =
+  const notReadyReasonAndMessage: readonly [string?, string?] =
     phase === "Succeeded"
       ? ["PodCompleted"]
       : phase === "Failed"
@@ -323,8 +323,8 @@ export function podStatus(input: StatusInput): PodStatus {
         : `corresponding condition of pod readiness gate "${conditionType}" does not exist.`,
     );
     setCondition("Ready", false, "ReadinessGatesNotReady", gateMessages.join(", "));
-  } else setCondition("Ready", containersReady, ...readyReason);
-  setCondition("ContainersReady", containersReady, ...readyReason);
+  } else setCondition("Ready", containersReady, ...notReadyReasonAndMessage);
+  setCondition("ContainersReady", containersReady, ...notReadyReasonAndMessage);
   setCondition("PodScheduled", true);
   // For a pod from a Docker Compose service, a custom condition lists the ports that the image declares with EXPOSE.
   const imagePorts = imagePortsMessage(pod, observed.containers);

@@ -71,7 +71,7 @@ export class PodWorker {
   /** True once the pod has been through admission. */
   #isAdmissionDone: boolean;
   #isCleanedUp = false;
-  #dirty = true;
+  #isSyncRequested = true;
   /**
    * True if the next sync must run without waiting for the back-off. Set after a change that may let a failed sync
    * succeed, such as a new spec.
@@ -119,7 +119,7 @@ export class PodWorker {
       onStateChanged: () => {
         // Sync immediately, even during a back-off, because probe results must not be delayed. This cannot loop,
         // because a failed sync never changes a probe result.
-        this.triggerImmediately();
+        this.requestImmediateSync();
         this.#reportWhileTerminating();
       },
       onWarning: (container, message) => podContext.recordEvent("Warning", "ProbeWarning", message, container),
@@ -142,15 +142,15 @@ export class PodWorker {
   }
 
   /** Requests a sync. If the last sync failed, the next one still waits for the back-off. */
-  trigger(): void {
-    this.#dirty = true;
+  requestSync(): void {
+    this.#isSyncRequested = true;
     if (!this.#isSyncBackingOff) this.#wake();
   }
 
   /** Requests a sync immediately, even during a back-off. */
-  triggerImmediately(): void {
+  requestImmediateSync(): void {
     this.#shouldSkipBackOff = true;
-    this.#dirty = true;
+    this.#isSyncRequested = true;
     this.#wake();
   }
 
@@ -163,8 +163,8 @@ export class PodWorker {
     const { generation, deletionTimestamp } = pod.metadata;
     // A status change does not skip the back-off, because this worker may have written that status itself.
     if (generation !== oldMetadata?.generation || deletionTimestamp !== oldMetadata?.deletionTimestamp)
-      this.triggerImmediately();
-    else this.trigger();
+      this.requestImmediateSync();
+    else this.requestSync();
   }
 
   /**
@@ -174,7 +174,7 @@ export class PodWorker {
   fail(failure: PodFailure): void {
     this.#failure ??= failure;
     this.#podContext.markTerminating();
-    this.triggerImmediately();
+    this.requestImmediateSync();
   }
 
   /** Called when the pod object is gone. Terminates the pod, or shortens a termination that is in progress. */
@@ -182,7 +182,7 @@ export class PodWorker {
     this.#isDeletedFromApi = true;
     this.#podContext.markTerminating();
     this.#shortenGracePeriod(forcedGraceSeconds);
-    this.triggerImmediately();
+    this.requestImmediateSync();
   }
 
   /**
@@ -207,7 +207,7 @@ export class PodWorker {
   async run(signal: AbortSignal): Promise<void> {
     let failures = 0;
     while (!signal.aborted && !this.#isCleanedUp) {
-      this.#dirty = false;
+      this.#isSyncRequested = false;
       this.#shouldSkipBackOff = false;
       let retryMs: number | undefined;
       const { clock, metrics } = this.#context;
@@ -243,7 +243,7 @@ export class PodWorker {
       const delayMs = Math.min(leftMs, refreshMs);
       await this.#sleep(Number.isFinite(delayMs) ? delayMs : undefined, signal);
       const { pod } = this;
-      if (signal.aborted || this.#dirty || refreshMs >= leftMs || pod === undefined) return;
+      if (signal.aborted || this.#isSyncRequested || refreshMs >= leftMs || pod === undefined) return;
       this.#volumeRefreshDelayMs = await this.#directory.refresh(pod, this.#podContext.podIp(pod) ?? "");
     }
   }
@@ -252,7 +252,8 @@ export class PodWorker {
     const wakeController = new AbortController();
     const stop = () => wakeController.abort();
     this.#wake = stop;
-    if (signal.aborted || this.#shouldSkipBackOff || (this.#dirty && !this.#isSyncBackingOff)) return Promise.resolve();
+    if (signal.aborted || this.#shouldSkipBackOff || (this.#isSyncRequested && !this.#isSyncBackingOff))
+      return Promise.resolve();
     signal.addEventListener("abort", stop, { once: true });
     return sleep(this.#context.clock, ms ?? 24 * 3_600_000, wakeController.signal).finally(() => {
       signal.removeEventListener("abort", stop);
@@ -304,19 +305,19 @@ export class PodWorker {
       await this.#directory.release();
       return undefined;
     }
-    if (plan.stopSandboxes.length > 0) {
+    if (plan.sandboxIdsToStop.length > 0) {
       this.#podContext.recordEvent(
         "Normal",
         "SandboxChanged",
         "Pod sandbox changed, it will be killed and re-created.",
       );
       this.#prober.stop();
-      await this.#sandboxes.stop(plan.stopSandboxes);
+      await this.#sandboxes.stop(plan.sandboxIdsToStop);
     }
     // These containers never ran, and their sandbox is gone.
-    for (const id of plan.removeUnstarted) await this.#context.runtime.removeContainer(id);
+    for (const id of plan.unstartedIdsToRemove) await this.#context.runtime.removeContainer(id);
     // Remove old sandboxes before creating another, so that repeated failures do not accumulate sandboxes and IPs.
-    for (const id of plan.removeSandboxes) await this.#context.runtime.removePodSandbox(id);
+    for (const id of plan.sandboxIdsToRemove) await this.#context.runtime.removePodSandbox(id);
     const current = runningSandbox(this.#podContext.observation());
     const needsNetworkAttach = current !== undefined && !this.#sandboxes.isAttached(current.id);
     if (plan.newSandboxAttempt !== undefined || plan.start.length > 0 || needsNetworkAttach) {
@@ -325,14 +326,20 @@ export class PodWorker {
     }
     if (runningSandbox(this.#podContext.observation()) !== undefined)
       this.#volumeRefreshDelayMs = await this.#directory.refresh(pod, this.#podContext.podIp(pod) ?? "");
-    for (const id of plan.removeContainers) {
+    for (const id of plan.containerIdsToRemove) {
       await this.#context.runtime.removeContainer(id);
       this.#terminationMessages.forget(id);
       this.#resizer.forget(id);
       this.#podContext.forgetContainer(id);
     }
     retryMs = soonest(retryMs, await this.#resizer.apply(pod, plan.resize));
-    const steps = [plan.kill, plan.start, plan.removeUnstarted, plan.removeContainers, plan.removeSandboxes];
+    const steps = [
+      plan.kill,
+      plan.start,
+      plan.unstartedIdsToRemove,
+      plan.containerIdsToRemove,
+      plan.sandboxIdsToRemove,
+    ];
     await this.#refreshAndPublishStatus(
       signal,
       plan.newSandboxAttempt !== undefined || steps.some(({ length }) => length > 0),
@@ -419,7 +426,7 @@ export class PodWorker {
     const { allocations } = this.#context;
     const { uid } = this.#podContext.identity;
     if (pending?.reason === "Deferred")
-      allocations.addResizeWaiter(uid, { priority: pod.spec.priority ?? 0, wake: () => this.trigger() });
+      allocations.addResizeWaiter(uid, { priority: pod.spec.priority ?? 0, wake: () => this.requestSync() });
     else allocations.removeResizeWaiter(uid);
     allocations.allocate(uid, podAllocation(pod.spec));
     return pod;

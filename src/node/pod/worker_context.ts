@@ -94,7 +94,7 @@ export class PodContext {
    * Rejects when the pod begins to terminate. The steps that start the pod race against this promise, so termination
    * interrupts them.
    */
-  readonly rejectsOnTermination: Promise<never>;
+  readonly terminationRejection: Promise<never>;
   /** The IDs of the containers that were killed in order to be restarted. */
   readonly #idsToRestart = new Set<string>();
   /** Tracks the Compose containers that have exited permanently and must not be restarted. */
@@ -120,12 +120,12 @@ export class PodContext {
     for (const { state, lastState } of pod?.status.containerStatuses ?? [])
       if (state?.waiting && lastState?.terminated?.containerID)
         this.#idsToRestart.add(lastState.terminated.containerID.replace("docker://", ""));
-    this.rejectsOnTermination = new Promise<never>((_, reject) => {
+    this.terminationRejection = new Promise<never>((_, reject) => {
       this.terminationSignal.addEventListener("abort", () => reject(new Error("the pod is terminating")), {
         once: true,
       });
     });
-    this.rejectsOnTermination.catch(() => undefined);
+    this.terminationRejection.catch(() => undefined);
   }
 
   /** The latest known state of the pod. */

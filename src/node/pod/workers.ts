@@ -8,8 +8,8 @@ import { describeError } from "../../env/log.ts";
 import { isMirrorPod } from "../../kinds/core/pod/admission.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { aborted } from "../../lib/abort.ts";
-import { identityOf } from "../container/config.ts";
+import { untilAborted } from "../../lib/abort.ts";
+import { podIdentityOf } from "../container/config.ts";
 import type { PodIdentity } from "../container/names.ts";
 import { StaticPods } from "../static_pods/static_pods.ts";
 import { reportedAllocation } from "./resize.ts";
@@ -46,7 +46,7 @@ export class PodWorkers {
       nodeName,
       directory: settings.podManifestPath,
       startWorker: (pod, reporter) => {
-        const { worker, done } = this.#startWorker(identityOf(pod), pod, reporter);
+        const { worker, done } = this.#startWorker(podIdentityOf(pod), pod, reporter);
         return { done: done.then(() => worker.isCleanedUp), terminate: (terminating) => worker.update(terminating) };
       },
     });
@@ -90,7 +90,7 @@ export class PodWorkers {
     }
     await rootDirectoryReady;
     await this.#context.devices.loaded;
-    const synced = Promise.race([this.#informer.synced.then(() => true), aborted(signal).then(() => false)]);
+    const synced = Promise.race([this.#informer.synced.then(() => true), untilAborted(signal).then(() => false)]);
     // Wait for the pod list, because static pods restore their status from their mirror pods. Limit the wait, because
     // static pods must start even if the API is down.
     await Promise.race([synced, sleep(this.#context.clock, mirrorPodTimeoutMs, signal)]);
@@ -134,7 +134,7 @@ export class PodWorkers {
 
   /** Maps a mirror pod's UID to its static pod's UID. Other UIDs are returned unchanged. */
   localUid(uid: string): string {
-    return this.#staticPods.localUid(uid);
+    return this.#staticPods.toStaticPodUid(uid);
   }
 
   /** Terminates a pod permanently, for example to evict it. */
@@ -144,14 +144,14 @@ export class PodWorkers {
 
   /** Makes every worker sync immediately, even during a back-off. */
   retryAll(): void {
-    for (const worker of this.#workers.values()) worker.triggerImmediately();
+    for (const worker of this.#workers.values()) worker.requestImmediateSync();
   }
 
   /** Handles a change in a pod's containers. Triggers the pod's worker, or starts a worker if the pod is an orphan. */
   runtimeChanged(uid: string): void {
     const worker = this.#workers.get(uid);
     if (worker) {
-      worker.trigger();
+      worker.requestSync();
       return;
     }
     if (!this.#canStartWorkers || this.#signal.aborted) return;
@@ -192,7 +192,7 @@ export class PodWorkers {
     }
     const { phase } = pod.status;
     const isTerminated = (phase === "Succeeded" || phase === "Failed") && !deletionTimestamp;
-    this.#startWorker(identityOf(pod), pod);
+    this.#startWorker(podIdentityOf(pod), pod);
     if (isTerminated) this.#context.log.debug("retaining a terminated pod for its logs", { pod: pod.metadata.name });
   }
 

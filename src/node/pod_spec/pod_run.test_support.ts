@@ -38,7 +38,7 @@ async function createFixtures({ client, clock, files, docker }: TestNode): Promi
   await files.makeDirectory("/srv/a", 0o755);
   docker.addImage("pulled", { isPulled: true });
   docker.addRegistryImage("pulled");
-  docker.handlers = [...docker.handlers, { name: "runsc", recursiveReadOnly: false }];
+  docker.runtimeHandlers = [...docker.runtimeHandlers, { name: "runsc", recursiveReadOnly: false }];
   docker.accounts = { passwd: "root:x:0:0::/:/bin/sh\n", group: "root:x:0:\nwheel:x:10:root\n" };
 }
 

@@ -2,14 +2,14 @@
 import { createHash } from "node:crypto";
 import { rfc3339 } from "../../env/clock.ts";
 import { qosClass } from "../../kinds/core/pod/admission.ts";
-import { defaultPodLevelResources } from "../../kinds/core/pod/pod_level_defaults.ts";
+import { applyPodLevelResourceDefaults } from "../../kinds/core/pod/pod_level_defaults.ts";
 import { podReferences } from "../../kinds/core/pod/references.ts";
 import { type Pod, podKind } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { checkObject } from "../../kinds/machinery/check.ts";
 import { withoutRatcheted } from "../../kinds/machinery/ratchet.ts";
 import { validateMetadata } from "../../kinds/meta/metadata_validation.ts";
-import { yamlDocuments } from "../../lib/yaml/documents.ts";
+import { parseYamlDocuments } from "../../lib/yaml/documents.ts";
 
 const hashAnnotation = "kubernetes.io/config.hash";
 
@@ -41,7 +41,7 @@ export async function readManifest(
   const problems: string[] = [];
   // Accept a byte order mark, and Windows or classic Mac line endings.
   const normalized = text.replace(/^\uFEFF/, "").replace(/\r\n?/g, "\n");
-  for (const [at, document] of (await yamlDocuments(normalized)).entries()) {
+  for (const [at, document] of (await parseYamlDocuments(normalized)).entries()) {
     if ("problem" in document) problems.push(document.problem);
     else if (document.value !== null)
       try {
@@ -67,7 +67,7 @@ function staticPod(value: unknown, origin: string, nodeName: string, nowMs: numb
   const { metadata = {}, spec = { containers: [] } } = pod;
   const name = `${metadata.name ?? ""}-${nodeName}`;
   const namespace = metadata.namespace || "default";
-  defaultPodLevelResources(spec);
+  applyPodLevelResourceDefaults(spec);
   spec.nodeName = nodeName;
   // Static pods tolerate all NoExecute taints, so node problems never evict them.
   spec.tolerations = [...(spec.tolerations ?? []), { operator: "Exists", effect: "NoExecute" }];

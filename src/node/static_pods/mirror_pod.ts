@@ -51,7 +51,7 @@ export class MirrorPod implements PodStatusReporter {
   #mirror: Observed<Pod> | undefined;
   #needsSync = false;
   #isDeleted = false;
-  #writing: Promise<void> | undefined;
+  #syncLoop: Promise<void> | undefined;
   #signal: AbortSignal | undefined;
 
   /** `pod` is the static pod. `mirror` is the pod with the same name in the API, if there is one. */
@@ -96,8 +96,8 @@ export class MirrorPod implements PodStatusReporter {
     const signal = this.#signal;
     if (signal === undefined || this.#isDeleted) return;
     this.#needsSync = true;
-    this.#writing ??= this.#run(signal).finally(() => {
-      this.#writing = undefined;
+    this.#syncLoop ??= this.#run(signal).finally(() => {
+      this.#syncLoop = undefined;
       // A sync may have been requested after the loop ended.
       if (this.#needsSync && !signal.aborted) this.#scheduleSync();
     });
@@ -109,7 +109,7 @@ export class MirrorPod implements PodStatusReporter {
   /** Deletes the mirror pod. If the request fails, static_pods.ts deletes the leftover mirror pod later. */
   async deletePod(): Promise<void> {
     this.#isDeleted = true;
-    await this.#writing;
+    await this.#syncLoop;
     try {
       const mirror = this.#mirror;
       if (mirror !== undefined && staticPodUidOf(mirror) === this.#pod.metadata.uid)

@@ -90,7 +90,7 @@ export class StaticPods {
   }
 
   /** Maps a mirror pod's UID to its static pod's UID. Other UIDs are returned unchanged. */
-  localUid(uid: string): string {
+  toStaticPodUid(uid: string): string {
     const mirror = this.#mirrors.get(uid);
     return (mirror && staticPodUidOf(mirror)) ?? uid;
   }
@@ -146,7 +146,7 @@ export class StaticPods {
     const { clock, directory } = this.#options;
     while (!signal.aborted && (directory !== undefined || !this.#hasSynced)) {
       await this.poll();
-      void this.#reportEvents();
+      void this.#reportErrorsAsEvents();
       await sleep(clock, pollIntervalMs, signal);
     }
   }
@@ -237,7 +237,7 @@ export class StaticPods {
   }
 
   /** Reports the manifest errors as Node events, once the Node exists. */
-  async #reportEvents(): Promise<void> {
+  async #reportErrorsAsEvents(): Promise<void> {
     if (this.#unreportedErrors.length === 0) return;
     const { client, events, nodeName } = this.#options;
     const node = await client.get(nodeKind, { name: nodeName }).catch(() => undefined);

@@ -62,7 +62,7 @@ test("--node-taint changes nothing if an administrator has already set a taint w
   expect([other.patch, other.conflictingTaints]).toEqual([undefined, ["quarantine=no:NoSchedule"]]);
 });
 
-test("an agent can neither remove an administrator's taint nor mark it as declared", () => {
+test("an agent can neither remove an administrator's taint nor claim that it came from --node-taint", () => {
   const annotations = { "wherry.io/node-taints": "quarantine:NoSchedule" };
   expect(changesOnlyDeclaredTaints({}, nodeWithAdminMetadata)).toBe(false);
   expect(

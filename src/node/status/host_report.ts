@@ -1,6 +1,6 @@
 import { type HostReport, hostReportOf, hostReportPatch } from "../../additions/wherry_api/node/host_report.ts";
 import type { Client } from "../../client/client.ts";
-import { type Clock, nextAlignedTick, sleep } from "../../env/clock.ts";
+import { type Clock, sleep, sleepUntilNextTick } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 
@@ -89,7 +89,7 @@ export async function runHostReport(options: HostReportOptions, signal: AbortSig
         await client.patch(nodeKind, { name: nodeName }, "application/merge-patch+json", body);
         lastReportJson = JSON.stringify(report);
       }
-      await nextAlignedTick(clock, pollIntervalMs, signal);
+      await sleepUntilNextTick(clock, pollIntervalMs, signal);
     } catch (error) {
       log.debug("cannot report the host's networks and ports; retrying", { error: describeError(error) });
       await sleep(clock, retryMs, signal);

@@ -5,7 +5,7 @@
 
 import type { Client } from "../../client/client.ts";
 import type { EventRecorder } from "../../client/events.ts";
-import { type Clock, nextAlignedTick, rfc3339Micro, sleep } from "../../env/clock.ts";
+import { type Clock, rfc3339Micro, sleep, sleepUntilNextTick } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import { type Lease, leaseKind } from "../../kinds/coordination/lease.ts";
 import { type Node, nodeKind } from "../../kinds/core/node.ts";
@@ -141,7 +141,7 @@ export class NodeRegistration {
       this.#wake = stop;
       signal.addEventListener("abort", stop, { once: true });
       if (!this.#dirty)
-        await (delayMs === checkIntervalMs ? nextAlignedTick : sleep)(clock, delayMs, sleepAbort.signal);
+        await (delayMs === checkIntervalMs ? sleepUntilNextTick : sleep)(clock, delayMs, sleepAbort.signal);
       signal.removeEventListener("abort", stop);
     }
   }
@@ -289,7 +289,7 @@ export class NodeRegistration {
         delayMs = retryMs;
         log.debug("cannot renew the node's lease; retrying", { error: describeError(error) });
       }
-      await (lease === undefined ? sleep : nextAlignedTick)(clock, delayMs, signal);
+      await (lease === undefined ? sleep : sleepUntilNextTick)(clock, delayMs, signal);
     }
   }
 

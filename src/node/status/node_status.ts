@@ -109,11 +109,11 @@ const pressureTexts: readonly (readonly [
 export function nodeStatus(input: NodeStatusInput, old: DeepReadonly<NodeStatus>): NodeStatus {
   const { hostInfo } = input;
   const now = rfc3339(input.nowMs);
-  const remainingConditions = new Map((old.conditions ?? []).map((condition) => [condition.type, condition]));
+  const unreplacedOldConditions = new Map((old.conditions ?? []).map((condition) => [condition.type, condition]));
   const condition = (type: string, isTrue: boolean, reason: string, message: string): NodeCondition => {
     const status = isTrue ? "True" : "False";
-    const previous = remainingConditions.get(type);
-    remainingConditions.delete(type);
+    const previous = unreplacedOldConditions.get(type);
+    unreplacedOldConditions.delete(type);
     return {
       type,
       status,
@@ -139,7 +139,7 @@ export function nodeStatus(input: NodeStatusInput, old: DeepReadonly<NodeStatus>
   ];
   if (input.networkProblems.length > 0)
     kubeletConditions.push(condition(networkProblemType, true, networkProblemType, input.networkProblems.join("; ")));
-  else remainingConditions.delete(networkProblemType);
+  else unreplacedOldConditions.delete(networkProblemType);
   const allocatable = allocatableOf(hostInfo, input.settings);
   const runtime = input.runtime;
   const handlers =
@@ -164,7 +164,7 @@ export function nodeStatus(input: NodeStatusInput, old: DeepReadonly<NodeStatus>
   };
   return {
     ...withExtendedResources(resources, hostInfo, input.devices ?? new Map(), old),
-    conditions: [...kubeletConditions, ...[...remainingConditions.values()].map((other) => ({ ...other }))],
+    conditions: [...kubeletConditions, ...[...unreplacedOldConditions.values()].map((other) => ({ ...other }))],
     addresses: [
       { type: "InternalIP", address: input.nodeIp },
       { type: "Hostname", address: input.nodeName },

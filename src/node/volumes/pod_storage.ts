@@ -103,9 +103,12 @@ export class PodStorage {
   }
 
   #pluginFor(source: DeepReadonly<Volume> | Observed<PersistentVolume>["spec"]): StoragePlugin | undefined {
-    const setFields = new Set(Object.entries(source).flatMap(([field, value]) => (value === undefined ? [] : [field])));
+    const presentFields = new Set(
+      Object.entries(source).flatMap(([field, value]) => (value === undefined ? [] : [field])),
+    );
     return this.#plugins.find(
-      ({ source: field, driver }) => setFields.has(field) && (driver === undefined || driver === source.csi?.driver),
+      ({ source: field, driver }) =>
+        presentFields.has(field) && (driver === undefined || driver === source.csi?.driver),
     );
   }
 

@@ -43,7 +43,7 @@ export function imageVolumesOf(pod: Observed<Pod>, { volumeMounts = [] }: AnyCon
 }
 
 /** Whether the volume's content comes from the API, and so may change while containers read it. */
-export function isFromApi({ configMap, secret, downwardAPI, projected }: AnyVolume): boolean {
+export function hasContentFromApi({ configMap, secret, downwardAPI, projected }: AnyVolume): boolean {
   return (configMap ?? secret ?? downwardAPI ?? projected) !== undefined;
 }
 
@@ -378,7 +378,7 @@ export function volumeMounts(
     const subPath = mount.subPathExpr === undefined ? mount.subPath : expandStrict(mount.subPathExpr, variables);
     if (subPath?.split("/").includes("..") || subPath?.startsWith("/"))
       throw new ConfigError(`subPath "${subPath}" of the volume "${mount.name}" is outside the volume`);
-    const fromApi = isFromApi(volume);
+    const fromApi = hasContentFromApi(volume);
     const propagation =
       mount.mountPropagation === "HostToContainer"
         ? "rslave"

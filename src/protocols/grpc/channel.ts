@@ -93,7 +93,7 @@ class Channel implements GrpcChannel, ChannelResources, ConnectionOwner {
   start(call: Call): void {
     const connection = this.#usableConnection();
     if (this.#isClosed) call.fail(unavailable("The channel is closed", undefined));
-    else if (connection?.http2.hasStreamCapacity && this.#waitingCalls.length === 0) call.begin(connection);
+    else if (connection?.http2.hasStreamCapacity && this.#waitingCalls.length === 0) call.start(connection);
     else if (this.#waitingCalls.length >= maxWaitingCalls)
       call.fail(new GrpcCallError(grpcCodes.resourceExhausted, "Too many calls are waiting", { sent: false }));
     else {
@@ -126,7 +126,7 @@ class Channel implements GrpcChannel, ChannelResources, ConnectionOwner {
     for (const call of this.#waitingCalls) {
       if (!current.http2.hasStreamCapacity || this.#usableConnection() !== current) break;
       dequeuedCount++;
-      if (!call.isEnded) call.begin(current);
+      if (!call.isEnded) call.start(current);
     }
     this.#waitingCalls.splice(0, dequeuedCount);
   }

@@ -25,7 +25,7 @@ const maxPreallocatedBytes = 16 << 20;
 /** A call waiting to be sent. The channel either starts it on a connection or fails it. */
 export interface Call {
   readonly isEnded: boolean;
-  begin(connection: ClientConnection): void;
+  start(connection: ClientConnection): void;
   fail(error: GrpcCallError): void;
 }
 
@@ -52,7 +52,7 @@ abstract class BaseCall implements Call, StreamOwner {
     this.path = path;
   }
 
-  abstract begin(connection: ClientConnection): void;
+  abstract start(connection: ClientConnection): void;
   protected abstract message(message: Uint8Array): void;
   /** Called once when the call ends, after `markEnded`. */
   protected abstract onEnd(error: GrpcError | undefined): void;
@@ -227,13 +227,13 @@ export class UnaryCall extends BaseCall implements CallWithDeadline {
     if (timeoutMs !== undefined) channel.deadlines.watch(this);
   }
 
-  override begin(connection: ClientConnection): void {
+  override start(connection: ClientConnection): void {
     this.connection = connection;
     this.stream = connection.http2.request(this, connection.headerBlock(this.path, this.#timeoutMs), this.#request);
     connection.startKeepAlive();
   }
 
-  expired(): void {
+  onDeadlineExceeded(): void {
     this.failAndCancel(
       new GrpcError(grpcCodes.deadlineExceeded, `No response to ${this.path} within ${this.#timeoutMs} ms`),
     );
@@ -267,7 +267,7 @@ export class StreamCall extends BaseCall implements ClientStream {
     this.#receiver = receiver;
   }
 
-  override begin(connection: ClientConnection): void {
+  override start(connection: ClientConnection): void {
     this.connection = connection;
     this.stream = connection.http2.open(
       this,

@@ -74,11 +74,11 @@ export class ClientConnection implements Http2ConnectionOwner {
     this.http2.end(errorCode.noError, reason);
   }
 
-  opened(): StreamOwner {
+  onStreamOpened(): StreamOwner {
     throw new Error("A server opened a stream");
   }
 
-  changed(): void {
+  onCapacityChanged(): void {
     if (!this.#hasReceivedSettings) {
       if (!this.http2.hasPeerSettings) return;
       this.#hasReceivedSettings = true;
@@ -87,7 +87,7 @@ export class ClientConnection implements Http2ConnectionOwner {
     this.channel.onCapacityChanged(this);
   }
 
-  ended(reason: string, isFault: boolean): void {
+  onClosed(reason: string, isFault: boolean): void {
     this.#keepAliveTimer?.cancel();
     if (isFault)
       this.channel.options.log.warn("closed a gRPC connection after an error", {

@@ -5,7 +5,7 @@ import { GrpcError, grpcCodes } from "./grpc.ts";
 /** Each message has a prefix: a compression flag and a u32 length (PROTOCOL-HTTP2.md, "Length-Prefixed-Message"). */
 
 export const prefixBytes = 5;
-const firstBufferBytes = 4096;
+const defaultMaxPreallocatedBytes = 4096;
 const growthFactor = 4;
 
 /** Limits the total memory of partially received messages across calls. */
@@ -40,12 +40,12 @@ export class MessageReader {
   readonly #maxPreallocatedBytes: number;
   readonly #prefix = new Uint8Array(prefixBytes);
   #prefixFilled = 0;
-  #length = 0;
+  #messageLength = 0;
   #buffer: Uint8Array | undefined;
   #filledBytes = 0;
 
   /** `maxPreallocatedBytes` is how much of the declared length may be allocated up front. */
-  constructor(maxMessageBytes: number, budget: ByteBudget, maxPreallocatedBytes = firstBufferBytes) {
+  constructor(maxMessageBytes: number, budget: ByteBudget, maxPreallocatedBytes = defaultMaxPreallocatedBytes) {
     this.#maxMessageBytes = maxMessageBytes;
     this.#budget = budget;
     this.#maxPreallocatedBytes = maxPreallocatedBytes;
@@ -62,14 +62,14 @@ export class MessageReader {
    */
   read(bytes: Uint8Array, from: number, to: number, onMessage: (message: Uint8Array) => boolean): void {
     let at = from;
-    while (at < to || (this.#prefixFilled === prefixBytes && this.#length === 0)) {
+    while (at < to || (this.#prefixFilled === prefixBytes && this.#messageLength === 0)) {
       if (this.#prefixFilled < prefixBytes) {
         this.#prefix[this.#prefixFilled++] = bytes[at++] ?? 0;
         if (this.#prefixFilled === prefixBytes) this.#parsePrefix();
         continue;
       }
-      const byteCount = Math.min(this.#length - this.#filledBytes, to - at);
-      if (byteCount === this.#length) {
+      const byteCount = Math.min(this.#messageLength - this.#filledBytes, to - at);
+      if (byteCount === this.#messageLength) {
         // The complete message is in this chunk, so no copy is needed.
         this.#prefixFilled = 0;
         if (!onMessage(bytes.subarray(at, at + byteCount))) return;
@@ -78,8 +78,8 @@ export class MessageReader {
       }
       this.#append(bytes, at, byteCount);
       at += byteCount;
-      if (this.#filledBytes < this.#length) continue;
-      const message = this.#buffer?.subarray(0, this.#length) ?? bytes.subarray(at, at);
+      if (this.#filledBytes < this.#messageLength) continue;
+      const message = this.#buffer?.subarray(0, this.#messageLength) ?? bytes.subarray(at, at);
       this.drop();
       if (!onMessage(message)) return;
     }
@@ -95,17 +95,17 @@ export class MessageReader {
 
   #parsePrefix(): void {
     const isCompressed = this.#prefix[0] !== 0;
-    this.#length = readUint32(this.#prefix, 1);
+    this.#messageLength = readUint32(this.#prefix, 1);
     if (isCompressed)
       throw new GrpcError(
         grpcCodes.unimplemented,
         "Cannot read a compressed message: send it with grpc-encoding identity",
       );
-    if (this.#length > this.#maxMessageBytes)
+    if (this.#messageLength > this.#maxMessageBytes)
       throw new GrpcError(
         grpcCodes.resourceExhausted,
         // The etcd clients in every Wherry release detect this error by the words "are allowed", so do not change them.
-        `A message has ${this.#length} bytes, but only ${this.#maxMessageBytes} are allowed`,
+        `A message has ${this.#messageLength} bytes, but only ${this.#maxMessageBytes} are allowed`,
       );
   }
 
@@ -114,7 +114,7 @@ export class MessageReader {
     const oldBuffer = this.#buffer;
     if (oldBuffer === undefined || needed > oldBuffer.length) {
       const size = Math.min(
-        this.#length,
+        this.#messageLength,
         Math.max(needed, this.#maxPreallocatedBytes, (oldBuffer?.length ?? 0) * growthFactor),
       );
       if (!this.#budget.reserve(size - (oldBuffer?.length ?? 0)))

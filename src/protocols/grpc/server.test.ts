@@ -119,7 +119,7 @@ describe.each([false, true])("calls (TLS: %p)", (isSecure) => {
   });
 });
 
-test("a stream ends with status UNKNOWN if its receiver throws", async () => {
+test("a stream ends with status UNKNOWN if the server's message handler throws", async () => {
   const { open, events, log } = await serve();
   const { received, receiver } = recordStream();
   open().stream("/t.T/ThrowOnMessage", receiver).send(bytes("x"));
@@ -299,7 +299,7 @@ describe("TLS", () => {
     const { server, events } = await serve({ isSecure: true });
     const { untrustedClient, client } = await testPki();
     for (const credentials of [untrustedClient, { ...client, certificate: undefined, key: undefined }]) {
-      const ended = new Promise<string>((resolve) => {
+      const receivedUntilClose = new Promise<string>((resolve) => {
         let received = "";
         const { authority: ca, certificate: cert, key } = credentials;
         const clientCertificate = cert === undefined || key === undefined ? {} : { cert, key };
@@ -317,7 +317,7 @@ describe("TLS", () => {
         socket.on("close", () => resolve(received));
         socket.write("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0");
       });
-      expect(await ended).toBe("");
+      expect(await receivedUntilClose).toBe("");
     }
     expect(events).toEqual([]);
   });
@@ -484,7 +484,8 @@ describe("HTTP/1.1 on the same port", () => {
 
 test("random frames affect only their own connection", async () => {
   const { server, open, log } = await serve();
-  const block = (list: string[][]) => encodeHeaders(list.map(([name = "", value = ""]) => [name, value] as const));
+  const encodeHeaderBlock = (list: string[][]) =>
+    encodeHeaders(list.map(([name = "", value = ""]) => [name, value] as const));
   const name = fc.constantFrom(":path", ":method", ":scheme", "content-type", "grpc-timeout", "te", "connection", "A");
   const value = fc.constantFrom(
     "/t.T/Echo",
@@ -511,7 +512,7 @@ test("random frames affect only their own connection", async () => {
   const anyFrame = fc.oneof(
     fc
       .tuple(list, id, fc.boolean())
-      .map(([list, id, isEnd]) => frame(frameType.headers, isEnd ? 5 : 4, id * 2 + 1, block(list))),
+      .map(([list, id, isEnd]) => frame(frameType.headers, isEnd ? 5 : 4, id * 2 + 1, encodeHeaderBlock(list))),
     fc
       .tuple(fc.uint8Array({ maxLength: 20 }), id, fc.integer({ min: 0, max: 2 }))
       .map(([payload, id, flags]) =>

@@ -73,7 +73,7 @@ class Server implements GrpcServer {
 
   async listen(): Promise<void> {
     this.#port = await this.#listener.listen();
-    this.#tick();
+    this.#scheduleKeepaliveTick();
   }
 
   get port(): number {
@@ -110,10 +110,10 @@ class Server implements GrpcServer {
     return connection.http2;
   }
 
-  #tick(): void {
+  #scheduleKeepaliveTick(): void {
     this.#ticker = this.#shared.options.clock.schedule(tickMs, () => {
       for (const connection of [...this.#connections]) connection.tick();
-      this.#tick();
+      this.#scheduleKeepaliveTick();
     });
   }
 }
@@ -151,7 +151,7 @@ class ServerConnection implements Http2ConnectionOwner, CallConnection {
     );
   }
 
-  opened(stream: Http2Stream, headers: HeaderList, isEnd: boolean): StreamOwner {
+  onStreamOpened(stream: Http2Stream, headers: HeaderList, isEnd: boolean): StreamOwner {
     // If a request has the same headers as the previous one, the HTTP/2 layer passes the same array again. The previous
     // parse result is then reused.
     if (headers !== this.#lastHeaders) {
@@ -175,9 +175,9 @@ class ServerConnection implements Http2ConnectionOwner, CallConnection {
     return call;
   }
 
-  changed(): void {}
+  onCapacityChanged(): void {}
 
-  ended(reason: string, isFault: boolean): void {
+  onClosed(reason: string, isFault: boolean): void {
     this.#onEnded();
     if (isFault) this.server.options.log.warn("closed a gRPC client's connection after an error", { reason });
   }

@@ -93,10 +93,10 @@ abstract class ServerCall implements StreamOwner, CallWithDeadline {
     return undefined;
   }
 
-  protected abstract message(message: Uint8Array): void;
-  protected abstract halfClosed(): void;
+  protected abstract onMessage(message: Uint8Array): void;
+  protected abstract onHalfClosed(): void;
   /** Called when the call ends before its handler has finished. */
-  protected abstract cancelled(): void;
+  protected abstract onCancelled(): void;
   protected abstract fail(error: GrpcError): void;
 
   data(bytes: Uint8Array, from: number, to: number, isEnd: boolean): void {
@@ -108,18 +108,18 @@ abstract class ServerCall implements StreamOwner, CallWithDeadline {
         isOneMessage(bytes, from, to) &&
         to - from - prefixBytes <= maxRequestBytes
       )
-        this.message(bytes.subarray(from + prefixBytes, to));
+        this.onMessage(bytes.subarray(from + prefixBytes, to));
       else if (to > from) {
         this.#reader ??= new MessageReader(maxRequestBytes, budget);
         this.#reader.read(bytes, from, to, (message) => {
-          this.message(message);
+          this.onMessage(message);
           return !this.isEnded;
         });
       }
       if (!isEnd || this.isEnded) return;
       if (this.#reader?.hasPartialMessage)
         throw new GrpcError(grpcCodes.internal, "The request ends in the middle of a message");
-      this.halfClosed();
+      this.onHalfClosed();
     } catch (error) {
       this.failWithThrownError(error);
       this.notifyCancelled();
@@ -137,7 +137,7 @@ abstract class ServerCall implements StreamOwner, CallWithDeadline {
 
   writable(): void {}
 
-  expired(): void {
+  onDeadlineExceeded(): void {
     if (this.isEnded) return;
     this.fail(new GrpcError(grpcCodes.deadlineExceeded, "The call's deadline was exceeded"));
     this.notifyCancelled();
@@ -169,7 +169,7 @@ abstract class ServerCall implements StreamOwner, CallWithDeadline {
 
   protected notifyCancelled(): void {
     try {
-      this.cancelled();
+      this.onCancelled();
     } catch (error) {
       this.connection.server.options.log.error("unexpected error while finishing a gRPC call", {
         path: this.path,
@@ -194,12 +194,12 @@ export class UnaryServerCall extends ServerCall implements UnaryCall {
     this.#cancelListener = listener;
   }
 
-  protected override message(message: Uint8Array): void {
+  protected override onMessage(message: Uint8Array): void {
     if (this.#request !== undefined) throw new GrpcError(grpcCodes.internal, "The request has more than one message");
     this.#request = message;
   }
 
-  protected override halfClosed(): void {
+  protected override onHalfClosed(): void {
     const request = this.#request;
     if (request === undefined) throw new GrpcError(grpcCodes.internal, "The request has no message");
     const result = this.#method.handle(request, this);
@@ -228,7 +228,7 @@ export class UnaryServerCall extends ServerCall implements UnaryCall {
     this.connection.http2.finish(this.stream, trailersOnlyResponse(error));
   }
 
-  protected override cancelled(): void {
+  protected override onCancelled(): void {
     // The handler is still running, so keep counting its stream against the connection's stream limit.
     if (this.#isRunning) this.connection.http2.lingeringStreams++;
     this.#cancelListener?.();
@@ -304,15 +304,15 @@ export class StreamCall extends ServerCall implements ServerStream {
     for (const resolve of waiters) resolve();
   }
 
-  protected override message(message: Uint8Array): void {
+  protected override onMessage(message: Uint8Array): void {
     this.#receiver?.message(message);
   }
 
-  protected override halfClosed(): void {
+  protected override onHalfClosed(): void {
     this.#receiver?.halfClosed();
   }
 
-  protected override cancelled(): void {
+  protected override onCancelled(): void {
     this.#receiver?.cancelled();
   }
 

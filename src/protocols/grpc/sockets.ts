@@ -70,7 +70,7 @@ export class Listener {
         options.log.debug("a client's TLS handshake failed", { error: error.message });
         socket.destroy();
       });
-      this.#setSecureContext = (renewed) => server.setSecureContext(serverContext(renewed));
+      this.#setSecureContext = (newTls) => server.setSecureContext(serverContext(newTls));
       this.#server = server;
     }
     this.#http1Server.on("request", (request: IncomingMessage, response: ServerResponse) =>

@@ -42,13 +42,13 @@ test("expires tracked calls on time using a single timer", () => {
   const clock = new ManualClock();
   const deadlines = new Deadlines(clock);
   const expired: [number, number][] = [];
-  const watch = (deadlineMs: number) => {
-    const call = { deadlineMs, expired: () => void expired.push([deadlineMs, clock.now()]) };
+  const watchCallWithDeadline = (deadlineMs: number) => {
+    const call = { deadlineMs, onDeadlineExceeded: () => void expired.push([deadlineMs, clock.now()]) };
     deadlines.watch(call);
     return call;
   };
-  for (const ms of [5000, 100, 3000, 101, 102]) watch(ms);
-  const unwatchedCall = watch(50);
+  for (const ms of [5000, 100, 3000, 101, 102]) watchCallWithDeadline(ms);
+  const unwatchedCall = watchCallWithDeadline(50);
   deadlines.unwatch(unwatchedCall);
   expect(clock.timers.size).toBe(1);
   clock.advance(10_000);
@@ -58,11 +58,11 @@ test("expires tracked calls on time using a single timer", () => {
     expect(at).toBeLessThanOrEqual(deadline + 5);
   }
   expect(clock.timers.size).toBe(0);
-  watch(10_000);
+  watchCallWithDeadline(10_000);
   expect(expired).toHaveLength(5);
   clock.advance(5);
   expect(expired).toHaveLength(6);
-  watch(20_000);
+  watchCallWithDeadline(20_000);
   deadlines.close();
   expect(clock.timers.size).toBe(0);
 });

@@ -3,12 +3,12 @@
 import type { Clock, Timer } from "../../env/clock.ts";
 
 /** The length of each grpc-timeout unit in milliseconds (PROTOCOL-HTTP2.md, "Timeout"). */
-const units: Readonly<Record<string, number>> = { H: 3_600_000, M: 60_000, S: 1000, m: 1, u: 0.001, n: 0.000001 };
+const msPerUnit: Readonly<Record<string, number>> = { H: 3_600_000, M: 60_000, S: 1000, m: 1, u: 0.001, n: 0.000001 };
 
 /** Parses a grpc-timeout value into milliseconds. Returns undefined if the value is invalid. */
 export function parseTimeout(text: string): number | undefined {
   if (!/^\d{1,8}[HMSmun]$/.test(text)) return undefined;
-  return Number(text.slice(0, -1)) * (units[text.slice(-1)] ?? 0);
+  return Number(text.slice(0, -1)) * (msPerUnit[text.slice(-1)] ?? 0);
 }
 
 /** Formats a grpc-timeout value. The header allows at most eight digits, so long timeouts lose precision. */
@@ -23,7 +23,7 @@ export interface CallWithDeadline {
   /** The deadline, as a time on the monotonic clock. */
   readonly deadlineMs: number;
   /** Called when the deadline has passed. The call is then no longer tracked. */
-  expired(): void;
+  onDeadlineExceeded(): void;
 }
 
 /** How late a deadline may fire. The slack lets nearby deadlines share one timer. */
@@ -78,6 +78,6 @@ export class Deadlines {
     }
     for (const call of expiredCalls) this.#watched.delete(call);
     if (this.#watched.size > 0) this.#arm(nextDeadlineMs);
-    for (const call of expiredCalls) call.expired();
+    for (const call of expiredCalls) call.onDeadlineExceeded();
   }
 }

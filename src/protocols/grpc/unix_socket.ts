@@ -18,9 +18,9 @@ export function connectUnix(path: string): Socket {
     return new Socket().destroy(error instanceof Error ? error : undefined);
   }
   const socket = connect({ path: `/proc/self/fd/${directoryFd}/${basename(path)}` });
-  const close = () => {
-    socket.off("connect", close).off("close", close);
+  const closeDirectory = () => {
+    socket.off("connect", closeDirectory).off("close", closeDirectory);
     closeSync(directoryFd);
   };
-  return socket.once("connect", close).once("close", close);
+  return socket.once("connect", closeDirectory).once("close", closeDirectory);
 }

@@ -26,7 +26,7 @@ import {
 const { data, headers, priority, rstStream, settings, pushPromise, ping, goaway, windowUpdate, continuation } =
   frameType;
 const { endStream, endHeaders, padded } = flag;
-const openingFrame = (id: number, flags = 0) => frame(headers, flags | endHeaders, id, requestHeaders);
+const headersFrame = (id: number, flags = 0) => frame(headers, flags | endHeaders, id, requestHeaders);
 
 test("a server sends its SETTINGS, and acknowledges the client's SETTINGS and PING", () => {
   const { wire, receive } = rawServer({ maxStreams: 7 });
@@ -51,7 +51,7 @@ test("the output of one event-loop tick is sent in one write", () => {
   receive(
     Buffer.concat(
       Array.from({ length: 50 }, (_, at) =>
-        Buffer.concat([openingFrame(at * 2 + 1), frame(data, endStream, at * 2 + 1, Buffer.from("x"))]),
+        Buffer.concat([headersFrame(at * 2 + 1), frame(data, endStream, at * 2 + 1, Buffer.from("x"))]),
       ),
     ),
   );
@@ -65,7 +65,7 @@ test("the output of one event-loop tick is sent in one write", () => {
 
 test("a server responds to a complete request with data and trailers", () => {
   const { wire, receive, owner, connection } = connectedServer();
-  receive(openingFrame(1), frame(data, 0, 1, Buffer.from("ab")), frame(data, endStream, 1));
+  receive(headersFrame(1), frame(data, 0, 1, Buffer.from("ab")), frame(data, endStream, 1));
   // Each event starts with the stream ID. "opened" is followed by the number of headers, and "data" by the number of
   // bytes.
   expect(owner.events).toEqual(["1 opened 6", "1 data 2", "1 data 0 end"]);
@@ -78,7 +78,7 @@ test("a server responds to a complete request with data and trailers", () => {
 
 test("a server resets the stream with NO_ERROR if the response ends before the request", () => {
   const { wire, receive, owner, connection } = connectedServer();
-  receive(openingFrame(1));
+  receive(headersFrame(1));
   const [stream] = owner.streams;
   if (stream) connection.respondUnary(stream, requestHeaders, Buffer.from("x"), encodeHeaders([["grpc-status", "0"]]));
   receive(
@@ -148,10 +148,10 @@ describe("a connection error causes GOAWAY", () => {
     ["DATA on an idle stream", protocolError, [frame(data, 0, 5, Buffer.from("x"))]],
     ["DATA on stream 0", protocolError, [frame(data, 0, 0, Buffer.from("x"))]],
     ["DATA on a server-initiated stream", protocolError, [frame(data, 0, 2, Buffer.from("x"))]],
-    ["more padding than payload", protocolError, [openingFrame(1), frame(data, padded, 1, Uint8Array.of(3, 0, 0))]],
-    ["a padded frame without a pad length", protocolError, [openingFrame(1), frame(data, padded, 1)]],
-    ["HEADERS on stream 0", protocolError, [openingFrame(0)]],
-    ["HEADERS on an even stream", protocolError, [openingFrame(2)]],
+    ["more padding than payload", protocolError, [headersFrame(1), frame(data, padded, 1, Uint8Array.of(3, 0, 0))]],
+    ["a padded frame without a pad length", protocolError, [headersFrame(1), frame(data, padded, 1)]],
+    ["HEADERS on stream 0", protocolError, [headersFrame(0)]],
+    ["HEADERS on an even stream", protocolError, [headersFrame(2)]],
     [
       "HEADERS with truncated priority fields",
       frameSizeError,
@@ -170,7 +170,7 @@ describe("a connection error causes GOAWAY", () => {
     ],
     ["CONTINUATION without HEADERS", protocolError, [frame(continuation, endHeaders, 1, requestHeaders)]],
     ["RST_STREAM on an idle stream", protocolError, [frame(rstStream, 0, 1, uint32(8))]],
-    ["RST_STREAM with the wrong length", frameSizeError, [openingFrame(1), frame(rstStream, 0, 1, Buffer.alloc(5))]],
+    ["RST_STREAM with the wrong length", frameSizeError, [headersFrame(1), frame(rstStream, 0, 1, Buffer.alloc(5))]],
     ["SETTINGS on a stream", protocolError, [frame(settings, 0, 1)]],
     ["SETTINGS with the wrong length", frameSizeError, [frame(settings, 0, 0, Buffer.alloc(5))]],
     ["a SETTINGS ACK with a payload", frameSizeError, [frame(settings, flag.ack, 0, settingsPayload([3, 1]))]],
@@ -194,7 +194,7 @@ describe("a connection error causes GOAWAY", () => {
     ["PING with the wrong length", frameSizeError, [frame(ping, 0, 0, Buffer.alloc(7))]],
     ["GOAWAY on a stream", protocolError, [frame(goaway, 0, 1, Buffer.alloc(8))]],
     ["GOAWAY too short", frameSizeError, [frame(goaway, 0, 0, Buffer.alloc(7))]],
-    ["PUSH_PROMISE", protocolError, [openingFrame(1), frame(pushPromise, endHeaders, 1, Buffer.alloc(4))]],
+    ["PUSH_PROMISE", protocolError, [headersFrame(1), frame(pushPromise, endHeaders, 1, Buffer.alloc(4))]],
     ["WINDOW_UPDATE with the wrong length", frameSizeError, [frame(windowUpdate, 0, 0, Buffer.alloc(3))]],
     ["WINDOW_UPDATE by 0", protocolError, [frame(windowUpdate, 0, 0, uint32(0))]],
     ["WINDOW_UPDATE on an idle stream", protocolError, [frame(windowUpdate, 0, 1, uint32(1))]],
@@ -212,7 +212,7 @@ describe("a connection error causes GOAWAY", () => {
     for (const { id } of owner.streams) expect(owner.events.at(-1)).toBe(`${id} closed ${code} true`);
     // Later frames are ignored, and nothing more is sent.
     const written = wire.bytesWritten;
-    receive(openingFrame(99));
+    receive(headersFrame(99));
     expect(wire.bytesWritten).toBe(written);
   });
 
@@ -221,7 +221,7 @@ describe("a connection error causes GOAWAY", () => {
     http1.receive(Buffer.from("GET / HTTP/1.1\r\n\r\n"));
     expect(http1.wire.goawayCode).toBe(protocolError);
     const withoutSettings = rawServer();
-    withoutSettings.receive(preface, openingFrame(1));
+    withoutSettings.receive(preface, headersFrame(1));
     expect(withoutSettings.wire.goawayCode).toBe(protocolError);
   });
 });
@@ -229,17 +229,17 @@ describe("a connection error causes GOAWAY", () => {
 describe("a stream error resets only that stream", () => {
   test.each<[string, number, Uint8Array[]]>([
     ["DATA after END_STREAM", errorCode.streamClosed, [frame(data, endStream, 1), frame(data, 0, 1, Buffer.from("x"))]],
-    ["HEADERS after END_STREAM", errorCode.streamClosed, [frame(data, endStream, 1), openingFrame(1)]],
+    ["HEADERS after END_STREAM", errorCode.streamClosed, [frame(data, endStream, 1), headersFrame(1)]],
     ["WINDOW_UPDATE by 0", errorCode.protocolError, [frame(windowUpdate, 0, 1, uint32(0))]],
     ["a window above 2^31 - 1", errorCode.flowControlError, [frame(windowUpdate, 0, 1, uint32(2 ** 31 - 1))]],
   ])("%s", (_, code, frames) => {
     const server = connectedServer();
     server.owner.shouldEcho = false;
-    server.receive(openingFrame(1), ...frames);
+    server.receive(headersFrame(1), ...frames);
     expect(server.wire.resets()).toEqual(new Map([[1, code]]));
     expect(server.owner.events.at(-1)).toBe(`1 closed ${code} true`);
     server.owner.shouldEcho = true;
-    server.receive(openingFrame(3), frame(data, endStream, 3, Buffer.from("x")));
+    server.receive(headersFrame(3), frame(data, endStream, 3, Buffer.from("x")));
     expect(server.wire.framesOfType(data)).toHaveLength(1);
     expect(server.wire.goawayCode).toBeUndefined();
   });
@@ -247,7 +247,7 @@ describe("a stream error resets only that stream", () => {
 
 describe("abusive peers are limited", () => {
   const empty = new Uint8Array();
-  const completeRequest = (id: number) => openingFrame(id, endStream);
+  const completeRequest = (id: number) => headersFrame(id, endStream);
   test.each<[string, (at: number) => Uint8Array[]]>([
     ["PING", () => [frame(ping, 0, 0, Buffer.alloc(8))]],
     ["SETTINGS", () => [frame(settings, 0, 0)]],
@@ -264,7 +264,7 @@ describe("abusive peers are limited", () => {
   ])("a flood of %s", (_, frames) => {
     const { wire, receive, owner, time } = connectedServer();
     owner.shouldEcho = false;
-    receive(openingFrame(1));
+    receive(headersFrame(1));
     let sent = 0;
     for (; sent < 10_000 && wire.goawayCode === undefined; sent++) receive(...frames(sent));
     expect(wire.goawayCode).toBe(errorCode.enhanceYourCalm);
@@ -310,31 +310,31 @@ describe("abusive peers are limited", () => {
     ]);
     receive(frame(headers, endHeaders | endStream, 1, bomb));
     expect(owner.events[0]).toBe("1 opened 0 end");
-    receive(openingFrame(3));
+    receive(headersFrame(3));
     expect(owner.events.at(-1)).toBe("3 opened 6");
     expect(wire.goawayCode).toBeUndefined();
   });
 
   test("streams above the limit are refused, and a reset stream counts towards the limit until its handler finishes", () => {
     const { receive, owner, wire, connection } = connectedServer({ maxStreams: 2 });
-    receive(openingFrame(1), openingFrame(3), openingFrame(5));
+    receive(headersFrame(1), headersFrame(3), headersFrame(5));
     expect(wire.resets()).toEqual(new Map([[5, errorCode.refusedStream]]));
     receive(frame(rstStream, 0, 1, uint32(8)));
     connection.lingeringStreams++;
-    receive(openingFrame(7));
+    receive(headersFrame(7));
     expect(wire.resets().get(7)).toBe(errorCode.refusedStream);
     connection.lingeringStreams--;
-    receive(openingFrame(9));
+    receive(headersFrame(9));
     expect(owner.streams.map(({ id }) => id)).toEqual([1, 3, 9]);
   });
 
   test("the server stops reading from a peer that does not read", () => {
     const { receive, wire, connection } = connectedServer({}, [setting.initialWindowSize, 2 ** 31 - 1]);
     receive(frame(windowUpdate, 0, 0, uint32(2 ** 30)));
-    wire.isStuck = true;
+    wire.isSendBufferStalled = true;
     const part = Buffer.alloc(16_384);
     for (let id = 1; id < 200; id += 2)
-      receive(openingFrame(id), frame(data, 0, id, part), frame(data, endStream, id, part));
+      receive(headersFrame(id), frame(data, 0, id, part), frame(data, endStream, id, part));
     // The server has 3 MB to echo, but stops writing DATA once the transport has buffered 512 KB. It stops reading only
     // at a higher threshold of 1 MB.
     expect(wire.bufferedAmount).toBeGreaterThan(500_000);
@@ -344,7 +344,7 @@ describe("abusive peers are limited", () => {
     receive(frame(ping, 0, 0, Buffer.alloc(8)));
     expect(wire.isPaused).toBe(true);
     wire.bufferedAmount = 0;
-    wire.isStuck = false;
+    wire.isSendBufferStalled = false;
     connection.drained();
     receive();
     expect(wire.isPaused).toBe(false);
@@ -356,7 +356,7 @@ describe("flow control", () => {
   test("never sends more than the stream and connection windows allow", () => {
     const { receive, wire, owner } = connectedServer({}, [setting.initialWindowSize, 10]);
     owner.shouldEcho = false;
-    receive(openingFrame(1));
+    receive(headersFrame(1));
     const [stream] = owner.streams;
     const connection = owner.connection;
     if (!stream || !connection) throw new Error("no stream");
@@ -386,7 +386,7 @@ describe("flow control", () => {
   test("the connection's window is used to the last byte", () => {
     const { receive, wire, owner, connection } = connectedServer({}, [setting.initialWindowSize, 1 << 20]);
     owner.shouldEcho = false;
-    receive(openingFrame(1), openingFrame(3));
+    receive(headersFrame(1), headersFrame(3));
     const [first, second] = owner.streams;
     if (!first || !second) throw new Error("no streams");
     for (const size of [16_384, 16_384, 16_384, 16_373]) connection.sendMessage(first, Buffer.alloc(size - 5));
@@ -406,7 +406,7 @@ describe("flow control", () => {
   test("data waiting for the transport is sent before newer data", () => {
     const { receive, wire, owner, connection } = connectedServer();
     owner.shouldEcho = false;
-    receive(openingFrame(1), openingFrame(3));
+    receive(headersFrame(1), headersFrame(3));
     const [first, second] = owner.streams;
     if (!first || !second) throw new Error("no streams");
     wire.bufferedAmount = 600_000;
@@ -420,7 +420,7 @@ describe("flow control", () => {
   test("blocked streams share the connection window round-robin", () => {
     const { receive, wire, owner, connection } = connectedServer({}, [setting.initialWindowSize, 1 << 20]);
     owner.shouldEcho = false;
-    receive(openingFrame(1), openingFrame(3));
+    receive(headersFrame(1), headersFrame(3));
     for (const stream of owner.streams) connection.sendMessage(stream, Buffer.alloc(100_000));
     receive();
     const dataStreamIds = () => wire.framesOfType(data).map(({ streamId }) => streamId);
@@ -433,7 +433,7 @@ describe("flow control", () => {
   test("a stream is reset if the peer exceeds its window", () => {
     const server = connectedServer({ streamWindowBytes: 1000 });
     server.owner.shouldEcho = false;
-    server.receive(openingFrame(1), frame(data, 0, 1, Buffer.alloc(400)), frame(data, 0, 1, Buffer.alloc(600)));
+    server.receive(headersFrame(1), frame(data, 0, 1, Buffer.alloc(400)), frame(data, 0, 1, Buffer.alloc(600)));
     expect(
       server.wire
         .framesOfType(windowUpdate)
@@ -448,7 +448,7 @@ describe("flow control", () => {
     const limits = { usesManualFlowControl: true, streamWindowBytes: 100_000, connectionWindowBytes: 100_000 };
     const { receive, wire, owner, connection, ticks } = connectedServer(limits);
     owner.shouldEcho = false;
-    receive(openingFrame(1), openingFrame(3));
+    receive(headersFrame(1), headersFrame(3));
     const windowIncrements = (id: number) =>
       wire
         .framesOfType(windowUpdate)
@@ -474,7 +474,7 @@ describe("flow control", () => {
   test("window updates are sent in large batches", () => {
     const { receive, wire, owner } = connectedServer({ connectionWindowBytes: 100_000 });
     owner.shouldEcho = false;
-    receive(openingFrame(1));
+    receive(headersFrame(1));
     for (let sent = 0; sent < 100; sent++) receive(frame(data, 0, 1, Buffer.alloc(10_000)));
     const updates = wire.framesOfType(windowUpdate).filter(({ streamId }) => streamId === 0);
     expect(wire.goawayCode).toBeUndefined();
@@ -485,7 +485,7 @@ describe("flow control", () => {
 
 test("a smaller header table size is acknowledged once, before the next headers", () => {
   const { receive, wire } = connectedServer({}, [setting.headerTableSize, 0]);
-  receive(openingFrame(1), frame(data, endStream, 1), openingFrame(3), frame(data, endStream, 3));
+  receive(headersFrame(1), frame(data, endStream, 1), headersFrame(3), frame(data, endStream, 3));
   expect(wire.framesOfType(headers).map(({ payload }) => payload[0] === 0x20)).toEqual([true, false]);
   expect(wire.framesOfType(headers).map(headersOf)).toEqual([["grpc-status: 0"], ["grpc-status: 0"]]);
 });
@@ -493,7 +493,7 @@ test("a smaller header table size is acknowledged once, before the next headers"
 test("headers larger than a frame are split into CONTINUATION frames", () => {
   const { receive, wire, owner, connection } = connectedServer({}, [setting.headerTableSize, 0]);
   owner.shouldEcho = false;
-  receive(openingFrame(1));
+  receive(headersFrame(1));
   const [stream] = owner.streams;
   if (stream) connection.finish(stream, encodeHeaders([["grpc-message", "x".repeat(40_000)]]));
   receive();
@@ -510,9 +510,9 @@ test("headers larger than a frame are split into CONTINUATION frames", () => {
 describe("shutdown", () => {
   test("after GOAWAY, a server finishes its open streams and ignores new ones", () => {
     const { receive, wire, owner, connection } = connectedServer();
-    receive(openingFrame(1));
+    receive(headersFrame(1));
     connection.closeGracefully("over");
-    receive(openingFrame(3), frame(data, endStream, 3, Buffer.from("x")));
+    receive(headersFrame(3), frame(data, endStream, 3, Buffer.from("x")));
     expect(wire.framesOfType(goaway).map(({ payload }) => readUint32(payload, 0))).toEqual([1]);
     expect(owner.events).toEqual(["1 opened 6"]);
     expect(wire.isEnded).toBe(false);
@@ -524,7 +524,7 @@ describe("shutdown", () => {
 
   test("when the transport closes, the streams are notified before the connection's owner", () => {
     const { receive, owner, connection } = connectedServer();
-    receive(openingFrame(1), openingFrame(3));
+    receive(headersFrame(1), headersFrame(3));
     connection.lost("reset");
     connection.lost("again");
     expect(owner.events.slice(2)).toEqual(["1 closed 0 true", "3 closed 0 true"]);
@@ -537,7 +537,7 @@ test("an output buffer is not reused until the transport has released it", () =>
   const { receive, wire, owner, connection } = connectedServer({}, [setting.initialWindowSize, 1 << 20]);
   wire.write = (bytes: Uint8Array, onReleased?: () => void) => void written.push({ bytes, onReleased });
   owner.shouldEcho = false;
-  receive(frame(windowUpdate, 0, 0, uint32(1 << 20)), openingFrame(1));
+  receive(frame(windowUpdate, 0, 0, uint32(1 << 20)), headersFrame(1));
   const [stream] = owner.streams;
   if (!stream) throw new Error("no stream");
   const payloadOf = (letter: string) => Buffer.alloc(60_000, letter);
@@ -587,11 +587,11 @@ function connectedPair(
     serverOwner,
   );
   const clientOwner: Http2ConnectionOwner = {
-    opened: () => {
+    onStreamOpened: () => {
       throw new Error("a server opens no streams");
     },
-    changed: () => undefined,
-    ended: (reason) => {
+    onCapacityChanged: () => undefined,
+    onClosed: (reason) => {
       throw new Error(`The client's connection ended: ${reason}`);
     },
   };
@@ -695,11 +695,12 @@ describe("a client", () => {
       wire,
       { role: "client", defer: ticks.defer, monotonicMs: () => 0 },
       {
-        opened: () => {
+        onStreamOpened: () => {
           throw new Error("a server opens no streams");
         },
-        changed: () => void events.push(`changed ${connection.acceptsStreams} ${connection.hasStreamCapacity}`),
-        ended: (reason) => void events.push(`ended ${reason}`),
+        onCapacityChanged: () =>
+          void events.push(`changed ${connection.acceptsStreams} ${connection.hasStreamCapacity}`),
+        onClosed: (reason) => void events.push(`ended ${reason}`),
       },
     );
     const start = (name: string) =>
@@ -727,7 +728,7 @@ describe("a client", () => {
     expect(wire.frames.map(({ type }) => type)).toEqual([settings, windowUpdate, headers, data, settings]);
     start("b");
     expect(connection.hasStreamCapacity).toBe(false);
-    receive(openingFrame(1), frame(data, 0, 1, withGrpcPrefix(Buffer.from("x"))), openingFrame(1, endStream));
+    receive(headersFrame(1), frame(data, 0, 1, withGrpcPrefix(Buffer.from("x"))), headersFrame(1, endStream));
     expect(events).toEqual(["changed true true", "a headers", "a data 6", "a headers end", "changed true true"]);
   });
 
@@ -741,7 +742,7 @@ describe("a client", () => {
       `b closed ${errorCode.refusedStream} false`,
     ]);
     expect(events.at(-1)).toBe("changed false true");
-    receive(openingFrame(1, endStream));
+    receive(headersFrame(1, endStream));
     expect(events.slice(-3)).toEqual(["a headers end", "changed false true", "ended no stream is left"]);
     expect(wire.isEnded).toBe(true);
   });
@@ -771,9 +772,9 @@ describe("arbitrary bytes", () => {
     )
     .map(([type, flags, id, payload]) => frame(type, flags, id, payload));
   const validFrame = fc.constantFrom(
-    openingFrame(1),
-    openingFrame(3),
-    openingFrame(5, endStream),
+    headersFrame(1),
+    headersFrame(3),
+    headersFrame(5, endStream),
     frame(data, 0, 1, withGrpcPrefix(Buffer.from("abc"))),
     frame(data, endStream, 3),
     frame(rstStream, 0, 1, uint32(8)),
@@ -812,11 +813,11 @@ describe("arbitrary bytes", () => {
           wire,
           { role: "client", defer: ticks.defer, monotonicMs: () => 0 },
           {
-            opened: () => {
+            onStreamOpened: () => {
               throw new Error("a server opens no streams");
             },
-            changed: () => undefined,
-            ended: (reason) => void closeReasons.push(reason),
+            onCapacityChanged: () => undefined,
+            onClosed: (reason) => void closeReasons.push(reason),
           },
         );
         const noopOwner = {

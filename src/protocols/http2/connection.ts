@@ -96,11 +96,11 @@ export interface Http2ConnectionOwner {
    * The peer has opened a stream. Repeated header blocks may yield the same `headers` object, so callers can cache by
    * identity.
    */
-  opened(stream: Http2Stream, headers: HeaderList, isEnd: boolean): StreamOwner;
+  onStreamOpened(stream: Http2Stream, headers: HeaderList, isEnd: boolean): StreamOwner;
   /** Called when the connection may have capacity for more streams, or when it stops accepting new streams. */
-  changed(): void;
+  onCapacityChanged(): void;
   /** The connection has closed, and all streams have been notified. `isFault` means a protocol or internal error. */
-  ended(reason: string, isFault: boolean): void;
+  onClosed(reason: string, isFault: boolean): void;
 }
 
 /** Receives a stream's events, in order. */
@@ -112,7 +112,7 @@ export interface StreamOwner {
    * The stream was aborted, and no further events follow. `mayHaveBeenProcessed` is false only if the peer certainly
    * did not process the request.
    */
-  closed(code: number, reason: string, mayBeProcessed: boolean): void;
+  closed(code: number, reason: string, mayHaveBeenProcessed: boolean): void;
   /** Backpressure has ended, so the owner may send again. */
   writable(): void;
 }
@@ -164,7 +164,7 @@ export const discardMs = 2000;
 
 const emptyBytes = new Uint8Array();
 const pingPayload = Buffer.from("wherry\0\0", "latin1");
-const messagePrefixBytes = 5;
+const grpcPrefixBytes = 5;
 const priorityBytes = 5;
 
 /**
@@ -445,8 +445,8 @@ export class Http2Connection implements FrameSink, HeaderSink {
   request(owner: StreamOwner, headers: Uint8Array, message: Uint8Array): Http2Stream {
     const stream = this.#createLocalStream(owner);
     this.#writeHeadersFrame(stream.id, headers, 0);
-    if (this.#canSendNow(stream, messagePrefixBytes + message.length)) {
-      this.#writeDataFrame(stream, messagePrefixBytes, message, flag.endStream);
+    if (this.#canSendNow(stream, grpcPrefixBytes + message.length)) {
+      this.#writeDataFrame(stream, grpcPrefixBytes, message, flag.endStream);
       stream.localEnded = true;
     } else {
       this.sendMessage(stream, message);
@@ -469,11 +469,11 @@ export class Http2Connection implements FrameSink, HeaderSink {
   /** Like `send`, but adds gRPC's message prefix without an extra copy. */
   sendMessage(stream: Http2Stream, message: Uint8Array): void {
     if (stream.isClosed || stream.localEnded || stream.pendingEnd !== undefined) return;
-    if (this.#canSendNow(stream, messagePrefixBytes + message.length)) {
-      this.#writeDataFrame(stream, messagePrefixBytes, message, 0);
+    if (this.#canSendNow(stream, grpcPrefixBytes + message.length)) {
+      this.#writeDataFrame(stream, grpcPrefixBytes, message, 0);
       return;
     }
-    const prefix = new Uint8Array(messagePrefixBytes);
+    const prefix = new Uint8Array(grpcPrefixBytes);
     putUint32(prefix, 1, message.length);
     this.#enqueue(stream, prefix, message);
   }
@@ -632,7 +632,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
   /** Writes a DATA frame. `prefixBytes` is the size of the gRPC message prefix to prepend, or 0 for no prefix. */
   #writeDataFrame(
     stream: Http2Stream,
-    prefixBytes: 0 | typeof messagePrefixBytes,
+    prefixBytes: 0 | typeof grpcPrefixBytes,
     bytes: Uint8Array,
     flags: number,
   ): void {
@@ -813,13 +813,13 @@ export class Http2Connection implements FrameSink, HeaderSink {
   }
 
   #afterStreamRemoved(): void {
-    if (!this.#isServer) this.#owner.changed();
+    if (!this.#isServer) this.#owner.onCapacityChanged();
     if (this.#isGoingAway) this.#closeIfNoStreams();
   }
 
-  #abortStream(stream: Http2Stream, code: number, reason: string, mayBeProcessed: boolean): void {
+  #abortStream(stream: Http2Stream, code: number, reason: string, mayHaveBeenProcessed: boolean): void {
     this.#releaseStream(stream);
-    stream.owner.closed(code, reason, mayBeProcessed);
+    stream.owner.closed(code, reason, mayHaveBeenProcessed);
     this.#afterStreamRemoved();
   }
 
@@ -869,7 +869,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
       this.#notifySent(stream);
       stream.owner.closed(code, reason, true);
     }
-    this.#owner.ended(reason, isFault);
+    this.#owner.onClosed(reason, isFault);
   }
 
   // Input
@@ -1078,7 +1078,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     if (!isEnd) newStream.expectedBytes = declaredLength(headers);
     this.#streams.add(streamId, newStream);
     this.#controlFrameLimiter.addTokens(2);
-    newStream.owner = this.#owner.opened(newStream, headers, isEnd);
+    newStream.owner = this.#owner.onStreamOpened(newStream, headers, isEnd);
   }
 
   #decode(bytes: Uint8Array, from: number, to: number): HeaderList {
@@ -1178,7 +1178,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     putFrameHeader(this.#out, at, 0, frameType.settings, flag.ack, 0);
     this.#hasPeerSettings = true;
     this.#sendQueuedData();
-    this.#owner.changed();
+    this.#owner.onCapacityChanged();
   }
 
   #applySetting(name: number, value: number): void {
@@ -1216,7 +1216,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
       for (const stream of unprocessed) this.#abortStream(stream, errorCode.refusedStream, reason, false);
     }
     if (this.#isClosed) return;
-    this.#owner.changed();
+    this.#owner.onCapacityChanged();
     this.#closeIfNoStreams();
   }
 }

@@ -65,7 +65,7 @@ export class FakeTransport implements ByteDuplex {
   bytesWritten = 0;
   bufferedAmount = 0;
   /** If true, written bytes stay in `bufferedAmount`. */
-  isStuck = false;
+  isSendBufferStalled = false;
   isEnded = false;
   isPaused = false;
   readonly #reader = new FrameReader(1 << 20);
@@ -79,7 +79,7 @@ export class FakeTransport implements ByteDuplex {
   write(bytes: Uint8Array): void {
     this.writes++;
     this.bytesWritten += bytes.length;
-    if (this.isStuck) this.bufferedAmount += bytes.length;
+    if (this.isSendBufferStalled) this.bufferedAmount += bytes.length;
     const skipped = Math.min(this.#bytesToSkip, bytes.length);
     this.#bytesToSkip -= skipped;
     this.#reader.read(bytes.subarray(skipped), {
@@ -139,7 +139,7 @@ export class EchoOwner implements Http2ConnectionOwner {
   shouldEcho = true;
   connection: Http2Connection | undefined;
 
-  opened(stream: Http2Stream, headers: HeaderList, isEnd: boolean): StreamOwner {
+  onStreamOpened(stream: Http2Stream, headers: HeaderList, isEnd: boolean): StreamOwner {
     this.streams.push(stream);
     this.headers.push(headers);
     this.events.push(`${stream.id} opened ${headers.length / 2}${isEnd ? " end" : ""}`);
@@ -155,9 +155,9 @@ export class EchoOwner implements Http2ConnectionOwner {
     };
   }
 
-  changed(): void {}
+  onCapacityChanged(): void {}
 
-  ended(reason: string, isFault: boolean): void {
+  onClosed(reason: string, isFault: boolean): void {
     this.closeReasons.push(`${isFault ? "fault: " : ""}${reason}`);
   }
 }

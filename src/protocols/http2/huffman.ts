@@ -5,7 +5,7 @@ import { Buffer } from "node:buffer";
  * canonical Huffman code, so the codes can be derived from these lengths.
  */
 // biome-ignore format: a table
-const lengths = [
+const codeLengths = [
   13, 23, 28, 28, 28, 28, 28, 28, 28, 24, 30, 28, 28, 30, 28, 28, 28, 28, 28, 28, 28, 28, 30, 28, 28, 28, 28, 28, 28, 28, 28, 28,
   6, 10, 10, 12, 13, 6, 8, 11, 10, 10, 8, 11, 8, 6, 6, 6, 5, 5, 5, 6, 6, 6, 6, 6, 6, 6, 7, 8, 15, 6, 12, 10,
   13, 6, 7, 7, 7, 7, 7, 7, 7, 7, 7, 7, 7, 7, 7, 7, 7, 7, 7, 7, 7, 7, 7, 7, 8, 7, 8, 13, 19, 13, 14, 6,
@@ -20,8 +20,8 @@ const endOfString = 256;
 
 /** The Huffman code of each symbol, with its length in bits. */
 export const huffmanCodes: readonly { readonly code: number; readonly bits: number }[] = (() => {
-  const codes = lengths.map((bits) => ({ code: 0, bits }));
-  const order = codes.map((_, symbol) => symbol).sort((a, b) => (lengths[a] ?? 0) - (lengths[b] ?? 0) || a - b);
+  const codes = codeLengths.map((bits) => ({ code: 0, bits }));
+  const order = codes.map((_, symbol) => symbol).sort((a, b) => (codeLengths[a] ?? 0) - (codeLengths[b] ?? 0) || a - b);
   let code = 0;
   let previousBits = 0;
   for (const symbol of order) {

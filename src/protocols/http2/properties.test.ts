@@ -160,10 +160,10 @@ describe("a server receiving random frames", () => {
     const limits = { maxStreams: 4, streamWindowBytes: windowBytes, connectionWindowBytes: 2 * windowBytes };
     const server = connectedServer({ ...limits, usesManualFlowControl: true, clock: new VirtualClock() });
     const { connection, owner, wire, ticks } = server;
-    const originalOpened = owner.opened.bind(owner);
+    const originalOpened = owner.onStreamOpened.bind(owner);
     const unread = new Map<{ isClosed: boolean }, number>();
     const bodies = new Bun.CryptoHasher("sha1");
-    owner.opened = (stream, list, isEnd) => {
+    owner.onStreamOpened = (stream, list, isEnd) => {
       const echo = originalOpened(stream, list, isEnd);
       if (stream.id === 3) connection.respond(stream, encodeHeaderList([":status", "413"]), new Uint8Array(9));
       return {
@@ -221,7 +221,7 @@ describe("with node:http2 as the client", () => {
         transport,
         { ...options, role: "server", usesManualFlowControl: true, streamWindowBytes: 65_535 },
         {
-          opened(stream, list) {
+          onStreamOpened(stream, list) {
             const custom = list.filter((_, at) => list[at - (at % 2)]?.startsWith("x-"));
             connection.sendHeaders(stream, encodeHeaderList([":status", "200", ...custom]));
             return {
@@ -233,8 +233,8 @@ describe("with node:http2 as the client", () => {
               },
             };
           },
-          changed() {},
-          ended() {},
+          onCapacityChanged() {},
+          onClosed() {},
         },
       );
       transport.pipeTo(connection);

@@ -112,7 +112,7 @@ export function repeated<T, Input>(
   return { number, valueType: { type: "message", message: getMessage }, repeated: true, inOneof: false };
 }
 /** Turns a scalar field into a repeated field. */
-export function list<T>(field: Field<T, T>): Field<readonly T[], readonly T[]> {
+export function repeatedScalar<T>(field: Field<T, T>): Field<readonly T[], readonly T[]> {
   const { number, valueType, protoName } = field;
   return { ...numberAndName(number, protoName), valueType, repeated: true, inOneof: false };
 }
@@ -328,7 +328,7 @@ function messageCodec(message: () => Message): ValueCodec {
     defaultValue: undefined,
     read(reader) {
       const { end } = reader;
-      reader.end = reader.lengthDelimitedEnd();
+      reader.end = reader.readValueEndOffset();
       if (++reader.depth > maxDepth) throw new MalformedMessage(`A message is nested deeper than ${maxDepth}`);
       const value = message().codec.read(reader);
       reader.depth--;
@@ -347,19 +347,19 @@ function messageCodec(message: () => Message): ValueCodec {
 function tableCodec(name: string, fields: Readonly<Record<string, Field>>, customWriter?: CustomWriter): Codec {
   const entries = Object.entries(fields)
     .map(([propertyName, field]) => {
-      const value = codecOf(field.valueType);
-      return { propertyName, field, value, tag: field.number * 8 + value.wire };
+      const valueCodec = codecOf(field.valueType);
+      return { propertyName, field, valueCodec, tag: field.number * 8 + valueCodec.wire };
     })
     .sort((a, b) => a.field.number - b.field.number);
   const defaults: Record<string, unknown> = {};
-  for (const { propertyName, field, value } of entries)
-    defaults[propertyName] = field.repeated ? noItems : field.inOneof ? undefined : value.defaultValue;
+  for (const { propertyName, field, valueCodec } of entries)
+    defaults[propertyName] = field.repeated ? noItems : field.inOneof ? undefined : valueCodec.defaultValue;
   const byNumber: ((typeof entries)[number] | undefined)[] = [];
   for (const entry of entries) byNumber[entry.field.number] = entry;
   // WireWriter writes backwards, so the fields are written in reverse order.
-  const writers = [...entries].reverse().map(({ propertyName, field, value, tag }) => ({
+  const writers = [...entries].reverse().map(({ propertyName, field, valueCodec, tag }) => ({
     propertyName,
-    write: fieldWriter(field, value, tag),
+    write: fieldWriter(field, valueCodec, tag),
   }));
 
   return {
@@ -374,17 +374,17 @@ function tableCodec(name: string, fields: Readonly<Record<string, Field>>, custo
           if (number === 0) throw new MalformedMessage(`${name} has a field 0 at byte ${reader.at}`);
           reader.skip(wire);
         } else if (!entry.field.repeated) {
-          if (wire !== entry.value.wire) throw wrongWireTypeError(name, entry.propertyName, wire);
-          object[entry.propertyName] = entry.value.read(reader);
+          if (wire !== entry.valueCodec.wire) throw wrongWireTypeError(name, entry.propertyName, wire);
+          object[entry.propertyName] = entry.valueCodec.read(reader);
         } else {
           const existingItems = object[entry.propertyName];
           const items: unknown[] = Array.isArray(existingItems) && existingItems !== noItems ? existingItems : [];
           object[entry.propertyName] = items;
-          if (wire === entry.value.wire) items.push(entry.value.read(reader));
+          if (wire === entry.valueCodec.wire) items.push(entry.valueCodec.read(reader));
           else if (wire === wireType.lengthDelimited) {
             // A packed repeated field.
-            const end = reader.lengthDelimitedEnd();
-            while (reader.at < end) items.push(entry.value.read(reader));
+            const end = reader.readValueEndOffset();
+            while (reader.at < end) items.push(entry.valueCodec.read(reader));
           } else throw wrongWireTypeError(name, entry.propertyName, wire);
         }
       }

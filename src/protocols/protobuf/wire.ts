@@ -129,7 +129,7 @@ export class WireReader {
   }
 
   /** Reads the length of a length-delimited field, and returns the offset at which its value ends. */
-  lengthDelimitedEnd(): number {
+  readValueEndOffset(): number {
     const length = this.uint64();
     const end = this.at + length;
     if (end > this.end)
@@ -142,7 +142,7 @@ export class WireReader {
 
   /** Reads a length-delimited value. Returns a view of the input, not a copy. */
   lengthDelimited(): Uint8Array {
-    const end = this.lengthDelimitedEnd();
+    const end = this.readValueEndOffset();
     const value = this.bytes.subarray(this.at, end);
     this.at = end;
     return value;
@@ -150,7 +150,7 @@ export class WireReader {
 
   /** Reads a string, replacing invalid UTF-8 with U+FFFD. */
   text(): string {
-    const end = this.lengthDelimitedEnd();
+    const end = this.readValueEndOffset();
     const value = Buffer.prototype.utf8Slice.call(this.bytes, this.at, end);
     this.at = end;
     return value;
@@ -168,7 +168,7 @@ export class WireReader {
 
   skip(type: number): void {
     if (type === wireType.varint) this.#readVarint();
-    else if (type === wireType.lengthDelimited) this.at = this.lengthDelimitedEnd();
+    else if (type === wireType.lengthDelimited) this.at = this.readValueEndOffset();
     else if (type === wireType.fixed64 || type === wireType.fixed32) {
       this.at += type === wireType.fixed64 ? 8 : 4;
       if (this.at > this.end) throw new MalformedMessage(`A message is truncated at byte ${this.end}`, unexpectedEof);

@@ -12,7 +12,7 @@ const windowSize = 32 * 1024;
 /**
  * The maximum decompressed size of a header block. Legitimate blocks are tiny, so only decompression bombs reach it.
  */
-const maxBlockBytes = 64 * 1024;
+const maxHeaderBlockBytes = 64 * 1024;
 
 const lengthBase = [
   3, 4, 5, 6, 7, 8, 9, 10, 11, 13, 15, 17, 19, 23, 27, 31, 35, 43, 51, 59, 67, 83, 99, 115, 131, 163, 195, 227, 258,
@@ -139,7 +139,8 @@ export class Inflate {
   }
 
   #emit(byte: number, outputStart: number): void {
-    if (this.#window.length - outputStart >= maxBlockBytes) throw new InflateError(`more than ${maxBlockBytes} bytes`);
+    if (this.#window.length - outputStart >= maxHeaderBlockBytes)
+      throw new InflateError(`more than ${maxHeaderBlockBytes} bytes`);
     this.#window.push(byte);
   }
 

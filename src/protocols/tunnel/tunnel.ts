@@ -30,7 +30,7 @@ const pingIntervalMs = 2500;
  * The tunnel closes after this side has sent this many pings without receiving anything. Counting pings is safer than
  * measuring time: if this process is paused, no pings are sent, so the pause is not mistaken for a dead peer.
  */
-const maxSilentPings = 4;
+const maxPingsWithoutInput = 4;
 
 export class Tunnel {
   /** Resolves with the reason when the tunnel has closed. */
@@ -43,7 +43,7 @@ export class Tunnel {
   #closeReason: string | undefined;
   #isHalfClosed = false;
   #nextId: number;
-  #silentPings = 0;
+  #pingsSinceLastInput = 0;
   #pingTimer: Timer | undefined;
   #batch: { readonly frames: Uint8Array[]; readonly written: Promise<void> } | undefined;
   #lastWrite: Promise<void> = Promise.resolve();
@@ -137,8 +137,8 @@ export class Tunnel {
   #schedulePing(): void {
     const { clock } = this.#options;
     this.#pingTimer = clock.schedule(untilNextTickMs(clock, pingIntervalMs), () => {
-      if (++this.#silentPings > maxSilentPings)
-        return this.close(`no response for ${(maxSilentPings * pingIntervalMs) / 1000} s`);
+      if (++this.#pingsSinceLastInput > maxPingsWithoutInput)
+        return this.close(`no response for ${(maxPingsWithoutInput * pingIntervalMs) / 1000} s`);
       void this.#send(frameType.ping, 0, 0, new Uint8Array());
       this.#schedulePing();
     });
@@ -147,7 +147,7 @@ export class Tunnel {
   async #read(): Promise<void> {
     let pending = Buffer.alloc(0);
     for await (const chunk of this.#options.connection.input) {
-      this.#silentPings = 0;
+      this.#pingsSinceLastInput = 0;
       this.lastReceivedAtMs = this.#options.clock.monotonicMs();
       pending = Buffer.concat([pending, chunk]);
       while (pending.length >= frameHeaderBytes) {

@@ -34,7 +34,7 @@ class RecordingNetwork implements HostNetwork {
 
   supportsForwarding = true;
 
-  async canForward(): Promise<boolean> {
+  async supportsKernelForwarding(): Promise<boolean> {
     return this.supportsForwarding;
   }
   async prepare(): Promise<void> {
@@ -369,7 +369,7 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
       for (let n = 0; n < 2; n++) expect(await roundTrip(await connect(port), "x")).toBe("b x");
     });
 
-    test("enabling the PROXY protocol takes effect on an existing socket", async () => {
+    test("enabling the PROXY protocol takes effect without reopening the listening socket", async () => {
       const { proxy, network } = createDataplane();
       const a = await startEchoBackend("a");
       await proxy.apply(stateOf(serviceWithRelay([a], {})));
@@ -381,7 +381,7 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
       expect(received).toStartWith(`a PROXY TCP4 127.0.0.1 10.43.0.1 ${socket.localPort} 80\r\n`);
     });
 
-    test("after a switch to in-kernel forwarding, the socket stays open briefly", async () => {
+    test("after a switch to in-kernel forwarding, the listening socket stays open briefly", async () => {
       const clock = new VirtualClock();
       const { proxy, network } = createDataplane({ clock });
       const podEndpoint = { address: "10.42.0.5", port: 8080 };

@@ -151,7 +151,7 @@ export class Dataplane {
     this.#health = new HealthChecks(options.tcp, this.#address);
     this.#budget = new SharedBudget(options.maxConnections);
     this.#mainThreadRelays = new LocalTcpRelays(options.tcp, options.clock, this.#budget);
-    this.#flowBudget = { limit: options.maxFlows, open: 0 };
+    this.#flowBudget = { limit: options.maxFlows, openFlows: 0 };
     this.#scheduleRestore();
   }
 
@@ -161,7 +161,7 @@ export class Dataplane {
       listeners: this.#listeners.size,
       connections: this.#budget.totals.open,
       refusedConnections: this.#budget.totals.refused,
-      flows: this.#flowBudget.open,
+      flows: this.#flowBudget.openFlows,
       ...(this.#http === undefined ? {} : { http: this.#http.status }),
     };
   }
@@ -250,7 +250,8 @@ export class Dataplane {
         this.#preparedCidr = state.serviceCidr;
       });
     for (const [key, listener] of wantedListeners)
-      if (this.#listeners.get(key)?.listener !== listener) await runStep(`listener ${key}`, () => this.#open(listener));
+      if (this.#listeners.get(key)?.listener !== listener)
+        await runStep(`listener ${key}`, () => this.#openMissingSockets(listener));
     await runStep("DNS", () => this.#serveDns(state));
     await runStep("health checks", () => this.#health.serve(state.healthChecks ?? []));
     // If an endpoint was removed, the kernel keeps forwarding to it until `#programKernel` succeeds.
@@ -277,7 +278,7 @@ export class Dataplane {
   }
 
   async #probeKernel(): Promise<boolean> {
-    const kernelForwards = await this.#options.network.canForward();
+    const kernelForwards = await this.#options.network.supportsKernelForwarding();
     if (!kernelForwards)
       this.#options.log.warn(
         "in-kernel Service forwarding is not supported by this host's nft or kernel; using the userspace proxy, which does not preserve client source IPs. To fix this, install nftables 1.0 or later and use the distribution's kernel",
@@ -312,7 +313,7 @@ export class Dataplane {
         if (
           wantedRelay !== undefined &&
           listener !== undefined &&
-          (socket.takesAllTraffic || !this.#takesAllTraffic(listener))
+          (socket.takesAllTraffic || !this.#isUserspaceOnlyTcp(listener))
         )
           continue;
         liveListener.relays.delete(audience);
@@ -327,7 +328,7 @@ export class Dataplane {
     return { lastPickMs, removedKernelEndpoint, orphanedSockets, supersededSockets };
   }
 
-  #takesAllTraffic({ protocol, relay }: Listener): boolean {
+  #isUserspaceOnlyTcp({ protocol, relay }: Listener): boolean {
     return protocol === "TCP" && (relay !== undefined || this.#canKernelForward !== true);
   }
 
@@ -420,7 +421,7 @@ export class Dataplane {
   }
 
   /** Opens the listener's missing private sockets. */
-  async #open(listener: Listener): Promise<void> {
+  async #openMissingSockets(listener: Listener): Promise<void> {
     const kernelForwards = this.#canKernelForward === true;
     const liveListener: LiveListener = this.#listeners.get(listener.key) ?? {
       frontend: frontendKey(listener),
@@ -447,7 +448,7 @@ export class Dataplane {
     const { udp, clock, ports } = this.#options;
     const address = this.#address;
     const targets = targetsOf(listener, endpoints);
-    const takesAllTraffic = this.#takesAllTraffic(listener);
+    const takesAllTraffic = this.#isUserspaceOnlyTcp(listener);
     const tcp = takesAllTraffic ? await this.#ensureWorkerThread() : this.#mainThreadRelays;
     const open = (port: number) =>
       listener.protocol === "TCP"

@@ -149,7 +149,7 @@ export class ProxyDirectory {
    */
   lock(pid: number): void {
     const path = join(this.path, "proxy.pid");
-    const content = `${pid} ${startTime(pid)} ${directoryIdOf(this.path)}\n`;
+    const content = `${pid} ${processStartTime(pid)} ${directoryIdOf(this.path)}\n`;
     for (let attempt = 0; attempt < 3; attempt++) {
       try {
         writeFileSync(path, content, { flag: "wx", mode: 0o600 });
@@ -206,7 +206,7 @@ export class ProxyDirectory {
   lockHolderPid(): number | undefined {
     try {
       const [pid, recordedStartTime] = this.#readPidFile();
-      return pid !== undefined && recordedStartTime !== undefined && startTime(Number(pid)) === recordedStartTime
+      return pid !== undefined && recordedStartTime !== undefined && processStartTime(Number(pid)) === recordedStartTime
         ? Number(pid)
         : undefined;
     } catch {
@@ -238,7 +238,7 @@ export class ProxyDirectory {
  * A process's start time in clock ticks since boot, which distinguishes it from a later process with the same PID.
  * Throws if the process does not exist or is a zombie.
  */
-function startTime(pid: number): string {
+function processStartTime(pid: number): string {
   const stat = readFileSync(`/proc/${pid}/stat`, "utf8");
   // The second field, the command name in parentheses, can contain any character.
   const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");

@@ -18,7 +18,7 @@ import { PrivatePorts } from "./private_ports.ts";
 import type { SharedBudget } from "./relay/shared_budget.ts";
 import type { ThreadRelays } from "./relay/thread/thread_relays.ts";
 import { bunUdp, nodeUdp } from "./relay/udp_sockets.ts";
-import { takeOver } from "./takeover.ts";
+import { takeOverFromOriginalProxy } from "./takeover.ts";
 
 export interface ProxyProcessOptions {
   /**
@@ -64,7 +64,7 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
   const { clock, log, version } = options;
   const directory = new ProxyDirectory(options.directory);
   directory.create();
-  await takeOver(directory, { clock, log });
+  await takeOverFromOriginalProxy(directory, { clock, log });
   directory.lock(process.pid);
   const isBun = typeof Bun !== "undefined";
   const ports = new PrivatePorts(directory.readPorts());
@@ -73,20 +73,20 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
   const dnsForwarder = new Forwarder({ exchange: upstreamExchange(udp, tcp), clock, random: options.random });
   const exitRequested = Promise.withResolvers<void>();
   const { entry } = options;
-  let thread: ThreadRelays | undefined;
+  let forwardingThread: ThreadRelays | undefined;
   let threadFailure: Error | undefined;
   const startThread = async (budget: SharedBudget, entryPath: string) => {
     const onThreadFailure = (error: Error) => {
       threadFailure = error;
       exitRequested.resolve();
     };
-    thread = await (await import("./relay/thread/thread_relays.ts")).ThreadRelays.start({
+    forwardingThread = await (await import("./relay/thread/thread_relays.ts")).ThreadRelays.start({
       entry: entryPath,
       clock,
       budget,
       onFailure: onThreadFailure,
     });
-    return thread;
+    return forwardingThread;
   };
   const resolver = new Resolver({ clock, forwarder: dnsForwarder, servers: options.dnsServers });
   const dataplane = new Dataplane({
@@ -221,7 +221,7 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
   }
   await dataplane.stop({ removeRules: false });
   await dataplane.abort();
-  await thread?.shutDown();
+  await forwardingThread?.shutDown();
   if (threadFailure !== undefined) throw threadFailure;
   log.info("proxy stopped");
 }

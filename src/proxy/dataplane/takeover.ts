@@ -14,7 +14,7 @@ const pollMs = 20;
  * The old proxy is first asked to retire, as in an upgrade: it makes way for the new proxy, but keeps serving its open
  * connections. If the old proxy does not respond, for example because its directory was deleted, it is killed.
  */
-export async function takeOver(
+export async function takeOverFromOriginalProxy(
   proxyDirectory: ProxyDirectory,
   { clock, log }: { readonly clock: Clock; readonly log: Log },
 ) {

@@ -22,7 +22,9 @@ export interface KernelFlow {
 export type ReadFlows = () => AsyncIterable<readonly KernelFlow[]>;
 
 // Netlink attribute types (CTA_*).
-const [originalTupleAttribute, replyTupleAttribute, originalCounters, replyCounters, idAttribute] = [1, 2, 9, 10, 12];
+const [originalTupleAttribute, replyTupleAttribute, originalCountersAttribute, replyCountersAttribute, idAttribute] = [
+  1, 2, 9, 10, 12,
+];
 const [addressesAttribute, protocolAttribute] = [1, 2];
 const headerBytes = 4;
 
@@ -33,7 +35,7 @@ export function parseKernelFlow(payload: Uint8Array): KernelFlow | undefined {
   const replyTuple = parseTuple(view, replyTupleAttribute);
   const idOffset = attributeOffset(view, [idAttribute]);
   if (originalTuple === undefined || replyTuple === undefined || idOffset === undefined) return undefined;
-  const bytes = readByteCounter(view, originalCounters) + readByteCounter(view, replyCounters);
+  const bytes = readByteCounter(view, originalCountersAttribute) + readByteCounter(view, replyCountersAttribute);
   return {
     id: view.getUint32(idOffset),
     sourceIp: originalTuple.from,

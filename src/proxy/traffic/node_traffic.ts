@@ -10,7 +10,7 @@ import { retentionMs, TrafficCounter, type TrafficNetworks } from "./traffic_cou
 export interface NodeTrafficOptions {
   readonly networks: TrafficNetworks;
   readonly readFlows: ReadFlows;
-  readonly http: () => HttpState | undefined;
+  readonly httpState: () => HttpState | undefined;
   readonly httpMetrics: () => Promise<Readonly<Record<string, HttpMetrics>>>;
   readonly clock: Clock;
 }
@@ -68,10 +68,10 @@ class Sampler {
   }
 
   async sample(nowMs: number): Promise<NodeTraffic> {
-    const { readFlows, http, httpMetrics } = this.#options;
+    const { readFlows, httpState, httpMetrics } = this.#options;
     await this.#counter.sample(readFlows(), nowMs);
     // Metrics are briefly unavailable while the proxy process is being replaced.
-    const totals = requestsByService(http(), await httpMetrics().catch(() => ({})));
+    const totals = requestsByService(httpState(), await httpMetrics().catch(() => ({})));
     const previous = this.#previousSample;
     if (previous !== undefined) {
       const increases = (select: (totals: ServiceHttpTotals) => number) =>

@@ -9,7 +9,7 @@ import type { NodeOperationRequest } from "../../additions/wherry_api/storage/no
 import { Client } from "../../client/client.ts";
 import { ClientMetrics } from "../../client/metered_transport.ts";
 import type { Transport } from "../../client/transport.ts";
-import { nextAlignedTick, sleep } from "../../env/clock.ts";
+import { sleep, sleepUntilNextTick } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { parseStatusError } from "../../kinds/meta/read_status.ts";
@@ -23,7 +23,7 @@ import type { Server } from "../running_server.ts";
 import type { ServerEnv } from "../server_env.ts";
 import { AgentCertificate, AgentSettings, agentPaths, clonedReason } from "../tunnel/agent_protocol.ts";
 import { fetchViaTunnel } from "../tunnel/http_stream.ts";
-import { operationBody } from "../tunnel/operation_stream.ts";
+import { operationResponseBody } from "../tunnel/operation_stream.ts";
 import { offlineCacheDirectory } from "./agent_files.ts";
 import { AgentIdentity, wantsIngress } from "./identity.ts";
 import { createImagePeers } from "./image_peers.ts";
@@ -97,7 +97,7 @@ async function startComponents(flagConfig: Config, env: ServerEnv, lifecycle: Li
   const serverOrError = await Promise.race([rejectionAfterCleanup, pool.preferredServer().catch(() => undefined)]);
   if (serverOrError instanceof ConfigError) throw serverOrError;
   void rejectionAfterCleanup.then(env.onFatalError);
-  lifecycle.run("cluster settings", syncWithCluster(pool, identity, config, { ...env, log }, stopSignal));
+  lifecycle.trackTask("cluster settings", syncWithCluster(pool, identity, config, { ...env, log }, stopSignal));
 
   const nodeRpc = createNodeRpcClient(async (request) => {
     if (request.nodeName === config.nodeName) return handlers.open({ ...request, access: "servers" });
@@ -175,7 +175,7 @@ async function callThroughServer(
   let denial: unknown;
   for (const { tunnel } of [preferred, ...pool.connectedServers().filter(({ url }) => url !== preferred.url)])
     try {
-      return await operationBody(nodeName, fetchViaTunnel(tunnel, "api", agentPaths.volumes, init));
+      return await operationResponseBody(nodeName, fetchViaTunnel(tunnel, "api", agentPaths.volumes, init));
     } catch (error) {
       if (!isForbidden(error)) throw error;
       denial = error;
@@ -211,7 +211,7 @@ async function syncWithCluster(
         log.info("renewed this agent's certificate");
       }
       isFailing = false;
-      await nextAlignedTick(clock, syncEveryMs, signal);
+      await sleepUntilNextTick(clock, syncEveryMs, signal);
     } catch (error) {
       if (signal.aborted) return;
       const level = isFailing ? "debug" : "warn";

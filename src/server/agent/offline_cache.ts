@@ -67,7 +67,7 @@ const fieldOf = (value: unknown, key: string) => (isRecord(value) ? value[key] :
 const asPod = (object: unknown) => object as Observed<Pod>;
 
 /** Returns the subject and file name of the cache entry for a request, or undefined if such requests are not cached. */
-function entryOf({ verb, resource: { plural }, namespace = "", name = "", subresource, body }: ApiCall) {
+function cacheKeyOf({ verb, resource: { plural }, namespace = "", name = "", subresource, body }: ApiCall) {
   if (subresource === "token") {
     const uid = fieldOf(fieldOf(fieldOf(body, "spec"), "boundObjectRef"), "uid");
     const subject = { plural: "tokens", namespace, name: String(uid) };
@@ -101,7 +101,7 @@ export class OfflineCache implements Transport {
 
   async send(call: ApiCall, signal?: AbortSignal): Promise<unknown> {
     if (call.verb === "list" && call.resource.plural === "pods") return this.#listPods(call, signal);
-    const entry = entryOf(call);
+    const entry = cacheKeyOf(call);
     if (entry === undefined) return this.#transport.send(call, signal);
     const { subject, file } = entry;
     try {

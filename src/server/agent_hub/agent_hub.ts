@@ -64,9 +64,9 @@ export async function openAgentHub(
   const registry = new AgentRegistry(datastore.store, env);
   await registry.load();
   if (registry.get(nodeName) !== undefined) throw new ConfigError(nameTakenMessage(nodeName));
-  lifecycle.run("agents", registry.run(lifecycle.stopSignal));
+  lifecycle.trackTask("agents", registry.run(lifecycle.stopSignal));
   const tunnels = new AgentTunnels({ ...env, registry, servers: datastore.servers, nodeName });
-  lifecycle.run("agent tunnels", tunnels.run(lifecycle.stopSignal));
+  lifecycle.trackTask("agent tunnels", tunnels.run(lifecycle.stopSignal));
   lifecycle.onStop(() => tunnels.closeAll("this server is shutting down"));
 
   let admin: Client | undefined;

@@ -22,7 +22,7 @@ export interface HostGateOptions extends Pick<Env, "clock" | "log"> {
  * if data arrives from it. Data that arrives in the first `maxTransitMs` of a probe is ignored, because the host may
  * have sent it just before it died.
  */
-const inTransitMs = 1000;
+const maxTransitMs = 1000;
 /**
  * How long a probe waits for data. This must leave time for a ping to arrive after the initial `maxTransitMs`. It must
  * also be well below the agent's dial timeout, because the connecting host waits for the probe.
@@ -73,18 +73,18 @@ export class HostGate {
     const recordedHost = registry.get(name)?.host;
     // Admit the recorded host without a write, so that an agent can reconnect while the store has no quorum.
     if ((recordedHost?.id ?? "") === host.id) return;
-    if (recordedHost !== undefined) this.#requireGracePeriodOver(agent, recordedHost, host);
+    if (recordedHost !== undefined) this.#throwIfTooEarlyToReplace(agent, recordedHost, host);
     const stored = await registry.read(name);
     const recordChangedError = retryLaterError(`the record of the agent "${name}" has just changed`);
     if (stored?.record.id !== agent.id) throw recordChangedError;
     if (stored.record.host?.id === host.id) return;
     if (stored.record.host?.id !== recordedHost?.id) throw recordChangedError;
-    const isRecorded = await registry.replace(stored, { ...stored.record, host }).catch((error: unknown) => {
+    const mayAdmit = await registry.replace(stored, { ...stored.record, host }).catch((error: unknown) => {
       // Admit the host even if the store's disk is full, because a rebooted agent must still be able to start its pods.
       if (error instanceof StoreError && error.code === "NoSpace") return true;
       throw error;
     });
-    if (!isRecorded) throw recordChangedError;
+    if (!mayAdmit) throw recordChangedError;
   }
 
   /**
@@ -97,7 +97,7 @@ export class HostGate {
     while (clock.monotonicMs() - probeStartMs < probeMs) {
       const others = tunnels.tunnelsTo(agent.name).filter((openTunnel) => openTunnel.host.id !== host.id);
       if (others.length === 0) return;
-      const alive = others.find(({ tunnel }) => tunnel.lastReceivedAtMs > probeStartMs + inTransitMs);
+      const alive = others.find(({ tunnel }) => tunnel.lastReceivedAtMs > probeStartMs + maxTransitMs);
       if (alive !== undefined) return this.#rejectClone(agent, alive.host, host);
       await sleep(clock, probeStepMs);
     }
@@ -118,7 +118,7 @@ export class HostGate {
   }
 
   /** Throws 503 if it is too early for `host` to replace the recorded host, which may still reconnect. */
-  #requireGracePeriodOver({ name, clone }: AgentRecord, recordedHost: AgentHost, host: AgentHost): void {
+  #throwIfTooEarlyToReplace({ name, clone }: AgentRecord, recordedHost: AgentHost, host: AgentHost): void {
     // Refresh `#hostStates`, which is otherwise updated only when the registry changes. If another server fails, its
     // agents are disconnected without any change to the registry.
     this.#updateHostStates();

@@ -308,8 +308,8 @@ function volumeProblem(agent: string, volume: Volume | undefined, old: Volume): 
   // those pods are later created with an administrator's rights.
   if (volume.metadata.annotations?.[holdAnnotation] !== old.metadata.annotations?.[holdAnnotation])
     return "cannot change the hold on a volume";
-  const isSame = equalJson({ ...volume.spec, capacity: null }, { ...old.spec, capacity: null });
-  return isSame ? undefined : "can only change the capacity and the metadata of a volume";
+  const isSpecSameExceptCapacity = equalJson({ ...volume.spec, capacity: null }, { ...old.spec, capacity: null });
+  return isSpecSameExceptCapacity ? undefined : "can only change the capacity and the metadata of a volume";
 }
 
 /**

@@ -48,7 +48,7 @@ export class RouteSecrets {
     if (method !== "GET" || namespace === undefined) return undefined;
     const name = nameInPath ?? /^metadata\.name=([^,]+)$/.exec(searchParams.get("fieldSelector") ?? "")?.[1] ?? "";
     const target = { agent, namespace, name };
-    if (!this.#isAllowed(target)) return undefined;
+    if (!this.#isNeededForRoutes(target)) return undefined;
     if (nameInPath === undefined && /^(true|1)$/.test(searchParams.get("watch") ?? "")) return this.#watch(target);
     if (nameInPath !== undefined && (await this.#isUsedByPod(target))) return undefined;
     const secret = await this.#read(target);
@@ -60,7 +60,7 @@ export class RouteSecrets {
     return jsonResponse(200, secret);
   }
 
-  #isAllowed({ agent, namespace, name }: Target): boolean {
+  #isNeededForRoutes({ agent, namespace, name }: Target): boolean {
     const { servesIngress, references } = this.#options;
     return servesIngress(agent) && references()?.has("secrets", namespace, name) === true;
   }
@@ -109,7 +109,7 @@ export class RouteSecrets {
     };
     let lastSentLine = "";
     const next = async (): Promise<IteratorResult<string>> => {
-      while (!ended.signal.aborted && this.#isAllowed(target)) {
+      while (!ended.signal.aborted && this.#isNeededForRoutes(target)) {
         changed = Promise.withResolvers();
         const secret = await this.#read(target);
         const line = JSON.stringify({ type: secret ? "MODIFIED" : "DELETED", object: secret ?? deletedSecret });

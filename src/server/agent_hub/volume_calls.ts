@@ -74,12 +74,13 @@ export class AgentVolumeCallAuthorizer {
     const { nodeName, operation, body } = call;
     if (unrestrictedOperations.has(operation)) return;
     const movedVolumeName = MoveRequest.safeParse(body).data?.volumeName;
-    for (const running of this.#delegatingRequests) {
-      const isDelegated = running.nodeName === agent && delegatedOperations.get(running.operation)?.includes(operation);
+    for (const serverRequest of this.#delegatingRequests) {
+      const isDelegated =
+        serverRequest.nodeName === agent && delegatedOperations.get(serverRequest.operation)?.includes(operation);
       if (
         isDelegated &&
         movedVolumeName !== undefined &&
-        MoveRequest.safeParse(running.body).data?.volumeName === movedVolumeName
+        MoveRequest.safeParse(serverRequest.body).data?.volumeName === movedVolumeName
       )
         return;
     }

@@ -113,7 +113,7 @@ test("sends an alert and its resolution once to every target, even across a lead
     expect(harness.mails[0]).toMatchObject({ to: ["ops@example.com"], requireTls: true });
   }));
 
-test("writes the legacy name of `severity` in webhook payloads and in the stored state", () =>
+test("writes `gravity`, the legacy name of `severity`, in webhook payloads and in the stored state", () =>
   withHarness(async (harness) => {
     await harness.setSettings(settings);
     harness.startLeader();

@@ -4,18 +4,18 @@
  */
 import { type DeliveryContext, sendHeartbeat } from "../../additions/alerts/deliver.ts";
 import { mergeFindings, withOnlyTargets } from "../../additions/alerts/plan.ts";
-import { type AlertReport, readReport, reportData, testAlertAnnotation } from "../../additions/alerts/report.ts";
+import { type AlertReport, readReport, testAlertAnnotation, toConfigMapData } from "../../additions/alerts/report.ts";
 import {
   type AlertSettings,
   alertsObjectRef,
   InvalidSettingsError,
-  readSettings,
+  parseAlertSettings,
 } from "../../additions/alerts/settings.ts";
 import { noAlerts } from "../../additions/alerts/state.ts";
 import type { Finding } from "../../additions/diagnosis/finding.ts";
 import type { Client } from "../../client/client.ts";
 import { EventRecorder } from "../../client/events.ts";
-import { nextAlignedTick, sleep } from "../../env/clock.ts";
+import { sleep, sleepUntilNextTick } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { type Secret, secretKind } from "../../kinds/core/secret.ts";
@@ -50,7 +50,7 @@ export async function runAlerts(options: AlertOptions, signal: AbortSignal): Pro
       if (reason !== lastError) log.warn("cannot evaluate or send alerts; retrying", { error: reason });
       lastError = reason;
     }
-    await nextAlignedTick(clock, syncIntervalMs, signal);
+    await sleepUntilNextTick(clock, syncIntervalMs, signal);
   }
 }
 
@@ -83,7 +83,7 @@ class AlertLoop {
     const secret = await client.get(secretKind, alertsObjectRef).catch(ignoreNotFound);
     if (this.#storedJson === undefined) await this.#loadReport();
     if (secret === undefined) return this.#deleteState();
-    const settings = this.#settingsOf(secret);
+    const settings = this.#parseSettingsOrWarn(secret);
     if (settings === undefined) return this.#saveReport();
     await this.#startTest(secret, settings);
     await this.#recordDeliveries(secret, settings);
@@ -124,9 +124,9 @@ class AlertLoop {
   }
 
   /** Parses the alert settings in the Secret. If they are invalid, reports a warning event and returns undefined. */
-  #settingsOf(secret: Observed<Secret>): AlertSettings | undefined {
+  #parseSettingsOrWarn(secret: Observed<Secret>): AlertSettings | undefined {
     try {
-      const settings = readSettings(secret.data);
+      const settings = parseAlertSettings(secret.data);
       if (this.#invalidSecretResourceVersion !== "") this.#report = { ...this.#report, problem: undefined };
       this.#invalidSecretResourceVersion = "";
       return settings;
@@ -181,7 +181,7 @@ class AlertLoop {
   async #loadReport(): Promise<void> {
     const configMap = await this.#options.client.get(configMapKind, alertsObjectRef).catch(ignoreNotFound);
     this.#report = readReport(configMap?.data);
-    this.#storedJson = configMap === undefined ? "" : JSON.stringify(reportData(this.#report));
+    this.#storedJson = configMap === undefined ? "" : JSON.stringify(toConfigMapData(this.#report));
   }
 
   /**
@@ -192,7 +192,7 @@ class AlertLoop {
     const { client } = this.#options;
     const { state } = this.#report;
     const alerts = state?.alerts.filter(({ sentTo }) => Object.keys(sentTo).length > 0) ?? [];
-    const data = reportData({ ...this.#report, state: { ...(state ?? noAlerts), alerts } });
+    const data = toConfigMapData({ ...this.#report, state: { ...(state ?? noAlerts), alerts } });
     const text = JSON.stringify(data);
     if (text === this.#storedJson) return;
     const object = { metadata: { ...alertsObjectRef }, data };

@@ -4,7 +4,7 @@ import { clusterApps } from "../../additions/diagnosis/apps.ts";
 import { ingressEventSelector, tlsSecretSelector } from "../../additions/diagnosis/causes/ingress_causes.ts";
 import type { Finding } from "../../additions/diagnosis/finding.ts";
 import type { Applications } from "../../additions/diagnosis/findings/application_findings.ts";
-import { readyAppFindings } from "../../additions/diagnosis/findings/health_findings.ts";
+import { unreachableOrStuckAppFindings } from "../../additions/diagnosis/findings/health_findings.ts";
 import type { Client } from "../../client/client.ts";
 import { replicaSetKind } from "../../kinds/apps/replica_set.ts";
 import { eventKind } from "../../kinds/core/event.ts";
@@ -22,5 +22,7 @@ export async function reachabilityFindings(client: Client, workloads: Applicatio
   ]);
   const routes = { services: services.items, ingresses: ingresses.items };
   const objects = { ...workloads, ...routes, replicaSets: replicaSets.items, cronJobs: [] };
-  return readyAppFindings(clusterApps(objects, nowMs, { events: events.items, tlsSecrets: tlsSecrets.items }));
+  return unreachableOrStuckAppFindings(
+    clusterApps(objects, nowMs, { events: events.items, tlsSecrets: tlsSecrets.items }),
+  );
 }

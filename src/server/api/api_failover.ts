@@ -6,7 +6,7 @@
 
 import { httpTransport } from "../../client/http_transport.ts";
 import type { ApiCall, Transport, TransportEvent, WatchCall } from "../../client/transport.ts";
-import { abortAfter, nextAlignedTick } from "../../env/clock.ts";
+import { abortAfter, sleepUntilNextTick } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { Servers } from "../members/membership.ts";
@@ -64,7 +64,11 @@ export class ApiFailover {
         previous = url;
       }
       for (const [watch, source] of this.#watches) if (source !== url) watch.abort();
-      await nextAlignedTick(clock, servers.otherUrls().length === 0 ? singleServerCheckEveryMs : checkEveryMs, signal);
+      await sleepUntilNextTick(
+        clock,
+        servers.otherUrls().length === 0 ? singleServerCheckEveryMs : checkEveryMs,
+        signal,
+      );
     }
   }
 

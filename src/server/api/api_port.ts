@@ -129,7 +129,7 @@ export async function serveApi(
     ...(options.history === undefined ? {} : { history: options.history }),
     upgrades: options.upgrades,
     images: options.images,
-    volumes: rpc.route,
+    runVolumeOperation: rpc.route,
     routes: withCallerClient([...createCallerRoutes(env, lifecycle), ...options.routes], clientAs),
     checks: healthChecks({
       store: datastore.store,
@@ -165,7 +165,7 @@ export async function serveApi(
           isValidToken: async (token) => (await core.authentication.tokens.identityOf(token)) !== undefined,
           ...cookieOptions,
         });
-  const listening = await env.http.listen(
+  const listener = await env.http.listen(
     {
       address: config.bindAddress,
       dualStack: true,
@@ -180,11 +180,11 @@ export async function serveApi(
       options.receiveWebhook,
     ),
   );
-  lifecycle.closeFirst("https", () => listening.close(1000));
-  lifecycle.run(
+  lifecycle.closeFirst("https", () => listener.close(1000));
+  lifecycle.trackTask(
     "certificates",
     runCertificateRenewal(
-      listening,
+      listener,
       certificate.certificatePem,
       { ...options, admin: api.admin },
       config,
@@ -194,10 +194,10 @@ export async function serveApi(
   );
 
   const localAddress = config.bindAddress === "0.0.0.0" ? "127.0.0.1" : config.bindAddress;
-  const server = `https://${localAddress}:${listening.port}`;
+  const server = `https://${localAddress}:${listener.port}`;
   const kubeconfigOptions = { server, caPem: ca.certificatePem, token: api.adminToken };
   await writeKubeconfig(disk, config.writeKubeconfig, kubeconfigOptions);
-  return { port: listening.port, clientAs };
+  return { port: listener.port, clientAs };
 }
 
 /** Returns the first usable address of a CIDR, such as "10.43.0.1" for "10.43.0.0/16". */
@@ -250,7 +250,7 @@ export async function loadCertificate(
  * as soon as they change.
  */
 export async function runCertificateRenewal(
-  listening: HttpListener,
+  listener: HttpListener,
   certificatePem: string,
   options: CertificateOptions & { readonly admin?: ApiServer["admin"] },
   config: Config,
@@ -275,7 +275,7 @@ export async function runCertificateRenewal(
       if (watching !== undefined) await saveAddedSans(disk, config.dataDir, addedNames);
       const renewed = await loadCertificate(options, config, env);
       if (renewed.certificatePem === currentPem) continue;
-      listening.replaceCertificate(renewed);
+      listener.replaceCertificate(renewed);
       currentPem = renewed.certificatePem;
       log.info("renewed the API server's certificate", { area: "api" });
     } catch (error) {

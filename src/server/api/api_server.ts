@@ -20,7 +20,7 @@ import type { AgentHub } from "../agent_hub/agent_hub.ts";
 import type { Config } from "../config/config.ts";
 import { decodeKeys, KeyRing, loadEncryptionKeys } from "../datastore/encryption.ts";
 import { rejectBackupSchedules } from "../datastore/unsupported_schedule.ts";
-import { recordChanges } from "../history/changes.ts";
+import { createChangeRecorder } from "../history/changes.ts";
 import { runWhileLeader } from "../leadership.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import { type Datastore, syncApiAddresses } from "../members/membership.ts";
@@ -106,8 +106,8 @@ export async function openApiServer(
       ...(await authenticationOptions(config, adminToken, env)),
       runsEarlierRelease: rpc.runsEarlierRelease,
     },
-    builtInDefinitions: loadGatewayDefinitions,
-    onUpdated: config.history.maxDays === 0 ? undefined : recordChanges(store, env),
+    loadBuiltInCrds: loadGatewayDefinitions,
+    onUpdated: config.history.maxDays === 0 ? undefined : createChangeRecorder(store, env),
   });
   lifecycle.onStop(() => core.close());
   await core.refreshKinds();
@@ -121,7 +121,7 @@ export async function openApiServer(
     }),
   );
   await core.authorizer.loading;
-  lifecycle.run(
+  lifecycle.trackTask(
     "api endpoints",
     runWhileLeader(store, lifecycle.stopSignal, (_term, signal) =>
       syncApiAddresses(servers, env, ensureObjects, signal),
@@ -130,7 +130,7 @@ export async function openApiServer(
 
   const requestMetrics = new ClientMetrics(clock, `${config.nodeIp}:${config.httpsListenPort}`);
   const failover = new ApiFailover({ ...env, servers, rpc });
-  lifecycle.run("api failover", failover.run(lifecycle.stopSignal));
+  lifecycle.trackTask("api failover", failover.run(lifecycle.stopSignal));
   // Preload the token signing keys. They cannot be read from the store once the disk is full, but tokens must still be
   // verified then.
   core.authentication.keys.load().catch(() => undefined);

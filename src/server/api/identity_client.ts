@@ -33,7 +33,7 @@ export function identityClient(
   /**
    * Reads the response body to its end, which releases the request's flow-control seat and completes its audit event.
    */
-  const textOf = (response: Response) => response.text().finally(() => notifyWritten(response));
+  const readTextAndFinish = (response: Response) => response.text().finally(() => notifyWritten(response));
 
   const send = async (request: ApiRequest, signal: AbortSignal | undefined) => {
     clientSignal?.throwIfAborted();
@@ -48,13 +48,13 @@ export function identityClient(
     });
     const response = await handler.fetchAs(identity, outgoing, { address, ...(forwardedFor ? { forwardedFor } : {}) });
     for (const text of parseWarningHeader(response.headers.get("warning") ?? "")) request.warn?.(text);
-    if (!response.ok) throw parseStatusError(response.status, await textOf(response));
+    if (!response.ok) throw parseStatusError(response.status, await readTextAndFinish(response));
     return response;
   };
 
   return {
     server,
-    json: async (request, signal) => parseJson(await textOf(await send(request, signal))),
+    json: async (request, signal) => parseJson(await readTextAndFinish(await send(request, signal))),
     stream: async (request, requestSignal) => {
       const signal = AbortSignal.any([clientSignal, requestSignal].filter((candidate) => candidate !== undefined));
       const response = await send(request, signal);

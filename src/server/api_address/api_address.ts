@@ -86,7 +86,7 @@ export async function startApiAddress(
   const recordingDone = recordAddress(datastore, config, { ...env, log }, hasAddressChanged).catch((error: unknown) =>
     log.warn("cannot compare --api-address with the other servers", { error: describeError(error) }),
   );
-  lifecycle.run("API address record", recordingDone);
+  lifecycle.trackTask("API address record", recordingDone);
   if (link === undefined) return;
 
   const checkUrlResponds = async (url: string) => {
@@ -142,7 +142,7 @@ export async function startApiAddress(
     },
     lifecycle.stopSignal,
   );
-  lifecycle.run("API address", election);
+  lifecycle.trackTask("API address", election);
 }
 
 async function rejectIfInUse(link: FloatingAddressLink, address: string, { clock }: Env): Promise<void> {

@@ -57,11 +57,11 @@ interface ElectionState {
    */
   readonly isOnNetwork: boolean;
   /** The number of consecutive polls in which another host had the address too. */
-  readonly conflicts: number;
+  readonly conflictingPolls: number;
 }
 
 function shouldHold(state: ElectionState): boolean {
-  const { rank, serverCount, sinceQuorumMs, conflicts } = state;
+  const { rank, serverCount, sinceQuorumMs, conflictingPolls } = state;
   if (!state.isEligible || sinceQuorumMs > quorumTimeoutMs) return false;
   if (!state.isHolding) return state.isOnNetwork && state.unclaimedMs >= takeoverDelayMs + rank * tickMs;
   // Resolve a conflict between two holders so that only one of them releases the address. Each server tolerates a
@@ -69,7 +69,8 @@ function shouldHold(state: ElectionState): boolean {
   // recently reached a quorum wins over one that has not. Otherwise, the lower rank wins.
   const conflictsAllowedByRank = 2 * (serverCount - 1 - rank);
   return (
-    conflicts <= (sinceQuorumMs < staleQuorumMs ? conflictsAllowedByRank + 2 * serverCount - 1 : conflictsAllowedByRank)
+    conflictingPolls <=
+    (sinceQuorumMs < staleQuorumMs ? conflictsAllowedByRank + 2 * serverCount - 1 : conflictsAllowedByRank)
   );
 }
 
@@ -102,7 +103,7 @@ export async function runElection(options: ElectionOptions, signal: AbortSignal)
   let unclaimedTicks = 0;
   let unclaimedSinceMs = clock.monotonicMs();
   let neighbourSeenMs = Number.NEGATIVE_INFINITY;
-  let conflicts = 0;
+  let conflictingPolls = 0;
   while (!signal.aborted) {
     const nowMs = clock.monotonicMs();
     const otherAddresses = options.otherAddresses();
@@ -116,7 +117,7 @@ export async function runElection(options: ElectionOptions, signal: AbortSignal)
     // without first listening for a holder.
     unclaimedTicks = holderMac === undefined && !floatingAddress.isHeld ? unclaimedTicks + 1 : 0;
     if (unclaimedTicks === 0) unclaimedSinceMs = nowMs;
-    conflicts = holderMac !== undefined && floatingAddress.isHeld ? conflicts + 1 : 0;
+    conflictingPolls = holderMac !== undefined && floatingAddress.isHeld ? conflictingPolls + 1 : 0;
     if (holderMac !== undefined) options.onHolderDetected(holderMac);
     const wantsAddress = shouldHold({
       isHolding: floatingAddress.isHeld,
@@ -127,9 +128,9 @@ export async function runElection(options: ElectionOptions, signal: AbortSignal)
       sinceQuorumMs,
       unclaimedMs: unclaimedTicks * tickMs,
       isOnNetwork: Math.max(neighbourSeenMs, ownQuorumCheck.lastSuccessMs) > unclaimedSinceMs,
-      conflicts,
+      conflictingPolls,
     });
-    await floatingAddress.setHeld(wantsAddress, conflicts > 0);
+    await floatingAddress.setHeld(wantsAddress, conflictingPolls > 0);
     await sleep(clock, tickMs, signal);
   }
   await floatingAddress.setHeld(false, /* isContested */ false);

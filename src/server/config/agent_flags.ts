@@ -35,7 +35,7 @@ const clusterWideSettings = [
 export function checkAgentSettings(
   { groups }: ServerCommand,
   givenSettingNames: readonly string[],
-  disabled: readonly string[],
+  disabledComponents: readonly string[],
   sourceOf: (name: string) => string,
 ): void {
   const settingError = (settingDescription: string, why: string) =>
@@ -56,7 +56,7 @@ export function checkAgentSettings(
     )
       throw settingError(sourceOf(name), "it applies only to servers");
   }
-  for (const component of disabled) {
+  for (const component of disabledComponents) {
     if (component === "kubelet") throw settingError(`${sourceOf("disable")} kubelet`, "an agent exists to run pods");
     if (component === "scheduler" || component === "controllers")
       throw settingError(`${sourceOf("disable")} ${component}`, "it runs only on servers");

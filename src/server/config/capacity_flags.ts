@@ -46,9 +46,9 @@ const fieldByResourceName = new Map<string, keyof ReservedResources>([
 /** Converts the flag values into the node's reservations and pod limit. Throws ConfigError if they are invalid. */
 export function capacitySettingsOf(
   values: z.infer<typeof FlagValues>,
-): Pick<NodeSettings, "reserved" | "reservedByFlag" | "maxPods"> {
+): Pick<NodeSettings, "reserved" | "reservedBreakdown" | "maxPods"> {
   const reserved = { ...defaultNodeSettings.reserved };
-  const reservedByFlag = { system: { ...reserved }, kube: { ...reserved } };
+  const reservedBreakdown = { system: { ...reserved }, kube: { ...reserved } };
   for (const flag of ["system-reserved", "kube-reserved"] as const) {
     const seen = new Set<string>();
     for (const text of values[flag]) {
@@ -62,12 +62,12 @@ export function capacitySettingsOf(
       seen.add(name);
       const value = field === "cpuMillis" ? milliValue(quantity) : integerValue(quantity);
       reserved[field] += value;
-      reservedByFlag[flag === "kube-reserved" ? "kube" : "system"][field] = value;
+      reservedBreakdown[flag === "kube-reserved" ? "kube" : "system"][field] = value;
     }
   }
   return {
     reserved,
-    ...(Object.values(reserved).some(Boolean) ? { reservedByFlag } : {}),
+    ...(Object.values(reserved).some(Boolean) ? { reservedBreakdown } : {}),
     maxPods: values["max-pods"],
   };
 }

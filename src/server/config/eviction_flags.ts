@@ -97,7 +97,7 @@ export function evictionSettingsOf(values: z.infer<typeof FlagValues>): Eviction
     );
   return {
     thresholds: thresholdsOf(values),
-    transitionMs: values["eviction-pressure-transition-period"],
+    pressureTransitionMs: values["eviction-pressure-transition-period"],
     maxGraceSeconds: values["eviction-max-pod-grace-period"],
     images: {
       highPercent,

@@ -6,7 +6,7 @@ import { z } from "zod";
 import { parseCidr } from "../../ingress/cidr.ts";
 import { defaultHttpSettings as defaults, type HttpSettings } from "../../ingress/http_settings.ts";
 import { integerValue, tryParseQuantity } from "../../kinds/machinery/quantity.ts";
-import { durationMs } from "../../kinds/meta/timestamp.ts";
+import { parseGoDurationMs } from "../../kinds/meta/timestamp.ts";
 import { type Setting, stringList } from "./settings.ts";
 
 export const ingressFlags: readonly Setting[] = [
@@ -89,7 +89,7 @@ function numberSchema(parse: (text: string) => number | undefined, minimum: numb
   });
 }
 
-const timeout = numberSchema(durationMs, 1000, "must be a duration of at least 1s, as in 90s, 5m or 1h");
+const timeout = numberSchema(parseGoDurationMs, 1000, "must be a duration of at least 1s, as in 90s, 5m or 1h");
 const count = numberSchema(
   (text) => (/^\d+$/.test(text) ? Number(text) : undefined),
   1,
@@ -104,7 +104,7 @@ const size = numberSchema(
   "must be a size of at least 4Mi, as in 256Mi or 1Gi",
 );
 
-export const ingressFlagShapes = {
+export const ingressFlagSchemas = {
   "ingress-trusted-proxies": cidrs,
   "ingress-proxy-protocol-from": cidrs,
   "ingress-idle-timeout": timeout.default(defaults.idleTimeoutMs),
@@ -118,7 +118,7 @@ export const ingressFlagShapes = {
   "ingress-max-buffer-per-client": size.default(defaults.maxBufferedBytesPerClient),
 };
 
-const FlagValues = z.object(ingressFlagShapes);
+const FlagValues = z.object(ingressFlagSchemas);
 
 export function ingressSettingsOf(
   values: z.infer<typeof FlagValues>,

@@ -15,7 +15,7 @@ export const labelFlags: readonly Setting[] = [
   },
 ];
 
-export const labelFlagShapes = { "node-label": stringList.default([]), "node-taint": stringList.default([]) };
+export const labelFlagSchemas = { "node-label": stringList.default([]), "node-taint": stringList.default([]) };
 
 const Effect = z.enum(["NoSchedule", "PreferNoSchedule", "NoExecute"]);
 const builtInLabel = /^(beta\.)?kubernetes\.io\/(arch|os|hostname)$/;

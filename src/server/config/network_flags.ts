@@ -7,7 +7,7 @@ import type { HttpSettings } from "../../ingress/http_settings.ts";
 import { dnsSubdomainProblems } from "../../kinds/machinery/names.ts";
 import { cidrsOverlap, parseIpv4 } from "../../lib/ipv4.ts";
 import { type PodNetworkMode, podNetworkModes } from "../../node/network/pod_network_mode.ts";
-import { ingressFlagShapes, ingressSettingsOf } from "./ingress_flags.ts";
+import { ingressFlagSchemas, ingressSettingsOf } from "./ingress_flags.ts";
 import { ConfigError, dnsNameSchema, ipv4, type Setting, stringList } from "./settings.ts";
 
 export const networkFlags: readonly Setting[] = [
@@ -77,7 +77,7 @@ const addressPoolSchema = stringList.transform((parts, context) => {
   return z.NEVER;
 });
 
-export const networkFlagShapes = {
+export const networkFlagSchemas = {
   "cluster-cidr": networkSchema({ from: 8, to: 22 }).default("10.42.0.0/16"),
   "service-cidr": networkSchema({ from: 12, to: 24 }).default("10.43.0.0/16"),
   "service-node-port-range": z
@@ -94,10 +94,10 @@ export const networkFlagShapes = {
   "pod-network": z.enum(podNetworkModes, { error: `must be ${podNetworkModes.join(", ")}` }).default("auto"),
   "load-balancer-pool": addressPoolSchema.optional(),
   "cluster-domain": dnsNameSchema.default("cluster.local"),
-  ...ingressFlagShapes,
+  ...ingressFlagSchemas,
 };
 
-const FlagValues = z.object(networkFlagShapes);
+const FlagValues = z.object(networkFlagSchemas);
 
 export interface NetworkSettings {
   readonly clusterCidr: string;

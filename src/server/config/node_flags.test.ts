@@ -5,24 +5,30 @@ import { checkReserved, podsCgroupLimitsOf } from "./capacity_flags.ts";
 import { readConfig } from "./read_config.ts";
 
 const sources = { environment: {}, readYaml: () => undefined, hostName: () => "host", hostAddress: () => "192.0.2.7" };
-const read = (line: string) => readConfig({ ...sources, argv: line.split(" ") }).node;
+const readNodeSettings = (line: string) => readConfig({ ...sources, argv: line.split(" ") }).node;
 const mebibyte = 2 ** 20;
 const host = { ...simHostInfo, cpus: 2, memoryBytes: 1024 * mebibyte };
 
 test("system and kube reservations reduce the allocatable resources and the pods' cgroup limits", () => {
-  const settings = read("--system-reserved cpu=100m,memory=100Mi --kube-reserved cpu=0.4,memory=300Mi --max-pods 40");
+  const settings = readNodeSettings(
+    "--system-reserved cpu=100m,memory=100Mi --kube-reserved cpu=0.4,memory=300Mi --max-pods 40",
+  );
   expect(allocatableOf(host, settings)).toMatchObject({ pods: 40, cpuMillis: 1500, memoryBytes: 524 * mebibyte });
   expect(podsCgroupLimitsOf(settings, host)).toEqual({ memoryBytes: 624 * mebibyte, cpuShares: 1536 });
-  expect(podsCgroupLimitsOf(read("--max-pods 253"), host)).toBeUndefined();
+  expect(podsCgroupLimitsOf(readNodeSettings("--max-pods 253"), host)).toBeUndefined();
 });
 
 test("a reservation that leaves nothing for pods is rejected", () => {
-  expect(() => checkReserved(read("--kube-reserved memory=950Mi"), host)).toThrow("leave no memory for pods");
-  expect(() => podsCgroupLimitsOf(read("--kube-reserved cpu=2"), host)).toThrow("2000m of this host's 2000m");
+  expect(() => checkReserved(readNodeSettings("--kube-reserved memory=950Mi"), host)).toThrow(
+    "leave no memory for pods",
+  );
+  expect(() => podsCgroupLimitsOf(readNodeSettings("--kube-reserved cpu=2"), host)).toThrow(
+    "2000m of this host's 2000m",
+  );
 });
 
 test("labels and taints can be repeated", () => {
-  const { labels, taints } = read(
+  const { labels, taints } = readNodeSettings(
     "--node-label a=1,b= --node-label c=3 --node-taint d:NoExecute --node-taint e=f:NoSchedule",
   );
   expect(labels).toEqual({ a: "1", b: "", c: "3" });
@@ -47,5 +53,5 @@ test.each([
   ["--node-taint a=b:NoSchedule,a=c:NoSchedule", "twice"],
   ["--node-taint node.kubernetes.io/not-ready:NoSchedule", "controllers manage"],
 ])("%s is rejected", (line, message) => {
-  expect(() => read(line)).toThrow(message);
+  expect(() => readNodeSettings(line)).toThrow(message);
 });

@@ -3,7 +3,7 @@ import { z } from "zod";
 import type { NodeSettings } from "../../node/node_settings.ts";
 import { capacityFlagShapes, capacityFlags, capacitySettingsOf } from "./capacity_flags.ts";
 import { durationSchema, evictionFlagShapes, evictionSettingsOf } from "./eviction_flags.ts";
-import { labelFlagShapes, labelSettingsOf } from "./label_flags.ts";
+import { labelFlagSchemas, labelSettingsOf } from "./label_flags.ts";
 import { absolutePathSchema, type Setting, stringList } from "./settings.ts";
 
 export const nodeFlags: readonly Setting[] = [
@@ -52,7 +52,7 @@ export const nodeFlagShapes = {
   "shutdown-grace-period-critical-pods": durationSchema.default(0),
   ...evictionFlagShapes,
   ...capacityFlagShapes,
-  ...labelFlagShapes,
+  ...labelFlagSchemas,
 };
 
 const FlagValues = z.object(nodeFlagShapes);

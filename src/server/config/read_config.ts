@@ -7,7 +7,7 @@ import { addressFlagSchemas, addressSettingsOf } from "./address_flags.ts";
 import { agentFlagSchema, checkAgentSettings } from "./agent_flags.ts";
 import { buildFlagShapes, buildSettingsOf } from "./build_flags.ts";
 import { type Config, componentNames, type DatastoreConfig } from "./config.ts";
-import { networkFlagShapes, networkSettingsOf } from "./network_flags.ts";
+import { networkFlagSchemas, networkSettingsOf } from "./network_flags.ts";
 import { nodeFlagShapes, nodeSettingsOf } from "./node_flags.ts";
 import { isValidEndpointAddress } from "./reachable_address.ts";
 import { restoreArgumentsOf, restoreFlagShapes } from "./restore_flags.ts";
@@ -20,7 +20,7 @@ import {
   port,
   readSettings,
   type SettingSources,
-  sharedFlagShapes,
+  sharedSettingSchemas,
   stringList,
   toNodeName,
 } from "./settings.ts";
@@ -44,7 +44,7 @@ const tolerationSeconds = z
   .default(300);
 
 const Settings = z.strictObject({
-  ...sharedFlagShapes,
+  ...sharedSettingSchemas,
   agent: agentFlagSchema,
   "data-dir": absolutePathSchema.default("/var/lib/wherry"),
   "node-name": dnsNameSchema.optional(),
@@ -54,7 +54,7 @@ const Settings = z.strictObject({
     .string()
     .regex(/^(unix:\/\/\/|tcp:\/\/|http:\/\/)/, "must start with unix:///, tcp:// or http://")
     .optional(),
-  ...networkFlagShapes,
+  ...networkFlagSchemas,
   ...addressFlagSchemas,
   "write-kubeconfig": absolutePathSchema.optional(),
   "kubelet-port": port.default(10250),

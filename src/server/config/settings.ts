@@ -85,7 +85,7 @@ export const serverUrlSchema = z
   .url({ protocol: /^https$/, error: "must be a URL such as https://192.0.2.7:6443" })
   .transform((url) => url.replace(/\/+$/, ""))
   .transform((url) => (/^https:\/\/[^/]+:\d+(\/|$)/.test(url) ? url : url.replace(/^https:\/\/[^/]+/, "$&:6443")));
-export const token = z.string().min(16, "must have at least 16 characters");
+export const tokenSchema = z.string().min(16, "must have at least 16 characters");
 export const logLevel = z.enum(["debug", "info", "warn", "error"]).default("info");
 export const logFormat = z.enum(["text", "json"]).default("text");
 export const logSettings: readonly Setting[] = [
@@ -111,10 +111,10 @@ export const serverSetting: Setting = {
 };
 
 /** The schemas of the settings that `wherry up` and `wherry witness` share. */
-export const sharedFlagShapes = {
+export const sharedSettingSchemas = {
   config: z.string().optional(),
   server: serverUrlSchema.optional(),
-  token: token.optional(),
+  token: tokenSchema.optional(),
   "bind-address": ipv4.default("0.0.0.0"),
   "peer-port": port.default(2380),
   "log-level": logLevel,

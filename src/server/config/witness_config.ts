@@ -12,7 +12,7 @@ import {
   type ServerCommand,
   type SettingSources,
   serverSetting,
-  sharedFlagShapes,
+  sharedSettingSchemas,
   toNodeName,
 } from "./settings.ts";
 import { disableUpgradeSetting, upgradeFlagShapes } from "./upgrade_flags.ts";
@@ -54,7 +54,7 @@ export const witnessCommand: ServerCommand = {
 };
 
 const Settings = z.strictObject({
-  ...sharedFlagShapes,
+  ...sharedSettingSchemas,
   ...upgradeFlagShapes,
   "data-dir": absolutePathSchema.default("/var/lib/wherry-witness"),
   name: dnsNameSchema.optional(),

@@ -51,7 +51,7 @@ export class NodeStatsRecorder {
   readonly #requests = new DayCounts();
   readonly #bytesWritten = new DayCounts();
   /** The usage growth of each file system. File systems are identified by their total size in bytes. */
-  readonly #growth = new Map<number, DiskGrowth>();
+  readonly #growthByDiskSize = new Map<number, DiskGrowth>();
   #disks: readonly (FileSystemStats & { readonly path: string })[] = [];
   #sampling: Promise<void> | undefined;
   #lastSampleMs = Number.NEGATIVE_INFINITY;
@@ -100,7 +100,7 @@ export class NodeStatsRecorder {
       watchedMinutes: Math.min(minutesPerDay, Math.floor((clock.monotonicMs() - this.#startedMs) / minuteMs)),
       disks: this.#disks.map(({ freeBytes: _, ...disk }) => ({
         ...disk,
-        growthBytesPerDay: this.#growth.get(disk.sizeBytes)?.bytesPerDay(),
+        growthBytesPerDay: this.#growthByDiskSize.get(disk.sizeBytes)?.bytesPerDay(),
       })),
       ownWrittenBytes: this.#bytesWritten.sum("own"),
       machineWrittenBytes: this.#bytesWritten.sum("machine"),
@@ -156,9 +156,9 @@ export class NodeStatsRecorder {
     if (totals !== undefined) this.#requests.record(minute, totals);
     this.#disks = await this.#fileSystems().catch(() => []);
     for (const { sizeBytes, availableBytes } of this.#disks) {
-      const growth = this.#growth.get(sizeBytes) ?? new DiskGrowth();
+      const growth = this.#growthByDiskSize.get(sizeBytes) ?? new DiskGrowth();
       growth.record(minute, availableBytes);
-      this.#growth.set(sizeBytes, growth);
+      this.#growthByDiskSize.set(sizeBytes, growth);
     }
   }
 

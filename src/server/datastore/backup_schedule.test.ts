@@ -184,7 +184,7 @@ describe("a hung destination", () => {
     });
   });
 
-  test("is reported, and gets no retry while the first attempt is still blocked", async () => {
+  test("is reported, and the backup is not retried while the first attempt is still blocked", async () => {
     await withStuckDestination(async (cluster, attempts) => {
       await cluster.clock.advance(60 * minuteMs);
       expect(attempts).toHaveLength(1);

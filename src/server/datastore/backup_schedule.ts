@@ -16,7 +16,7 @@ import { findSchedule } from "../../additions/volumes/backup/schedule_objects.ts
 import type { Client } from "../../client/client.ts";
 import { EventRecorder } from "../../client/events.ts";
 import { nextScheduledTime } from "../../control/workloads/cron_job/schedule_times.ts";
-import { nextAlignedTick, rfc3339 } from "../../env/clock.ts";
+import { rfc3339, sleepUntilNextTick } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { parseSchedule } from "../../kinds/batch/cron_schedule.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
@@ -85,7 +85,7 @@ export async function runBackupSchedule(options: ScheduledBackupsOptions, signal
     } catch (error) {
       options.log.warn("cannot process the backup schedule; retrying", { error: describeError(error) });
     }
-    await nextAlignedTick(options.clock, pollMs, signal);
+    await sleepUntilNextTick(options.clock, pollMs, signal);
   }
 }
 
@@ -116,7 +116,7 @@ class Scheduler {
     const due = dueAt(schedule, previousState, clock.timeZone ?? "UTC");
     if (due === undefined || clock.now() < due) return;
     const startedAt = rfc3339(clock.now());
-    const outcome = await this.#supervise(
+    const outcome = await this.#runSupervisedAttempt(
       schedule,
       previousState?.set === schedule.configuredAt ? previousState : undefined,
     );
@@ -141,7 +141,7 @@ class Scheduler {
    * Runs one backup attempt and returns its outcome. If the schedule changes or leadership is lost, returns undefined
    * without waiting for the attempt.
    */
-  async #supervise(
+  async #runSupervisedAttempt(
     schedule: BackupSchedule,
     previousState: BackupState | undefined,
   ): Promise<ResultOrError | undefined> {
@@ -171,7 +171,7 @@ class Scheduler {
       });
     try {
       for (;;) {
-        await nextAlignedTick(clock, pollMs, signal);
+        await sleepUntilNextTick(clock, pollMs, signal);
         if (this.#signal.aborted) return undefined;
         if (outcome !== undefined) return outcome;
         // If the schedule cannot be read, assume that it is unchanged, so that a short API outage does not abort the

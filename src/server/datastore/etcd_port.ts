@@ -3,7 +3,7 @@
  * that the API server does not trust. That CA is created once and saved in the store, so that all servers share it.
  */
 import { certificateCheckIntervalMs, loadCertificate } from "../../api/credentials.ts";
-import { nextAlignedTick, sleep } from "../../env/clock.ts";
+import { sleep, sleepUntilNextTick } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
 import type { GrpcServer, GrpcServerTls } from "../../protocols/grpc/grpc.ts";
@@ -81,9 +81,9 @@ export async function serveEtcd(
       log.info("renewed the etcd API's certificate");
     }
   };
-  const closeRemovedClients = async () => {
+  const runDisconnectLoop = async () => {
     for (let previousNames = serverNames().join(); !signal.aborted; ) {
-      await nextAlignedTick(
+      await sleepUntilNextTick(
         clock,
         store.members().length === 1 ? singleServerRemovalCheckIntervalMs : removalCheckIntervalMs,
         signal,
@@ -94,7 +94,7 @@ export async function serveEtcd(
       previousNames = currentNames;
     }
   };
-  const backgroundTasks = Promise.all([runRenewalLoop(), closeRemovedClients()]).then(() => undefined);
+  const backgroundTasks = Promise.all([runRenewalLoop(), runDisconnectLoop()]).then(() => undefined);
   return { port: server.port, backgroundTasks, close: () => server.close() };
 }
 

@@ -49,7 +49,7 @@ export async function openExternalEtcd(
   datastore: DatastoreConfig,
   config: Config,
   env: ExternalEtcdEnv,
-  credentials: CredentialOptions,
+  credentialOptions: CredentialOptions,
 ): Promise<Datastore> {
   const { clock, random, disk } = env;
   const log = env.log.with({ area: "store" });
@@ -59,7 +59,7 @@ export async function openExternalEtcd(
     );
   if (config.token !== undefined && adminTokenOf(config) === undefined)
     throw new ConfigError("--token is a join token, but a server with --datastore-endpoint needs none: remove --token");
-  const identity = await loadPeerIdentity(env.pki, config.nodeName, credentials);
+  const identity = await loadPeerIdentity(env.pki, config.nodeName, credentialOptions);
   const [authority, certificate, key] = await Promise.all([
     readPem(disk, "datastore-cafile", datastore.caFile),
     readPem(disk, "datastore-certfile", datastore.certFile),
@@ -80,7 +80,7 @@ export async function openExternalEtcd(
     name: config.nodeName,
   });
   try {
-    await shareCredentials(store, config, env, credentials);
+    await shareCredentials(store, config, env, credentialOptions);
     const nameAndUrl = { name: config.nodeName, url: `https://${config.nodeIp}:${config.httpsListenPort}` };
     const servers = new EtcdServers(store, { ...nameAndUrl, publicKey: identity.publicKeySha256 }, env);
     await servers.read();
@@ -120,7 +120,7 @@ async function shareCredentials(
   store: Store,
   config: Config,
   { disk, pki }: ExternalEtcdEnv,
-  credentials: CredentialOptions,
+  credentialOptions: CredentialOptions,
 ): Promise<void> {
   const key = bytes(credentialsKey);
   // A server creates apiserver.crt after all its other credentials. Until that file exists, no client trusts this
@@ -132,8 +132,8 @@ async function shareCredentials(
       throw new ConfigError(
         `${config.dataDir} belongs to a cluster, but that etcd contains no cluster: it is a different etcd, or it was emptied. Use the previous --datastore-endpoint, restore etcd from a backup, or choose an empty --data-dir`,
       );
-    const authority = await loadCa(pki, credentials);
-    const adminToken = await loadAdminToken(credentials, config.token);
+    const authority = await loadCa(pki, credentialOptions);
+    const adminToken = await loadAdminToken(credentialOptions, config.token);
     const value = bytes(JSON.stringify({ authority, adminToken, settings: settingsOf(config) }));
     const { succeeded, results } = await store.txn({
       compare: [{ key, target: "create", result: "=", operand: 0 }],
@@ -153,11 +153,11 @@ async function shareCredentials(
     throw new JoinError("--token does not match the token of the cluster in that etcd: omit --token");
   // After the first start, clients trust the local CA. If it differs from the cluster's CA, fail instead of replacing
   // it.
-  if (!isFirstStart && (await loadCa(pki, credentials)).certificatePem !== authority.certificatePem)
+  if (!isFirstStart && (await loadCa(pki, credentialOptions)).certificatePem !== authority.certificatePem)
     throw new CaError(
       `${config.dataDir}/pki/ca.crt is not the CA of the cluster in that etcd: use a different --datastore-endpoint, or an empty --data-dir`,
     );
-  await adoptCredentials(credentials, { authority, adminToken });
+  await adoptCredentials(credentialOptions, { authority, adminToken });
 }
 
 function parseCredentials({ value }: KeyValue): SharedCredentials {

@@ -64,17 +64,17 @@ export async function startWithQuorumRecovery(
 /** Logs the result of a recovery. */
 function logRecovery(
   log: EmbeddedStoreOptions["log"],
-  { oldStorePath, formerMembers, newest }: ForcedClusterResult,
+  { oldStorePath, formerMembers, newestWrite }: ForcedClusterResult,
 ): void {
   // Estimate the time of the newest write from the latest timestamp inside the written object. If the object is
   // encrypted, no timestamp is found and the time is logged as unknown.
-  const times = new TextDecoder().decode(newest?.value).match(/\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d/g) ?? [];
+  const times = new TextDecoder().decode(newestWrite?.value).match(/\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d/g) ?? [];
   const names = formerMembers.map(({ id, name }) => name || id.toString(16)).join(", ");
   log.warn(
     "continuing as a single-server cluster. Any writes that the other servers accepted after this server's newest change are lost; check the most recent changes",
     {
-      newestChange: newest?.key ?? "none",
-      revision: newest?.revision ?? 0,
+      newestChange: newestWrite?.key ?? "none",
+      revision: newestWrite?.revision ?? 0,
       writtenAt: times.length === 0 ? "unknown" : `${times.sort().at(-1)}Z`,
       kept: oldStorePath,
     },

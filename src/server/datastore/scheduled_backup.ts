@@ -98,20 +98,20 @@ export async function runScheduledBackup(
   // Update the history again, now that the volume data is stored too.
   if (volumeBackup !== undefined) await addBackupToHistory(client, destination, name);
   // Read the schedule again before pruning, because --keep may have been raised during the upload.
-  const current = await attempt.rereadSchedule();
-  if (current === undefined) return { name };
+  const currentSchedule = await attempt.rereadSchedule();
+  if (currentSchedule === undefined) return { name };
   const { maintainDestination } = await import("../../additions/volumes/backup/maintenance.ts");
   // The state of the last integrity check of the volume data. Passing it as `previousCheck` enables further checks,
   // which are needed only if volumes are backed up or the last check failed.
   const { checked, checkedPart, checkProblem } = attempt.previousState ?? {};
-  const maintenance = {
+  const maintenanceOptions = {
     destination,
     // While volume backups are turned off, `pausedVolumes` holds their previous settings.
     target: { to, s3, memoryLimitBytes: (schedule.volumes || schedule.pausedVolumes)?.memoryLimitBytes },
-    retention: { schedule: current, owner, storeClusterId, latestBackup: name },
+    retention: { schedule: currentSchedule, owner, storeClusterId, latestBackup: name },
     previousCheck:
       volumeBackup !== undefined || checkProblem !== undefined ? { checked, checkedPart, checkProblem } : undefined,
   };
-  const { check, pruned, kept } = await withKeepAlive(maintainDestination(dependencies, maintenance, signal));
+  const { check, pruned, kept } = await withKeepAlive(maintainDestination(dependencies, maintenanceOptions, signal));
   return { name, pruned, kept, volumes: { volumeProblem, ...check } };
 }

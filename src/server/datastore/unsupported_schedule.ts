@@ -6,7 +6,7 @@ import { BackupState, publicSettingsOf, scheduleKey, scheduleObjectRef } from ".
 import { findBackupState, findSchedule, writeBackupState } from "../../additions/volumes/backup/schedule_objects.ts";
 import { type AdmissionPlugin, admissionForbidden } from "../../api/admission/admission.ts";
 import type { Client } from "../../client/client.ts";
-import { nextAlignedTick } from "../../env/clock.ts";
+import { sleepUntilNextTick } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
 import { isRecord } from "../../lib/record.ts";
@@ -66,6 +66,6 @@ export async function reportUnsupportedSchedule(
     } catch (error) {
       log.warn("cannot check the backup schedule; retrying", { error: describeError(error) });
     }
-    await nextAlignedTick(clock, pollMs, signal);
+    await sleepUntilNextTick(clock, pollMs, signal);
   }
 }

@@ -17,7 +17,7 @@ import { storeHistoryRecord } from "./recent_events.ts";
 const workloadResources = new Set(["deployments.apps", "statefulsets.apps", "daemonsets.apps", "cronjobs.batch"]);
 const maxFields = 8;
 
-export function recordChanges(store: Store, { clock, log }: Pick<Env, "clock" | "log">): ChangeListener {
+export function createChangeRecorder(store: Store, { clock, log }: Pick<Env, "clock" | "log">): ChangeListener {
   const leases = new TtlLeases(store, clock);
   return ({ kind, identity: { name: user } }, old, updated) => {
     if (!workloadResources.has(`${kind.plural}.${kind.group}`) || isSystemComponent(user)) return;

@@ -4,9 +4,9 @@ import {
   asEvent,
   belongsTo,
   type HistoryEvent,
-  historyEventWithLogLines,
   mergeServerCopies,
   type NamespaceIdentity,
+  toHistoryEventWithLogLines,
 } from "../../additions/history/history_event.ts";
 import type { HistoryService } from "../../api/history_service.ts";
 import type { Rpc } from "../rpc/open_rpc.ts";
@@ -45,7 +45,7 @@ export function historyService(options: HistoryServiceOptions): HistoryService {
       const mergedEvents = new Map<string, HistoryEvent>();
       for (const { namespaceUid: _, ...event } of localEvents) addOrMergeEvent(mergedEvents, event);
       const peerEvents = peerResponses.flatMap((response) =>
-        response.ok ? response.result.items.map(historyEventWithLogLines) : [],
+        response.ok ? response.result.items.map(toHistoryEventWithLogLines) : [],
       );
       for (const event of peerEvents.filter(isWanted)) addOrMergeEvent(mergedEvents, event, mergeServerCopies);
       const latest = [...mergedEvents.values()].sort((a, b) => a.lastMs - b.lastMs).slice(-maxEvents);

@@ -5,7 +5,7 @@
  */
 
 import type { RecentEvents } from "../../additions/history/history.ts";
-import { HistoryEvent, historyEvent, type NamespaceIdentity } from "../../additions/history/history_event.ts";
+import { HistoryEvent, type NamespaceIdentity, toHistoryEvent } from "../../additions/history/history_event.ts";
 import { objectKey } from "../../api/registry/storage/keys.ts";
 import type { TtlLeases } from "../../api/registry/storage/ttl_leases.ts";
 import type { Client } from "../../client/client.ts";
@@ -85,7 +85,7 @@ export async function readRecentEvents(client: Client, store: Store, afterRevisi
         // The namespace may have been deleted and re-created since the Events were listed, so compare creation times.
         const isInCurrentNamespace =
           currentNamespace !== undefined && Date.parse(event.metadata.creationTimestamp) >= currentNamespace.createdMs;
-        return { ...historyEvent(event), namespaceUid: isInCurrentNamespace ? currentNamespace.uid : "" };
+        return { ...toHistoryEvent(event), namespaceUid: isInCurrentNamespace ? currentNamespace.uid : "" };
       });
       if (page.continue === undefined) return;
     }

@@ -27,6 +27,6 @@ export function runHistory(
     maxBytes: limits.maxSizeMb * 1_000_000,
     readRecentEvents: (afterRevision) => readRecentEvents(api.admin, store, afterRevision),
   });
-  lifecycle.run("history", history.run(lifecycle.stopSignal));
+  lifecycle.trackTask("history", history.run(lifecycle.stopSignal));
   return historyService({ history, namespaces: () => readNamespaces(api.admin), rpc });
 }

@@ -6,7 +6,7 @@
 import type { BaseJoinResponse, ClusterService } from "../../api/cluster_service.ts";
 import type { Client } from "../../client/client.ts";
 import { checkVersionSupportsFormats } from "../../client/stored_formats.ts";
-import { nextAlignedTick, sleep } from "../../env/clock.ts";
+import { sleep, sleepUntilNextTick } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
@@ -55,14 +55,14 @@ export function createClusterService(options: ClusterServiceOptions): ClusterSer
         member: name,
         id: formatHexId(member.id),
       });
-      const memberGrant: BaseJoinResponse = {
+      const baseResponse: BaseJoinResponse = {
         clusterId: formatHexId(store.status().clusterId),
         memberId: formatHexId(member.id),
         members: store.members().map(memberToJson),
       };
-      if (role === "witness") return memberGrant;
+      if (role === "witness") return baseResponse;
       return {
-        ...memberGrant,
+        ...baseResponse,
         authority: ca,
         adminToken,
         encryptionKeys: [...encryption.keys],
@@ -158,7 +158,7 @@ export async function logLeaderChanges(
         });
       }
     }
-    await nextAlignedTick(clock, members.length === 1 ? singleServerPollMs : serverPollMs, signal);
+    await sleepUntilNextTick(clock, members.length === 1 ? singleServerPollMs : serverPollMs, signal);
   }
 }
 
@@ -281,7 +281,7 @@ export async function syncApiAddresses(
         env.log.debug("cannot update the API server's endpoints; retrying", { error: describeError(error) });
       }
     const isAlone = lastWrittenAddresses !== "" && servers.otherUrls().length === 0;
-    await nextAlignedTick(env.clock, isAlone ? singleServerPollMs : serverPollMs, signal);
+    await sleepUntilNextTick(env.clock, isAlone ? singleServerPollMs : serverPollMs, signal);
   }
 }
 

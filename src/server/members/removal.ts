@@ -2,7 +2,7 @@
  * Detects that this member was removed from its cluster. The process then exits and explains how to clean up the host.
  */
 
-import { nextAlignedTick, sleep } from "../../env/clock.ts";
+import { sleep, sleepUntilNextTick } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { apiUrlOf, type ClusterStore, type Member } from "../../store/cluster.ts";
 import type { Config } from "../config/config.ts";
@@ -33,11 +33,15 @@ export async function untilRemoved(
 ): Promise<boolean> {
   let checks = 0;
   while (checks < (member.hasAppliedRemoval() ? requiredChecksOnceApplied : requiredChecks)) {
-    // Once a removal is suspected, sleep for a full interval. `nextAlignedTick` waits only until the next multiple of
-    // the interval, which would be too soon if the last check ran late.
+    // Once a removal is suspected, sleep for a full interval. `sleepUntilNextTick` waits only until the next multiple
+    // of the interval, which would be too soon if the last check ran late.
     if (checks > 0) await sleep(clock, checkEveryMs, signal);
     else
-      await nextAlignedTick(clock, member.connections().length > 0 ? checkEveryMs : singleMemberCheckEveryMs, signal);
+      await sleepUntilNextTick(
+        clock,
+        member.connections().length > 0 ? checkEveryMs : singleMemberCheckEveryMs,
+        signal,
+      );
     if (signal.aborted) return false;
     checks = member.appearsRemoved() ? checks + 1 : 0;
   }
@@ -52,7 +56,7 @@ export function errorIfHostIsClone(
   member: Pick<ClusterStore, "connections">,
   dataDir: string,
 ): ConfigError | undefined {
-  if (!member.connections().some(({ hasOurKey }) => hasOurKey)) return undefined;
+  if (!member.connections().some(({ rejectsUsAsClone }) => rejectsUsAsClone)) return undefined;
   return new ConfigError(
     `This host is a clone: another host with a copy of ${dataDir} is already connected to the cluster. To add this ` +
       `host as a separate node, run wherry uninstall --data-dir ${dataDir}, and join again under another name. ` +

@@ -97,11 +97,11 @@ async function respond(
     );
   if (pathname === "/wherry/v1/members") return Response.json(listMembers(store, clock));
   // If this server's own disk is full, the directory that has run out of space.
-  const fullDisk = store.fullDisks().get(store.status().memberId);
+  const fullDirectory = store.fullDisks().get(store.status().memberId);
   const reason =
-    fullDisk === undefined || store.status().leaderId === 0n
+    fullDirectory === undefined || store.status().leaderId === 0n
       ? store.noLeaderReason()
-      : `The disk of ${fullDisk} is full, so this server cannot catch up and start: free up disk space, or use another server`;
+      : `The disk of ${fullDirectory} is full, so this server cannot catch up and start: free up disk space, or use another server`;
   // Repeat the reason in a Warning header. For a failed discovery request, kubectl hides the message but prints
   // warnings.
   if (/^\/apis?$/.test(pathname)) return unavailableResponse(reason, { warning: `299 - ${JSON.stringify(reason)}` });

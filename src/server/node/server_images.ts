@@ -6,7 +6,7 @@ import { StatusError } from "../../kinds/meta/status_error.ts";
 import { type ImagePeers, offerTimeoutMs, type PeerOffer } from "../../node/images/peers.ts";
 import type { Servers } from "../members/membership.ts";
 import type { Rpc } from "../rpc/open_rpc.ts";
-import { downloadImage, offerImage } from "../rpc/server_operations.ts";
+import { downloadImage, getImageOfferOperation } from "../rpc/server_operations.ts";
 
 /**
  * Registers the RPC handlers through which other servers download this node's images. `getImageService` returns
@@ -17,7 +17,7 @@ export function serveImages(handlers: OperationHandlers, getImageService: () => 
     if (value !== undefined) return value;
     throw new StatusError(404, "NotFound", `this node does not offer the image "${name}"`);
   };
-  handlers.handle(offerImage, async ({ name }) => requireImage(await getImageService()?.offer(name), name));
+  handlers.handle(getImageOfferOperation, async ({ name }) => requireImage(await getImageService()?.offer(name), name));
   handlers.serve(downloadImage, async ({ name, id }, signal) =>
     requireImage(await getImageService()?.archive(name, id, signal), name),
   );
@@ -30,7 +30,7 @@ export function serveImages(handlers: OperationHandlers, getImageService: () => 
 export function serverImagePeers(rpc: Rpc, servers: Pick<Servers, "urlOf">): ImagePeers {
   return {
     async offers(name) {
-      const outcomes = await Array.fromAsync(rpc.callServers(offerImage, { name }, offerTimeoutMs));
+      const outcomes = await Array.fromAsync(rpc.callServers(getImageOfferOperation, { name }, offerTimeoutMs));
       return outcomes.flatMap((outcome): PeerOffer[] => {
         const url = servers.urlOf(outcome.nodeName);
         if (!outcome.ok || url === undefined) return [];

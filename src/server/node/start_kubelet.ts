@@ -46,7 +46,7 @@ export function watchNodePods(
 ): Informer<Pod> {
   const select = { fieldSelector: `spec.nodeName=${config.nodeName}` };
   const pods = new Informer(podKind, { client: access.kubeletClient, clock, random, log, select });
-  lifecycle.run("pod informer", pods.run(lifecycle.stopSignal));
+  lifecycle.trackTask("pod informer", pods.run(lifecycle.stopSignal));
   return pods;
 }
 
@@ -103,7 +103,7 @@ export async function startKubelet(
       readFlows,
       clock,
       httpMetrics: readMetrics,
-      http: httpRoutes,
+      httpState: httpRoutes,
       networks: { podCidr, ...config },
     });
   const kubelet = createKubelet({
@@ -135,7 +135,7 @@ export async function startKubelet(
     kernelFiles: env.kernelFiles,
     disks: env.diskStats,
     reclaimBuilds,
-    emptyTrash: async (threshold) => {
+    reclaimVolumeSpace: async (threshold) => {
       await shrinkPool();
       await trash.reclaimDiskSpace(threshold);
     },
@@ -159,7 +159,7 @@ export async function startKubelet(
     kubeletPort: config.kubeletPort,
     kubeletVersion: gitVersion({ version: env.version }),
   });
-  lifecycle.run("kubelet", kubelet.run(lifecycle.stopSignal));
+  lifecycle.trackTask("kubelet", kubelet.run(lifecycle.stopSignal));
   return kubelet;
 }
 
@@ -189,7 +189,7 @@ async function withImageVolumes(
     volumes.adoptExisting(lifecycle.stopSignal),
     reclaimImageVolumes(options, lifecycle.stopSignal),
   ]);
-  lifecycle.run(
+  lifecycle.trackTask(
     "image volumes",
     running.then(() => undefined),
   );
@@ -213,7 +213,7 @@ export function startNodeStats(
   // Forget a deleted namespace's statistics. They are keyed by name, so a new namespace of that name would show them.
   const namespaces = new Informer(namespaceKind, { ...env, client: access.client });
   namespaces.on({ delete: ({ metadata }) => forgetNamespaceUsage(metadata.name) });
-  lifecycle.run("namespace informer", namespaces.run(lifecycle.stopSignal));
+  lifecycle.trackTask("namespace informer", namespaces.run(lifecycle.stopSignal));
   if (env.consoleApp === undefined) return kubelet;
   const stats = new NodeStatsRecorder({
     ...env,
@@ -230,7 +230,7 @@ export function startNodeStats(
     revision: () => access.storeRevision(),
   });
   namespaces.on({ delete: ({ metadata }) => stats.forget(metadata.name) });
-  lifecycle.run("node statistics", stats.run(lifecycle.stopSignal));
+  lifecycle.trackTask("node statistics", stats.run(lifecycle.stopSignal));
   return stats.kubeletWithStatsRoutes;
 }
 
@@ -243,19 +243,19 @@ function startNetworkPolicies(
   env: ServerEnv,
   lifecycle: Lifecycle,
 ): PolicyController {
-  const { clock, random, log, policyFirewall: link } = env;
+  const { clock, random, log, policyFirewall: firewall } = env;
   const policies = new PolicyController({
     client: access.policyClient,
     clock,
     random,
     log: log.with({ area: "policy" }),
-    link,
+    firewall,
     nodeName: config.nodeName,
     node: { podCidr, clusterCidr: config.clusterCidr, bridge: bridgeName },
     clusterDns: config.disable.includes("dns") ? undefined : config.clusterDns,
     onRestrictedPods: (addresses, admitted) => proxy?.setRestrictedPods(addresses, admitted),
   });
-  lifecycle.run("network policies", policies.run(lifecycle.stopSignal));
+  lifecycle.trackTask("network policies", policies.run(lifecycle.stopSignal));
   return policies;
 }
 
@@ -283,5 +283,5 @@ export function startLocalStorage(
     },
     lifecycle.stopSignal,
   );
-  lifecycle.run("local volumes", running);
+  lifecycle.trackTask("local volumes", running);
 }

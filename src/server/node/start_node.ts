@@ -10,7 +10,7 @@ import type { ContainerRuntime } from "../../node/container/runtime.ts";
 import type { ImageExchange } from "../../node/images/exchange.ts";
 import { ImageOrigins } from "../../node/images/origins.ts";
 import type { ProxyController } from "../../proxy/controller.ts";
-import { portsOfOtherProcesses } from "../../proxy/http_ports.ts";
+import { excludingProxyHttpPorts } from "../../proxy/http_ports.ts";
 import type { ProxyLink } from "../../proxy/state.ts";
 import { withHttpObserver } from "../../proxy/traffic/http_requests.ts";
 import { startBuilds } from "../builds/start_builds.ts";
@@ -58,7 +58,7 @@ export async function startNode(
     });
     httpMetrics = proxyLink.httpMetrics;
     lifecycle.onStop(() => proxyConnection.close());
-    const proxyEnv = { ...env, listeningPorts: portsOfOtherProcesses(env.listeningPorts, proxyLink) };
+    const proxyEnv = { ...env, listeningPorts: excludingProxyHttpPorts(env.listeningPorts, proxyLink) };
     proxy = startProxy(access, pods, proxyLink, config, proxyEnv, lifecycle);
     if (!config.disable.includes("load-balancer")) announceAddresses(access, config, proxyEnv, lifecycle);
   }

@@ -39,7 +39,7 @@ export function startProxy(
     {
       informers,
       pods,
-      hasNetworkPolicies: pods !== undefined,
+      waitsForNetworkPolicies: pods !== undefined,
       dns: config.disable.includes("dns") ? undefined : watchDnsSources(access, events, config, env, lifecycle),
       http: config.disable.includes("ingress")
         ? undefined
@@ -86,7 +86,7 @@ export function announceAddresses(access: NodeAccess, config: Config, env: Serve
     },
     lifecycle.stopSignal,
   );
-  lifecycle.run("load balancer addresses", announcer);
+  lifecycle.trackTask("load balancer addresses", announcer);
   const { listeningPorts, localNetworks, localAddresses, clock, log } = env;
   const reportOptions = {
     listeningPorts,
@@ -97,7 +97,7 @@ export function announceAddresses(access: NodeAccess, config: Config, env: Serve
     nodeName: config.nodeName,
     nodeIp: config.nodeIp,
   };
-  lifecycle.run(
+  lifecycle.trackTask(
     "host information",
     runHostReport({ ...reportOptions, client: access.kubeletClient }, lifecycle.stopSignal),
   );
@@ -124,7 +124,7 @@ function watchDnsSources(
     const select = { namespace: "kube-system", fieldSelector: `metadata.name=${name}` };
     return new Informer(configMapKind, { ...options, select });
   });
-  for (const informer of configMaps) lifecycle.run("custom DNS records", informer.run(lifecycle.stopSignal));
+  for (const informer of configMaps) lifecycle.trackTask("custom DNS records", informer.run(lifecycle.stopSignal));
   const { clusterDomain: domain, clusterDns: address, dnsForward: forwards } = config;
   return { domain, address, forwards, namespaces, nodes, configMaps, log: log.with({ area: "dns" }), events };
 }

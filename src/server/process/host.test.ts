@@ -51,16 +51,16 @@ describe("lockDataDirectory", () => {
     try {
       const { value } = await parent.stdout.getReader().read();
       const pid = Number(new TextDecoder().decode(value));
-      const stat = async () => {
+      const readStatFields = async () => {
         const text = await Bun.file(`/proc/${pid}/stat`).text();
         return text.slice(text.lastIndexOf(")") + 2).split(" ");
       };
-      const startTime = (await stat())[19];
+      const startTime = (await readStatFields())[19];
       while ((await Bun.file(`/proc/${parent.pid}/comm`).text()) !== "sleep\n") await Bun.sleep(5);
       await symlink(`${pid} ${startTime}`, join(directory, "lock"));
       expect(lockDataDirectory(directory)).rejects.toThrow(DataDirectoryInUse);
       process.kill(pid, "SIGKILL");
-      while ((await stat())[0] !== "Z") await Bun.sleep(5);
+      while ((await readStatFields())[0] !== "Z") await Bun.sleep(5);
       await (await lockDataDirectory(directory))();
       const proxy = new ProxyDirectory(join(directory, "proxy"));
       proxy.create();
@@ -128,10 +128,10 @@ test("runningNodeDataDir returns the lock holder's data directory, unless the ho
 
 test("runningNodeDataDir waits for a node that responds slowly", async () => {
   const name = `\0wherry-test-${crypto.randomUUID()}`;
-  const busy = createServer((socket) => {
+  const slowNode = createServer((socket) => {
     setTimeout(() => socket.end(`process ${process.pid} with the data directory ${directory}`), 1500);
   });
-  await new Promise<void>((resolve) => busy.listen({ path: name }, resolve));
+  await new Promise<void>((resolve) => slowNode.listen({ path: name }, resolve));
   expect(await runningNodeDataDir(name)).toBe(directory);
-  await new Promise((resolve) => busy.close(resolve));
+  await new Promise((resolve) => slowNode.close(resolve));
 });

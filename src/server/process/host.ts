@@ -4,7 +4,7 @@ import { mkdir, readdir, readFile, readlink, rename, rm, stat, symlink } from "n
 import { connect, createServer } from "node:net";
 import { hostname, networkInterfaces } from "node:os";
 import { join, resolve as resolveRelative } from "node:path";
-import { type Clock, nextAlignedTick, sleep } from "../../env/clock.ts";
+import { type Clock, sleep, sleepUntilNextTick } from "../../env/clock.ts";
 import { isValidEndpointAddress } from "../config/reachable_address.ts";
 import { NoAddressYet } from "../config/settings.ts";
 
@@ -78,7 +78,7 @@ export async function waitForAddressChange(
     // Report a change only if `current` is missing in two consecutive checks, because the interface may briefly have a
     // temporary address.
     if (misses > 1 && ipv4Addresses[0] !== undefined) return ipv4Addresses[0];
-    await nextAlignedTick(clock, addressChangePollMs);
+    await sleepUntilNextTick(clock, addressChangePollMs);
   }
 }
 

@@ -68,14 +68,17 @@ test.each<[string, Record<string, string>, string?]>([
   ["has a node", { "/var/lib/wherry/cluster-uid": "" }],
   ["has a node on a disk that is not mounted", { [pointerFile]: "/mnt/w" }],
   ["runs another executable", {}, "/home/me/wherry"],
-])("another node does not take over a service that %s", async (_, files, executable = "/usr/local/bin/wherry") => {
-  const disk = await diskWith({ [unitPath]: unitFileText(), ...files });
-  await start(disk, ["--data-dir", "/tmp/other", ...joinFlags], { executable });
-  expect([await readText(disk, environmentFile), await readText(disk, pointerFile)]).toEqual([
-    undefined,
-    files[pointerFile],
-  ]);
-});
+])(
+  "a node started from a shell does not change the settings of a systemd service that %s",
+  async (_, files, executable = "/usr/local/bin/wherry") => {
+    const disk = await diskWith({ [unitPath]: unitFileText(), ...files });
+    await start(disk, ["--data-dir", "/tmp/other", ...joinFlags], { executable });
+    expect([await readText(disk, environmentFile), await readText(disk, pointerFile)]).toEqual([
+      undefined,
+      files[pointerFile],
+    ]);
+  },
+);
 
 test("--recover from a shell uses the service's data directory, but not its join settings", async () => {
   const disk = await diskWith({

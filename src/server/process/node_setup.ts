@@ -57,10 +57,10 @@ export interface NodeSetup {
 const without = (settings: Settings, isExcluded: (name: string) => boolean): Settings =>
   Object.fromEntries(Object.entries(settings).filter(([name]) => !isExcluded(name)));
 
-function inheritedFrom(service: SystemdService, dataDir: string, ownSettings: Settings): Settings {
+function inheritedFrom(service: SystemdService, dataDir: string, commandSettings: Settings): Settings {
   // Transient settings, such as --server and --token, apply to a single start. They belong together, so they must all
   // come from one source: if the command sets any of them, it inherits none from the service.
-  const replacesTransient = Object.keys(ownSettings).some(isTransientSetting);
+  const replacesTransient = Object.keys(commandSettings).some(isTransientSetting);
   return {
     ...without(service.explicitSettings, (name) => replacesTransient && isTransientSetting(name)),
     "data-dir": dataDir,
@@ -76,8 +76,8 @@ export async function readNodeSetup(options: SetupOptions): Promise<NodeSetup> {
   const commandSettings = givenSettings(command, sources);
   const isStartedBySystemd = isInSystemdService((await readText(disk, "/proc/self/cgroup")) ?? "", kind);
   const service = await readService(disk, kind);
-  const assignedDir = service?.settings["data-dir"] ?? (await readDataDirPointer(disk, kind));
-  const serviceDir = assignedDir ?? kind.defaultDataDir;
+  const configuredServiceDir = service?.settings["data-dir"] ?? (await readDataDirPointer(disk, kind));
+  const serviceDir = configuredServiceDir ?? kind.defaultDataDir;
   const dataDir = commandSettings["data-dir"] ?? serviceDir;
   const usesServiceDir = service !== undefined && isSamePath(dataDir, serviceDir);
   const hasNode = (directory: string) => containsNode(disk, directory).catch(() => true);
@@ -91,13 +91,13 @@ export async function readNodeSetup(options: SetupOptions): Promise<NodeSetup> {
   const setsUpService =
     !isStartedBySystemd &&
     service !== undefined &&
-    (usesServiceDir || assignedDir === undefined) &&
+    (usesServiceDir || configuredServiceDir === undefined) &&
     resolvePath(service.executable) === executable &&
     (await isUnused(serviceDir)) &&
     (await isUnused(dataDir));
   let isFinished = false;
 
-  const save = async ({ settings, environmentFiles }: SystemdService, log: Log) => {
+  const saveSettingsForService = async ({ settings, environmentFiles }: SystemdService, log: Log) => {
     const { DOCKER_HOST: dockerHost } = sources.environment;
     const flags: Record<string, string> = { ...flagAndEnvSettings(command, sources) };
     if (flags.config !== undefined) flags.config = resolvePath(flags.config);
@@ -144,7 +144,7 @@ export async function readNodeSetup(options: SetupOptions): Promise<NodeSetup> {
         if (isFinished || !(isStartedBySystemd || setsUpService)) return;
         isFinished = true;
         await writeDataDirPointer(disk, kind, start.dataDir);
-        if (setsUpService) await save(service, log);
+        if (setsUpService) await saveSettingsForService(service, log);
         const files = [...((await readService(disk, kind))?.files ?? []), kind.pointerFile];
         await updateInstallationRecord(disk, start.dataDir, ({ isSetupPending: _, ...record }) => ({
           ...record,

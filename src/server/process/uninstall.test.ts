@@ -59,7 +59,7 @@ test("an empty data directory is removed", async () => {
   expect(existsSync(directory)).toBe(false);
 });
 
-test("for a witness, only the data directory is removed", async () => {
+test("uninstalling a witness (a Raft voter without data) removes only its data directory", async () => {
   const dataDir = mkdtempSync(join(tmpdir(), "wherry-uninstall-"));
   for (const entry of ["pki", "witness"]) mkdirSync(join(dataDir, entry));
   writeFileSync(join(dataDir, "pki/peer.key"), "");
@@ -153,7 +153,7 @@ test("upgrade backups and copies of the store are removed", async () => {
   }
 });
 
-test("the host's witness is removed only if the executable is also removed", async () => {
+test("a witness on the same host is uninstalled along with the node only if the executable is removed too", async () => {
   const disk = await diskWith({ [unitPath.replace("wherry", "wherry-witness")]: unitFileText("witness") });
   const node = { dataDir: "/nonexistent/wherry", dockerHost: undefined };
   expect(await dataDirsToRemove({ ...node, removesBinary: false }, disk)).toEqual([node.dataDir]);

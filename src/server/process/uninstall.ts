@@ -30,7 +30,7 @@ import {
   installedFiles,
   isDebianPackageInstalled,
   removeInstallation,
-  stopService,
+  stopAndDisableUnit,
 } from "../../env/real/host/installation.ts";
 import { logindDropInPath, oldLogindDropInPath } from "../../env/real/host/shutdown_inhibitor.ts";
 import { LoadBalancerAddresses } from "../../env/real/net/load_balancer_addresses.ts";
@@ -86,7 +86,7 @@ export async function describeHostRemoval(node: LocalNode): Promise<string[]> {
 export async function uninstallFromHost(node: LocalNode, print: (line: string) => Promise<void>): Promise<void> {
   for (const dataDir of await dataDirsToRemove(node)) {
     const services = await servicesOf(realDisk, dataDir);
-    for (const { unit } of services) await stopService(unit);
+    for (const { unit } of services) await stopAndDisableUnit(unit);
     if ((await describeNodeRemoval({ dataDir })).length > 0) await removeNode({ ...node, dataDir }, print);
     for (const service of services) {
       for (const line of await clearServiceSettings(realDisk, service, !node.removesBinary)) await print(line);
@@ -130,7 +130,8 @@ export async function removeNode(
   const customPaths = await customVolumePathsOf(dataDir);
   try {
     // A witness has no containers or pod network. If the host has any, they belong to a separate node and must stay.
-    if (!isWitnessDirectory(dataDir)) await removeFromHost(dataDir, dockerHost, await findRunningNode(), print);
+    if (!isWitnessDirectory(dataDir))
+      await removeStateOutsideDataDir(dataDir, dockerHost, await findRunningNode(), print);
     const keptDiskImage = await unmountPoolImage(dataDir);
     if (keptDiskImage !== undefined)
       await print(`Replicated volumes were kept in ${keptDiskImage}. Delete that file if you no longer need them.`);
@@ -178,7 +179,7 @@ export async function removeNode(
  * Removes the node's state outside the data directory: containers, the proxy, the pod network and mounts. If another
  * node is running on this host, `otherNodeDataDir` is its data directory, and the pod network is kept for that node.
  */
-async function removeFromHost(
+async function removeStateOutsideDataDir(
   dataDir: string,
   dockerHost: string | undefined,
   otherNodeDataDir: string | undefined,

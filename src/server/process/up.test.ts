@@ -26,55 +26,58 @@ function start(port: number, ...extraFlags: string[]) {
 
 const canUnshare = Bun.spawnSync(["unshare", "-n", "-u", "true"]).success;
 
-test.skipIf(!canUnshare)("a node waits for an IP address, follows its changes, and accepts any hostname", async () => {
-  const main = join(import.meta.dir, "../../main.ts");
-  const command = [process.execPath, main, "up", "--data-dir", directory, "--disable", "kubelet,proxy"];
-  const unshareCommand = [
-    "unshare",
-    "-n",
-    "-u",
-    "sh",
-    "-c",
-    'echo my_server >/proc/sys/kernel/hostname; exec "$@"',
-    "sh",
-  ];
-  const nodeProcess = Bun.spawn([...unshareCommand, ...command], { stdin: "ignore", stdout: "pipe", stderr: "pipe" });
-  const runInNamespace = (...command: string[]) => {
-    const result = Bun.spawnSync(["nsenter", "-t", String(nodeProcess.pid), "-n", ...command]);
-    return result.success ? result.stdout.toString() : result.stderr.toString();
-  };
-  try {
-    const stderr = await nodeProcess.stderr.getReader().read();
-    expect(new TextDecoder().decode(stderr.value)).toStartWith("waiting for the network: ");
-    const createLinksScript =
-      "ip link set lo up; ip link add uplink type veth peer name far; ip link set far up; ip link set uplink up";
-    expect(runInNamespace("sh", "-c", `${createLinksScript}; ip addr add 192.0.2.9/24 dev uplink`)).toBe("");
-    const out = nodeProcess.stdout.getReader();
-    const readLine = async () => new TextDecoder().decode((await out.read()).value);
-    expect(await readLine()).toBe("ready https://192.0.2.9:6443 node=my-server\n");
-
-    expect(runInNamespace("sh", "-c", "ip addr flush dev uplink; ip addr add 192.0.2.91/24 dev uplink")).toBe("");
-    expect(await readLine()).toBe("ready https://192.0.2.91:6443 node=my-server\n");
-    const certificate = new X509Certificate(await readFile(join(directory, "pki/apiserver.crt")));
-    expect(certificate.subjectAltName).toContain("192.0.2.91");
-    const kubeconfig = join(directory, "kubeconfig.yaml");
-    const getEndpointsCommand = [
-      process.execPath,
-      main,
-      "--kubeconfig",
-      kubeconfig,
-      "get",
-      "endpoints",
-      "kubernetes",
-      "--no-headers",
+test.skipIf(!canUnshare)(
+  "a node waits for an IP address, follows address changes, and converts its hostname to a valid node name",
+  async () => {
+    const main = join(import.meta.dir, "../../main.ts");
+    const command = [process.execPath, main, "up", "--data-dir", directory, "--disable", "kubelet,proxy"];
+    const unshareCommand = [
+      "unshare",
+      "-n",
+      "-u",
+      "sh",
+      "-c",
+      'echo my_server >/proc/sys/kernel/hostname; exec "$@"',
+      "sh",
     ];
-    let endpoints = "";
-    while (!endpoints.includes(" 192.0.2.91:6443 ")) endpoints = runInNamespace(...getEndpointsCommand);
-  } finally {
-    nodeProcess.kill("SIGTERM");
-  }
-  expect(await nodeProcess.exited).toBe(0);
-});
+    const nodeProcess = Bun.spawn([...unshareCommand, ...command], { stdin: "ignore", stdout: "pipe", stderr: "pipe" });
+    const runInNamespace = (...command: string[]) => {
+      const result = Bun.spawnSync(["nsenter", "-t", String(nodeProcess.pid), "-n", ...command]);
+      return result.success ? result.stdout.toString() : result.stderr.toString();
+    };
+    try {
+      const stderr = await nodeProcess.stderr.getReader().read();
+      expect(new TextDecoder().decode(stderr.value)).toStartWith("waiting for the network: ");
+      const createLinksScript =
+        "ip link set lo up; ip link add uplink type veth peer name far; ip link set far up; ip link set uplink up";
+      expect(runInNamespace("sh", "-c", `${createLinksScript}; ip addr add 192.0.2.9/24 dev uplink`)).toBe("");
+      const out = nodeProcess.stdout.getReader();
+      const readLine = async () => new TextDecoder().decode((await out.read()).value);
+      expect(await readLine()).toBe("ready https://192.0.2.9:6443 node=my-server\n");
+
+      expect(runInNamespace("sh", "-c", "ip addr flush dev uplink; ip addr add 192.0.2.91/24 dev uplink")).toBe("");
+      expect(await readLine()).toBe("ready https://192.0.2.91:6443 node=my-server\n");
+      const certificate = new X509Certificate(await readFile(join(directory, "pki/apiserver.crt")));
+      expect(certificate.subjectAltName).toContain("192.0.2.91");
+      const kubeconfig = join(directory, "kubeconfig.yaml");
+      const getEndpointsCommand = [
+        process.execPath,
+        main,
+        "--kubeconfig",
+        kubeconfig,
+        "get",
+        "endpoints",
+        "kubernetes",
+        "--no-headers",
+      ];
+      let endpoints = "";
+      while (!endpoints.includes(" 192.0.2.91:6443 ")) endpoints = runInNamespace(...getEndpointsCommand);
+    } finally {
+      nodeProcess.kill("SIGTERM");
+    }
+    expect(await nodeProcess.exited).toBe(0);
+  },
+);
 
 async function firstLine(node: ReturnType<typeof start>): Promise<string> {
   const { value } = await node.stdout.getReader().read();

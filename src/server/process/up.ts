@@ -244,7 +244,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
         statePath: join(config.dataDir, "frozen-containers.json"),
         thawCommand: selfCommand("thaw-containers"),
       }),
-      git: async () =>
+      loadGit: async () =>
         (await import("../../additions/sources/git/real/host_git.ts")).hostGit({ environment: process.env }),
       loadBuilderHost: async () => {
         const { dockerBuilderHost } = await import("../../additions/builds/node/real/docker_builder.ts");

@@ -61,14 +61,14 @@ export async function runWitness(argv: readonly string[], version: string): Prom
     print(`error: ${error.message}`);
     return 2;
   }
-  const installation = installationOfProcess({
+  const upgradeManager = installationOfProcess({
     dataDir: config.dataDir,
     version,
     print,
     lock: lockDataDirectory,
     whyUpgradeForbidden: (isCompiled) => upgradeBlockedReason(config, isCompiled),
   });
-  const exitCode = await installation.beforeStart();
+  const exitCode = await upgradeManager.beforeStart();
   if (exitCode !== undefined) return exitCode;
   let unlock: () => Promise<void>;
   try {
@@ -87,11 +87,11 @@ export async function runWitness(argv: readonly string[], version: string): Prom
   const exit = Promise.withResolvers<number>();
   for (const signal of ["SIGTERM", "SIGINT"] as const)
     process.on(signal, () => {
-      installation.cancelRestart();
+      upgradeManager.cancelRestart();
       shutdown.abort();
       exit.resolve(0);
     });
-  void installation.shutdownRequested.then(exit.resolve);
+  void upgradeManager.shutdownRequested.then(exit.resolve);
   process.on("SIGHUP", () => {});
   for (const output of [process.stdout, process.stderr]) output.on("error", () => {});
 
@@ -135,7 +135,7 @@ export async function runWitness(argv: readonly string[], version: string): Prom
         self,
       },
       ...(newMembership === undefined ? {} : { slot: newMembership }),
-      onCall: (request) => serveWitnessCall(installation, request),
+      onCall: (request) => serveWitnessCall(upgradeManager, request),
       onFailure: (error) => (error instanceof WitnessRemoved ? exitAsRemoved() : exit.resolve(1)),
     });
   };
@@ -146,7 +146,7 @@ export async function runWitness(argv: readonly string[], version: string): Prom
     if (typeof witnessOrExitCode === "number") return witnessOrExitCode;
     runningWitness = witnessOrExitCode;
     await setup.afterStart(config, env.log);
-    void installation.markReady();
+    void upgradeManager.markReady();
     void untilRemoved(runningWitness, env, shutdown.signal).then((isRemoved) => isRemoved && exitAsRemoved());
     process.stdout.write(`ready witness=${config.name} port=${runningWitness.port}\n`);
     return await exit.promise;
@@ -156,7 +156,7 @@ export async function runWitness(argv: readonly string[], version: string): Prom
   } finally {
     await runningWitness?.close();
     await unlock();
-    installation.afterShutdown();
+    upgradeManager.afterShutdown();
   }
 }
 

@@ -18,7 +18,7 @@ export interface PodCidrsOptions {
 }
 
 /** Writes a claim, replacing `staleClaim` if there is one. Returns false if another node claimed the CIDR first. */
-export type WriteClaim = (podCidr: string, stale: PodCidrClaim | undefined) => Promise<boolean>;
+export type WriteClaim = (podCidr: string, staleClaim: PodCidrClaim | undefined) => Promise<boolean>;
 
 const maxAttempts = 50;
 
@@ -44,7 +44,8 @@ export class PodCidrs {
 
   async #allocate(name: string, writeAgentClaim: WriteClaim | undefined): Promise<string> {
     const { registry, client, clusterCidr, isServer } = this.#options;
-    const writeClaim: WriteClaim = writeAgentClaim ?? ((podCidr, stale) => registry.claimPodCidr(name, podCidr, stale));
+    const writeClaim: WriteClaim =
+      writeAgentClaim ?? ((podCidr, staleClaim) => registry.claimPodCidr(name, podCidr, staleClaim));
     for (let attempt = 0; attempt < maxAttempts; attempt++) {
       // Read the claims before the Nodes. A Node is created before its claim, so this order never finds a new claim
       // without its Node. The opposite order could, and the claim would then look stale.
@@ -73,14 +74,14 @@ export class PodCidrs {
         const advice = "remove a node, and delete its Node";
         throw new StatusError(409, "Conflict", `no free pod subnet is left in ${clusterCidr}: ${advice}`, {});
       }
-      const stale = claims.find((existing) => existing.podCidr === podCidr && !existing.isAgent);
+      const staleClaim = claims.find((existing) => existing.podCidr === podCidr && !existing.isAgent);
       if (nodeCidr) {
         // An earlier release assigned this CIDR without writing a claim. Write the claim now, but let the node start
         // even if that fails.
-        if (!takenCidrs.has(nodeCidr)) await writeClaim(nodeCidr, stale).catch(() => false);
+        if (!takenCidrs.has(nodeCidr)) await writeClaim(nodeCidr, staleClaim).catch(() => false);
         return nodeCidr;
       }
-      if (await writeClaim(podCidr, stale)) return podCidr;
+      if (await writeClaim(podCidr, staleClaim)) return podCidr;
     }
     throw new StatusError(503, "ServiceUnavailable", "too many nodes are joining at once; try again", {});
   }

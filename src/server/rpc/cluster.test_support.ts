@@ -155,7 +155,7 @@ export class TestNodes {
   #handlerOf(name: string, rpc: Rpc): HttpHandler {
     const { handler: api } = testServer({
       clock: this.clock,
-      volumes: rpc.route,
+      runVolumeOperation: rpc.route,
       kubelets: rpc.kubelets,
       // In these tests, a pod has the same name as its node.
       readPod: async (_, nodeName) => ({ metadata: {}, spec: { nodeName, containers: [{ name: "c" }] } }),

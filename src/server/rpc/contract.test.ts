@@ -164,7 +164,7 @@ describe.each([...transports])("$title", ({ node, nodeToStop, features }) => {
     expect([response.status, await run(response.text())]).toEqual([202, `${node} GET /stats?a=b%26c`]);
   });
 
-  testIf("remote kubelet", "fails a followed log if the node dies", async () => {
+  testIf("remote kubelet", "following a log fails if the node dies", async () => {
     const { kubelet, errorOf, stopSoon } = start();
     stopSoon();
     const following = kubelet().logs({ ...logRequest, follow: true }, neverAborted);

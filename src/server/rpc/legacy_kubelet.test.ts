@@ -21,7 +21,7 @@ const frame = (channel: number, content: string) => Uint8Array.of(channel, ...ne
  * Creates a kubelet client that talks to a fake server. The server responds with `frames`. `urls` records the URLs that
  * the client requests, and `sent` records the frames that the client sends.
  */
-function fakeServer(frames: readonly Uint8Array[], respond: () => Response = () => new Response("")) {
+function clientWithFakeServer(frames: readonly Uint8Array[], respond: () => Response = () => new Response("")) {
   const sent: Uint8Array[] = [];
   const urls: string[] = [];
   const connection: WebSocketClientConnection = {
@@ -60,7 +60,7 @@ test("exec through another server relays all streams and the exit code", async (
     reason: "NonZeroExitCode",
     details: { causes: [{ reason: "ExitCode", message: "3" }] },
   };
-  const { kubeletClient, sent, urls } = fakeServer([
+  const { kubeletClient, sent, urls } = clientWithFakeServer([
     frame(1, "out"),
     frame(2, "err"),
     frame(3, JSON.stringify(status)),
@@ -84,7 +84,7 @@ test("exec through another server relays all streams and the exit code", async (
 });
 
 test("an interrupted stream is reported as an error", async () => {
-  const { kubeletClient } = fakeServer([frame(1, "half")]);
+  const { kubeletClient } = clientWithFakeServer([frame(1, "half")]);
   const stream = await kubeletClient.exec(execRequest);
   const read = async () => {
     for await (const _ of stream.output);
@@ -94,14 +94,14 @@ test("an interrupted stream is reported as an error", async () => {
 });
 
 test("logs are streamed, and an error keeps its code and reason", async () => {
-  const { kubeletClient, urls } = fakeServer([], () => new Response("one\ntwo\n"));
+  const { kubeletClient, urls } = clientWithFakeServer([], () => new Response("one\ntwo\n"));
   let logText = "";
   for await (const chunk of await kubeletClient.logs(logRequest, new AbortController().signal)) logText += text(chunk);
   expect(logText).toBe("one\ntwo\n");
   expect(urls[0]).toEndWith("/pods/web/log?container=c&previous=true&tailLines=2");
   const body = JSON.stringify({ kind: "Status", reason: "BadRequest", message: "no such container", code: 400 });
-  const rejectingServer = fakeServer([], () => new Response(body, { status: 400 }));
-  const error = await rejectingServer.kubeletClient
+  const rejected = clientWithFakeServer([], () => new Response(body, { status: 400 }));
+  const error = await rejected.kubeletClient
     .logs(logRequest, new AbortController().signal)
     .catch((cause: unknown) => cause);
   expect(error).toBeInstanceOf(StatusError);

@@ -31,7 +31,7 @@ import {
   adoptEncryptionKeys,
   confirmQuorumOperation,
   downloadImage,
-  offerImage,
+  getImageOfferOperation,
   readHistory,
   readPollTimesOperation,
 } from "./server_operations.ts";
@@ -84,7 +84,7 @@ export class LegacyServerClient {
   }
 
   /** Returns an HTTP client that impersonates the given user in its API requests. */
-  api({ name, group }: ApiUser): HttpClient {
+  impersonatingHttpClient({ name, group }: ApiUser): HttpClient {
     return {
       fetch: async (url, init) => {
         const headers = new Headers(init?.headers);
@@ -120,8 +120,8 @@ export class LegacyServerClient {
       const query = { own: "", since: rfc3339(sinceMs), ...(namespace ? { namespace } : {}) };
       return readHistory.result.parse(await json(get(historyPath, query, signal)));
     });
-    operations.handle(offerImage, async (query, { signal }) =>
-      offerImage.result.parse(await json(get(imageRoutePath, query, signal))),
+    operations.handle(getImageOfferOperation, async (query, { signal }) =>
+      getImageOfferOperation.result.parse(await json(get(imageRoutePath, query, signal))),
     );
     operations.serve(downloadImage, async (query, signal) =>
       bodyChunks((await get(imageRoutePath, query, signal)).body),
@@ -130,7 +130,7 @@ export class LegacyServerClient {
       readPollTimesOperation.result.parse(await json(get("/wherry/v1/source-checks", {}, signal))),
     );
     operations.handle(confirmQuorumOperation, async (_, { signal }) => {
-      await (await this.#client(server, signal)).get(namespaceKind, { name: "default" });
+      await (await this.#apiClient(server, signal)).get(namespaceKind, { name: "default" });
       return {};
     });
     operations.handle(adoptEncryptionKeys, async (keys, { signal }) => {
@@ -153,7 +153,7 @@ export class LegacyServerClient {
     throw parseStatusError(response.status, await readBodyText(response.body, maxStatusBytes));
   }
 
-  async #client({ url }: ServerAddress, signal: AbortSignal): Promise<Client> {
+  async #apiClient({ url }: ServerAddress, signal: AbortSignal): Promise<Client> {
     const api = httpTransport({ http: this.#options.httpClient, server: url, tls: await this.#tls() });
     return new Client({ ...api, send: (call) => api.send(call, signal) });
   }
@@ -163,7 +163,7 @@ export class LegacyServerClient {
     const { clock, dialer } = this.#options;
     const timeout = abortAfter(clock, dialTimeoutMs);
     try {
-      const client = await this.#client(server, timeout.signal);
+      const client = await this.#apiClient(server, timeout.signal);
       const { status } = await client.get(podKind, { namespace, name });
       if (!status.podIP) throw badRequest(`pod "${name}" has no IP address yet: it is ${status.phase}`);
       return await dialer.connect(status.podIP, port, timeout.signal);

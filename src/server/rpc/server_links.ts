@@ -14,7 +14,7 @@ import { StatusError } from "../../kinds/meta/status_error.ts";
 import { Tunnel } from "../../protocols/tunnel/tunnel.ts";
 import { tunnelProtocol } from "../tunnel/agent_protocol.ts";
 import { type KubeletStreamHeader, kubeletViaTunnel } from "../tunnel/kubelet_stream.ts";
-import { operationBody } from "../tunnel/operation_stream.ts";
+import { operationResponseBody } from "../tunnel/operation_stream.ts";
 import type { ApiUser, LegacyServerClient } from "./legacy_servers.ts";
 import { type NodeLink, nodeUnreachableError, type ServerAddress } from "./node_link.ts";
 import { type ServerCall, urlOfCall } from "./server_protocol.ts";
@@ -23,7 +23,7 @@ export interface ServerLinksOptions extends Pick<Env, "clock" | "httpClient" | "
   readonly caPem: string;
   readonly credentials: CallCredentials;
   /** The legacy transport, for servers that run an earlier release. */
-  readonly legacy: Pick<LegacyServerClient, "link" | "api">;
+  readonly legacy: Pick<LegacyServerClient, "link" | "impersonatingHttpClient">;
 }
 
 type Signal = AbortSignal | null | undefined;
@@ -58,7 +58,7 @@ export class ServerLinks {
         const init = { method: "POST", body: JSON.stringify(body), signal };
         return this.#send(server, node, signal, {
           current: () =>
-            operationBody(node, this.#fetch(server, { purpose: "operation", node, operation, access }, init)),
+            operationResponseBody(node, this.#fetch(server, { purpose: "operation", node, operation, access }, init)),
           legacy: () => legacyLink().open(request),
         });
       },
@@ -84,7 +84,7 @@ export class ServerLinks {
         const identity = { user: user.name, ...(user.group === undefined ? {} : { group: user.group }) };
         return this.#send(server, server.name, init.signal, {
           current: () => this.#fetch(server, { purpose: "api", ...identity, path: pathname + search }, init),
-          legacy: () => this.#options.legacy.api(user).fetch(url, init),
+          legacy: () => this.#options.legacy.impersonatingHttpClient(user).fetch(url, init),
         });
       },
     };

@@ -17,7 +17,7 @@ export const readHistory = {
 } as const;
 
 /** Describes an image that the called server can provide. Fails with 404 if it does not offer the image. */
-export const offerImage = {
+export const getImageOfferOperation = {
   name: "image-offer",
   allowed: "servers",
   isAlwaysAvailable: true,
@@ -58,7 +58,7 @@ export const readPollTimesOperation = {
  * reading, and how far. If a newer build has started, its log is returned from the beginning. Fails with 404 if the
  * called server is not the one that polls the sources.
  */
-export const readSourceBuildLog = {
+export const readSourceBuildLogOperation = {
   name: "source-build-log",
   allowed: "servers",
   isAlwaysAvailable: true,

@@ -55,9 +55,9 @@ export function witnessLink(
 }
 
 /** Handles an upgrade request from a server. Runs on the witness. */
-export async function serveWitnessCall(installation: NodeUpgradeHandler, request: Uint8Array): Promise<Uint8Array> {
+export async function serveWitnessCall(upgradeHandler: NodeUpgradeHandler, request: Uint8Array): Promise<Uint8Array> {
   try {
-    return encode({ status: await installation.handle(NodeRequest.parse(decode(request))) });
+    return encode({ status: await upgradeHandler.handle(NodeRequest.parse(decode(request))) });
   } catch (error) {
     return encode({ error: describeError(error) });
   }

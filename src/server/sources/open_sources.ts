@@ -6,7 +6,7 @@
 import type { StatusReporters } from "../../additions/sources/commit_status/reporters.ts";
 import type { SourceContext } from "../../additions/sources/context.ts";
 import type { Poller } from "../../additions/sources/poller.ts";
-import { sourceSecrets } from "../../additions/sources/source_secrets.ts";
+import { sourceSecretListOptions } from "../../additions/sources/source_secrets.ts";
 import type { WebhookReceiver } from "../../additions/sources/webhooks/receiver.ts";
 import { Client } from "../../client/client.ts";
 import { Informer } from "../../client/informer.ts";
@@ -21,7 +21,7 @@ import { runWhileLeader } from "../leadership.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { Datastore } from "../members/membership.ts";
 import type { Rpc } from "../rpc/open_rpc.ts";
-import { readPollTimesOperation, readSourceBuildLog } from "../rpc/server_operations.ts";
+import { readPollTimesOperation, readSourceBuildLogOperation } from "../rpc/server_operations.ts";
 import type { ServerEnv } from "../server_env.ts";
 import type { ReceiveWebhook } from "./webhook_handler.ts";
 
@@ -39,31 +39,31 @@ export function openSources(
   env: ServerEnv,
   lifecycle: Lifecycle,
 ): Sources {
-  const { git, clock, random, httpClient } = env;
-  if (git === undefined) return { routes: [], start: () => {} };
+  const { loadGit, clock, random, httpClient } = env;
+  if (loadGit === undefined) return { routes: [], start: () => {} };
   const log = env.log.with({ area: "sources" });
   const identity = componentIdentity("system:wherry", "system:masters");
-  let serverClientAs: IdentityClientFactory | undefined;
+  let clientFactory: IdentityClientFactory | undefined;
   // Runs when a source is removed. Marks the source's apps as manually managed. If the source deployed plain Kubernetes
   // manifests, also deletes their release history.
-  const disownDeployments = async (sourceName: string) => {
+  const detachApps = async (sourceName: string) => {
     const store = await import("../../additions/deploy/record/store.ts");
     const { deleteSourceReleases } = await import("../../additions/deploy/releases/content.ts");
-    if (serverClientAs === undefined) return;
-    await deleteSourceReleases(serverClientAs(identity), sourceName);
-    await store.detachRecordsFromSource(serverClientAs(identity), sourceName);
+    if (clientFactory === undefined) return;
+    await deleteSourceReleases(clientFactory(identity), sourceName);
+    await store.detachRecordsFromSource(clientFactory(identity), sourceName);
   };
   let sharedContext: Promise<Omit<SourceContext, "clientAs">> | undefined;
   const loadContext = () => {
     sharedContext ??= import("../../additions/sources/stored_source.ts").then(async ({ deriveSigningKey }) => ({
-      git: await git(),
+      git: await loadGit(),
       clock,
       random,
       log,
       client: api.admin,
       signingKey: deriveSigningKey(api.ca.privateKeyPem),
       inputReader: env.readDeployInput,
-      disownDeployments,
+      detachApps,
       isAllowed: (user, permission) => api.core.authorizer.decide({ identity: user, ...permission }).allowed,
     }));
     return sharedContext;
@@ -73,7 +73,7 @@ export function openSources(
     if (poller === undefined) throw new StatusError(404, "NotFound", "this server does not poll Git sources");
     return poller.lastPollTimes();
   });
-  rpc.handlers.handle(readSourceBuildLog, async ({ uid, ...position }) => {
+  rpc.handlers.handle(readSourceBuildLogOperation, async ({ uid, ...position }) => {
     if (poller === undefined) throw new StatusError(404, "NotFound", "this server does not poll Git sources");
     return poller.buildLog(uid, position);
   });
@@ -81,7 +81,7 @@ export function openSources(
   const runPoller = async (clientAs: IdentityClientFactory, term: number, signal: AbortSignal) => {
     const client = new Client(inProcessTransport(api.core, identity, "wherry", term));
     // Each Git source is stored in a Secret.
-    const secrets = new Informer(secretKind, { client, clock, random, log, select: sourceSecrets });
+    const secrets = new Informer(secretKind, { client, clock, random, log, select: sourceSecretListOptions });
     let reporters: StatusReporters | undefined;
     const loadPoller = async () => {
       const { StatusReporters } = await import("../../additions/sources/commit_status/reporters.ts");
@@ -144,8 +144,8 @@ export function openSources(
     ],
     receiveWebhook,
     start: (clientAs) => {
-      serverClientAs = clientAs;
-      lifecycle.run(
+      clientFactory = clientAs;
+      lifecycle.trackTask(
         "git sources",
         runWhileLeader(datastore.store, lifecycle.stopSignal, (term, signal) => runPoller(clientAs, term, signal)),
       );

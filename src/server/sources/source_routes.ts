@@ -22,7 +22,7 @@ import { childAbortController } from "../../lib/abort.ts";
 import type { ApiServer } from "../api/api_server.ts";
 import type { Caller } from "../api/caller_routes.ts";
 import type { Rpc } from "../rpc/open_rpc.ts";
-import { readPollTimesOperation, readSourceBuildLog } from "../rpc/server_operations.ts";
+import { readPollTimesOperation, readSourceBuildLogOperation } from "../rpc/server_operations.ts";
 
 type PollTimes = z.infer<typeof readPollTimesOperation.result>;
 
@@ -38,7 +38,7 @@ export interface SourceRouteOptions extends Pick<Env, "clock"> {
  * The route that returns when each source was last polled. Only servers on an earlier release call it; current servers
  * use RPC.
  */
-const pollTimesPath = "/wherry/v1/source-checks";
+const legacyPollTimesPath = "/wherry/v1/source-checks";
 const bodyOptions: JsonBodyOptions = {
   maxBytes: 512 * 1024,
   createError: (issues) => new SourceError("Invalid", describeIssues(issues.slice(0, 10))),
@@ -52,7 +52,7 @@ const checkTimeoutMs = 55_000;
 export async function serveSources(options: SourceRouteOptions, request: Request, caller: Caller): Promise<Response> {
   const { identity } = caller;
   const { pathname, searchParams } = new URL(request.url);
-  if (pathname.startsWith(pollTimesPath)) {
+  if (pathname.startsWith(legacyPollTimesPath)) {
     authorize(options.api.core.authorizer, { identity, verb: "list", group: "wherry", resource: "sources" });
     if (request.method !== "GET") throw methodNotAllowed();
     const pollTimes = options.localPoller()?.lastPollTimes();
@@ -158,7 +158,7 @@ async function readBuildLogPage(
   if (source.status.build?.state !== "running") return logPage(source.readBuilds().log, position);
   const poller = localPoller();
   if (poller !== undefined) return poller.buildLog(source.uid, position);
-  for await (const outcome of rpc.callServers(readSourceBuildLog, { uid: source.uid, ...position }, 3000))
+  for await (const outcome of rpc.callServers(readSourceBuildLogOperation, { uid: source.uid, ...position }, 3000))
     if (outcome.ok) return outcome.result;
   throw new StatusError(503, "ServiceUnavailable", "the leader has the build log, but does not respond. Try again");
 }

@@ -57,15 +57,17 @@ function setUpFirewall(): string | undefined {
   if (backend === "firewalld") return undefined;
   if (backend.startsWith("iptables")) {
     const [v4, v6] = [`${backend} -w`, `${backend.replace("ip", "ip6")} -w`];
-    const [pods, proxy] = ['"wherry pods"', "wherry-proxy"].map((text) => `-m comment --comment ${text} -j ACCEPT`);
+    const [podsAcceptArgs, proxyAcceptArgs] = ['"wherry pods"', "wherry-proxy"].map(
+      (text) => `-m comment --comment ${text} -j ACCEPT`,
+    );
     shell(
       nodePid,
       ...[v4, v6].flatMap((tool) => [`${tool} -P INPUT DROP`, `${tool} -P FORWARD DROP`]),
       `${v6} -A INPUT -p ipv6-icmp -j ACCEPT`,
       `${v4} -A INPUT -m conntrack --ctstate ESTABLISHED -j ACCEPT`,
-      `${v4} -I INPUT -d 169.254.43.1/32 -m conntrack --ctstate DNAT ${proxy}`,
-      ...["INPUT", "FORWARD"].map((chain) => `${v4} -I ${chain} -m connmark --mark 0x8000/0x8000 ${proxy}`),
-      ...["-i", "-o"].map((direction) => `${v4} -I FORWARD ${direction} wherry0 ${pods}`),
+      `${v4} -I INPUT -d 169.254.43.1/32 -m conntrack --ctstate DNAT ${proxyAcceptArgs}`,
+      ...["INPUT", "FORWARD"].map((chain) => `${v4} -I ${chain} -m connmark --mark 0x8000/0x8000 ${proxyAcceptArgs}`),
+      ...["-i", "-o"].map((direction) => `${v4} -I FORWARD ${direction} wherry0 ${podsAcceptArgs}`),
     );
     return `${v4} -A INPUT -s 192.0.2.1 -j ACCEPT; ${v4} -A FORWARD -s 192.0.2.1 -j ACCEPT`;
   }
@@ -141,7 +143,7 @@ try {
     { setName: "node_relays", key: "tcp . 80", value: "80" },
   ];
   const proxy = new LinuxNetwork();
-  assert.ok(await proxy.canForward());
+  assert.ok(await proxy.supportsKernelForwarding());
   await proxy.prepare(cidrs.serviceCidr, privateAddress);
   await proxy.apply({
     kernelForwards: true,

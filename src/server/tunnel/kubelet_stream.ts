@@ -53,21 +53,21 @@ export type KubeletStreamHeader = z.infer<typeof KubeletStreamHeader>;
  * The outcome of a request. The handler sends it in reply to the stream's header, to accept or reject the request. For
  * exec and attach, a second outcome follows when the process exits. `failure` is a Kubernetes Status in JSON.
  */
-const Outcome = z.object({ failure: z.string().optional(), exitCode: z.int().optional() });
+const RequestOutcome = z.object({ failure: z.string().optional(), exitCode: z.int().optional() });
 const TerminalSize = z.tuple([z.number(), z.number()]);
 const channels = { stdin: 0, stdout: 1, stderr: 2, outcome: 3, resize: 4, endOfStdin: 5 } as const;
 
 const encode = (value: unknown) => Buffer.from(JSON.stringify(value));
 const decode = (bytes: Uint8Array): unknown => JSON.parse(new TextDecoder().decode(bytes));
 
-function failureOf(error: unknown): z.infer<typeof Outcome> {
+function failureOf(error: unknown): z.infer<typeof RequestOutcome> {
   const status = error instanceof StatusError ? error : new StatusError(500, "InternalError", describeError(error), {});
   return { failure: JSON.stringify(status.toStatus()) };
 }
 
 /** Returns the outcome's exit code, or throws its failure if it has one. */
 function unwrapOutcome(outcome: unknown): number | undefined {
-  const { failure, exitCode } = Outcome.parse(outcome);
+  const { failure, exitCode } = RequestOutcome.parse(outcome);
   if (failure !== undefined) throw parseStatusError(500, failure);
   return exitCode;
 }
@@ -196,7 +196,7 @@ async function startKubeletRequest(header: KubeletStreamHeader, stream: TunnelSt
   }
   if (header.type === "portForward") {
     const socket = await kubelet.portForward(header.pod, header.port);
-    return () => runThenClose(stream, socket, () => servePort(stream, socket));
+    return () => runThenClose(stream, socket, () => servePortForward(stream, socket));
   }
   const process = await (header.type === "exec" ? kubelet.exec(header.request) : kubelet.attach(header.request));
   return () => runThenClose(stream, process, () => serveProcess(stream, process));
@@ -212,7 +212,7 @@ async function runThenClose(stream: TunnelStream, resource: { close(): void }, w
   }
 }
 
-function servePort(stream: TunnelStream, socket: ByteStream): Promise<unknown> {
+function servePortForward(stream: TunnelStream, socket: ByteStream): Promise<unknown> {
   const copy = async (from: AsyncIterable<Uint8Array>, to: Pick<ByteStream, "write" | "end">) => {
     for await (const bytes of from) await to.write(bytes);
     to.end();
@@ -231,7 +231,7 @@ async function serveProcess(stream: TunnelStream, process: ContainerStream): Pro
     }
   };
   forwardInput().catch((error: unknown) => stream.reset(describeError(error)));
-  let outcome: z.infer<typeof Outcome>;
+  let outcome: z.infer<typeof RequestOutcome>;
   try {
     for await (const { stream: name, bytes } of process.output) await stream.write(bytes, channels[name]);
     outcome = { exitCode: await process.exitCode };

@@ -21,7 +21,7 @@ const Call = AgentOperationCall.extend({ access: z.enum(["admins", "servers"]) }
 const maxErrorBodyBytes = 64 * 1024;
 
 /** Returns the body of an operation's response. Throws StatusError if the request failed. */
-export async function operationBody(
+export async function operationResponseBody(
   nodeName: string,
   pendingResponse: Promise<Response>,
 ): Promise<AsyncIterable<Uint8Array>> {
@@ -41,7 +41,7 @@ export function callOperationViaTunnel(
 ): Promise<AsyncIterable<Uint8Array>> {
   const init = { method: "POST", body: JSON.stringify({ nodeName, operation, body, access }), signal };
   // All node operations use the stream type "volumes", even if they do not concern volumes.
-  return operationBody(nodeName, fetchViaTunnel(tunnel, "volumes", "/", init));
+  return operationResponseBody(nodeName, fetchViaTunnel(tunnel, "volumes", "/", init));
 }
 
 /** Serves an operation that a server sent through the tunnel. That server has already authorized the caller. */

@@ -50,7 +50,7 @@ export function startUpgrades(
   const cluster = createClusterAdapter(api, datastore, nodeRpc, config, env);
   const runUpgradesAsLeader = (signal: AbortSignal) =>
     runOnKeyChange(context, upgradeKey, signal, () => runUpgrade(cluster, log, signal));
-  lifecycle.run(
+  lifecycle.trackTask(
     "upgrades",
     runWhileLeader(store, lifecycle.stopSignal, (_term, signal) => runUpgradesAsLeader(signal)),
   );
@@ -58,7 +58,10 @@ export function startUpgrades(
     const requiredVersion = await requiredRelease(api.admin);
     if (requiredVersion !== undefined) await recordMinimumVersion(env.disk, config.dataDir, requiredVersion);
   };
-  lifecycle.run("stored formats", runOnKeyChange(context, formatsKey, lifecycle.stopSignal, recordRequiredVersion));
+  lifecycle.trackTask(
+    "stored formats",
+    runOnKeyChange(context, formatsKey, lifecycle.stopSignal, recordRequiredVersion),
+  );
   return upgradeService(cluster, env.random);
 }
 

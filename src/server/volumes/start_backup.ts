@@ -19,7 +19,7 @@ export function registerBackupHandlers(context: VolumeContext): void {
   const freezerRecovery = env.freezer?.recover().catch((error: unknown) => {
     log.error("cannot thaw the pods of an interrupted backup: run docker unpause", { error: describeError(error) });
   });
-  if (freezerRecovery !== undefined) lifecycle.run("thawing after a backup", freezerRecovery);
+  if (freezerRecovery !== undefined) lifecycle.trackTask("thawing after a backup", freezerRecovery);
   const freezer = env.freezer ?? { whileFrozen: () => Promise.reject(new Error("this node cannot freeze pods")) };
   const createNodeBackup = async () => {
     const { NodeBackup } = await import("../../additions/volumes/backup/node_backup.ts");

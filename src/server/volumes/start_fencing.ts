@@ -38,8 +38,8 @@ export async function startFencing(
     update: (volume) => fence.observe(volume),
     delete: (volume) => fence.observe(volume, /* isDeleted */ true),
   });
-  lifecycle.run("fenced volumes", volumes.run(lifecycle.stopSignal));
-  lifecycle.run("volume leases", fence.run(lifecycle.stopSignal));
+  lifecycle.trackTask("fenced volumes", volumes.run(lifecycle.stopSignal));
+  lifecycle.trackTask("volume leases", fence.run(lifecycle.stopSignal));
   lifecycle.closeFirst("automatic failover", () => fence.disarm());
   // Use the kubelet's client, because on an agent it has an offline cache. A pod's local volumes can then be found even
   // while no server is reachable.

@@ -25,5 +25,5 @@ export function startMoves(context: VolumeContext, trash: Trash): void {
     if (lifecycle.stopSignal.aborted) return;
     log.warn("cannot remove the partial copies of interrupted moves", { error: describeError(error) });
   });
-  lifecycle.run("volume moves", stagingCleanup);
+  lifecycle.trackTask("volume moves", stagingCleanup);
 }

@@ -2,7 +2,7 @@ import { PoolMaintenance } from "../../additions/volumes/pool/maintenance.ts";
 import { type MountCheck, poolStoragePlugin } from "../../additions/volumes/pool/pool_storage.ts";
 import { runProvisioner } from "../../additions/volumes/pool/provisioner.ts";
 import { serveSnapshots } from "../../additions/volumes/pool/snapshot_operations.ts";
-import { poolStorage, type Trash } from "../../additions/volumes/trash/trash.ts";
+import { poolStorageName, type Trash } from "../../additions/volumes/trash/trash.ts";
 import { EventRecorder } from "../../client/events.ts";
 import { Informers } from "../../client/informers.ts";
 import { markFormatInUse } from "../../client/stored_formats.ts";
@@ -47,7 +47,7 @@ export function startPool({ client, nodeRpc, handlers, config, env, runtime, lif
     thresholds: config.node.eviction.thresholds,
     dockerRootDir: createDockerRootDirLookup(runtime, clock),
   });
-  trash.registerStorage(poolStorage, {
+  trash.registerStorage(poolStorageName, {
     remove: (path) => pool.removeTrashed(path),
     contentsPathOf: (path) => `${path}/data`,
     // `pool.volumes()` is called only for its side effect: it mounts the pool, if the pool exists.
@@ -55,11 +55,11 @@ export function startPool({ client, nodeRpc, handlers, config, env, runtime, lif
   });
   serveSnapshots(handlers, { ...options, runtime, freezer: env.freezer, files, podsDir });
   if (!config.disable.includes("local-storage"))
-    lifecycle.run("replicated volume provisioner", runProvisioner(options, lifecycle.stopSignal));
+    lifecycle.trackTask("replicated volume provisioner", runProvisioner(options, lifecycle.stopSignal));
   const maintenance = new PoolMaintenance(options);
-  lifecycle.run("pool maintenance", maintenance.run(lifecycle.stopSignal));
+  lifecycle.trackTask("pool maintenance", maintenance.run(lifecycle.stopSignal));
   informers.start(lifecycle.stopSignal);
-  lifecycle.run("pool informers", informers.stopped());
+  lifecycle.trackTask("pool informers", informers.stopped());
   const beforeMount: MountCheck[] = [];
   const plugin = poolStoragePlugin({ client, pool, files, nodeName, podsDir, beforeMount });
   return { plugin, beforeMount, volumes: options.volumes, maintenance };

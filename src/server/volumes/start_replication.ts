@@ -2,7 +2,7 @@
 
 import type { NodeRpcClient } from "../../additions/rpc/operation.ts";
 import type { MountCheck } from "../../additions/volumes/pool/pool_storage.ts";
-import { runReplicaController } from "../../additions/volumes/replication/controller.ts";
+import { runVolumeReplicaController } from "../../additions/volumes/replication/controller.ts";
 import { takeGroupSnapshot } from "../../additions/volumes/replication/group_snapshot.ts";
 import type { NodeContext } from "../../additions/volumes/replication/node_context.ts";
 import { NodeReplicas } from "../../additions/volumes/replication/node_replicas.ts";
@@ -54,13 +54,13 @@ export function startReplication(
       (await trash.list()).some(({ reason, volume }) => reason === "deleted" && volume.metadata.name === name),
   };
   const replicas = new NodeReplicas(context, volumes, handlers);
-  mountChecks.push((volume) => replicas.beforeMount(volume));
+  mountChecks.push((volume) => replicas.checkSafeToMount(volume));
   // This node holds a lease on each of its replicated volumes that has automatic failover. If a lease expires, `fence`
   // freezes the volume's pods. Make `fence` ask `replicas` before it renews a lease, and before it enables ("arms")
   // automatic failover.
   fence.renewOnlyIf((name) => replicas.mayRenewLease(name));
   fence.armOnlyIf((name) => replicas.mayEnableFailover(name));
-  lifecycle.run("replication", replicas.run(lifecycle.stopSignal));
+  lifecycle.trackTask("replication", replicas.run(lifecycle.stopSignal));
 }
 
 export function startReplicaController(
@@ -91,6 +91,9 @@ export function startReplicaController(
       cluster === undefined || cluster.members().filter(({ role }) => role !== "learner").length >= 3,
   };
   const runController = (term: number, signal: AbortSignal) =>
-    runReplicaController({ ...options, client: api.leaderClient("system:kube-controller-manager", term) }, signal);
-  lifecycle.run("replica controller", runWhileLeader(store, lifecycle.stopSignal, runController));
+    runVolumeReplicaController(
+      { ...options, client: api.leaderClient("system:kube-controller-manager", term) },
+      signal,
+    );
+  lifecycle.trackTask("replica controller", runWhileLeader(store, lifecycle.stopSignal, runController));
 }

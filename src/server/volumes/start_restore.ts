@@ -57,7 +57,7 @@ export function registerRestoreHandlers(context: VolumeContext, trash: Trash): v
       localStoragePath,
       (await runtime.version()).dataDir ?? "/var/lib/docker",
     ],
-    findUse: (path) => findPathUse({ nodeName, client, runtime, files }, path),
+    findPodsUsingPath: (path) => findPathUse({ nodeName, client, runtime, files }, path),
     // A hold keeps pods from using a path while its data is being restored.
     isHeld: async (path) => (await readPathHolds(client, nodeName)).some((hold) => hold.path === path),
   });
@@ -83,10 +83,10 @@ export async function resumeClusterRestore(
   { dataDir, nodeName }: Config,
   env: ServerEnv,
   lifecycle: Lifecycle,
-): Promise<{ readonly backupsMayStart: Promise<void> }> {
+): Promise<{ readonly backupsUnblocked: Promise<void> }> {
   const { disk, clock } = env;
   const path = `${dataDir}/${clusterPlanFile}`;
-  if (!(await disk.exists(path))) return { backupsMayStart: Promise.resolve() };
+  if (!(await disk.exists(path))) return { backupsUnblocked: Promise.resolve() };
   const log = env.log.with({ area: "restore" });
   const save = (plan: ClusterPlan) => disk.writeFileAtomic(path, encodeClusterPlan(plan), { mode: 0o600 });
   const plan = await readClusterPlan(disk, path);
@@ -113,7 +113,7 @@ export async function resumeClusterRestore(
   }
   const options = { client, nodeRpc, clock, log, save };
   const completion = completeClusterRestore(options, { ...plan, takeover }, takeover, lifecycle.stopSignal);
-  lifecycle.run(
+  lifecycle.trackTask(
     "restore",
     completion.then(async (unrestored) => {
       if (unrestored === undefined) return;
@@ -132,5 +132,5 @@ export async function resumeClusterRestore(
     () => restoreEnded.abort(),
     () => restoreEnded.abort(),
   );
-  return { backupsMayStart: sleep(clock, maxBackupDelayMs, restoreEnded.signal) };
+  return { backupsUnblocked: sleep(clock, maxBackupDelayMs, restoreEnded.signal) };
 }

@@ -36,6 +36,6 @@ export function startTrash(context: VolumeContext): NodeTrash {
     },
   });
   serveTrash(handlers, trash, { client, diskStats, nodeName });
-  lifecycle.run("trash", trash.run(lifecycle.stopSignal));
+  lifecycle.trackTask("trash", trash.run(lifecycle.stopSignal));
   return trash;
 }

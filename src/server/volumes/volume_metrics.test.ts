@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { type ProtectionInput, volumeProtection } from "../../additions/diagnosis/storage/volume_protection.ts";
+import { listVolumeProtections, type ProtectionInput } from "../../additions/diagnosis/storage/volume_protection.ts";
 import { formatPrometheusText } from "../../lib/prometheus_text.ts";
 import { volumeMetricFamilies } from "./volume_metrics.ts";
 
@@ -27,7 +27,7 @@ test("a lagging replicated volume without a backup reports the expected metrics"
     status: { phase: "Bound" },
   };
   // Safe cast: no other fields are read.
-  const rows = volumeProtection({ volumes: [volume] } as unknown as ProtectionInput);
+  const rows = listVolumeProtections({ volumes: [volume] } as unknown as ProtectionInput);
   const lines = formatPrometheusText(volumeMetricFamilies(rows, Date.parse(copiedAt) + 90_000)).split("\n");
   const labels = 'namespace="shop",persistentvolumeclaim="data",persistentvolume="pv1"';
   expect(lines).toContain(`wherry_volume_backup_last_success_timestamp_seconds{${labels}} 0`);

@@ -5,8 +5,8 @@
 
 import {
   isBackedUpByWherry,
+  listVolumeProtections,
   type VolumeProtection,
-  volumeProtection,
 } from "../../additions/diagnosis/storage/volume_protection.ts";
 import { type ItemStatuses, itemStatusConfigMap, parseItemStatuses } from "../../additions/inventory/backup_status.ts";
 import type { Client } from "../../client/client.ts";
@@ -43,7 +43,7 @@ async function readMetrics(client: Client, nowMs: number): Promise<string> {
   });
   const statuses = parseItemStatuses(items[0]?.data);
   return formatPrometheusText([
-    ...(volumes.length === 0 ? [] : volumeMetricFamilies(volumeProtection({ volumes, claims }), nowMs)),
+    ...(volumes.length === 0 ? [] : volumeMetricFamilies(listVolumeProtections({ volumes, claims }), nowMs)),
     ...backupItemMetrics(statuses),
   ]);
 }

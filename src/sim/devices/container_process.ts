@@ -9,7 +9,7 @@ export class SimProcess {
    * Resolves when the process exits. The code is 137 after SIGKILL. After SIGTERM it is 143, or 0 if the script has run
    * `exit-on-sigterm`.
    */
-  readonly ended: Promise<number>;
+  readonly exitCode: Promise<number>;
   readonly #clock: Clock;
   readonly #onOutput: (chunk: LogChunk) => void;
   readonly #output: LogChunk[] = [];
@@ -25,7 +25,7 @@ export class SimProcess {
   constructor(clock: Clock, script: readonly string[], onOutput: (chunk: LogChunk) => void) {
     this.#clock = clock;
     this.#onOutput = onOutput;
-    this.ended = new Promise((resolve) => {
+    this.exitCode = new Promise((resolve) => {
       this.#finish = (code) => {
         if (this.#hasExited) return;
         this.#hasExited = true;

@@ -19,7 +19,7 @@ export function simDirectoryCopier(files: SimPodFiles): DirectoryCopier {
       // Creates a function that reads the current tree and filters it. The result has the files that differ from the
       // baseline if `selectsChanged` is true, and otherwise the unchanged files. Directories (null entries) are always
       // included.
-      const createEntrySelector = (selectsChanged: boolean) => () => {
+      const filteredTreeReader = (selectsChanged: boolean) => () => {
         const currentTree = readTree(files, path);
         return filterTree(
           currentTree,
@@ -28,8 +28,8 @@ export function simDirectoryCopier(files: SimPodFiles): DirectoryCopier {
         );
       };
       return {
-        listUnchanged: () => encode(createEntrySelector(false)),
-        archiveChanges: () => encode(createEntrySelector(true)),
+        listUnchanged: () => encode(filteredTreeReader(false)),
+        archiveChanges: () => encode(filteredTreeReader(true)),
       };
     },
     archive: (path) => encode(() => readTree(files, path)),

@@ -20,7 +20,7 @@ async function errorCodeOf(promise: Promise<unknown>): Promise<string> {
   return "done";
 }
 
-function diskContract(name: string, make: () => { disk: Disk; directory: string; dispose: () => void }): void {
+function describeDiskContract(name: string, make: () => { disk: Disk; directory: string; dispose: () => void }): void {
   describe(name, () => {
     const diskTest = (title: string, body: (disk: Disk, directory: string) => Promise<void>) =>
       test(title, async () => {
@@ -109,13 +109,13 @@ function diskContract(name: string, make: () => { disk: Disk; directory: string;
   });
 }
 
-diskContract("The simulated disk", () => ({
+describeDiskContract("The simulated disk", () => ({
   disk: new SimulatedDisk({ random: new SeededRandom(1) }),
   directory: "/d",
   dispose: () => {},
 }));
 
-diskContract("The real disk", () => {
+describeDiskContract("The real disk", () => {
   const directory = mkdtempSync(join(tmpdir(), "wherry-disk-"));
   return { disk: realDisk, directory, dispose: () => rmSync(directory, { recursive: true }) };
 });
@@ -166,12 +166,12 @@ describe("A power cut of the simulated disk", () => {
   };
 
   test("loses, keeps or tears unsynced sectors and directory entries", async () => {
-    const outcomes = await outcomesAfterPowerCut(false);
+    const outcomes = await outcomesAfterPowerCut(/* sync */ false);
     for (const name of ["f", "g"]) for (const kept of ["...", "###"]) expect(outcomes).toContain(`${name} ${kept}`);
     expect(outcomes.size).toBeGreaterThan(8);
   });
 
   test("preserves synced data", async () => {
-    expect(await outcomesAfterPowerCut(true)).toEqual(new Set(["g ###"]));
+    expect(await outcomesAfterPowerCut(/* sync */ true)).toEqual(new Set(["g ###"]));
   });
 });

@@ -85,7 +85,7 @@ export class SimulatedDisk implements Disk {
   /** Called before each mutating call, after all earlier ones have completed. */
   beforeOperation: (() => void) | undefined;
   /** Cuts the power during the operation with this number. */
-  cutPowerAt: number | undefined;
+  cutPowerAtOperation: number | undefined;
   /**
    * Called when the power is cut by `cutPowerAtOperation`. The simulated host uses this callback to lose power together
    * with its disk.
@@ -240,7 +240,7 @@ export class SimulatedDisk implements Disk {
     this.#filesByPath.clear();
     for (const [path, content] of this.#durableFilesByPath) this.#filesByPath.set(path, content);
     for (const content of new Set(this.#filesByPath.values())) this.#resolveUnsyncedWrites(content);
-    this.cutPowerAt = undefined;
+    this.cutPowerAtOperation = undefined;
     this.#down = false;
   }
 
@@ -278,7 +278,7 @@ export class SimulatedDisk implements Disk {
     this.#throwIfDown(action, path);
     this.beforeOperation?.();
     this.operationCount++;
-    return this.operationCount === this.cutPowerAt;
+    return this.operationCount === this.cutPowerAtOperation;
   }
 
   #failWithPowerCut(action: string, path: string): never {

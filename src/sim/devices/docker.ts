@@ -56,7 +56,7 @@ export class SimDocker implements SimDaemon {
   /** Called at the instant when a container has started. */
   onStart: (containerId: string) => void = () => undefined;
   readonly #listeners = new Set<(event: RuntimeEvent | "disconnected") => void>();
-  handlers: readonly RuntimeHandler[] = ["", "runc"].map((name) => ({ name, recursiveReadOnly: true }));
+  runtimeHandlers: readonly RuntimeHandler[] = ["", "runc"].map((name) => ({ name, recursiveReadOnly: true }));
   /** The /etc/passwd and /etc/group that every image contains. */
   accounts: ImageAccounts = { passwd: "root:x:0:0::/root:/bin/sh\n", group: "root:x:0:\n" };
   #available = true;
@@ -279,7 +279,7 @@ export class SimDocker implements SimDaemon {
     if (!container.config.stdin) process.endStdin();
     this.onStart(container.id);
     this.emit({ type: "started", podUid: container.config.pod.uid });
-    process.ended.then((code) => this.#markExited(container, code));
+    process.exitCode.then((code) => this.#markExited(container, code));
   }
 
   startProcess(argv: readonly string[], onOutput: (chunk: LogChunk) => void): SimProcess {

@@ -4,7 +4,7 @@
  * the host if the guard dies. The guard and the watchdog keep running if the node's process exits.
  */
 
-import { type Guard, type GuardOrder, watchdogSeconds } from "../../additions/volumes/fencing/guard.ts";
+import { type Guard, type GuardInstruction, watchdogSeconds } from "../../additions/volumes/fencing/guard.ts";
 import { type Clock, sleep, type Timer } from "../../env/clock.ts";
 import type { SimDocker } from "./docker.ts";
 
@@ -17,7 +17,7 @@ export class SimGuard implements Guard {
   readonly #clock: Clock;
   readonly #docker: SimDocker;
   readonly #resetHost: () => void;
-  #orders: readonly GuardOrder[] | undefined;
+  #instructions: readonly GuardInstruction[] | undefined;
   #isRunning = false;
   /** Fires when the next lease expires or, if the guard has died, when the watchdog resets the host. */
   #timer: Timer | undefined;
@@ -37,17 +37,17 @@ export class SimGuard implements Guard {
   }
 
   /** Returns the instructions that an earlier node process left with the guard. */
-  async readInheritedOrders(): Promise<readonly GuardOrder[] | undefined> {
-    return this.#orders;
+  async readInheritedInstructions(): Promise<readonly GuardInstruction[] | undefined> {
+    return this.#instructions;
   }
 
   async canFreeze(podUid: string): Promise<boolean> {
     return this.#sandboxesOf(podUid).some(({ config }) => config.limits !== undefined);
   }
 
-  async enforce(orders: readonly GuardOrder[]): Promise<void> {
-    if (this.hasWatchdog || this.#orders !== undefined) {
-      this.#orders = orders;
+  async enforce(instructions: readonly GuardInstruction[]): Promise<void> {
+    if (this.hasWatchdog || this.#instructions !== undefined) {
+      this.#instructions = instructions;
       this.#isRunning = true;
       this.#apply();
       await sleep(this.#clock, tickMs);
@@ -77,7 +77,7 @@ export class SimGuard implements Guard {
    */
   reboot(): void {
     this.#timer?.cancel();
-    this.#orders = undefined;
+    this.#instructions = undefined;
     this.#isRunning = false;
     this.#docker.frozenPods.clear();
   }
@@ -91,7 +91,7 @@ export class SimGuard implements Guard {
     this.#docker.frozenPods.clear();
     const waitsMs: number[] = [];
     // `until` is the time at which the pod's volume lease expires, or "kill" to kill the pod now.
-    for (const { podUid, until } of this.#orders ?? []) {
+    for (const { podUid, until } of this.#instructions ?? []) {
       if (until === "kill") for (const { id } of this.#sandboxesOf(podUid)) this.#docker.stopSandbox(id);
       else if (until <= this.nowMs()) this.#docker.frozenPods.add(podUid);
       else waitsMs.push(until - this.nowMs());

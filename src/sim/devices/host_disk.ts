@@ -44,11 +44,11 @@ export function hostDisk(localDisk: Disk, files: SimPodFiles, share: BackupShare
     remove: (path) => diskOf(path).remove(path),
     syncDirectory: (path) => diskOf(path).syncDirectory(path),
     exists: (path) => (isVolumePath(path) ? Promise.resolve(true) : diskOf(path).exists(path)),
-    list: (path) => (isVolumePath(path) ? listBoth(diskOf(path), files, path) : diskOf(path).list(path)),
+    list: (path) => (isVolumePath(path) ? listDiskAndPodFiles(diskOf(path), files, path) : diskOf(path).list(path)),
   };
 }
 
-async function listBoth(disk: Disk, files: SimPodFiles, path: string): Promise<string[]> {
+async function listDiskAndPodFiles(disk: Disk, files: SimPodFiles, path: string): Promise<string[]> {
   const onDisk = (await disk.exists(path)) ? await disk.list(path) : [];
   return [...new Set([...onDisk, ...(await files.list(path))])].sort();
 }

@@ -29,7 +29,7 @@ export class SimKernelFiles implements KernelFiles {
   }
 
   /** The contents of any files in /proc and /sys that a test needs besides the cgroup statistics. */
-  readonly texts = new Map<string, string>();
+  readonly contentsByPath = new Map<string, string>();
 
   /** Sets the usage of each of the pod's containers from now on. The default is zero. */
   setUsage(podName: string, usage: Usage): void {
@@ -39,7 +39,7 @@ export class SimKernelFiles implements KernelFiles {
 
   read(path: string): string | undefined {
     if (path === "/sys/fs/cgroup/cgroup.controllers") return "cpu memory pids\n";
-    const text = this.texts.get(path);
+    const text = this.contentsByPath.get(path);
     if (text !== undefined) return text;
     const [, id = "", file] = cgroupPathPattern.exec(path) ?? [];
     if (this.#docker.containers.get(id)?.state !== "running") return undefined;

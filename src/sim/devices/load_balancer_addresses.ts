@@ -46,7 +46,7 @@ export class SimAddresses implements HostAddressManager {
     for (const { address, addresses: other } of this.#reachableHosts())
       for (const target of [...targets, ...neighbours])
         if (target === address || other.held.includes(target)) this.#observedAddresses.add(target);
-    return { repliedAddresses, probed: new Set(targets) };
+    return { repliedAddresses, probedAddresses: new Set(targets) };
   }
 
   close(): void {}

@@ -87,7 +87,8 @@ async function startThreeHosts(seed: number) {
     start,
     running,
     eventsFor: (pair: string) => eventsByDirection.get(pair) ?? [],
-    numbers: (pair: string) => (eventsByDirection.get(pair) ?? []).filter((entry) => typeof entry === "number"),
+    receivedFrameNumbers: (pair: string) =>
+      (eventsByDirection.get(pair) ?? []).filter((entry) => typeof entry === "number"),
     sentCount: () => frameNumber,
     connected,
     allConnected: () => names.every((one) => names.every((other) => one === other || connected(one, other))),
@@ -96,7 +97,7 @@ async function startThreeHosts(seed: number) {
 
 const isIncreasing = (numbers: readonly number[]) =>
   numbers.every((number, at) => at === 0 || number > (numbers[at - 1] ?? 0));
-const gaps = (numbers: readonly number[]) =>
+const numbersAfterGaps = (numbers: readonly number[]) =>
   numbers.filter((number, at) => at > 0 && number !== (numbers[at - 1] ?? 0) + 1);
 
 describe("the simulated network", () => {
@@ -131,13 +132,13 @@ describe("the simulated network", () => {
     for (const pair of ["n1>n2", "n2>n1", "n1>n3", "n3>n1", "n2>n3"]) {
       const [found, ...numbers] = eventsFor(pair);
       expect(found).toBe("found");
-      expect(gaps(numbers.map(Number))).toEqual([]);
+      expect(numbersAfterGaps(numbers.map(Number))).toEqual([]);
       expect(numbers.at(-1)).toBeGreaterThanOrEqual(sentCount() - 1);
     }
   });
 
   test("a long partition closes connections, which reopen after it heals", async () => {
-    const { clock, network, eventsFor, numbers, connected, allConnected } = await startThreeHosts(2);
+    const { clock, network, eventsFor, receivedFrameNumbers, connected, allConnected } = await startThreeHosts(2);
     network.partition(["n1"], ["n2", "n3"]);
     await clock.advance(3000);
     expect([connected("n1", "n2"), connected("n2", "n1"), connected("n2", "n3")]).toEqual([false, false, true]);
@@ -146,9 +147,9 @@ describe("the simulated network", () => {
     await clock.runUntil(allConnected, 2000, "the connections");
     await clock.advance(100);
     expect(eventsFor("n1>n2").filter((entry) => typeof entry !== "number")).toEqual(["found", "lost", "found"]);
-    expect(isIncreasing(numbers("n1>n2"))).toBe(true);
-    expect(gaps(numbers("n1>n2")).length).toBe(1);
-    expect(gaps(numbers("n2>n3"))).toEqual([]);
+    expect(isIncreasing(receivedFrameNumbers("n1>n2"))).toBe(true);
+    expect(numbersAfterGaps(receivedFrameNumbers("n1>n2")).length).toBe(1);
+    expect(numbersAfterGaps(receivedFrameNumbers("n2>n3"))).toEqual([]);
   });
 
   test("a one-way partition blocks that direction, and then closes the connection on both sides", async () => {
@@ -200,7 +201,7 @@ describe("the simulated network", () => {
   });
 
   test("frames sent to a paused host arrive when it resumes", async () => {
-    const { clock, network, eventsFor, numbers, allConnected } = await startThreeHosts(7);
+    const { clock, network, eventsFor, receivedFrameNumbers, allConnected } = await startThreeHosts(7);
     network.pause("n3");
     const before = eventsFor("n1>n3").length;
     await clock.advance(1500);
@@ -208,7 +209,7 @@ describe("the simulated network", () => {
     network.resume("n3");
     await clock.advance(500);
     expect(allConnected()).toBe(true);
-    expect(gaps(numbers("n1>n3"))).toEqual([]);
+    expect(numbersAfterGaps(receivedFrameNumbers("n1>n3"))).toEqual([]);
     expect(eventsFor("n1>n3").length).toBeGreaterThan(before + 150);
   });
 
@@ -223,16 +224,16 @@ describe("the simulated network", () => {
   });
 
   test("frames are dropped, duplicated and reordered only if frameFaults is set", async () => {
-    const { clock, network, numbers } = await startThreeHosts(9);
+    const { clock, network, receivedFrameNumbers } = await startThreeHosts(9);
     await clock.advance(2000);
-    expect(gaps(numbers("n1>n2"))).toEqual([]);
+    expect(numbersAfterGaps(receivedFrameNumbers("n1>n2"))).toEqual([]);
     network.frameFaults = { drop: 0.1, duplicate: 0, reorder: 0 };
     await clock.advance(5000);
-    expect(isIncreasing(numbers("n1>n2"))).toBe(true);
-    expect(gaps(numbers("n1>n2")).length).toBeGreaterThan(10);
+    expect(isIncreasing(receivedFrameNumbers("n1>n2"))).toBe(true);
+    expect(numbersAfterGaps(receivedFrameNumbers("n1>n2")).length).toBeGreaterThan(10);
     network.frameFaults = { drop: 0, duplicate: 0.1, reorder: 0.1 };
     await clock.advance(5000);
-    expect(isIncreasing(numbers("n1>n2"))).toBe(false);
-    expect(new Set(numbers("n1>n2")).size).toBeLessThan(numbers("n1>n2").length);
+    expect(isIncreasing(receivedFrameNumbers("n1>n2"))).toBe(false);
+    expect(new Set(receivedFrameNumbers("n1>n2")).size).toBeLessThan(receivedFrameNumbers("n1>n2").length);
   });
 });

@@ -2,7 +2,7 @@ import type { Timer } from "../../env/clock.ts";
 import {
   maxFrameBytes,
   maxQueuedBytes,
-  notAdmitted,
+  notAdmittedReason,
   type PeerHandler,
   type PeerLinkOptions,
   type PeerNetwork,
@@ -31,7 +31,7 @@ export interface PeerFabric extends NetworkFabric {
 interface DialState {
   timer: Timer | undefined;
   failures: number;
-  nextAddress: number;
+  nextAddressIndex: number;
   /**
    * The reason for the last failure. A failure is written to the simulation trace only if its reason differs from this
    * one.
@@ -119,7 +119,7 @@ export class SimulatedPeerNetwork implements PeerNetwork, ConnectionOwner {
       return {
         publicKey,
         connected: connection !== undefined,
-        deniedAdmission: connection === undefined && this.#dials.get(publicKey)?.lastFailure === notAdmitted,
+        deniedAdmission: connection === undefined && this.#dials.get(publicKey)?.lastFailure === notAdmittedReason,
         address: connection?.address,
         build: connection?.peer.build,
         roundTripMs: connection === undefined ? undefined : 1,
@@ -182,7 +182,7 @@ export class SimulatedPeerNetwork implements PeerNetwork, ConnectionOwner {
 
   #startDialling(key: string): void {
     if (this.#dials.has(key) || this.#connections.has(key) || !this.#targets.get(key)?.addresses.length) return;
-    const dial: DialState = { timer: undefined, failures: 0, nextAddress: 0, lastFailure: undefined };
+    const dial: DialState = { timer: undefined, failures: 0, nextAddressIndex: 0, lastFailure: undefined };
     this.#dials.set(key, dial);
     this.#scheduleDialStep(dial, 50 * this.#fabric.random.fraction(), () => this.#dial(key, dial));
   }
@@ -193,7 +193,7 @@ export class SimulatedPeerNetwork implements PeerNetwork, ConnectionOwner {
 
   #dial(key: string, dial: DialState): void {
     const addresses = this.#targets.get(key)?.addresses ?? [];
-    const address = addresses[dial.nextAddress++ % addresses.length];
+    const address = addresses[dial.nextAddressIndex++ % addresses.length];
     if (address === undefined || this.#connections.has(key)) {
       this.#dials.delete(key);
       return;
@@ -231,7 +231,7 @@ export class SimulatedPeerNetwork implements PeerNetwork, ConnectionOwner {
 
   #rejectionReason(peer: SimulatedPeerNetwork): string | undefined {
     if (!peer.#hasPrivateKey || !this.#hasPrivateKey) return "the key is not proved";
-    if (!this.#handler.admits(peer.publicKey) || !peer.#handler.admits(this.publicKey)) return notAdmitted;
+    if (!this.#handler.admits(peer.publicKey) || !peer.#handler.admits(this.publicKey)) return notAdmittedReason;
     const [ours, theirs] = [this.#options.clusterId(), peer.#options.clusterId()];
     if (ours !== undefined && theirs !== undefined && ours !== theirs)
       return `it belongs to cluster ${theirs}, not ${ours}`;

@@ -72,7 +72,8 @@ export class SimPool implements Pool {
     const before = this.#contents(this.#requireDataPath(volume));
     if (this.isFull || text.length > this.#measureSpace().space.freeBytes)
       throw new Error("ENOSPC: no space left on device");
-    if (sizeOf({ ...before, [path]: text }) > this.#limit(volume)) throw new Error("EDQUOT: disk quota exceeded");
+    if (sizeOf({ ...before, [path]: text }) > this.#limitBytesOf(volume))
+      throw new Error("EDQUOT: disk quota exceeded");
     if (sync) this.#contentsAtLastSync.delete(volume);
     else if (!this.#contentsAtLastSync.has(volume)) this.#contentsAtLastSync.set(volume, before);
     this.#writeFile(`${this.dataPath(volume)}/${path}`, text);
@@ -165,7 +166,7 @@ export class SimPool implements Pool {
   async adjustQuota(): Promise<void> {}
 
   async usage(volume: string): Promise<VolumeUsage> {
-    const [usedBytes, limitBytes] = [sizeOf(this.#contents(this.#requireDataPath(volume))), this.#limit(volume)];
+    const [usedBytes, limitBytes] = [sizeOf(this.#contents(this.#requireDataPath(volume))), this.#limitBytesOf(volume)];
     return { usedBytes, limitBytes, availableBytes: this.isFull ? 0 : Math.max(0, limitBytes - usedBytes) };
   }
 
@@ -386,7 +387,7 @@ export class SimPool implements Pool {
         ? /^volumes\/([^/]+)\/data$/.exec(path.slice(prefix.length))?.[1]
         : undefined;
       if (name === undefined) return [];
-      return [{ name, sizeBytes: this.#limit(name) || 0, usedBytes: dataBytes.get(`volumes/${name}`) ?? 0 }];
+      return [{ name, sizeBytes: this.#limitBytesOf(name) || 0, usedBytes: dataBytes.get(`volumes/${name}`) ?? 0 }];
     });
     const usedBytes = [...uniqueFileSizes.values()].reduce((sum, bytes) => sum + bytes, 0);
     const space = { totalBytes: this.capacityBytes, freeBytes: Math.max(0, this.capacityBytes - usedBytes) };
@@ -403,7 +404,7 @@ export class SimPool implements Pool {
     throw new PoolError("NotFound", `volume ${volume} has no data in this node's pool`);
   }
 
-  #limit(volume: string): number {
+  #limitBytesOf(volume: string): number {
     return Number(this.#files.text(`${this.directoryOf(volume)}/limit`));
   }
 

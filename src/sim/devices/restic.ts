@@ -43,7 +43,7 @@ export class SimRestic implements Restic {
   /** How long each command takes. */
   commandMs = 50;
   /** An injected fault: if this returns true for a directory, its backup skips one file. */
-  isUnreadable: (directory: string) => boolean = () => false;
+  hasUnreadableFile: (directory: string) => boolean = () => false;
   /** An injected fault: if true, `check` and `restore` report a damaged repository. */
   isDamaged = false;
   /**
@@ -153,7 +153,7 @@ class SimRepository implements ResticRepository {
     if (file !== undefined) return this.#save(root, Buffer.from(file.content).toString("latin1"), options);
     const excludes = (options.excludes ?? []).map(excludeToRegExp);
     const tree = filterTree(readTree(files, directory), (path) => !excludes.some((each) => each.test(`/${path}`)));
-    if (!this.#restic.isUnreadable(directory)) return this.#save(root, tree, options);
+    if (!this.#restic.hasUnreadableFile(directory)) return this.#save(root, tree, options);
     const [skipped] = Object.keys(tree);
     const readable = filterTree(tree, (path) => path !== skipped);
     return { ...(await this.#save(root, readable, options)), readError: `${skipped}: input/output error` };

@@ -73,7 +73,7 @@ export interface SimDaemon {
   readonly frozenPods: ReadonlySet<string>;
   /** Fake programs for `exec`, by name. Each function returns the script that the simulated process runs. */
   readonly programs: ReadonlyMap<string, (container: ContainerConfig) => readonly string[]>;
-  readonly handlers: readonly RuntimeHandler[];
+  readonly runtimeHandlers: readonly RuntimeHandler[];
   readonly accounts: ImageAccounts;
   /** Starts an operation: waits for a random latency between `fromMs` and `toMs`, and throws if a fault is injected. */
   simulateCall(verb: RuntimeOperation, fromMs: number, toMs: number): Promise<void>;
@@ -117,7 +117,7 @@ export class SimRuntime implements ContainerRuntime {
       kernelVersion: "0.0.0",
       liveRestore: false,
       cgroupDriver: "cgroupfs",
-      handlers: this.#docker.handlers,
+      handlers: this.#docker.runtimeHandlers,
     };
   }
 
@@ -223,7 +223,7 @@ export class SimRuntime implements ContainerRuntime {
     if (container?.state !== "running" || !container.process) return;
     container.process.terminate();
     const timer = this.#docker.clock.schedule(graceSeconds * 1000, () => this.#docker.kill(containerId));
-    await container.process.ended;
+    await container.process.exitCode;
     timer.cancel();
     // Yield, so that the exit is recorded before this call returns.
     await Promise.resolve();
@@ -404,10 +404,10 @@ export class SimRuntime implements ContainerRuntime {
     if (!options.stdin) process.endStdin();
     const { timeoutMs } = options;
     const exitCode = (async () => {
-      if (timeoutMs === undefined) return process.ended;
+      if (timeoutMs === undefined) return process.exitCode;
       const cancelTimeout = new AbortController();
       const timeout = sleep(this.#docker.clock, timeoutMs, cancelTimeout.signal).then((): "timedOut" => "timedOut");
-      const outcome = await Promise.race([process.ended, timeout]);
+      const outcome = await Promise.race([process.exitCode, timeout]);
       cancelTimeout.abort();
       if (outcome !== "timedOut") return outcome;
       process.kill();
@@ -424,7 +424,7 @@ export class SimRuntime implements ContainerRuntime {
       throw new RuntimeError("InvalidArgument", `Cannot attach to the container ${containerId}: it is not running`);
     const detach = new AbortController();
     const output = process.read(process.outputChunkCount, true, detach.signal);
-    const stream = streamOf(process, output, process.ended, () => detach.abort());
+    const stream = streamOf(process, output, process.exitCode, () => detach.abort());
     return config.stdinOnce ? stream : { ...stream, endStdin: () => undefined };
   }
 }

@@ -403,15 +403,15 @@ test("a NoExecute taint immediately evicts pods that do not tolerate it", () =>
     const { client, clock, complete, addNode, pods } = await start(sim);
     await addNode("a");
     const taint = { key: "maintenance", effect: "NoExecute" };
-    const pod = (name: string, tolerations: { key: string; operator: string }[]) =>
+    const createPod = (name: string, tolerations: { key: string; operator: string }[]) =>
       complete(
         client.create(podKind, {
           metadata: { namespace: "default", name },
           spec: { containers: [{ name: "x", image: "y" }], tolerations },
         }),
       );
-    await pod("stays", [{ key: "maintenance", operator: "Exists" }]);
-    await pod("goes", []);
+    await createPod("stays", [{ key: "maintenance", operator: "Exists" }]);
+    await createPod("goes", []);
     await clock.advance(5000);
     await complete(
       client.patch(nodeKind, { name: "a" }, "application/merge-patch+json", { spec: { taints: [taint] } }),

@@ -71,7 +71,7 @@ async function deployDatabase(sim: Simulation, nodes: SimulatedNode[], parameter
   const state = { writesPaused: false };
   // Simulates the database until the simulation ends: increments the counter in both volumes on any node where the pod
   // runs.
-  const write = async () => {
+  const runWriteLoop = async () => {
     for (; !sim.signal.aborted; await sleep(clock, 300, sim.signal))
       for (const node of nodes.filter(hasWritingPod)) {
         const [first = 0, second] = counters(node);
@@ -89,7 +89,7 @@ async function deployDatabase(sim: Simulation, nodes: SimulatedNode[], parameter
     );
   return {
     ...{ sim, holder, standby, third, volumeNames, state, counters, volumes, records, patchNode },
-    ...{ until, untilBothVolumes, untilProtected, write },
+    ...{ until, untilBothVolumes, untilProtected, runWriteLoop },
     wait: (ms: number) => sleep(clock, ms),
     untilRunningOn: (node: SimulatedNode) => until(`running on ${node.name}`, () => hasWritingPod(node)),
     wherry: (...argv: string[]) => runWherry(sim, third, argv),
@@ -107,7 +107,7 @@ export function runDatabaseScenario(
     const nodes = await startThreeServers(sim);
     const work = async () => {
       const fixture = await deployDatabase(sim, nodes, parameters);
-      await Promise.race([fixture.untilProtected().then(() => scenario(fixture)), fixture.write()]);
+      await Promise.race([fixture.untilProtected().then(() => scenario(fixture)), fixture.runWriteLoop()]);
     };
     await sim.clock.complete(work(), 3_600_000, "the scenario");
   });

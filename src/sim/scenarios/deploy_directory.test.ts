@@ -86,7 +86,7 @@ scenario("deploy always requires --name for a second directory with the same bas
 });
 
 scenario(
-  "deploy rejects an app that a Git source manages; after the source is removed, it keeps the domain and requires the source's variables",
+  "deploy rejects an app that a Git source manages; once the source is removed, deploy keeps the domain but the user must set the variables again",
   async (shop, cluster) => {
     await cluster.writeProjectFiles(projectDir, dockerfile());
     await shop.mustRun(`source add ${await cluster.push("shop", dockerfile())} ${hostFlag} -e LEVEL=git`);

@@ -121,7 +121,7 @@ scenario("start and restart do not interrupt a deploy that waits for a migration
 });
 
 scenario(
-  "the console's Start button keeps the previous image after the user confirms a warning",
+  "starting from the console keeps a service's previous image, even if the tag moves before the user confirms a warning",
   async (shop, cluster) => {
     const file = composeFile(service("db", { volumes: ["data:/data"] }))["compose.yaml"];
     await cluster.writeProjectFiles(projectDir, { "compose.yaml": `${file}\nvolumes: {data: {}}` });

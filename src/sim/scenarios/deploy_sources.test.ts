@@ -53,7 +53,7 @@ for (const [state, recordName, files] of [
   ["failing", "project.shop", composeFile(service("app"))],
 ] as const)
   scenario(
-    `a ${state} source from an older Wherry version gets a deploy record without restarting containers`,
+    `a ${state} source from an older Wherry version gets a deployment record without restarting containers`,
     async (shop, cluster) => {
       await shop.mustRun(`source add ${await cluster.push("app", files)} -n shop --interval 24h`);
       if (state === "paused") await shop.mustRun("source pause app");

@@ -22,7 +22,7 @@ const loadBalancerSpec = (...ports: number[]) => ({
   type: "LoadBalancer",
   ports: ports.map((port) => ({ name: `p${port}`, port })),
 });
-const web = (namespace: string) => ({ namespace, name: "web" });
+const webRefIn = (namespace: string) => ({ namespace, name: "web" });
 
 /**
  * Returns the namespaces that receive traffic from a node's proxy. There is one list each for the hostname shop.test,
@@ -65,8 +65,8 @@ test("another namespace cannot take over a hostname or a port, even during a fai
       ["shop", "shop.test", 7102],
     ] as const) {
       await run(client.create(namespaceKind, { metadata: { name } }));
-      await run(client.create(serviceKind, { metadata: web(name), spec: loadBalancerSpec(port) }));
-      await run(client.create(ingressKind, { metadata: web(name), spec: rules(host) }));
+      await run(client.create(serviceKind, { metadata: webRefIn(name), spec: loadBalancerSpec(port) }));
+      await run(client.create(ingressKind, { metadata: webRefIn(name), spec: rules(host) }));
       await clock.advance(2000);
     }
     const expectOwnerServes = async (nodes: readonly SimulatedNode[], forMs: number) => {
@@ -78,10 +78,10 @@ test("another namespace cannot take over a hostname or a port, even during a fai
     await expectOwnerServes([...servers, agent], 10);
 
     const thiefPatches = Promise.all([
-      client.patch(serviceKind, web("thief"), mergePatch, {
+      client.patch(serviceKind, webRefIn("thief"), mergePatch, {
         spec: { ...loadBalancerSpec(7101, 7102, 6443), externalIPs: ["192.0.2.1"] },
       }),
-      client.patch(ingressKind, web("thief"), mergePatch, {
+      client.patch(ingressKind, webRefIn("thief"), mergePatch, {
         metadata: { annotations: { [tlsAnnotation]: "internal" } },
         spec: rules("shop.test", "/login"),
       }),
@@ -100,7 +100,7 @@ test("another namespace cannot take over a hostname or a port, even during a fai
     expect((await run(client.list(secretKind, { namespace: "thief" }))).items).toEqual([]);
 
     await run(
-      client.patch(ingressKind, web("shop"), mergePatch, {
+      client.patch(ingressKind, webRefIn("shop"), mergePatch, {
         metadata: { annotations: { [shareHostsAnnotation]: "thief" } },
       }),
     );

@@ -282,11 +282,18 @@ describe("node names", () => {
       const identity = await complete(new SimulatedPki(clock, "witness").createPeerIdentity("w"));
       const [publicKey, peerAddresses] = [identity.publicKeySha256, ["192.0.2.66:2380"]];
       const listen = { address: "0.0.0.0", port: 2380 };
-      const memberNameAfterStartAs = async (name: string, slot?: AssignedMembership) => {
+      const memberNameAfterStartAs = async (name: string, membership?: AssignedMembership) => {
         const self = { name, peerAddresses, clientUrls: ["https://192.0.2.66:6443"] };
         const options = { link: witnessHost.link, listen, identity, publicKey, self };
         const witness = await complete(
-          startWitness({ disk, clock, log, directory: "/w", cluster: options, ...(slot && { slot }) }),
+          startWitness({
+            disk,
+            clock,
+            log,
+            directory: "/w",
+            cluster: options,
+            ...(membership && { slot: membership }),
+          }),
         );
         await clock.advance(5000);
         const record = (await fetchMembers(n1, sim)).members.find(({ role }) => role === "witness");
@@ -421,7 +428,7 @@ test("an agent cannot publish an address that is already in use", () =>
     expect((await complete(admin.get(nodeKind, { name: "a1" }))).status.addresses?.[0]?.address).toBe(worker.address);
   }));
 
-test("a restore lists the agents, the unexpired join tokens and the admin token in the backup", () =>
+test("a restore lists the credentials in the backup: agents, unexpired join tokens and the admin token", () =>
   simulate(35, async (sim) => {
     const { startAgent, http, joinToken, complete } = await startCluster(sim, 1);
     await startAgent(1);

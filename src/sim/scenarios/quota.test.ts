@@ -93,7 +93,7 @@ test("concurrent writes through several servers never exceed a quota", async () 
           const { random, log } = sim;
           const hard = { pods: "4", "requests.cpu": "1500m" };
           await complete(adminClient.create(resourceQuotaKind, quota(hard)));
-          const checkAndCountUsage = async () => {
+          const computeUsageAndAssertWithinQuota = async () => {
             const { items } = await adminClient.list(podKind, { namespace });
             const actualUsage = computeQuotaStatus(
               { hard },
@@ -129,7 +129,10 @@ test("concurrent writes through several servers never exceed a quota", async () 
                 } else {
                   // Recount the usage as the quota controller does, racing with the other clients.
                   const storedQuota = mutableCopy(await client.get(resourceQuotaKind, { namespace, name: "q" }));
-                  await client.updateStatus(resourceQuotaKind, { ...storedQuota, status: await checkAndCountUsage() });
+                  await client.updateStatus(resourceQuotaKind, {
+                    ...storedQuota,
+                    status: await computeUsageAndAssertWithinQuota(),
+                  });
                 }
               } catch (error) {
                 const isForbidden = error instanceof StatusError && error.code === 403;
@@ -138,7 +141,7 @@ test("concurrent writes through several servers never exceed a quota", async () 
               }
           };
           await complete(Promise.all(stepsByClient.map(run)));
-          const actualUsage = await complete(checkAndCountUsage());
+          const actualUsage = await complete(computeUsageAndAssertWithinQuota());
           const { status } = await complete(adminClient.get(resourceQuotaKind, { namespace, name: "q" }));
           expect(status).toEqual(actualUsage);
         });

@@ -500,7 +500,7 @@ test("a workload is not restored while a copy of it uses the same host path", ()
   }));
 
 test.each([claimVolume("wal"), bindMount("wal")])(
-  "the volumes of a stopped project still form a group, including %j",
+  "the volumes of a stopped project still form a group (second volume: %j)",
   (wal) =>
     simulate(1, async (sim) => {
       const { wherry, runExpectingFailure, apply, remove, contentsAfterRestart, write, backUp } =

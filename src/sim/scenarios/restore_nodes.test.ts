@@ -50,19 +50,19 @@ const pod = (name: string, extraSpec = {}, annotations = {}) => ({
   spec: podSpec(name, extraSpec),
 });
 
-const mountsOf = ({ docker }: SimulatedNode) =>
+const dataFilesOf = ({ docker }: SimulatedNode) =>
   [...docker.containers.values()].flatMap(({ state, config: { name, mounts } }) => {
     const path = mounts.find(({ containerPath }) => containerPath === "/data")?.hostPath;
     return state === "running" && path !== undefined ? [{ name, file: `${path}/file` }] : [];
   });
 /** The name of each running container, followed by the contents of the file in its volume. */
 const containerData = (node: SimulatedNode) =>
-  mountsOf(node)
+  dataFilesOf(node)
     .map(({ name, file }) => `${name} ${node.files.text(file)}`)
     .sort();
 
 /** Runs the objects on the agent, writes "saved" to their volumes, and takes a backup. */
-async function startAndBackUp(sim: Simulation, items: readonly { kind: string }[], flag = "--volumes") {
+async function startAndBackUp(sim: Simulation, items: readonly { kind: string }[], volumesFlag = "--volumes") {
   const { clock } = sim;
   const complete = <T>(work: Promise<T>) => clock.complete(work, 600_000);
   const { first: server } = await startFirstServer(sim, new SharedNetwork(sim));
@@ -85,7 +85,7 @@ async function startAndBackUp(sim: Simulation, items: readonly { kind: string }[
     return result.stdout;
   };
   const writeToVolumes = async (node: SimulatedNode, text: string) => {
-    for (const { file } of mountsOf(node)) await node.files.writeFile(file, Buffer.from(text), 0o644);
+    for (const { file } of dataFilesOf(node)) await node.files.writeFile(file, Buffer.from(text), 0o644);
   };
   const restoreStore = async (flags = "") => {
     await complete(server.stop());
@@ -98,7 +98,7 @@ async function startAndBackUp(sim: Simulation, items: readonly { kind: string }[
   await wherry("apply -f -", JSON.stringify({ apiVersion: "v1", kind: "List", items }));
   await clock.advance(15_000);
   await writeToVolumes(agent, "saved");
-  await wherry(`backup now --to /mnt/backups ${flag}`);
+  await wherry(`backup now --to /mnt/backups ${volumesFlag}`);
   return { server, agent, complete, run, wherry, writeToVolumes, restoreStore };
 }
 
@@ -163,13 +163,13 @@ test("a volume that was moved after the backup keeps its newer data", () =>
   }));
 
 test.each(["--volumes", "--no-volumes"])(
-  "after restoring a %s backup, the restored pod waits until the pod created since the backup has stopped using the volume",
-  (flag) =>
+  "a pod restored from a %s backup does not start while a newer pod is still using its volume",
+  (volumesFlag) =>
     simulate(1, async (sim) => {
       const { server, agent, wherry, writeToVolumes, restoreStore } = await startAndBackUp(
         sim,
         app("db", {}, "Deployment"),
-        flag,
+        volumesFlag,
       );
       await wherry("scale deployment db --replicas 0");
       await sim.clock.advance(40_000);
@@ -273,7 +273,7 @@ test("the server gets the workloads of a deleted node that had no data", () =>
     await sim.clock.advance(30_000);
     await wherry("delete node a1");
     await sim.clock.advance(180_000);
-    expect(mountsOf(server)).toMatchObject([{ name: "web" }]);
+    expect(dataFilesOf(server)).toMatchObject([{ name: "web" }]);
   }));
 
 test.each(["newer", "saved"])(
@@ -356,7 +356,7 @@ test("moving a replicated volume to an agent fails with an explanation", () =>
     expect((await run("volume move db --to a1")).stderr).toContain("node a1 is an agent");
   }));
 
-test("a restore rejects an unsuitable --map-node target only if the pod could run on another node", () =>
+test("a restore rejects a --map-node target on which the pod cannot run, unless no other node fits either", () =>
   simulate(1, async (sim) => {
     const { server, run, wherry } = await startAndBackUp(sim, app("db", { nodeSelector: { disk: "ssd" } }));
     await wherry("delete statefulset/db pvc/db");

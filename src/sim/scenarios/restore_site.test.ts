@@ -100,12 +100,22 @@ function createHost(sim: Simulation, name: string, previousNode?: SimulatedNode)
   const write = async (text: string, paths = dataFilePaths()) => {
     for (const path of paths) await node.files.writeFile(path, Buffer.from(text), 0o644);
   };
-  const start = () => clock.complete(node.start(), 60_000);
+  const startServer = () => clock.complete(node.start(), 60_000);
   const cutPower = () => {
     node.cutPower();
     node.docker.restart();
   };
-  return { node, run, wherry, runningContainers, fileContents, waitForFileContents, write, start, cutPower };
+  return {
+    node,
+    run,
+    wherry,
+    runningContainers,
+    fileContents,
+    waitForFileContents,
+    write,
+    start: startServer,
+    cutPower,
+  };
 }
 
 async function startShop(sim: Simulation) {

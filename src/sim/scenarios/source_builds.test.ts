@@ -40,7 +40,7 @@ scenario(
 );
 
 scenario(
-  "a domain keeps routing to its service after a second service is added, and to the old port while a new version crashes",
+  "a domain keeps routing to its service after a second service is added, and keeps the old port if a version with a new port crashes",
   async (shop, cluster) => {
     const web = service("web", { image: undefined, build: "." });
     const url = await cluster.push("shop", { Dockerfile: dockerfile(1), ...composeFile(web) });
@@ -75,9 +75,10 @@ scenario("a sync rebuilds an image that was deleted from the node", async (shop,
 });
 
 scenario("a commit rebuilds only the services whose inputs it changes", async (shop, cluster) => {
-  const built = (name: string) => service(name, { image: undefined, build: { context: `../${name}`, args: ["KEY"] } });
+  const builtService = (name: string) =>
+    service(name, { image: undefined, build: { context: `../${name}`, args: ["KEY"] } });
   const files = {
-    "deploy/compose.yaml": composeFile(built("web"), built("api"))["compose.yaml"],
+    "deploy/compose.yaml": composeFile(builtService("web"), builtService("api"))["compose.yaml"],
     "web/Dockerfile": dockerfile(1),
     "api/Dockerfile": dockerfile(1, "ARG KEY", "RUN echo $KEY"),
     "api/.dockerignore": "*.md",
@@ -160,7 +161,7 @@ scenario(
   },
 );
 
-scenario("a commit that crashes is rolled back while the next one builds", async (shop, cluster) => {
+scenario("a commit whose app crashes is rolled back while the next commit is still building", async (shop, cluster) => {
   await shop.mustRun(`source add ${await pushApp(shop, 1)} --interval 5s`);
   await cluster.sleep(70_000);
   await pushApp(shop, 2, "CMD sim sleep 10000 exit 1");
@@ -193,14 +194,17 @@ scenario(
   },
 );
 
-scenario("approving a risky commit deploys its already built image without a rebuild", async (shop, cluster) => {
-  await shop.mustRun(`source add ${await pushApp(shop, 1, "VOLUME /data")}`);
-  await pushApp(shop, 2, "VOLUME /other");
-  await shop.run("source sync shop");
-  await cluster.restartServer();
-  await shop.mustRun(`source approve shop ${(await shop.gitSource("shop")).status.error?.commit?.id}`);
-  expect([await shop.levelEnvByService(), builtImageNames(shop).length]).toEqual([{ web: "2" }, 2]);
-});
+scenario(
+  "approving a commit that changes a VOLUME path deploys the image that was already built",
+  async (shop, cluster) => {
+    await shop.mustRun(`source add ${await pushApp(shop, 1, "VOLUME /data")}`);
+    await pushApp(shop, 2, "VOLUME /other");
+    await shop.run("source sync shop");
+    await cluster.restartServer();
+    await shop.mustRun(`source approve shop ${(await shop.gitSource("shop")).status.error?.commit?.id}`);
+    expect([await shop.levelEnvByService(), builtImageNames(shop).length]).toEqual([{ web: "2" }, 2]);
+  },
+);
 
 scenario(
   "a source builds only while its creator has the build permission, and reading its log requires access to Secrets",

@@ -49,11 +49,11 @@ async function connectProvider(shop: Shop, type = "forgejo") {
     [...Map.groupBy(received, ({ url }) => url).values()].map((all) =>
       [...new Set(all.map(({ body }) => JSON.parse(body).state))].join(" "),
     );
-  const provider = { status: 201, received, states };
+  const provider = { httpStatus: 201, received, states };
   shop.cluster.node.internet = {
     fetch: async (url, init) => {
-      if (provider.status === 201) received.push({ url, body: String(init?.body) });
-      return Response.json({ message: "private-text", pipeline_id: 7 }, { status: provider.status });
+      if (provider.httpStatus === 201) received.push({ url, body: String(init?.body) });
+      return Response.json({ message: "private-text", pipeline_id: 7 }, { status: provider.httpStatus });
     },
   };
   await shop.cluster.writeProjectFiles(projectDir, { token: "\ufeffprivate-token\r\n" });
@@ -140,14 +140,14 @@ scenario(
   async (shop, cluster) => {
     const hook = await addSource(shop);
     const provider = await connectProvider(shop);
-    provider.status = 401;
+    provider.httpStatus = 401;
     expect((await shop.run("source commit-status shop --token-file token --status-name other")).code).toBe(1);
     await push(shop, filesOfVersion("2"));
     await deliver(shop, hook, "a");
     await cluster.sleep(150_000);
     expect(await shop.gitSource("shop")).toMatchObject({ state: "Synced", commitStatus: { context: "wherry/shop" } });
     expect(await shop.mustRun("source show shop")).toMatch(/Report error:.*HTTP status 401/);
-    provider.status = 201;
+    provider.httpStatus = 201;
     await cluster.restartServer();
     await cluster.sleep(30_000);
     expect((await shop.gitSource("shop")).commitStatus?.error).toBeUndefined();
@@ -267,9 +267,9 @@ scenario("a superseded commit's status is sent later if the token temporarily ha
     await push(shop, filesOfVersion(level));
     await deliver(shop, hook, level);
     await cluster.sleep(10_000);
-    provider.status = 404;
+    provider.httpStatus = 404;
   }
-  provider.status = 201;
+  provider.httpStatus = 201;
   await cluster.sleep(150_000);
   expect(provider.states()[1]).toBe("pending warning");
 });

@@ -234,11 +234,11 @@ test("reverting the holder's disk to an older state causes a conflict, and resol
         const other = chosen === holder ? standby : holder;
         await until("kept", async () => (await retainedSnapshots(other)).length > 0);
         await wait(11_000);
-        const [first, second] = counters(other, (await retainedSnapshots(other)).at(-1));
+        const [firstCounter, secondCounter] = counters(other, (await retainedSnapshots(other)).at(-1));
         // The node that was not chosen retains a snapshot of each volume, and the two counters must be equal. The
         // standby's snapshots contain the writes that the holder lost when its disk was reverted. The holder's
         // snapshots do not.
-        expect([first, (first ?? 0) > restoredCounter + 30]).toEqual([second, other === standby]);
+        expect([firstCounter, (firstCounter ?? 0) > restoredCounter + 30]).toEqual([secondCounter, other === standby]);
       }
     },
   ));
@@ -267,7 +267,7 @@ test("a restarted holder enables failover only after a fresh copy, and idle volu
     },
   ));
 
-test("an outdated standby must be promoted manually, with --allow-mixed if its copies differ in age", () =>
+test("an outdated standby must be promoted manually, which needs --allow-mixed if the two volumes were copied at different times", () =>
   runDatabaseScenario(
     automaticFailover,
     async ({ holder, standby, volumeNames, wait, untilBothVolumes, wherry, records, patchNode }) => {
@@ -356,16 +356,18 @@ test("a standby with a full disk is replaced, and a nested btrfs subvolume on a 
     },
   ));
 
-test.each(["holder", "standby"] as const)("reports do not treat a removed %s as available", (role) =>
-  runDatabaseScenario({}, async (fixture) => {
-    const { wherry, wait, records, holder } = fixture;
-    const { name } = fixture[role];
-    expect(await wherry("member", "remove", name)).toMatchObject({ code: 0 });
-    await wait(5000);
-    expect((await wherry("get", "node", name)).stdout).toContain("NotReady");
-    if (role === "holder") return expect((await wherry("status")).stdout).toContain("wherry volume promote data");
-    await wait(10_000);
-    for (const record of await records())
-      expect(record).not.toMatchObject({ holder: holder.name, standby: name, state: "Protected" });
-  }),
+test.each(["holder", "standby"] as const)(
+  "a %s that was removed from the cluster is no longer reported as available",
+  (role) =>
+    runDatabaseScenario({}, async (fixture) => {
+      const { wherry, wait, records, holder } = fixture;
+      const { name } = fixture[role];
+      expect(await wherry("member", "remove", name)).toMatchObject({ code: 0 });
+      await wait(5000);
+      expect((await wherry("get", "node", name)).stdout).toContain("NotReady");
+      if (role === "holder") return expect((await wherry("status")).stdout).toContain("wherry volume promote data");
+      await wait(10_000);
+      for (const record of await records())
+        expect(record).not.toMatchObject({ holder: holder.name, standby: name, state: "Protected" });
+    }),
 );

@@ -73,7 +73,7 @@ test("a drain evicts no pod whose volumes cannot move; `volume rollback` returns
     },
   ));
 
-test("`status` reports an automatic failover only if it is enabled for all of a pod's volumes", () =>
+test("`status` promises an automatic failover only if failover is enabled for all of a pod's volumes", () =>
   runDatabaseScenario(
     automaticFailover,
     async ({ holder, standby, third, volumeNames, wherry, wait, patchNode, untilBothVolumes }) => {

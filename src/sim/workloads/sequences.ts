@@ -51,7 +51,7 @@ export class ViolationList<Name extends string> {
    * Discards the violations of the named invariants that were found in the current step. Tests use this to accept a
    * problem that the tested command warned the user about.
    */
-  withdraw(names: readonly Name[]): void {
+  discardFromCurrentStep(names: readonly Name[]): void {
     this.#found = this.#found.filter(({ name, step }) => step !== this.step || !names.includes(name));
   }
 }

@@ -74,12 +74,12 @@ describe("membership changes", () => {
   test("a newly elected leader can remove its dead predecessor", async () => {
     cluster = await createCluster(3);
     const removedMember = cluster.leader();
-    const [next] = cluster.followers();
-    if (next === undefined) throw new Error("expected followers");
-    await cluster.wait(removedMember.store.moveLeader(next.store.status().memberId));
+    const [newLeader] = cluster.followers();
+    if (newLeader === undefined) throw new Error("expected followers");
+    await cluster.wait(removedMember.store.moveLeader(newLeader.store.status().memberId));
     removedMember.kill();
-    await cluster.wait(next.store.memberRemove(idOf(next.store, removedMember.name)));
-    expect(next.store.members().length).toBe(2);
+    await cluster.wait(newLeader.store.memberRemove(idOf(newLeader.store, removedMember.name)));
+    expect(newLeader.store.members().length).toBe(2);
   });
 
   for (const howRemoved of ["by itself", "by another member", "while it was offline"])
@@ -246,13 +246,13 @@ describe("membership changes", () => {
     silent.pause();
     await cluster.clock.advance(2000);
     expect(leader.store.connections().every(({ connected }) => connected)).toBe(true);
-    const removal = () => leader.store.memberRemove(idOf(leader.store, removedMember.name));
-    expect(await cluster.wait(removal()).catch(String)).toContain(
+    const removeMember = () => leader.store.memberRemove(idOf(leader.store, removedMember.name));
+    expect(await cluster.wait(removeMember()).catch(String)).toContain(
       "only 1 of the 2 remaining members can be reached, which is not a quorum",
     );
     silent.resume();
     await cluster.clock.advance(2000);
-    await cluster.wait(removal());
+    await cluster.wait(removeMember());
     await cluster.wait(put(silent.store, "a", "1"));
   });
 });

@@ -5,7 +5,7 @@ import type { Command } from "../replication/command.ts";
 import type { PeerResponse } from "../replication/peer_message.ts";
 import { type LeaderRequest, type Replica, randomId } from "../replication/replica.ts";
 import { StoreError } from "../store.ts";
-import { registerWitnessPublicKey } from "../witness/register.ts";
+import { placeholderWitnessPublicKey } from "../witness/register.ts";
 import type { RenameGuard } from "./peer_discovery.ts";
 
 /** The maximum number of entries by which a learner may lag when it is promoted. */
@@ -45,7 +45,7 @@ export class MemberChanges {
 
   async add(member: NewMember): Promise<Member> {
     if (member.publicKey === "") throw new StoreError("InvalidArgument", "A member needs a public key");
-    if (member.publicKey === registerWitnessPublicKey && !this.#options.hasWitnessRegister)
+    if (member.publicKey === placeholderWitnessPublicKey && !this.#options.hasWitnessRegister)
       throw new StoreError(
         "InvalidArgument",
         "Cannot add a register-backed witness: this member has no register configured",
@@ -176,7 +176,7 @@ export class MemberChanges {
         if (this.#replica.state.members.get(call.id) !== undefined) await this.#remove(call.id);
         return { type: "done" };
       case "rejoin":
-        return this.#readdMember(publicKey, call.member);
+        return this.#rejoinMember(publicKey, call.member);
       case "update":
         return this.#updateRequestingMember(publicKey, call.member);
     }
@@ -186,7 +186,7 @@ export class MemberChanges {
    * Re-adds a member that lost its data. The member gets a new ID, because it no longer has a record of the votes and
    * acknowledgements that it sent under the old ID.
    */
-  async #readdMember(publicKey: string, member: Member): Promise<PeerResponse> {
+  async #rejoinMember(publicKey: string, member: Member): Promise<PeerResponse> {
     const { members } = this.#replica.state;
     const old = members.byPublicKey(publicKey);
     if (old === undefined)
@@ -214,7 +214,7 @@ export class MemberChanges {
    * Checks on the leader that a change is safe to propose. Throws InvalidArgument, or Unavailable if the caller should
    * wait and retry.
    */
-  check(command: Command): void {
+  checkSafeToPropose(command: Command): void {
     const { raft, state } = this.#replica;
     const lagOf = (id: bigint): number | undefined => {
       const progress = raft.progressOf(id);

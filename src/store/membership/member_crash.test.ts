@@ -57,7 +57,7 @@ async function startAndCatchUp(
     done = true;
   });
   await cluster.until(() => done || machine.disk.isDown);
-  machine.disk.cutPowerAt = undefined;
+  machine.disk.cutPowerAtOperation = undefined;
   if (failure !== undefined) throw failure;
   return !machine.disk.isDown;
 }
@@ -125,11 +125,11 @@ async function cutPowerAtEveryOperation(runScenario: (cutAtOperation: number) =>
 describe("A power cut at any disk operation", () => {
   test("does not prevent a new member from joining the cluster", async () => {
     let [withoutStoreCount, withStoreCount] = [0, 0];
-    const operations = await cutPowerAtEveryOperation(async (cutAtOperation) => {
+    const operationCount = await cutPowerAtEveryOperation(async (cutAtOperation) => {
       const cluster = await clusterOf(2, cutAtOperation);
       await fill(cluster, cluster.leader(), keyCount);
       const machine = await cluster.addMachine();
-      machine.disk.cutPowerAt = cutAtOperation;
+      machine.disk.cutPowerAtOperation = cutAtOperation;
       const completed = await startAndCatchUp(cluster, machine, () => join(cluster, machine));
       if (!completed) {
         machine.disk.restorePower();
@@ -141,14 +141,14 @@ describe("A power cut at any disk operation", () => {
       await cluster.close();
       return completed;
     });
-    expect(operations).toBeGreaterThan(30);
+    expect(operationCount).toBeGreaterThan(30);
     expect(withoutStoreCount).toBeGreaterThan(3);
     expect(withStoreCount).toBeGreaterThan(20);
   });
 
   test("does not prevent a member from installing a peer's snapshot", async () => {
     let partialSnapshotCount = 0;
-    const operations = await cutPowerAtEveryOperation(async (cutAtOperation) => {
+    const operationCount = await cutPowerAtEveryOperation(async (cutAtOperation) => {
       const cluster = await clusterOf(3, cutAtOperation, 64 * 1024);
       await fill(cluster, cluster.leader(), keyCount, 6000);
       const [machine] = cluster.followers();
@@ -156,7 +156,7 @@ describe("A power cut at any disk operation", () => {
       await cluster.wait(machine.stop());
       await fill(cluster, cluster.leader(), 4 * keyCount, 6000);
       machine.disk.operationCount = 0;
-      machine.disk.cutPowerAt = cutAtOperation;
+      machine.disk.cutPowerAtOperation = cutAtOperation;
       const completed = await startAndCatchUp(cluster, machine, () => machine.start());
       if (!completed) {
         machine.disk.restorePower();
@@ -167,12 +167,12 @@ describe("A power cut at any disk operation", () => {
       await cluster.close();
       return completed;
     });
-    expect(operations).toBeGreaterThan(15);
+    expect(operationCount).toBeGreaterThan(15);
     expect(partialSnapshotCount).toBeGreaterThan(1);
   });
 
   test("does not prevent a corrupt member from rejoining the same cluster", async () => {
-    const operations = await cutPowerAtEveryOperation(async (cutAtOperation) => {
+    const operationCount = await cutPowerAtEveryOperation(async (cutAtOperation) => {
       const cluster = await clusterOf(3, cutAtOperation);
       await fill(cluster, cluster.leader(), keyCount);
       const [machine] = cluster.followers();
@@ -180,14 +180,14 @@ describe("A power cut at any disk operation", () => {
       await cluster.wait(machine.stop());
       await damageLog(machine);
       machine.disk.operationCount = 0;
-      machine.disk.cutPowerAt = cutAtOperation;
+      machine.disk.cutPowerAtOperation = cutAtOperation;
       const completed = await startAndCatchUp(cluster, machine, () => machine.start());
       if (!completed) expect(await startAndCatchUp(cluster, machine, () => machine.start())).toBe(true);
       await checkHealthy(cluster, machine);
       await cluster.close();
       return completed;
     });
-    expect(operations).toBeGreaterThan(20);
+    expect(operationCount).toBeGreaterThan(20);
   });
 });
 

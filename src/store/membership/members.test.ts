@@ -44,7 +44,7 @@ describe("a multi-member store", () => {
     expect(await cluster.wait(get(leader.store, "a"))).toBe("2");
   });
 
-  test("replaces a killed leader within one second and an unreachable leader within seven", async () => {
+  test("elects a new leader within one second if the leader is killed, and within seven seconds if it is unreachable", async () => {
     for (let seed = 1; seed <= 10; seed++)
       for (const [fault, limitMs] of [
         ["kill", 1000],

@@ -151,7 +151,7 @@ export class Members {
 }
 
 /** Returns a placeholder for a member of which only the ID is known. Older data formats did not store names or keys. */
-export function unknownMember(id: bigint): Member {
+export function placeholderMember(id: bigint): Member {
   return { id, name: "", peerAddresses: [], clientUrls: [], publicKey: "", role: "voter" };
 }
 

@@ -81,7 +81,7 @@ export class KeyTree<V> {
       nodes.push({
         keys: keys.slice(at, at + targetFill),
         values: part,
-        liveCount: this.#countLive(part),
+        liveCount: this.#countLiveValues(part),
         children: undefined,
       });
       lowerBounds.push(keys[at] ?? "");
@@ -101,7 +101,7 @@ export class KeyTree<V> {
     this.#size = keys.length;
   }
 
-  #countLive(values: readonly V[]): number {
+  #countLiveValues(values: readonly V[]): number {
     let liveCount = 0;
     for (const value of values) if (this.#isLive(value)) liveCount++;
     return liveCount;
@@ -183,7 +183,7 @@ export class KeyTree<V> {
     const splitIndex = isAppending ? maxNodeKeys - 2 : maxNodeKeys >> 1;
     const keys = leaf.keys.splice(splitIndex);
     const values = leaf.values.splice(splitIndex);
-    const right: Leaf<V> = { keys, values, liveCount: this.#countLive(values), children: undefined };
+    const right: Leaf<V> = { keys, values, liveCount: this.#countLiveValues(values), children: undefined };
     leaf.liveCount -= right.liveCount;
     this.#insertNode(leaf, right, isAppending);
   }

@@ -113,11 +113,11 @@ describe("Leases", () => {
       revoke: async () => undefined,
       checkpoint: (updates) =>
         new Promise((resolve) => {
-          for (const { id, remainingSeconds: rest } of updates)
+          for (const { id, remainingSeconds: seconds } of updates)
             log.push({
-              remainingSeconds: rest,
+              remainingSeconds: seconds,
               commit: () => {
-                leases.checkpoint(id, rest);
+                leases.checkpoint(id, seconds);
                 resolve();
               },
             });

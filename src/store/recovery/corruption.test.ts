@@ -207,7 +207,7 @@ describe("A full disk", () => {
     await store.close();
   });
 
-  test("is reported with NOSPACE when the quota is exceeded, even if the disk has space, and deletes still work", async () => {
+  test("is also reported (as NOSPACE) if only the store's quota is exceeded, and deletes still work", async () => {
     const logged: string[] = [];
     const record = (message: string) => logged.push(message);
     const disk = new SimulatedDisk({ random: new SeededRandom(5) });

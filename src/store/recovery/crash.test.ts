@@ -98,7 +98,7 @@ async function runWithCuts(seed: number, cuts: readonly number[], ignoresSyncs =
   const history: History = { nextWriteNumber: 1, acknowledged: new Map(), attempted: new Map(), revision: 1 };
   for (const cut of cuts) {
     disk.operationCount = 0;
-    disk.cutPowerAt = cut;
+    disk.cutPowerAtOperation = cut;
     let store: Store | undefined;
     await ignoreStorageErrors(async () => {
       store = await open(disk, random);
@@ -260,7 +260,7 @@ describe("A power cut", () => {
           [`${spare}.tmp`, spare],
         ] as const)
           await disk.rename(from, to);
-        disk.cutPowerAt = disk.operationCount + cut;
+        disk.cutPowerAtOperation = disk.operationCount + cut;
         await ignoreStorageErrors(async () => write(await open(disk, random), history, 24));
         disk.cutPower();
         disk.restorePower();
@@ -279,7 +279,7 @@ describe("A power cut", () => {
       const history: History = { nextWriteNumber: 1, acknowledged: new Map(), attempted: new Map(), revision: 1 };
       const first = await open(disk, random);
       await write(first, history, 3 * (1 + (seed % 5)));
-      disk.cutPowerAt = disk.operationCount + 1 + (seed % 3);
+      disk.cutPowerAtOperation = disk.operationCount + 1 + (seed % 3);
       await ignoreStorageErrors(() => write(first, history, 24));
       disk.cutPower();
       await first.close().catch(() => undefined);

@@ -58,7 +58,7 @@ export interface ForcedClusterResult {
   /**
    * The most recent write that this member had stored. Any later writes existed only on other members, and are lost.
    */
-  readonly newest: { readonly key: string; readonly revision: number; readonly value: Uint8Array } | undefined;
+  readonly newestWrite: { readonly key: string; readonly revision: number; readonly value: Uint8Array } | undefined;
 }
 
 /**
@@ -78,7 +78,7 @@ export async function forceNewCluster(options: RecoveryOptions, self: FoundingMe
   return {
     oldStorePath,
     formerMembers,
-    newest: newest && { key: newest.name, revision: newest.modRevision, value: newest.value },
+    newestWrite: newest && { key: newest.name, revision: newest.modRevision, value: newest.value },
   };
 }
 
@@ -98,9 +98,9 @@ export function keyVersionsAt({ state, versions }: LoadedSnapshot, revision: num
   for (const [at, version] of versions.entries()) {
     // `versions` is sorted by key. Use only each key's last version, from which `versionAt` reaches the older ones.
     if (versions[at + 1]?.name === version.name) continue;
-    const oldVersion = versionAt(version, revision);
-    if (oldVersion !== undefined && (oldVersion.lease === 0n || leaseIds.has(oldVersion.lease)))
-      versionsAtRevision.push(oldVersion);
+    const versionAtRevision = versionAt(version, revision);
+    if (versionAtRevision !== undefined && (versionAtRevision.lease === 0n || leaseIds.has(versionAtRevision.lease)))
+      versionsAtRevision.push(versionAtRevision);
   }
   return versionsAtRevision;
 }

@@ -67,7 +67,7 @@ describe("rolling back a disk loses no acknowledged write", () => {
         for (let seed = 1; seed <= 8; seed++) await rollBackLeader(seed, rollbackPoint, crashType);
       });
 
-  test("a member gets a new ID if its disk is rolled back to before the third member joined", async () => {
+  test("a member gets a new ID if its disk is restored from an image that predates the third member", async () => {
     cluster = await createCluster(2);
     const leader = cluster.leader();
     const [rolledBack] = cluster.followers();

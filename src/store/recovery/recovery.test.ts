@@ -8,7 +8,7 @@ import { silentLog } from "../log.test_support.ts";
 import { readSnapshot, writeSnapshot } from "../snapshot/snapshot.ts";
 import { type Store, StoreError } from "../store.ts";
 import { firstRecordOffset } from "../wal/format.ts";
-import { completeRecovery, findDamage, type RecoveryResult, recoverFromSnapshot } from "./recovery.ts";
+import { findDamage, finishInterruptedRecovery, type RecoveryResult, recoverFromSnapshot } from "./recovery.ts";
 
 const bytes = (text: string) => new TextEncoder().encode(text);
 const everything = { key: Uint8Array.of(0), end: Uint8Array.of(0) };
@@ -209,7 +209,7 @@ describe("A damaged single-member store", () => {
     for (let powerCutAt = 1; powerCutAt <= operationCount; powerCutAt++) {
       for (const seed of [1, 2, 3, 4, 5, 6]) {
         const interruptedDisk = disk.copy(new SeededRandom(seed * 1000 + powerCutAt));
-        interruptedDisk.cutPowerAt = powerCutAt;
+        interruptedDisk.cutPowerAtOperation = powerCutAt;
         await recoverFromSnapshot(optionsOf(interruptedDisk)).catch((error: unknown) => {
           if (!(error instanceof DiskError || error instanceof StoreError)) throw error;
         });
@@ -232,7 +232,7 @@ describe("An intact store", () => {
     const disk = await createPopulatedDisk();
     expect(await findDamage(disk, directory)).toEqual([]);
     const before = disk.bytesWritten;
-    await completeRecovery(disk, directory);
+    await finishInterruptedRecovery(disk, directory);
     expect(disk.bytesWritten).toBe(before);
     const store = await openStore(disk, "snapshot");
     expect(await contents(store)).toEqual(expectedAfter(writeCount));

@@ -107,8 +107,8 @@ async function renameAsDamaged(disk: Disk, directory: string): Promise<string> {
 /**
  * Rebuilds a single-member store from its newest intact snapshot and the intact log entries after it, and reports what
  * was lost. The damaged store is kept next to the new one. A power failure at any point leaves either the damaged or
- * the new store. After a power failure, call `completeRecovery`, then call this function again if the store is still
- * damaged.
+ * the new store. After a power failure, call `finishInterruptedRecovery`, then call this function again if the store is
+ * still damaged.
  *
  * Throws InvalidArgument if the cluster has other voters, because the member should then fetch the data from them
  * instead. Throws Corrupt if no snapshot is intact.
@@ -171,13 +171,13 @@ export async function writeStoreFiles(
   options: RecoveryOptions,
   target: string,
   state: SnapshotState,
-  heads: Iterable<Version>,
+  newestVersions: Iterable<Version>,
   { term, vote }: Pick<HardState, "term" | "vote">,
 ): Promise<void> {
   const { disk, clock, random, log } = options;
   const { clusterId, memberId, index } = state;
   await disk.makeDirectory(walDirectory(target));
-  await writeSnapshot(disk, target, state, heads);
+  await writeSnapshot(disk, target, state, newestVersions);
   const { wal } = await Wal.open({
     disk,
     clock,
@@ -210,12 +210,12 @@ export async function replaceStore(
   await disk.syncDirectory(target);
   await disk.syncDirectory(parentOf(directory));
   const oldStorePath = await renameAsDamaged(disk, directory);
-  await completeRecovery(disk, directory);
+  await finishInterruptedRecovery(disk, directory);
   return oldStorePath;
 }
 
 /** Finishes a `replaceStore` that was interrupted before its final rename. Call this before opening a store. */
-export async function completeRecovery(disk: Disk, directory: string): Promise<void> {
+export async function finishInterruptedRecovery(disk: Disk, directory: string): Promise<void> {
   if ((await disk.exists(directory)) || !(await disk.exists(recoveryDirectory(directory)))) return;
   await disk.rename(recoveryDirectory(directory), directory);
   await disk.syncDirectory(parentOf(directory));
@@ -230,7 +230,7 @@ export async function completeRecovery(disk: Disk, directory: string): Promise<v
 export async function containsStore(disk: Disk, directory: string): Promise<boolean> {
   // Finish an interrupted rebuild first. The rebuilt store already has a member ID, so the member must not request a
   // new one.
-  await completeRecovery(disk, directory);
+  await finishInterruptedRecovery(disk, directory);
   for (const path of [snapshotPath(directory), previousSnapshotPath(directory)])
     if (await disk.exists(path)) return true;
   return hasLog(disk, directory);

@@ -73,8 +73,8 @@ const kinds = [
   "alarm",
   "memberReplace",
 ] as const;
-const operations = ["range", "put", "deleteRange", "txn"] as const;
-const targets = ["version", "create", "mod", "value", "lease"] as const;
+const operationTypes = ["range", "put", "deleteRange", "txn"] as const;
+const compareTargets = ["version", "create", "mod", "value", "lease"] as const;
 const compareOperators = ["=", "!=", "<", ">"] as const;
 const sortKeys = ["key", "version", "create", "mod", "value"] as const;
 
@@ -226,7 +226,7 @@ function readKeyRange(reader: ByteReader): KeyRange {
 }
 
 function writeCompare(writer: ByteWriter, compare: Compare): void {
-  writer.u8(targets.indexOf(compare.target));
+  writer.u8(compareTargets.indexOf(compare.target));
   writer.u8(compareOperators.indexOf(compare.result));
   writeKeyRange(writer, compare);
   if (compare.target === "value") writer.bytes(compare.operand);
@@ -235,7 +235,7 @@ function writeCompare(writer: ByteWriter, compare: Compare): void {
 }
 
 function readCompare(reader: ByteReader): Compare {
-  const target = enumValueAt(targets, reader.u8());
+  const target = enumValueAt(compareTargets, reader.u8());
   const result = enumValueAt(compareOperators, reader.u8());
   const keyRange = readKeyRange(reader);
   if (target === "value") return { ...keyRange, result, target, operand: reader.bytes() };
@@ -246,7 +246,7 @@ function readCompare(reader: ByteReader): Compare {
 const flag = (value: boolean | undefined, bit: number) => (value === true ? bit : 0);
 
 function writeOperation(writer: ByteWriter, operation: Operation): void {
-  writer.u8(operations.indexOf(operation.type));
+  writer.u8(operationTypes.indexOf(operation.type));
   switch (operation.type) {
     case "range":
       writeRange(writer, operation.request);
@@ -275,7 +275,7 @@ function writeOperation(writer: ByteWriter, operation: Operation): void {
 }
 
 function readOperation(reader: ByteReader): Operation {
-  const type = enumValueAt(operations, reader.u8());
+  const type = enumValueAt(operationTypes, reader.u8());
   switch (type) {
     case "range":
       return { type, request: readRange(reader) };

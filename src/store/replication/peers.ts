@@ -4,7 +4,11 @@ import type { PeerLink, PeerLinkOptions, PeerNetwork } from "../../env/peer_link
 import type { Message } from "../../raft/types.ts";
 import type { Member, MemberConnection } from "../cluster.ts";
 import { StoreError } from "../store.ts";
-import { RegisterWitnessTransport, registerWitnessPublicKey, type WitnessMessageHandler } from "../witness/register.ts";
+import {
+  placeholderWitnessPublicKey,
+  RegisterWitnessTransport,
+  type WitnessMessageHandler,
+} from "../witness/register.ts";
 import { decodeFrame, encodeFrame, type PeerFrame, type PeerRequest, type PeerResponse } from "./peer_message.ts";
 
 /** Receives frames and connection events from peers. Each method is called synchronously. */
@@ -27,7 +31,7 @@ interface PendingCall {
 }
 
 /** The Raft messages that a witness (a voter without data) may send. */
-const witnessReplies: readonly Message["type"][] = [
+const allowedWitnessMessageTypes: readonly Message["type"][] = [
   "requestVoteResponse",
   "requestPreVoteResponse",
   "appendEntriesResponse",
@@ -35,12 +39,12 @@ const witnessReplies: readonly Message["type"][] = [
   "recoveryResponse",
 ];
 /** The requests that a witness may send: to update its address, and to get a new member ID. */
-const witnessCalls: readonly PeerRequest["type"][] = ["update", "rejoin"];
+const allowedWitnessCallTypes: readonly PeerRequest["type"][] = ["update", "rejoin"];
 
 function isAllowedFromWitness(frame: PeerFrame): boolean {
-  if (frame.kind === "raft") return witnessReplies.includes(frame.message.type);
+  if (frame.kind === "raft") return allowedWitnessMessageTypes.includes(frame.message.type);
   if (frame.kind === "answer") return frame.answer.type === "opaque";
-  return frame.kind === "call" && witnessCalls.includes(frame.call.type);
+  return frame.kind === "call" && allowedWitnessCallTypes.includes(frame.call.type);
 }
 
 const unreachableError = (id: bigint) => new StoreError("Unavailable", `Member ${id} cannot be reached: try again`);
@@ -131,8 +135,8 @@ export class Peers {
 
   /** Replaces the set of peers. */
   setMembers(members: readonly Member[]): void {
-    this.#registerWitnessId = members.find(({ publicKey }) => publicKey === registerWitnessPublicKey)?.id;
-    const nonPeerKeys = ["", registerWitnessPublicKey, this.#selfKey];
+    this.#registerWitnessId = members.find(({ publicKey }) => publicKey === placeholderWitnessPublicKey)?.id;
+    const nonPeerKeys = ["", placeholderWitnessPublicKey, this.#selfKey];
     const others = members.filter(({ publicKey }) => !nonPeerKeys.includes(publicKey));
     this.#voterKeys = new Set(others.filter(({ role }) => role !== "learner").map(({ publicKey }) => publicKey));
     this.#witnessKeys = new Set(others.filter(({ role }) => role === "witness").map(({ publicKey }) => publicKey));
@@ -169,13 +173,21 @@ export class Peers {
     const status = this.#network.status();
     const connections = [...this.#keysById].map(([id, key]) => {
       const peerStatus = status.find(({ publicKey }) => publicKey === key);
-      const { connected = false, address, roundTripMs, hasOurKey, clone } = peerStatus ?? {};
+      const { connected = false, address, roundTripMs, rejectsUsAsClone, clone } = peerStatus ?? {};
       const disconnection = connected ? undefined : this.#disconnectedPeers.get(key);
       const missing = disconnection && {
         forMs: this.#clock.monotonicMs() - disconnection.sinceMs,
         wasEverConnected: disconnection.wasEverConnected,
       };
-      return { id, connected, address, roundTripMs, missing, ...(hasOurKey && { hasOurKey }), ...(clone && { clone }) };
+      return {
+        id,
+        connected,
+        address,
+        roundTripMs,
+        missing,
+        ...(rejectsUsAsClone && { rejectsUsAsClone }),
+        ...(clone && { clone }),
+      };
     });
     if (this.#registerWitnessId === undefined) return connections;
     const connected = this.#registerWitness?.isReachable === true;
@@ -190,11 +202,12 @@ export class Peers {
     const members = this.#network.status().filter(({ publicKey }) => this.#idsByKey.has(publicKey));
     // `rejectsUsAsClone` means that another process is already connected to the peer with this member's key.
     const rejectingVoters = members.filter(
-      ({ publicKey, deniedAdmission, hasOurKey }) => (deniedAdmission || hasOurKey) && this.#voterKeys.has(publicKey),
+      ({ publicKey, deniedAdmission, rejectsUsAsClone }) =>
+        (deniedAdmission || rejectsUsAsClone) && this.#voterKeys.has(publicKey),
     );
     return (
       rejectingVoters.length > this.#voterKeys.size / 2 &&
-      !members.some(({ connected, hasOurKey }) => connected && !hasOurKey)
+      !members.some(({ connected, rejectsUsAsClone }) => connected && !rejectsUsAsClone)
     );
   }
 

@@ -29,7 +29,7 @@ export class ReadIndexBatcher {
   }
 
   /** Resolves once this member has applied every write that was acknowledged before this call. */
-  barrier(deadlineMs: number): Promise<void> {
+  waitUntilUpToDate(deadlineMs: number): Promise<void> {
     if (this.#openBatch === undefined) {
       const { promise, resolve, reject } = Promise.withResolvers<void>();
       this.#openBatch = { context: this.#nextContext++, deadlineMs, promise, resolve, reject, sentAtTick: undefined };

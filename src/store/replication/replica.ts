@@ -49,7 +49,7 @@ export interface ReplicaOptions {
    * Called after each run of the Ready loop, which processes Raft's pending work. `isActiveLeader` is true if this
    * member is the leader and has applied an entry of its own term.
    */
-  readonly onApplied: (isActiveLeader: boolean) => void;
+  readonly afterReadyLoop: (isActiveLeader: boolean) => void;
   readonly onFailure: ((error: Error) => void) | undefined;
 }
 
@@ -76,8 +76,8 @@ const raftLimits = {
   maxInflightBytes: 4 * 1024 * 1024,
   maxUncommittedBytes: 64 * 1024 * 1024,
   /** The maximum number of entries to apply per batch (about 10 ms of work). */
-  maxAppliedEntries: 1000,
-  maxAppliedBytes: 1024 * 1024,
+  maxEntriesPerApply: 1000,
+  maxBytesPerApply: 1024 * 1024,
 };
 /**
  * The limits on applied entries retained in memory for lagging members. A member that lags further is sent a snapshot.
@@ -262,7 +262,7 @@ export class Replica {
       log: options.log,
       directory: options.directory,
       send: (to, frame) => this.peers?.sendFrame(to, frame) ?? false,
-      onSent: (to, delivered) => {
+      onSendFinished: (to, delivered) => {
         this.raft.reportSnapshot(to, delivered);
         this.scheduleReadyLoop();
       },
@@ -592,7 +592,7 @@ export class Replica {
   waitForReadIndex(): Promise<void> {
     const { stopError } = this;
     if (stopError !== undefined) return Promise.reject(stopError);
-    const barrier = this.#reads.barrier(this.#options.clock.monotonicMs() + this.#options.requestTimeoutMs);
+    const barrier = this.#reads.waitUntilUpToDate(this.#options.clock.monotonicMs() + this.#options.requestTimeoutMs);
     this.scheduleReadyLoop();
     return barrier;
   }
@@ -1023,7 +1023,7 @@ export class Replica {
   // Housekeeping, triggered only by writes
 
   #maintain(): void {
-    this.#options.onApplied(this.#isActiveLeader);
+    this.#options.afterReadyLoop(this.#isActiveLeader);
     this.#snapshotter.startIfDue();
   }
 

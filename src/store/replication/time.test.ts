@@ -132,7 +132,7 @@ describe("A lease", () => {
 });
 
 describe("History", () => {
-  test("is compacted by the next write once it exceeds the maximum age", async () => {
+  test("that exceeds the maximum age is compacted at the next write", async () => {
     const { clock, open } = setup({ maxAgeMs: 300_000, maxRevisions: 0 });
     const store = await open();
     for (let at = 0; at < 10; at++) await put(store, "a");

@@ -5,7 +5,7 @@ import { StoreCluster, type StoreMachine } from "../../sim/store_cluster.ts";
 import type { EmbeddedStoreOptions } from "../embedded_store.ts";
 import { silentLog } from "../log.test_support.ts";
 import { createCluster } from "../membership/members.test_support.ts";
-import { unknownMember } from "../membership/members.ts";
+import { placeholderMember } from "../membership/members.ts";
 import { type Store, StoreError } from "../store.ts";
 import { encodeProposal, kindOfProposal } from "./command.ts";
 import { decodeFrame, type PeerFrame } from "./peer_message.ts";
@@ -132,7 +132,7 @@ test("a member's version is requested again until the member reports it", () => 
   if (newRelease === undefined) throw new Error("expected two versions");
   const sent: PeerFrame[] = [];
   const versions = new PeerVersions(newRelease, (_, frame) => sent.push(frame) > 0);
-  const members = [1n, 2n].map((id) => ({ ...unknownMember(id), name: `n${id}` }));
+  const members = [1n, 2n].map((id) => ({ ...placeholderMember(id), name: `n${id}` }));
   const entry = encodeProposal({ session: 1n, number: 1, command: { type: "compact", revision: 3 } });
   versions.onPeerConnected(2n);
   for (const count of [2, 3]) {

@@ -3,7 +3,7 @@ import { type ConfState, noConf } from "../../raft/types.ts";
 import { ByteReader, ByteWriter, compareBytes } from "../bytes.ts";
 import { crc32 } from "../checksum.ts";
 import type { Member } from "../cluster.ts";
-import { readMember, unknownMember, writeMember } from "../membership/members.ts";
+import { placeholderMember, readMember, writeMember } from "../membership/members.ts";
 import { type Alarm, alarmKinds } from "../mvcc/alarms.ts";
 import { retainedVersionsOf, Version } from "../mvcc/mvcc.ts";
 import { corruptionAdvice } from "../recovery/corruption_advice.ts";
@@ -144,7 +144,7 @@ export class SnapshotDecoder {
    * The most recent complete frame. It is decoded only when another frame arrives or the input ends, because it may be
    * the trailer, which has a different layout.
    */
-  #lastFrame: Uint8Array | undefined;
+  #undecodedFrame: Uint8Array | undefined;
   #state: SnapshotState | undefined;
   #versionCount = 0;
   readonly #versions: Version[] = [];
@@ -179,15 +179,15 @@ export class SnapshotDecoder {
       const frame = data.subarray(at, at + frameHeaderBytes + length);
       if (frameChecksum(this.#frameCount, frame) !== view.getUint32(4, true))
         throw this.#corruptionError(this.#offset, "a frame has a wrong checksum");
-      if (this.#lastFrame !== undefined) this.#decodeFrame(this.#lastFrame);
-      this.#lastFrame = frame;
+      if (this.#undecodedFrame !== undefined) this.#decodeFrame(this.#undecodedFrame);
+      this.#undecodedFrame = frame;
       this.#frameCount++;
       at += frame.length;
       this.#offset += frame.length;
     }
     // Copy, so that the caller can reuse its buffer.
     this.#partialFrame = data.slice(at);
-    this.#lastFrame = this.#lastFrame?.slice();
+    this.#undecodedFrame = this.#undecodedFrame?.slice();
   }
 
   /** Reads the file header and returns its length. Returns 0 if the header is incomplete or was already read. */
@@ -231,14 +231,14 @@ export class SnapshotDecoder {
 
   /** Call this at the end of the input. Throws Corrupt unless the snapshot is complete. */
   finish(): LoadedSnapshot {
-    const frame = this.#lastFrame;
+    const frame = this.#undecodedFrame;
     const state = this.#state;
     if (this.#partialFrame.length > 0 || frame === undefined || state === undefined)
       throw this.#corruptionError(this.#offset, "it is truncated, or a frame extends past the end of the file");
     const trailerOffset = this.#offset - frame.length;
     const reader = new ByteReader(frame, frameHeaderBytes);
     this.#versionCount = reader.varint();
-    const bytes = this.#offset;
+    const fileSizeBytes = this.#offset;
     const digest = this.#hash.copy().digest();
     if (this.#formatVersion > 1) {
       const storedDigest = frame.subarray(frame.length - digestBytes);
@@ -253,7 +253,12 @@ export class SnapshotDecoder {
         trailerOffset,
         `it has ${this.#versions.length} versions, but ${this.#versionCount} were written`,
       );
-    return { state, versions: this.#versions, bytes, digest: this.#formatVersion > 1 ? digest.toString("hex") : "" };
+    return {
+      state,
+      versions: this.#versions,
+      bytes: fileSizeBytes,
+      digest: this.#formatVersion > 1 ? digest.toString("hex") : "",
+    };
   }
 }
 
@@ -318,7 +323,7 @@ function readState(reader: ByteReader, fileFormatVersion: number, headerMemberId
   const head = { clusterId, memberId, index: reader.varint(), term: reader.varint() };
   const conf = readConf(reader, fileFormatVersion);
   const members =
-    fileFormatVersion < 2 ? conf.voters.map((id) => unknownMember(id)) : reader.list(() => readMember(reader));
+    fileFormatVersion < 2 ? conf.voters.map((id) => placeholderMember(id)) : reader.list(() => readMember(reader));
   return {
     ...head,
     conf,
@@ -340,9 +345,9 @@ function readAlarm(reader: ByteReader): Alarm {
   return { alarm, member: reader.u64() };
 }
 
-function writeVersion(writer: ByteWriter, version: Version, withKey: boolean): void {
-  writer.u8((withKey ? 1 : 0) | (version.lease !== 0n ? 2 : 0));
-  if (withKey) writer.text(version.name);
+function writeVersion(writer: ByteWriter, version: Version, includeKey: boolean): void {
+  writer.u8((includeKey ? 1 : 0) | (version.lease !== 0n ? 2 : 0));
+  if (includeKey) writer.text(version.name);
   writer.varint(version.createRevision);
   writer.varint(version.modRevision);
   writer.varint(version.version);
@@ -355,9 +360,9 @@ function readVersions(reader: ByteReader, into: Version[]): void {
   while (reader.remaining > 0) {
     const flags = reader.u8();
     const lastRead = into[into.length - 1];
-    const name = flags & 1 ? reader.text() : lastRead?.name;
-    if (name === undefined) throw new RangeError("a version has no key");
-    const previous = lastRead?.name === name ? lastRead : undefined;
+    const key = flags & 1 ? reader.text() : lastRead?.name;
+    if (key === undefined) throw new RangeError("a version has no key");
+    const previous = lastRead?.name === key ? lastRead : undefined;
     const createRevision = reader.varint();
     const modRevision = reader.varint();
     const version = reader.varint();
@@ -365,7 +370,7 @@ function readVersions(reader: ByteReader, into: Version[]): void {
     const lease = flags & 2 ? reader.i64() : 0n;
     const value = reader.bytes();
     into.push(
-      new Version(previous?.name ?? name, value, createRevision, modRevision, version, lease, subRevision, previous),
+      new Version(previous?.name ?? key, value, createRevision, modRevision, version, lease, subRevision, previous),
     );
   }
 }

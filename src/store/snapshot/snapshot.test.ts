@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import { noConf } from "../../raft/types.ts";
 import { SimulatedDisk } from "../../sim/devices/disk.ts";
 import { SeededRandom } from "../../sim/random.ts";
-import { unknownMember } from "../membership/members.ts";
+import { placeholderMember } from "../membership/members.ts";
 import { readSnapshot, type SnapshotState, writeSnapshot } from "./snapshot.ts";
 
 const state: SnapshotState = {
@@ -11,7 +11,7 @@ const state: SnapshotState = {
   index: 9,
   term: 2,
   conf: { ...noConf, voters: [7n] },
-  members: [unknownMember(7n)],
+  members: [placeholderMember(7n)],
   revision: 3,
   compactRevision: 0,
   leases: [],

@@ -27,7 +27,7 @@ export async function writeSnapshot(
   disk: Disk,
   directory: string,
   state: SnapshotState,
-  heads: Iterable<Version>,
+  newestVersions: Iterable<Version>,
 ): Promise<number> {
   const path = snapshotPath(directory);
   const temporaryPath = `${path}.tmp`;
@@ -35,7 +35,7 @@ export async function writeSnapshot(
   const file = await disk.open(temporaryPath, { create: "new" });
   let offset = 0;
   try {
-    for (const bytes of encodeSnapshot(state, heads)) {
+    for (const bytes of encodeSnapshot(state, newestVersions)) {
       await file.write(offset, bytes);
       offset += bytes.length;
     }

@@ -3,7 +3,7 @@ import { type Message, noConf } from "../../raft/types.ts";
 import { SimulatedDisk } from "../../sim/devices/disk.ts";
 import { SeededRandom } from "../../sim/random.ts";
 import { silentLog } from "../log.test_support.ts";
-import { unknownMember } from "../membership/members.ts";
+import { placeholderMember } from "../membership/members.ts";
 import { Mvcc } from "../mvcc/mvcc.ts";
 import type { PeerFrame } from "../replication/peer_message.ts";
 import { readSnapshot, type SnapshotState, writeSnapshot } from "./snapshot.ts";
@@ -31,7 +31,7 @@ async function senderDisk(): Promise<SimulatedDisk> {
     ...snapshot,
     clusterId: 5n,
     memberId: senderId,
-    members: [unknownMember(senderId), unknownMember(receiverId)],
+    members: [placeholderMember(senderId), placeholderMember(receiverId)],
     revision: mvcc.revision,
     compactRevision: 0,
     leases: [],
@@ -45,7 +45,7 @@ async function senderDisk(): Promise<SimulatedDisk> {
 class TransferFixture {
   readonly sender: SnapshotTransfer;
   receiver: SnapshotTransfer;
-  readonly target: SimulatedDisk;
+  readonly targetDisk: SimulatedDisk;
   /** The result of each transfer, as reported to the sender: true if the snapshot was delivered. */
   readonly sendResults: boolean[] = [];
   corruptReports = 0;
@@ -56,13 +56,13 @@ class TransferFixture {
   intercept: (frame: Frame) => Frame | undefined = (frame) => frame;
 
   constructor(source: SimulatedDisk, target: SimulatedDisk) {
-    this.target = target;
+    this.targetDisk = target;
     this.sender = new SnapshotTransfer({
       disk: source,
       log: silentLog,
       directory,
       send: (_, frame) => this.#forward(frame, (arrived) => this.receiver.receive(senderId, receiverId, arrived)),
-      onSent: (_, delivered) => this.sendResults.push(delivered),
+      onSendFinished: (_, delivered) => this.sendResults.push(delivered),
       onCorrupt: () => this.corruptReports++,
       onReceived: () => undefined,
     });
@@ -72,11 +72,11 @@ class TransferFixture {
   /** Creates a new receiver on the same disk, as after a restart. */
   createReceiver(): SnapshotTransfer {
     return new SnapshotTransfer({
-      disk: this.target,
+      disk: this.targetDisk,
       log: { ...silentLog, warn: (text) => this.warnings.push(text) },
       directory,
       send: (_, frame) => this.#forward(frame, (arrived) => this.sender.receive(receiverId, senderId, arrived)),
-      onSent: () => undefined,
+      onSendFinished: () => undefined,
       onCorrupt: () => undefined,
       onReceived: () => {
         this.receivedCount++;
@@ -99,9 +99,9 @@ class TransferFixture {
       const earlierResultCount = this.sendResults.length;
       this.sender.offer(message);
       await runMicrotasksUntil(
-        () => this.receivedCount > 0 || this.sendResults.length > earlierResultCount || this.target.isDown,
+        () => this.receivedCount > 0 || this.sendResults.length > earlierResultCount || this.targetDisk.isDown,
       );
-      if (this.target.isDown) return;
+      if (this.targetDisk.isDown) return;
     }
   }
 }
@@ -135,7 +135,7 @@ describe("A snapshot from a peer", () => {
     for (let powerCutAt = 1; powerCutAt <= operationCount; powerCutAt++) {
       for (let seed = 1; seed <= 8; seed++) {
         const target = await receiverDisk(seed * 100 + powerCutAt);
-        target.cutPowerAt = target.operationCount + powerCutAt;
+        target.cutPowerAtOperation = target.operationCount + powerCutAt;
         const fixture = new TransferFixture(source, target);
         await fixture.run();
         if (fixture.receivedCount > 0) await fixture.receiver.install(index).catch(() => undefined);
@@ -157,7 +157,7 @@ describe("A snapshot from a peer", () => {
     }
   }, 120_000);
 
-  test("is fetched again after a failed sync", async () => {
+  test("is fetched again if an fsync fails on the receiver", async () => {
     const source = await senderDisk();
     for (let seed = 1; seed <= 8; seed++) {
       const target = await receiverDisk(seed);
@@ -174,10 +174,10 @@ describe("A snapshot from a peer", () => {
 
   test("logs only one warning for repeated identical failures", async () => {
     const fixture = new TransferFixture(await senderDisk(), await receiverDisk(1));
-    fixture.target.capacityBytes = 100_000;
+    fixture.targetDisk.capacityBytes = 100_000;
     await fixture.run();
     expect(fixture.receivedCount).toBe(0);
-    fixture.target.capacityBytes = Number.POSITIVE_INFINITY;
+    fixture.targetDisk.capacityBytes = Number.POSITIVE_INFINITY;
     await fixture.run();
     expect(fixture.receivedCount).toBe(1);
     expect(fixture.warnings).toEqual(["snapshot transfer failed; retrying"]);
@@ -191,7 +191,7 @@ describe("A snapshot from a peer", () => {
         const isLast = frame.kind === "snapshotProgress" && frame.state !== "more";
         return isLast && lostReplies++ === 0 ? undefined : frame;
       };
-      if (receiverFails) fixture.target.failSyncs(1);
+      if (receiverFails) fixture.targetDisk.failSyncs(1);
       fixture.sender.offer(message);
       await runMicrotasksUntil(() => lostReplies > 0);
       await runMicrotasksUntil(() => false);
@@ -209,7 +209,7 @@ describe("A snapshot from a peer", () => {
     fixture.sender.offer(message);
     await runMicrotasksUntil(() => fixture.transferredBytes > length / 2);
     await runMicrotasksUntil(() => false);
-    fixture.target.killProcess();
+    fixture.targetDisk.killProcess();
     fixture.receiver = fixture.createReceiver();
     fixture.intercept = (frame) => frame;
     await fixture.run();

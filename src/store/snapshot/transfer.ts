@@ -17,7 +17,7 @@ export interface SnapshotTransferOptions {
   readonly directory: string;
   readonly send: (to: MemberId, frame: PeerFrame) => boolean;
   /** Called when an outgoing transfer has completed or failed. */
-  readonly onSent: (to: MemberId, delivered: boolean) => void;
+  readonly onSendFinished: (to: MemberId, delivered: boolean) => void;
   /** Called when this member's own snapshot turns out to be corrupt, so that a new one is written. */
   readonly onCorrupt: () => void;
   /** Called once a peer's snapshot is durable and verified. `message` should be passed to Raft. */
@@ -155,7 +155,7 @@ export class SnapshotTransfer {
     if (state !== "more") {
       await this.#closeOutgoing(from);
       if (state === "refused") await this.#verifyLocalSnapshot();
-      this.#options.onSent(from, state === "done");
+      this.#options.onSendFinished(from, state === "done");
       return;
     }
     // After a repeated offer, resume at the offset that the receiver reports. Otherwise, that offset may be lower than
@@ -187,7 +187,7 @@ export class SnapshotTransfer {
 
   async #failOutgoing(to: MemberId): Promise<void> {
     await this.#closeOutgoing(to);
-    this.#options.onSent(to, false);
+    this.#options.onSendFinished(to, false);
   }
 
   async #closeOutgoing(to: MemberId): Promise<void> {

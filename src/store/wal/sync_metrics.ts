@@ -9,7 +9,7 @@ const boundsMs = Array.from({ length: 14 }, (_, at) => 2 ** at);
  */
 export class SyncMetrics {
   readonly #clock: Clock;
-  readonly #counts: number[] = [...boundsMs, 0].map(() => 0);
+  readonly #bucketCounts: number[] = [...boundsMs, 0].map(() => 0);
   #startedMs: number | undefined;
   count = 0;
   /** The total size of the synced records. It excludes the zeros that are written to preallocate new WAL segments. */
@@ -32,7 +32,7 @@ export class SyncMetrics {
     this.totalMs += durationMs;
     const bucket = boundsMs.findIndex((bound) => durationMs <= bound);
     const at = bucket < 0 ? boundsMs.length : bucket;
-    this.#counts[at] = (this.#counts[at] ?? 0) + 1;
+    this.#bucketCounts[at] = (this.#bucketCounts[at] ?? 0) + 1;
   }
 
   /** How long the current sync has been running, or 0 if there is none. */
@@ -44,7 +44,7 @@ export class SyncMetrics {
   buckets(): { readonly upperBoundMs: number; readonly count: number }[] {
     let count = 0;
     return [...boundsMs, Number.POSITIVE_INFINITY].map((upperBoundMs, at) => {
-      count += this.#counts[at] ?? 0;
+      count += this.#bucketCounts[at] ?? 0;
       return { upperBoundMs, count };
     });
   }

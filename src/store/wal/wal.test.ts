@@ -106,8 +106,8 @@ describe("The WAL", () => {
     await wal.waitForNextSegment();
     await wal.close();
     const names = await disk.list(directory);
-    const current = names.at(-2);
-    await disk.remove(`${directory}/${current}`);
+    const newestWrittenSegment = names.at(-2);
+    await disk.remove(`${directory}/${newestWrittenSegment}`);
     const remainingFiles = await disk.list(directory);
     const error = await open().catch((thrown: unknown) => thrown);
     expect(error instanceof StoreError && [error.code, error.message]).toEqual([

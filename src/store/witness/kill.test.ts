@@ -25,7 +25,7 @@ import { witnessFilePath } from "./record_file.ts";
 import { containsWitness, startWitness } from "./witness.ts";
 
 /** The IDs and member list that a new member needs in order to join. */
-const MemberSlotJson = z.object({ clusterId: HexId, memberId: HexId, members: z.array(MemberJson) });
+const AssignedMembershipJson = z.object({ clusterId: HexId, memberId: HexId, members: z.array(MemberJson) });
 const ChildOptions = z.object({
   name: z.string(),
   role: z.enum(["store", "witness"]),
@@ -34,7 +34,7 @@ const ChildOptions = z.object({
   identity: z.object({ certificatePem: z.string(), privateKeyPem: z.string(), publicKeySha256: z.string() }),
   /** Differs for each start of a member. Every written key includes it, so keys stay unique across restarts. */
   run: z.number(),
-  slot: MemberSlotJson.optional(),
+  slot: AssignedMembershipJson.optional(),
 });
 type ChildOptions = z.infer<typeof ChildOptions>;
 
@@ -130,7 +130,7 @@ class MemberProcess {
     });
   }
 
-  async start(run: number, slot?: z.infer<typeof MemberSlotJson>): Promise<void> {
+  async start(run: number, slot?: z.infer<typeof AssignedMembershipJson>): Promise<void> {
     this.writeCount = 0;
     this.#child = MemberProcess.spawn({ ...this.options, run, ...(slot === undefined ? {} : { slot }) });
     const ready = this.#waitFor("ready");
@@ -198,8 +198,8 @@ test("no acknowledged write is lost when each data member is killed in turn", as
     await createMember("b", "store"),
     await createMember("w", "witness"),
   ];
-  const slotFor = async ({ options: { name, port, identity, role } }: MemberProcess) =>
-    MemberSlotJson.parse(
+  const addToCluster = async ({ options: { name, port, identity, role } }: MemberProcess) =>
+    AssignedMembershipJson.parse(
       await a.request("memberAdded", {
         add: {
           id: "0",
@@ -226,8 +226,8 @@ test("no acknowledged write is lost when each data member is killed in turn", as
   };
 
   await a.start(1);
-  await b.start(1, await slotFor(b));
-  await witness.start(1, await slotFor(witness));
+  await b.start(1, await addToCluster(b));
+  await witness.start(1, await addToCluster(witness));
   await until(() => a.writeCount > 200 && b.writeCount > 200, "writes through both");
   await untilWitnessIdle();
 

@@ -71,7 +71,7 @@ describe("A witness's record on a disk", () => {
         const disk = new SimulatedDisk({ random: new SeededRandom(seed) });
         const file = await createUpdatedFile(disk);
         let acknowledgedTerm = 3;
-        disk.cutPowerAt = disk.operationCount + operationsUntilCut;
+        disk.cutPowerAtOperation = disk.operationCount + operationsUntilCut;
         try {
           for (let next = 4; next <= 9; next++)
             if (await file.swap((await file.read()).version, recordAt(next, 10 * next))) acknowledgedTerm = next;

@@ -23,12 +23,12 @@ export function createWitnessHandler<Version>(
  * The placeholder public key of a register-backed witness. No private key matches it, so no peer can impersonate the
  * witness.
  */
-export const registerWitnessPublicKey = "register";
+export const placeholderWitnessPublicKey = "register";
 
 /** The `memberAdd` argument that adds a register-backed witness. */
 export const registerBackedMember: NewMember = {
   name: "register",
-  publicKey: registerWitnessPublicKey,
+  publicKey: placeholderWitnessPublicKey,
   peerAddresses: [],
   clientUrls: [],
   role: "witness",

@@ -20,7 +20,7 @@ interface ClusterWithWitness {
    * The host that runs the witness, a member that votes but stores no data. The witness's `record` is its durable Raft
    * state.
    */
-  readonly witness: WitnessMachine;
+  readonly witnessHost: WitnessMachine;
 }
 
 describe("two data members and a witness", () => {
@@ -32,15 +32,15 @@ describe("two data members and a witness", () => {
 
   async function startClusterWithWitness(seed = 1): Promise<ClusterWithWitness> {
     cluster = await createCluster(2, seed, { requestTimeoutMs: 5000 });
-    const witness = await cluster.addWitness();
+    const witnessHost = await cluster.addWitness();
     const { clock } = cluster;
-    await cluster.until(() => witness.witness.connections().filter(({ connected }) => connected).length === 2);
+    await cluster.until(() => witnessHost.witness.connections().filter(({ connected }) => connected).length === 2);
     // Wait until the witness has responded to the leader.
     await clock.advance(3000);
     const leader = cluster.leader();
     const [follower] = cluster.followers();
     if (follower === undefined) throw new Error("expected two members");
-    return { cluster, leader, follower, witness };
+    return { cluster, leader, follower, witnessHost };
   }
 
   const errorCode = (cluster: StoreCluster, promise: Promise<unknown>) =>
@@ -52,13 +52,13 @@ describe("two data members and a witness", () => {
     );
 
   test("the witness writes nothing while both members are healthy", async () => {
-    const { cluster, leader, follower, witness } = await startClusterWithWitness();
-    const before = [witness.disk.operationCount, witness.disk.bytesWritten];
+    const { cluster, leader, follower, witnessHost } = await startClusterWithWitness();
+    const before = [witnessHost.disk.operationCount, witnessHost.disk.bytesWritten];
     for (let count = 0; count < 200; count++)
       await cluster.wait(put(count % 2 ? leader.store : follower.store, "a", "1"));
     await cluster.clock.advance(60_000);
-    expect([witness.disk.operationCount, witness.disk.bytesWritten]).toEqual(before);
-    expect(witness.witness.record).toMatchObject({ lastTerm: 0, lastIndex: 0 });
+    expect([witnessHost.disk.operationCount, witnessHost.disk.bytesWritten]).toEqual(before);
+    expect(witnessHost.witness.record).toMatchObject({ lastTerm: 0, lastIndex: 0 });
     expect(
       leader.store
         .members()
@@ -92,28 +92,28 @@ describe("two data members and a witness", () => {
     });
 
   test("if the follower or the witness is lost, the leader continues", async () => {
-    const { cluster, leader, follower, witness } = await startClusterWithWitness();
+    const { cluster, leader, follower, witnessHost } = await startClusterWithWitness();
     follower.kill();
     await cluster.wait(put(leader.store, "a", "1"));
-    expect(witness.witness.record.lastIndex).toBeGreaterThan(0);
+    expect(witnessHost.witness.record.lastIndex).toBeGreaterThan(0);
     await cluster.wait(follower.start());
     await cluster.until(() => follower.store.status().revision === leader.store.status().revision);
     await cluster.clock.advance(5000);
-    witness.kill();
+    witnessHost.kill();
     await cluster.wait(put(leader.store, "a", "2"));
     expect(await cluster.wait(get(follower.store, "a"))).toBe("2");
   });
 
   test("a member is not elected if it lacks entries acknowledged by the witness", async () => {
     for (let seed = 1; seed <= 10; seed++) {
-      const { cluster, leader: first, follower: second, witness } = await startClusterWithWitness(seed);
+      const { cluster, leader: first, follower: second, witnessHost } = await startClusterWithWitness(seed);
       await cluster.wait(put(first.store, "a", "1"));
       first.kill();
       await cluster.until(() => second.store.status().isLeader);
       for (let count = 2; count <= 20; count++) await cluster.wait(put(second.store, "a", String(count)));
       // The last log index that the witness acknowledged must survive a power cut.
-      witness.cutPower();
-      await cluster.wait(witness.start());
+      witnessHost.cutPower();
+      await cluster.wait(witnessHost.start());
       second.kill();
       await cluster.wait(first.start());
       await cluster.until(() => first.store.connections().some(({ connected }) => connected));
@@ -135,24 +135,24 @@ describe("two data members and a witness", () => {
   });
 
   test("a witness rejoins with a new ID after losing its record", async () => {
-    const { cluster, leader, follower, witness } = await startClusterWithWitness();
-    const oldMemberId = witness.witness.memberId;
+    const { cluster, leader, follower, witnessHost } = await startClusterWithWitness();
+    const oldMemberId = witnessHost.witness.memberId;
     follower.kill();
     await cluster.wait(put(leader.store, "a", "1"));
-    witness.kill();
+    witnessHost.kill();
     for (const copyOffset of [0, secondCopyOffset])
-      witness.disk.flipBit(witnessFilePath("/witness"), copyOffset + 30, 1);
-    const restarting = witness.start();
+      witnessHost.disk.flipBit(witnessFilePath("/witness"), copyOffset + 30, 1);
+    const restarting = witnessHost.start();
     restarting.catch(() => undefined);
     await cluster.clock.advance(20_000);
     // The witness cannot rejoin while the follower is down. Re-adding it under a new ID is a membership change, which
     // needs a quorum. The witness cannot be part of that quorum, because it has forgotten its earlier votes and
     // acknowledgements.
-    expect(witness.isUp).toBe(false);
+    expect(witnessHost.isUp).toBe(false);
     await cluster.wait(follower.start());
     await cluster.wait(restarting);
-    expect(witness.witness.memberId).not.toBe(oldMemberId);
-    expect(witness.witness.record.lastIndex).toBe(0);
+    expect(witnessHost.witness.memberId).not.toBe(oldMemberId);
+    expect(witnessHost.witness.record.lastIndex).toBe(0);
     await cluster.clock.advance(5000);
     const killedLeader = cluster.leader();
     killedLeader.kill();
@@ -162,24 +162,24 @@ describe("two data members and a witness", () => {
   });
 
   test("a witness tracks the member list and reports its new address after a restart", async () => {
-    const { cluster, leader, follower, witness } = await startClusterWithWitness();
+    const { cluster, leader, follower, witnessHost } = await startClusterWithWitness();
     const third = await cluster.addMachine();
     await cluster.join(third);
-    await cluster.until(() => witness.witness.members().length === 4);
-    witness.kill();
-    witness.host.addresses = ["192.0.2.200"];
-    await cluster.wait(witness.start());
+    await cluster.until(() => witnessHost.witness.members().length === 4);
+    witnessHost.kill();
+    witnessHost.host.addresses = ["192.0.2.200"];
+    await cluster.wait(witnessHost.start());
     await cluster.until(() =>
       leader.store.members().some(({ peerAddresses }) => peerAddresses.includes("192.0.2.200:2380")),
     );
     await cluster.wait(leader.store.memberRemove(third.store.status().memberId));
-    await cluster.until(() => witness.witness.members().length === 3);
+    await cluster.until(() => witnessHost.witness.members().length === 3);
     follower.kill();
     await cluster.wait(put(leader.store, "a", "1"));
   });
 
   test("a witness does not conclude that it was removed when a new member sends an empty member list", async () => {
-    const { cluster, leader, follower, witness } = await startClusterWithWitness();
+    const { cluster, leader, follower, witnessHost } = await startClusterWithWitness();
     const newcomer = await cluster.addMachine();
     const { clusterId } = leader.store.status();
     const { id: memberId } = await cluster.wait(
@@ -192,22 +192,22 @@ describe("two data members and a witness", () => {
       }),
     );
     const members = leader.store.members();
-    await cluster.until(() => witness.witness.members().length === 4);
-    for (const machine of [leader, follower, witness]) machine.kill();
+    await cluster.until(() => witnessHost.witness.members().length === 4);
+    for (const machine of [leader, follower, witnessHost]) machine.kill();
     // The newcomer cannot catch up while both data members are down, so the member list in its store stays empty.
     await cluster.wait(newcomer.start({ clusterId, memberId, members }));
-    await cluster.wait(witness.start());
+    await cluster.wait(witnessHost.start());
     await cluster.until(() => newcomer.store.connections().some(({ connected }) => connected));
     await cluster.clock.advance(1000);
-    expect(witness.failure).toBeUndefined();
-    expect(witness.isUp).toBe(true);
+    expect(witnessHost.failure).toBeUndefined();
+    expect(witnessHost.isUp).toBe(true);
   });
 
   test("a removed witness stops, and the two members continue", async () => {
-    const { cluster, leader, follower, witness } = await startClusterWithWitness();
-    await cluster.wait(leader.store.memberRemove(witness.witness.memberId));
-    await cluster.until(() => witness.failure !== undefined);
-    expect(witness.failure?.message).toContain("was removed from the cluster");
+    const { cluster, leader, follower, witnessHost } = await startClusterWithWitness();
+    await cluster.wait(leader.store.memberRemove(witnessHost.witness.memberId));
+    await cluster.until(() => witnessHost.failure !== undefined);
+    expect(witnessHost.failure?.message).toContain("was removed from the cluster");
     await cluster.wait(put(leader.store, "a", "1"));
     follower.kill();
     expect(await errorCode(cluster, put(leader.store, "a", "2"))).toBe("Unavailable");
@@ -239,22 +239,22 @@ describe("two data members and a witness", () => {
     };
     expect(await add("k1", "witness")).toBe("InvalidArgument");
     await cluster.close();
-    const { cluster: clusterWithWitness, witness } = await startClusterWithWitness();
+    const { cluster: clusterWithWitness, witnessHost } = await startClusterWithWitness();
     expect(await add("k2", "witness")).toBe("InvalidArgument");
-    expect(await add(witness.identity.publicKeySha256, "learner")).toBe("InvalidArgument");
+    expect(await add(witnessHost.identity.publicKeySha256, "learner")).toBe("InvalidArgument");
     expect(await add(clusterWithWitness.machines[1]?.identity.publicKeySha256 ?? "", "witness")).toBe(
       "InvalidArgument",
     );
   });
 
   test("re-adding a witness with the same key gives it a new ID", async () => {
-    const { cluster, leader, follower, witness } = await startClusterWithWitness();
-    const oldMemberId = witness.witness.memberId;
-    const { publicKeySha256: publicKey } = witness.identity;
+    const { cluster, leader, follower, witnessHost } = await startClusterWithWitness();
+    const oldMemberId = witnessHost.witness.memberId;
+    const { publicKeySha256: publicKey } = witnessHost.identity;
     const request = {
       name: "w",
       publicKey,
-      peerAddresses: [witness.peerAddress],
+      peerAddresses: [witnessHost.peerAddress],
       clientUrls: [],
       role: "witness" as const,
     };
@@ -268,12 +268,12 @@ describe("two data members and a witness", () => {
     const witnesses = leader.store.members().filter(({ role }) => role === "witness");
     expect(witnesses.map((member) => member.id)).toEqual([id]);
     // The old process notices that its ID is obsolete, and rejoins when it is restarted.
-    await cluster.until(() => witness.failure !== undefined);
+    await cluster.until(() => witnessHost.failure !== undefined);
     await cluster.until(() => {
-      if (!witness.isRunning) witness.start().catch(() => undefined);
-      return witness.isUp && leader.store.members().some((member) => member.id === witness.witness.memberId);
+      if (!witnessHost.isRunning) witnessHost.start().catch(() => undefined);
+      return witnessHost.isUp && leader.store.members().some((member) => member.id === witnessHost.witness.memberId);
     });
-    expect(witness.witness.memberId).not.toBe(oldMemberId);
+    expect(witnessHost.witness.memberId).not.toBe(oldMemberId);
   });
 });
 

@@ -133,7 +133,7 @@ class WitnessProcess implements Witness {
   #queueProcessing: Promise<void> | undefined;
   #pendingMembersWrite: Promise<void> = Promise.resolve();
   /** Set while the witness is reporting a changed address or name. */
-  #reporting: Promise<void> | undefined;
+  #pendingNameAndAddressReport: Promise<void> | undefined;
   /**
    * The time at which messages for another member ID began to arrive. A correctly addressed message resets it to
    * undefined.
@@ -293,7 +293,7 @@ class WitnessProcess implements Witness {
     this.#members = members;
     this.#peers?.setMembers(members);
     if (hasChanged) this.#saveMembers();
-    if (!this.#isOwnEntryCurrent()) this.#reporting ??= this.#reportNameAndAddress();
+    if (!this.#isOwnEntryCurrent()) this.#pendingNameAndAddressReport ??= this.#reportNameAndAddress();
   }
 
   /** Saves the member list, so that the witness can find its peers after a restart. */
@@ -332,7 +332,7 @@ class WitnessProcess implements Witness {
       }
       await sleep(clock, retryMs, this.#shutdown.signal);
     }
-    this.#reporting = undefined;
+    this.#pendingNameAndAddressReport = undefined;
   }
 
   /** Handles a rejected rename. The witness continues to vote, because the cluster may depend on it. */

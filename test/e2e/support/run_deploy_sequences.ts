@@ -83,7 +83,7 @@ async function work(): Promise<void> {
       settingsOf(seed, false),
       compose === null ? undefined : composeRunnerOf(seed, compose),
     ];
-    const plan = generatePlan(seed, { isReal: true, deploys: 2 + (seed % 2) });
+    const plan = generatePlan(seed, { isRealCluster: true, deploys: 2 + (seed % 2) });
     const result = await runSequence(cluster, settings, plan, composeRunner).catch((error: unknown) => ({
       transcript: [],
       violations: [{ name: "crash", step: 0, message: error instanceof Error ? `${error.stack}` : String(error) }],

@@ -120,12 +120,12 @@ export class RealCluster implements VolumeTestCluster {
     return files.filter((path) => !path.includes("/") || path.includes("/snapshots/"));
   }
 
-  async setDump(state: DumpState): Promise<void> {
+  async setDumpState(state: DumpState): Promise<void> {
     this.#dump = state;
     await this.processes();
   }
 
-  async setDestination(state: DestinationState): Promise<void> {
+  async setDestinationState(state: DestinationState): Promise<void> {
     const movedPath = `${this.destination}.away`;
     if (this.#isMounted) await rename(this.destination, movedPath);
     await rm(this.destination, { recursive: true, force: true });

@@ -20,7 +20,7 @@ import { type BuildJob, copyImage, type NodeBuildStatus, prepareBuild, removeIma
 import { type BuildOutcome, BuildSpec } from "../protocol.ts";
 import { coordinateBuild, removeOldImages } from "./coordinator.ts";
 import { buildNodeLabel } from "./placement.ts";
-import { isImagePossiblyGone } from "./retention.ts";
+import { mayImageBePruned } from "./retention.ts";
 
 let clock: VirtualClock;
 let client: Client;
@@ -220,7 +220,7 @@ test("lists an old image in the built-images ConfigMap until every node has remo
   const record = await client.get(configMapKind, { namespace: "kube-system", name: "wherry-built-images-shop" });
   expect(record.data?.web?.split("\n")).toHaveLength(7);
   const isPossiblyGone = (version: number) =>
-    isImagePossiblyGone(client, { namespace: "shop", name: "web", image: imageOf(version) });
+    mayImageBePruned(client, { namespace: "shop", name: "web", image: imageOf(version) });
   expect([await isPossiblyGone(1), await isPossiblyGone(2)]).toEqual([true, false]);
 });
 

@@ -77,7 +77,7 @@ export async function recordFailedBuildImage(client: Client, build: RecordedBuil
  * Whether a previously built image may already be gone. True if the record no longer lists the image. Also true if the
  * image is listed but is old and unused, because some nodes may already have removed it.
  */
-export async function isImagePossiblyGone(client: Client, build: RecordedBuild): Promise<boolean> {
+export async function mayImageBePruned(client: Client, build: RecordedBuild): Promise<boolean> {
   const { images } = await readRecord(client, build);
   if (!oldImagesOf(images).includes(build.image)) return !images.includes(build.image);
   return (await findUnused(client, build.namespace, [build.image])).unused.length > 0;
@@ -113,7 +113,7 @@ async function updateRecord(
   });
 }
 
-interface Usage {
+interface ImageUsage {
   readonly unused: readonly string[];
   /**
    * The image IDs and digests that objects refer to. A rollback may refer to an image by ID instead of by name, and
@@ -126,7 +126,7 @@ interface Usage {
  * Finds out which of `images` are unused. An image is in use if it appears in any workload or ConfigMap, or in a Secret
  * in `namespace`.
  */
-async function findUnused(client: Client, namespace: string, images: readonly string[]): Promise<Usage> {
+async function findUnused(client: Client, namespace: string, images: readonly string[]): Promise<ImageUsage> {
   const [unused, ids] = [new Set(images), new Set<string>()];
   const scan = (text: string) => {
     for (const name of builtImagesIn(text)) unused.delete(name);

@@ -22,7 +22,7 @@ const pack = (entries: readonly LocalEntry[], dockerignoreText = "") =>
 const check = (...headers: TarHeader[]) =>
   Array.fromAsync(checkedArchive(streamOf(...[directory("context"), ...headers].map(tarHeader), tarEnd), ["context"]));
 
-test('a packed context is valid, and keeps an ignored directory if a "!" pattern re-includes a file in it', async () => {
+test('a packed context passes validation, and includes an ignored directory if a "!" pattern re-includes a file in it', async () => {
   const longName = "é".repeat(120);
   const files = [directory("a"), entry("file", "a/keep", "x"), entry("file", "a/drop"), directory("b")];
   const packed = await pack([...files, entry("file", longName, "text")], "a\nb\n!a/keep");

@@ -4,7 +4,7 @@
  */
 import { posix } from "node:path";
 import { describeError } from "../../../env/log.ts";
-import { type ReadEntry, readTar, tarEnd, tarHeader, tarPadding } from "../../../lib/tar.ts";
+import { readTar, type StreamedTarEntry, tarEnd, tarHeader, tarPadding } from "../../../lib/tar.ts";
 import { BuildFailed, buildFailedError, maxContextBytes, maxContextEntries } from "../protocol.ts";
 import { contextTooLargeError, tooManyEntriesError } from "./pack.ts";
 
@@ -25,7 +25,7 @@ export async function* checkedArchive(
   archive: AsyncIterable<Uint8Array>,
   roots: readonly string[],
 ): AsyncGenerator<Uint8Array> {
-  const typesByPath = new Map<string, ReadEntry["type"]>();
+  const typesByPath = new Map<string, StreamedTarEntry["type"]>();
   let totalBytes = 0;
   let totalPathLength = 0;
   try {
@@ -59,8 +59,8 @@ export async function* checkedArchive(
 }
 
 function entryProblem(
-  { path, type, size, target = "", isHardLink }: ReadEntry,
-  typesByPath: ReadonlyMap<string, ReadEntry["type"]>,
+  { path, type, size, target = "", isHardLink }: StreamedTarEntry,
+  typesByPath: ReadonlyMap<string, StreamedTarEntry["type"]>,
   roots: readonly string[],
 ): string | undefined {
   if (isHardLink) return "is a hard link";

@@ -41,7 +41,7 @@ export async function packContext(contexts: readonly ContextFiles[]): Promise<Pa
       sizeBytes += tarHeader(archiveEntry).length + entry.size + tarPadding(entry.size).length;
     }
   if (sizeBytes > maxContextBytes)
-    throw contextTooLargeError(` It has ${formatBytes(sizeBytes)}, ${describeLargestPath(entries)}.`);
+    throw contextTooLargeError(` It has ${formatBytes(sizeBytes)}, ${describeLargestTopLevelEntry(entries)}.`);
   return {
     sizeBytes,
     fileCount: entries.filter(({ type }) => type !== "directory").length,
@@ -60,7 +60,7 @@ export const contextTooLargeError = (detail = ""): Error =>
 export const tooManyEntriesError = (): Error =>
   buildFailedError("ContextTooLarge", `the context exceeds the limit of ${maxContextEntries} files. ${advice}`);
 
-function describeLargestPath(entries: readonly LocalEntry[]): string {
+function describeLargestTopLevelEntry(entries: readonly LocalEntry[]): string {
   const sizes = [...Map.groupBy(entries, ({ path }) => path.split("/")[1] ?? "")].map(([name, group]) => ({
     name,
     bytes: group.reduce((sum, { size }) => sum + size, 0),

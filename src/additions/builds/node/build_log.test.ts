@@ -18,7 +18,7 @@ test("removes terminal control sequences", () => {
   expect(logOf([], "\u001b[31mred\u001b[0m\r\u0007\tend\n").read()).toBe("red\tend\n");
 });
 
-test("limits the log, but still finds the error at its end", () => {
+test("truncates a long log, but keeps its tail so that the final error is still found", () => {
   const flood = Array.from({ length: 100 }, () => `${"#5 x".repeat(25)}\n`.repeat(1000));
   const log = logOf([], ...flood, "ERROR: failed to solve: last");
   expect(log.read()).toEndWith("Further output is not shown.\n");

@@ -72,7 +72,7 @@ export class BuiltImages {
     if ((await this.#runtime.imageStatus(image)) !== undefined) return;
     const archive = await this.#nodeRpc.stream(from, downloadBuiltImage, { image }, signal);
     await this.#runtime.loadImage(
-      copyAndVerifyArchive(withDiskSpaceChecks(archive, this.#checkDisk), { rename: image }),
+      copyAndVerifyArchive(withDiskSpaceChecks(archive, this.#checkDisk), { renameTo: image }),
       signal,
     );
   }

@@ -160,7 +160,7 @@ async function buildAndStore(
     const image = builtImageName(job.namespace, job.spec.name, digest);
     report({ type: "storing", image });
     if ((await runtime.imageStatus(image)) === undefined)
-      await runtime.loadImage(copyAndVerifyArchive(await builder.exportBuiltImage(), { rename: image }), stop.signal);
+      await runtime.loadImage(copyAndVerifyArchive(await builder.exportBuiltImage(), { renameTo: image }), stop.signal);
     return { image, ...details };
   } finally {
     // Prune to half of the cache limit, because the cache directory also holds base images, which BuildKit does not
@@ -181,10 +181,13 @@ async function copyBaseImage({ images, runtime }: ExecuteOptions, builder: Build
   if (name.startsWith(builtImagePrefix) && (await runtime.imageStatus(name)) === undefined)
     await images.fetch(name, signal, () => {});
   // `nodeImage.content` is the image's content digest.
-  const offer = await images.offer(name);
-  if (offer === undefined || (offer.content !== undefined && offer.content === (await builder.imageDigest(name))))
+  const nodeImage = await images.offer(name);
+  if (
+    nodeImage === undefined ||
+    (nodeImage.content !== undefined && nodeImage.content === (await builder.imageDigest(name)))
+  )
     return;
-  const archive = await images.archive(name, offer.id, signal);
+  const archive = await images.archive(name, nodeImage.id, signal);
   if (archive !== undefined) await builder.loadImage(archive);
 }
 
@@ -194,7 +197,8 @@ async function copyBaseImage({ images, runtime }: ExecuteOptions, builder: Build
  */
 async function removeStaleImages({ images }: ExecuteOptions, builder: Builder): Promise<void> {
   for (const tag of await builder.imageTags()) {
-    const offer = await images.offer(tag);
-    if (offer === undefined || offer.content !== (await builder.imageDigest(tag))) await builder.removeImage(tag);
+    const nodeImage = await images.offer(tag);
+    if (nodeImage === undefined || nodeImage.content !== (await builder.imageDigest(tag)))
+      await builder.removeImage(tag);
   }
 }

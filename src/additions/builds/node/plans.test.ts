@@ -39,7 +39,7 @@ test("deletes the least recently used caches, and any single cache that is large
   expect(cachesToDelete(caches, 10)).toEqual(["11", "5"]);
 });
 
-test("selects the images that a build mentions, except for images built in other namespaces", () => {
+test("the base images to copy are those that the build refers to, except for images built in other namespaces", () => {
   const tag = "0".repeat(32);
   const spec = BuildSpec.parse({
     name: "web",

@@ -15,7 +15,7 @@ import { BuildQueue } from "./queue.ts";
 const gibibyte = 1024 ** 3;
 const log: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => log };
 const archive = Buffer.concat([tarHeader({ path: "context", type: "directory", mode: 0o755, size: 0 }), tarEnd]);
-const piece = { offset: 0, data: gzipSync(archive).toString("base64"), isLast: true };
+const contextPiece = { offset: 0, data: gzipSync(archive).toString("base64"), isLast: true };
 
 let clock: VirtualClock;
 let queue: BuildQueue;
@@ -107,7 +107,7 @@ function start(name: string, { namespace = "shop", key, uploadsContext = true }:
   const job = { id: name, user: "ann", namespace, namespaceUid: namespace, spec, deniedAddresses: [] };
   const outcome = queue.run(job, {
     signal: clientConnection.signal,
-    report: ({ type }) => void (type === "upload" && uploadsContext && queue.writeContextPiece(job, piece)),
+    report: ({ type }) => void (type === "upload" && uploadsContext && queue.writeContextPiece(job, contextPiece)),
   });
   const outcomeName = (result: BuildOutcome) => ("built" in result ? "Built" : result.failure.reason);
   return { job, clientConnection, waitForOutcome: async () => outcomeName(await clock.complete(outcome, 600_000)) };
@@ -173,8 +173,10 @@ test("accepts a build context only from the build's own user and namespace", asy
   const build = start("web", { uploadsContext: false });
   await clock.advance(1000);
   for (const sender of [{ user: "bob" }, { namespace: "bank" }, { id: "other" }])
-    await expect(queue.writeContextPiece({ ...build.job, ...sender }, piece)).rejects.toMatchObject({ code: 410 });
-  await queue.writeContextPiece(build.job, { ...piece, data: "AAAA" });
+    await expect(queue.writeContextPiece({ ...build.job, ...sender }, contextPiece)).rejects.toMatchObject({
+      code: 410,
+    });
+  await queue.writeContextPiece(build.job, { ...contextPiece, data: "AAAA" });
   expect(await build.waitForOutcome()).toBe("InvalidContext");
 });
 

@@ -1,6 +1,6 @@
 /** The builds of one node. They run one at a time, in order of arrival. */
 import { describeError } from "../../../env/log.ts";
-import { aborted, childAbortController } from "../../../lib/abort.ts";
+import { childAbortController, untilAborted } from "../../../lib/abort.ts";
 import type { OperationContext } from "../../rpc/operation.ts";
 import type { BuildJob, NodeBuildStatus, Progress } from "../operations.ts";
 import { type BuildOutcome, type BuiltImage, buildFailedError, type ContextPiece } from "../protocol.ts";
@@ -63,7 +63,7 @@ export class BuildQueue {
     this.#queueTail = result.catch(() => undefined).then(() => this.#currentBuildDone);
     // If a waiting build is cancelled, fail at once. If a running build is cancelled, first wait until its builder
     // container has been removed.
-    const cancelled = aborted(stop.signal).then(() =>
+    const cancelled = untilAborted(stop.signal).then(() =>
       this.#running === build ? result : Promise.reject(stop.signal.reason),
     );
     try {

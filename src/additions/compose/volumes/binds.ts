@@ -45,7 +45,7 @@ export async function mountBind(
     collector.recordMount(volume, identity, { type: "copy" });
     // The inline content may contain secrets from interpolated variables. The file's owner-only mode makes
     // `filesToVolume` store it in a Secret instead of a ConfigMap.
-    return collector.addCopy(
+    return collector.mountCopiedFiles(
       filesToVolume(context, copiedFilesObjectName(context, source), collector.nextVolumeName(), [file]),
       target,
     );
@@ -80,7 +80,7 @@ export async function mountBind(
         `${where} is copied to the cluster, so it is owned by root and readable by all users of the container`,
       );
     collector.recordMount(volume, identity, { type: "copy" });
-    return collector.addCopy(
+    return collector.mountCopiedFiles(
       filesToVolume(context, copiedFilesObjectName(context, source), collector.nextVolumeName(), files),
       target,
     );

@@ -78,7 +78,7 @@ export class MountCollector {
   }
 
   /** Mounts files that were copied into a ConfigMap or Secret. */
-  async addCopy({ volume, subPath, digest }: FileVolume, mountPath: string): Promise<void> {
+  async mountCopiedFiles({ volume, subPath, digest }: FileVolume, mountPath: string): Promise<void> {
     this.pod.volumes.push(volume);
     this.mounts.push({ name: volume.name, mountPath, ...(subPath === undefined ? {} : { subPath }), readOnly: true });
     // Use a slow hash for a Secret, so that its contents cannot be guessed from the pod annotation.

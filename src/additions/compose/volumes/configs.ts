@@ -3,7 +3,7 @@ import { ComposeError } from "../compose_error.ts";
 import type { ConversionContext } from "../context.ts";
 import { warnIfUsesDockerDns } from "../docker_dns.ts";
 import { filesToSecretOrConfigMap } from "../files_as_objects.ts";
-import type { FileSpec } from "../service_spec.ts";
+import type { ConfigOrSecretRef } from "../service_spec.ts";
 import type { YamlMapping } from "../short_syntax.ts";
 import { mountBind } from "./binds.ts";
 import type { MountCollector } from "./collected.ts";
@@ -13,16 +13,16 @@ import { explicitNameOrKey, isExternal, pathIdentity, uniqueObjectName } from ".
 export async function mountConfigOrSecret(
   context: ConversionContext,
   collector: MountCollector,
-  { service, kind }: { readonly service: string; readonly kind: "configs" | "secrets" },
-  { source, target, mode, uid = "0", gid = "0" }: FileSpec,
+  { service, kind: section }: { readonly service: string; readonly kind: "configs" | "secrets" },
+  { source, target, mode, uid = "0", gid = "0" }: ConfigOrSecretRef,
 ): Promise<void> {
-  const fieldPath = `${kind}.${source}`;
-  const definition = context.project[kind][source];
-  if (definition === undefined) throw new ComposeError(`services.${service}.${kind}: ${fieldPath} is not declared`);
-  const isSecret = kind === "secrets";
+  const fieldPath = `${section}.${source}`;
+  const definition = context.project[section][source];
+  if (definition === undefined) throw new ComposeError(`services.${service}.${section}: ${fieldPath} is not declared`);
+  const isSecret = section === "secrets";
   const path = target === undefined ? (isSecret ? `/run/secrets/${source}` : `/${source}`) : target;
   const mountPath = path.startsWith("/") ? path : isSecret ? `/run/secrets/${path}` : `/${path}`;
-  const name = uniqueObjectName(context, kind.slice(0, -1), explicitNameOrKey(definition, source));
+  const name = uniqueObjectName(context, section.slice(0, -1), explicitNameOrKey(definition, source));
   if (isExternal(definition)) {
     // For an external config or secret, the user creates the ConfigMap or Secret. Its data key must be the name that
     // the Compose file uses (the value of `source`).
@@ -56,15 +56,17 @@ export async function mountConfigOrSecret(
   const hasSpecificOwner = sourceFile !== undefined || uid !== "0" || gid !== "0";
   const keepsMode = isWorldReadable(fileMode) || !hasSpecificOwner;
   if (!keepsMode || (sourceFile === undefined && hasSpecificOwner))
-    context.note(`services.${service}.${kind}: ${source} is owned by root and readable by all users of the container`);
+    context.note(
+      `services.${service}.${section}: ${source} is owned by root and readable by all users of the container`,
+    );
   if (sourceFile === undefined)
-    context.note(`services.${service}.${kind}: unlike with Compose, ${source} is read-only`);
+    context.note(`services.${service}.${section}: unlike with Compose, ${source} is read-only`);
   const copy = filesToSecretOrConfigMap(
     context,
     { name, volumeName: collector.nextVolumeName(), isSecret, keepsMode },
     [{ path: "", mode: fileMode, bytes: content }],
   );
-  await collector.addCopy(copy, mountPath);
+  await collector.mountCopiedFiles(copy, mountPath);
 }
 
 function inlineContent(

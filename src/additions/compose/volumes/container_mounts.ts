@@ -21,7 +21,7 @@ import { mountTmpfs } from "./tmpfs.ts";
  * - `settings`: mount options that a pod spec cannot express, which Wherry's node applies itself.
  * - `mountRecords`: what data each mount holds, and how it is stored.
  */
-export async function mountsOf(
+export async function collectMounts(
   context: ConversionContext,
   pod: PodVolumes,
   service: string,

@@ -109,21 +109,25 @@ async function volumeFromDriverOptions(
   const path = String(device ?? "");
   const where = `volumes.${volume}.driver_opts.device`;
   const localNode = await directories.nodeName();
-  const node = collector.hasPlacement ? undefined : localNode;
+  const pinnedNode = collector.hasPlacement ? undefined : localNode;
   // A read error does not prove that the directory is missing, because the current user may just lack permission to
   // read it. The node then checks for the directory when it mounts the volume.
   const isMissing = async () => (await directories.read(path).catch(() => null)) === undefined;
   if (!path.startsWith("/")) reject(`${where} is "${path}", but bind options need a directory. Set it to a path`);
   else if (localNode === undefined && project.relativePaths?.has(path) === true)
     reject(`${where} is relative, but the file is not applied on a node. Give the absolute path on the node`);
-  else if (node !== undefined && (await isMissing()))
+  else if (pinnedNode !== undefined && (await isMissing()))
     reject(
-      `${where}: ${path} does not exist on ${node}. Mount its disk or create it. If it is on another node, apply the file there`,
+      `${where}: ${path} does not exist on ${pinnedNode}. Mount its disk or create it. If it is on another node, apply the file there`,
     );
-  collector.pod.node ??= node;
+  collector.pod.node ??= pinnedNode;
   // Use the hostPath type "Directory", which never creates the directory, because a missing directory may mean that its
   // disk is not mounted. (Ordinary bind mounts use "DirectoryOrCreate".)
-  const backing = { type: "hostPath", path: cleanPath(path), ...(node === undefined ? {} : { node }) } as const;
+  const backing = {
+    type: "hostPath",
+    path: cleanPath(path),
+    ...(pinnedNode === undefined ? {} : { node: pinnedNode }),
+  } as const;
   return { source: { hostPath: { path, type: "Directory" } }, backing };
 }
 

@@ -1,6 +1,6 @@
 /** Sends the web console's requests to the API server, authenticated as the signed-in user. */
 import { fieldManagerForUser } from "../../deploy/change_author.ts";
-import { takePrefetchedResponse } from "./early_responses.ts";
+import { takeEarlyResponse } from "./early_responses.ts";
 import type { ChangeRequest } from "./model/actions.ts";
 import { withQuery } from "./model/paths.ts";
 import { sessionKeyHeader, sessionKeyProtocolPrefix, sessionKeyStorageName } from "./model/session_key.ts";
@@ -72,8 +72,7 @@ export async function fetchApi(path: string, options: RequestOptions = {}): Prom
     });
   let response: Response;
   try {
-    const prefetched =
-      method === "GET" && accept === "application/json" ? takePrefetchedResponse(path, signal) : undefined;
+    const prefetched = method === "GET" && accept === "application/json" ? takeEarlyResponse(path, signal) : undefined;
     // Retry a read once, because a browser aborts all requests when the computer's network configuration changes.
     // Starting a container on that computer is enough to cause this.
     response = await (prefetched ?? send()).catch((error) =>
@@ -138,7 +137,7 @@ export const fieldManager = () => currentFieldManager;
 /**
  * Fetches and returns the user's name. Also sets the field manager, so that later writes are attributed to that user.
  */
-export async function whoAmI(): Promise<string> {
+export async function loadCurrentUser(): Promise<string> {
   const body = JSON.stringify({ apiVersion: "authentication.k8s.io/v1", kind: "SelfSubjectReview" });
   const { status } = await fetchJson<{ readonly status: { readonly userInfo: { readonly username: string } } }>(
     "/apis/authentication.k8s.io/v1/selfsubjectreviews",

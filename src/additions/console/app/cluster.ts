@@ -22,7 +22,7 @@ import type { NamedObject } from "../../diagnosis/observation.ts";
 import type { ReachabilityEvidence } from "../../diagnosis/reachability.ts";
 import { type ClosedRoute, closedRoutesPath } from "../../wherry_api/networking/closed_route.ts";
 import type { ApiFailure } from "./api.ts";
-import { useLive, usePolled } from "./hooks.ts";
+import { useLiveObjects, usePolled } from "./hooks.ts";
 import { type App, appsOf, type ClusterObjects } from "./model/apps.ts";
 import { pathOf } from "./model/paths.ts";
 import { useClosedPorts } from "./port_probes.ts";
@@ -47,15 +47,15 @@ const closedRoutesPollMs = 30_000;
 
 /** Watches the workloads, pods, Services and Ingresses of a namespace, or of all namespaces if it is undefined. */
 export function useCluster(namespace: string | undefined, nowMs: number): Cluster {
-  const deployments = useLive<Observed<Deployment>>(pathOf("apps/v1", "deployments", namespace));
-  const statefulSets = useLive<Observed<StatefulSet>>(pathOf("apps/v1", "statefulsets", namespace));
-  const daemonSets = useLive<Observed<DaemonSet>>(pathOf("apps/v1", "daemonsets", namespace));
-  const replicaSets = useLive<Observed<ReplicaSet>>(pathOf("apps/v1", "replicasets", namespace));
-  const jobs = useLive<Observed<Job>>(pathOf("batch/v1", "jobs", namespace));
-  const cronJobs = useLive<Observed<CronJob>>(pathOf("batch/v1", "cronjobs", namespace));
-  const pods = useLive<Observed<Pod>>(pathOf("v1", "pods", namespace));
-  const services = useLive<Observed<Service>>(pathOf("v1", "services", namespace));
-  const ingresses = useLive<Observed<Ingress>>(pathOf("networking.k8s.io/v1", "ingresses", namespace));
+  const deployments = useLiveObjects<Observed<Deployment>>(pathOf("apps/v1", "deployments", namespace));
+  const statefulSets = useLiveObjects<Observed<StatefulSet>>(pathOf("apps/v1", "statefulsets", namespace));
+  const daemonSets = useLiveObjects<Observed<DaemonSet>>(pathOf("apps/v1", "daemonsets", namespace));
+  const replicaSets = useLiveObjects<Observed<ReplicaSet>>(pathOf("apps/v1", "replicasets", namespace));
+  const jobs = useLiveObjects<Observed<Job>>(pathOf("batch/v1", "jobs", namespace));
+  const cronJobs = useLiveObjects<Observed<CronJob>>(pathOf("batch/v1", "cronjobs", namespace));
+  const pods = useLiveObjects<Observed<Pod>>(pathOf("v1", "pods", namespace));
+  const services = useLiveObjects<Observed<Service>>(pathOf("v1", "services", namespace));
+  const ingresses = useLiveObjects<Observed<Ingress>>(pathOf("networking.k8s.io/v1", "ingresses", namespace));
   const needsCertificates = ingresses.items.some(hasIssuerAnnotation);
   const pathWithSelector = (plural: string, selector: string, isNeeded = needsCertificates) =>
     isNeeded ? `${pathOf("v1", plural, namespace)}?fieldSelector=${encodeURIComponent(selector)}` : undefined;

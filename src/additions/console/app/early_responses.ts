@@ -12,7 +12,7 @@ const { earlyRequests } = globalThis as { earlyRequests?: Map<string, EarlyReque
 const expiresAtMs = performance.now() + 10_000;
 
 /** Returns the response of the early request for `path`, if there is one. Each response is returned only once. */
-export function takePrefetchedResponse(path: string, signal: AbortSignal | undefined): Promise<Response> | undefined {
+export function takeEarlyResponse(path: string, signal: AbortSignal | undefined): Promise<Response> | undefined {
   if (performance.now() > expiresAtMs) earlyRequests?.clear();
   const early = earlyRequests?.get(path);
   if (early === undefined) return undefined;

@@ -43,7 +43,7 @@ export function Frame({ user }: { readonly user: string }) {
             {strings.deploy}
           </a>
         )}
-        <Navigation current={route} failing={cluster.apps.filter(({ health }) => health === "bad").length} />
+        <Navigation current={route} failingCount={cluster.apps.filter(({ health }) => health === "bad").length} />
         <NamespaceFilter namespace={namespace} setNamespace={setNamespace} />
         <div class="account">
           <span title={user}>{user}</span>
@@ -63,7 +63,7 @@ export function Frame({ user }: { readonly user: string }) {
   );
 }
 
-function Navigation({ current, failing }: { readonly current: Route; readonly failing: number }) {
+function Navigation({ current, failingCount }: { readonly current: Route; readonly failingCount: number }) {
   // If a route has its own menu entry, `nav` is that entry. Otherwise `nav` is the name of the route whose entry to
   // highlight.
   const highlighted = typeof current.nav === "string" ? current.nav : current.name;
@@ -76,9 +76,9 @@ function Navigation({ current, failing }: { readonly current: Route; readonly fa
             <a key={name} href={linkTo(name)} aria-current={name === highlighted ? "page" : undefined}>
               <Icon name={nav.icon} />
               {nav.title}
-              {name === "apps" && failing > 0 && (
+              {name === "apps" && failingCount > 0 && (
                 <span class="count" aria-hidden="true">
-                  {failing}
+                  {failingCount}
                 </span>
               )}
             </a>

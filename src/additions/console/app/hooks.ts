@@ -5,11 +5,14 @@ import { type ListFormat, type LiveObject, type LiveState, liveObjects } from ".
 const emptyState: LiveState<never> = { items: [], columns: [], loaded: false, failure: undefined };
 
 /** Watches the objects at a path. With an undefined path, nothing is watched. */
-export function useLive<T extends LiveObject>(path: string | undefined, format: ListFormat = "objects"): LiveState<T> {
+export function useLiveObjects<T extends LiveObject>(
+  path: string | undefined,
+  format: ListFormat = "objects",
+): LiveState<T> {
   const [, redraw] = useState(0);
   useLayoutEffect(() => {
     if (path === undefined) return undefined;
-    return liveObjects<T>(path, format).watch(() => redraw((count) => count + 1));
+    return liveObjects<T>(path, format).subscribe(() => redraw((count) => count + 1));
   }, [path, format]);
   return path === undefined ? emptyState : liveObjects<T>(path, format).state;
 }

@@ -80,16 +80,16 @@ export class LiveLogs {
     // These two restart counts prevent reading a finished log twice. The first is saved after a `follow=true` read
     // ends, and is -1 until then. The second is saved after a `previous=true` read, which gets the log from before the
     // latest restart.
-    let [restartsAtLastFollow, restartsAtPreviousLog] = [-1, 0];
+    let [restartCountAtLastFollow, restartCountAtLastPreviousLogRead] = [-1, 0];
     let lastError = "";
     while (!signal.aborted) {
       const { restarts, isRunning, label } = currentSource();
       try {
         // Ignore errors, because the previous container may already have been removed.
-        if (restarts > restartsAtPreviousLog) await read("previous=true").catch(() => undefined);
-        restartsAtPreviousLog = restarts;
-        if (isRunning || restartsAtLastFollow !== restarts) await read("follow=true");
-        restartsAtLastFollow = restarts;
+        if (restarts > restartCountAtLastPreviousLogRead) await read("previous=true").catch(() => undefined);
+        restartCountAtLastPreviousLogRead = restarts;
+        if (isRunning || restartCountAtLastFollow !== restarts) await read("follow=true");
+        restartCountAtLastFollow = restarts;
       } catch (error) {
         const message = error instanceof Error ? error.message : String(error);
         if (!signal.aborted && message !== lastError) this.#onLine(label, `[${message}]`, Date.now());

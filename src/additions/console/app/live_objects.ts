@@ -72,7 +72,7 @@ export class LiveObjects<T extends LiveObject> {
    * Calls `callback` whenever the list changes, and starts the watch if necessary. Returns a function that
    * unsubscribes.
    */
-  watch(callback: () => void): () => void {
+  subscribe(callback: () => void): () => void {
     this.#subscribers.add(callback);
     clearTimeout(this.#idleTimer);
     if (this.#abortController === undefined) {

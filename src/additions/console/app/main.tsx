@@ -1,7 +1,7 @@
 /** The console's entry point: signs in, then renders the page layout. */
 import { render } from "preact";
 import { useLayoutEffect, useState } from "preact/hooks";
-import { type ApiFailure, whenSignedOut, whoAmI, withRetries } from "./api.ts";
+import { type ApiFailure, loadCurrentUser, whenSignedOut, withRetries } from "./api.ts";
 import { Frame } from "./frame.tsx";
 import { sessionKeyStorageName } from "./model/session_key.ts";
 import { addStyleNonces } from "./style_nonce.ts";
@@ -20,7 +20,7 @@ function Console() {
     hasSession && !signInFragment.test(location.hash) ? "" : undefined,
   );
   const [failure, setFailure] = useState<ApiFailure>();
-  const loadUser = () => withRetries(whoAmI).then(setUser, () => setUser(null));
+  const loadUser = () => withRetries(loadCurrentUser).then(setUser, () => setUser(null));
   useLayoutEffect(() => {
     const [, parameter, value = ""] = signInFragment.exec(location.hash) ?? [];
     // Remove the sign-in code or session key from the URL and from the browser's history.

@@ -9,7 +9,7 @@ import type { Observed } from "../../../kinds/kind.ts";
 import { isReplicated } from "../../../kinds/storage/replicated.ts";
 import { isUnreachable } from "../../diagnosis/causes/node_causes.ts";
 import type { NodeStorage } from "../../diagnosis/storage/node_storage_findings.ts";
-import { volumeProtection } from "../../diagnosis/storage/volume_protection.ts";
+import { listVolumeProtections } from "../../diagnosis/storage/volume_protection.ts";
 import { nodeOperationPath } from "../../wherry_api/storage/node_operations.ts";
 import { fetchApi } from "./api.ts";
 import { linesOf } from "./live_objects.ts";
@@ -36,7 +36,7 @@ export function useNodeStorage(
   nowMs: number,
 ): readonly NodeStorage[] | undefined {
   const [reports, setReports] = useState<readonly NodeStorage[]>();
-  const nodesWithVolumes = new Set(volumeProtection({ volumes }).map(({ node }) => node));
+  const nodesWithVolumes = new Set(listVolumeProtections({ volumes }).map(({ node }) => node));
   // If any volume is replicated, query all nodes. Any node may have hosted that volume before, and may still have its
   // data.
   const isAnyReplicated = volumes.some(isReplicated);

@@ -2,7 +2,7 @@ import { useMemo } from "preact/hooks";
 import { recordKey, recordLabel } from "../../deploy/record/keys.ts";
 import type { Source } from "../../sources/source.ts";
 import { sourcesPath } from "../../sources/sources_path.ts";
-import { useLive, usePolled } from "./hooks.ts";
+import { useLiveObjects, usePolled } from "./hooks.ts";
 import type { LiveObject } from "./live_objects.ts";
 import { type OriginCandidates, parseRecord } from "./model/origins.ts";
 import { pathOf } from "./model/paths.ts";
@@ -10,7 +10,7 @@ import { pathOf } from "./model/paths.ts";
 type RecordConfigMap = LiveObject & { readonly data?: Readonly<Record<string, string>> };
 
 export const useRecordConfigMaps = (namespace: string | undefined) =>
-  useLive<RecordConfigMap>(`${pathOf("v1", "configmaps", namespace)}?labelSelector=${recordLabel}`);
+  useLiveObjects<RecordConfigMap>(`${pathOf("v1", "configmaps", namespace)}?labelSelector=${recordLabel}`);
 
 /**
  * Loads the lists that show where apps came from: the Git sources and the deployment records. A deployment record is a

@@ -142,7 +142,7 @@ export const strings = {
     emptyTitle: "No metrics yet",
     emptyHint: "Usage is sampled once a minute. Charts appear after the app has been running for two minutes.",
     requests: "Ingress requests per minute",
-    rollbackMarker: (deploy: string) => `rollback to ${deploy}`,
+    rollbackMarker: (revisionLabel: string) => `rollback to ${revisionLabel}`,
     rolloutMarker: (revision: number, images: readonly string[]) => `revision ${revision} (${images.join(", ")})`,
   },
   attachments: {
@@ -150,7 +150,8 @@ export const strings = {
     name: "Name",
     usedAs: "Used as",
     // `usage` is a mount path, "$NAME" for a variable, "$*" for `envFrom`, or "pull" for an image pull secret.
-    use: (usage: string) => (usage === "$*" ? "environment variables" : usage === "pull" ? "image pull secret" : usage),
+    describeUsage: (usage: string) =>
+      usage === "$*" ? "environment variables" : usage === "pull" ? "image pull secret" : usage,
     missing: "missing",
     recentChanges: "Recent changes",
     object: "Object",

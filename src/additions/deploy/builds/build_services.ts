@@ -124,8 +124,9 @@ async function buildInNamespace(
     return await build();
   } catch (error) {
     const namespace = implicitNamespace(bundle);
-    const isMissing = error instanceof StatusError && error.message.startsWith("namespaces ") && isNotFound(error);
-    if (!isMissing || namespace === undefined) throw error;
+    const isNamespaceMissing =
+      error instanceof StatusError && error.message.startsWith("namespaces ") && isNotFound(error);
+    if (!isNamespaceMissing || namespace === undefined) throw error;
     await createObject(api, namespace).catch((cause: unknown) => isAlreadyExists(cause) || Promise.reject(cause));
     return build();
   }

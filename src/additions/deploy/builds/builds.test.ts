@@ -111,7 +111,7 @@ describe("a build section", () => {
     });
   });
 
-  test("is built despite an `image` name only if buildsNamedImages is set, and all services with that image then use the result", async () => {
+  test("is built for a service that also sets `image` only with buildsNamedImages, and other services with that image then use the build", async () => {
     const files = projectFiles({ web: { build: ".", image: "app" }, worker: { image: "app:latest" } });
     expect((await read(files)).builds).toEqual([]);
     const { objects } = await read(files, { buildsNamedImages: true, images: builtImageExposing() });
@@ -187,7 +187,7 @@ describe("a Dockerfile without a Compose file", () => {
     expect((await read({ Dockerfile, "a.yaml": manifest })).type).toBe("manifests");
   });
 
-  test("is either deployed or mentioned in a message if a subdirectory has a file that looks like a Compose file", async () => {
+  test("is deployed if a subdirectory has only a Compose look-alike, but a real Compose file there causes a note or an error", async () => {
     const symfony = { Dockerfile, "config/services.yaml": "services:\n  _defaults: {autowire: true}" };
     expect((await read(symfony)).isDockerfileApp).toBe(true);
     const files = { Dockerfile, "test/compose.yaml": "services:\n  mock: {image: mock}" };

@@ -48,7 +48,7 @@ export function parseImportRecord(configMap: AnyObject, project: Project): Impor
 }
 
 /** Throws if an import is in progress, because a service must not start on a partially copied volume. */
-export async function rejectDuringImport(api: RestClient, project: Project): Promise<void> {
+export async function throwIfImportInProgress(api: RestClient, project: Project): Promise<void> {
   const configMap = await findObject(api, importRecordPath(project)).catch(ignoreForbiddenOrNotFound);
   const phase = configMap && parseImportRecord(configMap, project).phase;
   if (phase === "copying" || phase === "reverting")

@@ -21,13 +21,13 @@ export function permissionsToMonitorStartup(manifests: readonly Manifest[]): Per
     .filter(({ kind }) => isComposeWorkloadKind(kind))
     .flatMap(({ kind, namespace, object }): Permission[] => {
       const hasHostPorts = podSpecOf(object)?.containers.some(({ ports }) => ports?.some(({ hostPort }) => hostPort));
-      const kindsToList = [
+      const kindsNeedingList = [
         podKind,
         ...(kind === deploymentKind ? [replicaSetKind] : []),
         ...(hasHostPorts ? [eventKind] : []),
       ];
       const watchPermissions: Permission[] = hasDependencies ? [["watch", kind, namespace]] : [];
-      return [...kindsToList.map((one): Permission => ["list", one, namespace]), ...watchPermissions];
+      return [...kindsNeedingList.map((one): Permission => ["list", one, namespace]), ...watchPermissions];
     });
 }
 

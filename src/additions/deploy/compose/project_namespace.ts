@@ -9,7 +9,7 @@ import { objectName } from "../../compose/names.ts";
 import { projectNamespace, projectOfNamespace } from "../../compose/namespace.ts";
 import { composeProjectLabel } from "../../wherry_api/storage/image_volumes.ts";
 import { DeployError } from "../context.ts";
-import { areDifferentProjects, derivedProjectName } from "../record/project_name.ts";
+import { areDifferentProjects, findOriginalProjectName } from "../record/project_name.ts";
 import { ignoreForbiddenOrNotFound, readRecord } from "../record/store.ts";
 
 /** Lists the workloads and PVCs that have the Compose project's label. */
@@ -35,7 +35,7 @@ async function exactProjectName(api: RestClient, namespace: string, name: string
   const namespaceObject = await findObject(api, resourcePath(namespaceKind, undefined, namespace)).catch(
     ignoreForbiddenOrNotFound,
   );
-  return derivedProjectName(objectName(name), [...objects, { ...namespaceObject, kind: "Namespace" }]);
+  return findOriginalProjectName(objectName(name), [...objects, { ...namespaceObject, kind: "Namespace" }]);
 }
 
 /**

@@ -10,7 +10,7 @@ import { objectName } from "../../compose/names.ts";
 import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
 import type { Reader } from "../read/input.ts";
 import { LiveObjects } from "../record/live_objects.ts";
-import { servicesOf } from "../record/services.ts";
+import { recordedServicesOf } from "../record/services.ts";
 import { findProjectNamespace } from "./project_namespace.ts";
 
 /**
@@ -21,7 +21,7 @@ export async function deployedServiceNames(api: RestClient, project: string, nam
   const live = new LiveObjects(api);
   const labelSelector = `${composeProjectLabel}=${objectName(project)}`;
   await live.list([deploymentKind, daemonSetKind, jobKind].map((kind) => ({ kind, namespace, labelSelector })));
-  return live.objects.flatMap((workload) => servicesOf(workload, [])).map(({ name }) => name);
+  return live.objects.flatMap((workload) => recordedServicesOf(workload, [])).map(({ name }) => name);
 }
 
 /**
@@ -33,9 +33,13 @@ export function withRunningGuestsPreserved(api: RestClient, reader: Reader, name
     const firstRead = await reader(input);
     const { project, inactiveGuests = [] } = firstRead;
     if (project === undefined || inactiveGuests.length === 0) return firstRead;
-    const running = await deployedServiceNames(api, project, namespace || (await findProjectNamespace(api, project)));
-    return inactiveGuests.some((name) => running.includes(objectName(name)))
-      ? reader({ ...input, running })
+    const deployedNames = await deployedServiceNames(
+      api,
+      project,
+      namespace || (await findProjectNamespace(api, project)),
+    );
+    return inactiveGuests.some((name) => deployedNames.includes(objectName(name)))
+      ? reader({ ...input, running: deployedNames })
       : firstRead;
   };
 }

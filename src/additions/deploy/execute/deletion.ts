@@ -60,7 +60,7 @@ export async function shortenPodGracePeriods(
   context: DeployContext,
   workload: LiveObject,
   graceSeconds: number,
-  done: AbortSignal,
+  stopSignal: AbortSignal,
 ) {
   const { api, clock } = context;
   const { namespace, object } = workload;
@@ -73,15 +73,15 @@ export async function shortenPodGracePeriods(
         await deleteObject(api, { kind: podKind, namespace, name }, { grace, uid });
     }
   };
-  while (!done.aborted) {
+  while (!stopSignal.aborted) {
     // Ignore errors, because the next iteration retries. A permission error is not expected, since the deploy's preview
     // has checked the permissions.
     await shorten().catch(() => undefined);
-    await sleep(clock, pollMs, done);
+    await sleep(clock, pollMs, stopSignal);
   }
 }
 
-export const ownersWithUids = ({ objects }: ClusterSnapshot, uids: readonly string[]): LiveObject[] =>
+export const objectsWithUids = ({ objects }: ClusterSnapshot, uids: readonly string[]): LiveObject[] =>
   objects.filter(({ object }) => uids.includes(object.metadata?.uid ?? ""));
 
 /** Removes the PVC's owner references to `owners`, so that the PVC survives their deletion. */

@@ -55,7 +55,7 @@ async function startCluster(sim: Simulation) {
   /** The maximum number of containers with a mount at /data that have run at once. */
   let maxConcurrentWriters = 0;
   /** The last argument of each container that has started, in order. */
-  const starts: string[] = [];
+  const startedContainerArgs: string[] = [];
   const startedContainers = new Set<unknown>();
   node.docker.listen((event) => {
     if (event === "disconnected" || event.type !== "started") return;
@@ -66,13 +66,13 @@ async function startCluster(sim: Simulation) {
     );
     for (const container of running.filter((one) => !startedContainers.has(one))) {
       startedContainers.add(container);
-      starts.push(container.config.args?.at(-1) ?? "");
+      startedContainerArgs.push(container.config.args?.at(-1) ?? "");
     }
   });
   return {
     api,
     events,
-    starts,
+    startedContainerArgs,
     run: runToCompletion,
     contextOf,
     startDeploy,
@@ -160,7 +160,7 @@ test("a deploy can be killed after any write: the next deploy recovers, and two 
   });
 }, 240_000);
 
-test("starts a new pod only after the old pod has exited, however the old pod was stopped", async () => {
+test("starts a new pod only after the old pod has exited, regardless of how the old pod was stopped", async () => {
   await simulate(3, async (sim) => {
     const cluster = await startCluster(sim);
     const remove = (path: string) => cluster.run(cluster.api.json({ method: "DELETE", path }));
@@ -176,7 +176,7 @@ test("starts a new pod only after the old pod has exited, however the old pod wa
     for (const other of [{ restart: "no" }, { deploy: { mode: "global" } }])
       for (const version of ["1", "2"]) await deployDbService({ ...db, ...other, environment: { VERSION: version } });
     await sim.clock.advance(20_000);
-    expect([cluster.maxConcurrentWriters(), cluster.starts.length, cluster.runningContainers()]).toEqual([
+    expect([cluster.maxConcurrentWriters(), cluster.startedContainerArgs.length, cluster.runningContainers()]).toEqual([
       1,
       8,
       ["db"],
@@ -263,9 +263,9 @@ test("resumes stopped services in dependency order, using the new version of a c
     for (const resume of [() => cluster.deploy(text("fixed")), () => cluster.deploy(text("fixed")), start]) {
       await cluster.run(stopProject(cluster.contextOf(), shop));
       expect(cluster.runningContainers()).toEqual([]);
-      cluster.starts.length = 0;
+      cluster.startedContainerArgs.length = 0;
       await resume();
-      expect(cluster.starts).toEqual(["web", "fixed", "other"]);
+      expect(cluster.startedContainerArgs).toEqual(["web", "fixed", "other"]);
     }
   });
 });
@@ -320,7 +320,7 @@ test("applying manifests deletes a removed stringData key and replaces a changed
     expect((await cluster.deploy(text("current: a", "two"))).errors).toEqual([]);
     expect(Object.keys(anyObject((await cluster.list(paths.secrets))[0]?.data)).sort()).toEqual(["added", "current"]);
     await sim.clock.advance(5000);
-    expect(cluster.starts.at(-1)).toBe("two");
+    expect(cluster.startedContainerArgs.at(-1)).toBe("two");
   });
 });
 

@@ -17,10 +17,10 @@ import { type ApplyObjectResult, applyObject, createObject } from "../objects.ts
 import type { Step } from "../plan/plan.ts";
 import { podTemplateOf, referencesObject, selects } from "../plan/usage.ts";
 import type { PreviewOptions } from "../preview_types.ts";
-import { missingAppliedByAnnotation } from "../record/membership.ts";
+import { appliedByAnnotationToAdd } from "../record/membership.ts";
 import type { DeploymentRecord } from "../record/record.ts";
 import { deleteRecord, writeRecord } from "../record/store.ts";
-import { deleteAndWait, ownersWithUids, releaseClaim } from "./deletion.ts";
+import { deleteAndWait, objectsWithUids, releaseClaim } from "./deletion.ts";
 import { type UnmetDependency, waitForDependencies } from "./dependencies.ts";
 import { pullImages } from "./pull.ts";
 import { recordForProgress } from "./record_state.ts";
@@ -35,7 +35,7 @@ export interface ExecuteOptions extends Pick<PreviewOptions, "graceSeconds"> {
    */
   readonly write?: ((manifest: Manifest) => Promise<ApplyObjectResult>) | undefined;
   /** Workloads that this deploy does not apply, but still waits for if an applied service depends on them. */
-  readonly awaited?: readonly Manifest[] | undefined;
+  readonly unchangedDependencies?: readonly Manifest[] | undefined;
   /**
    * How long to wait for a service to become ready, before starting its dependents or publishing its new ports and
    * routes (default: 5 minutes).
@@ -88,7 +88,7 @@ class Execution {
     this.#checkedPlan = checked;
     this.#options = options;
     const applied = checked.plan.steps.flatMap((step) => (step.type === "apply" ? [step.manifest] : []));
-    this.#manifests = [...applied, ...(options.awaited ?? [])];
+    this.#manifests = [...applied, ...(options.unchangedDependencies ?? [])];
   }
 
   async run(): Promise<DeploymentRecord | undefined> {
@@ -134,7 +134,7 @@ class Execution {
       else if (step.type === "apply") await this.#apply(step);
       else if (step.type === "close") await this.#restrictExposure(step);
       else if (step.type === "release")
-        await releaseClaim(context, step.target, ownersWithUids(observed, step.ownerUids));
+        await releaseClaim(context, step.target, objectsWithUids(observed, step.ownerUids));
       else await pullImages(context, step.manifest, liveObject(observed, step.manifest), observed);
       this.#succeeded.add(step);
       return true;
@@ -216,7 +216,7 @@ class Execution {
   async #write(manifest: Manifest, { isNew }: { readonly isNew: boolean }): Promise<ApplyObjectResult> {
     const { api, manager } = this.#context;
     const { plan, observed } = this.#checkedPlan;
-    const annotations = missingAppliedByAnnotation(
+    const annotations = appliedByAnnotationToAdd(
       plan.record?.id,
       manifest,
       isNew ? undefined : liveObject(observed, manifest),

@@ -6,7 +6,7 @@ import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import { serviceKind } from "../../../kinds/core/service.ts";
 import { ingressKind } from "../../../kinds/networking/ingress.ts";
 import { fieldOf, listAt } from "../../../lib/record.ts";
-import { heldPortsCondition, portsAvailableCondition } from "../../wherry_api/networking/held_ports.ts";
+import { portsAvailableCondition, portsHeldCondition } from "../../wherry_api/networking/held_ports.ts";
 import { hostTakenReason, recordedHostRoles, rulesAcceptedReason } from "../../wherry_api/networking/host_record.ts";
 import type { ObjectRef } from "../manifest.ts";
 import { ignoreForbiddenOrNotFound } from "../record/store.ts";
@@ -81,5 +81,5 @@ async function addressOutcome(api: RestClient, { namespace, name }: ObjectRef): 
     return { problem: `cannot publish ${ports}: ${failedCondition.message}${portHoldHint}`, mayBeTransient: true };
   }
   if (spec.type === "LoadBalancer") return loadBalancer?.ingress?.length ? "ok" : "pending";
-  return spec.externalIPs?.length && !conditions.some(({ type }) => type === heldPortsCondition) ? "pending" : "ok";
+  return spec.externalIPs?.length && !conditions.some(({ type }) => type === portsHeldCondition) ? "pending" : "ok";
 }

@@ -194,7 +194,10 @@ export async function reportHostAndPortConflicts<T extends Workload>(
  * Warns if the data of an image volume is gone. An image volume stores a path that the image declares with VOLUME. Only
  * the node can detect the missing data, and it reports this in an Event.
  */
-export async function reportLostVolumes(context: DeployContext, workloads: readonly Workload[]): Promise<void> {
+export async function reportMissingImageVolumeData(
+  context: DeployContext,
+  workloads: readonly Workload[],
+): Promise<void> {
   for (const [namespace, namespaceWorkloads] of Map.groupBy(workloads, (each) => each.namespace)) {
     const events = await readList(context.api, eventKind, namespace, { fieldSelector: "reason=ImageVolumeLost" }).catch(
       (error: unknown) => (isForbidden(error) ? [] : Promise.reject(error)),
@@ -240,7 +243,7 @@ export async function reportOutcomes(context: DeployContext, manifests: readonly
     else if (outcome !== "ok")
       await context.report({ type: "error", text: `${name}: ${outcome.problem.replace(/\.\s*$/, "")}. ${hint}` });
   }
-  await reportLostVolumes(
+  await reportMissingImageVolumeData(
     context,
     watched.filter(({ kind }) => isComposeWorkloadKind(kind)),
   );

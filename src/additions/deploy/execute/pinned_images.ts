@@ -47,7 +47,7 @@ export const inspectThroughApi =
  * Returns what the `stop` command recorded in the workload's annotation, including its images. Returns undefined if the
  * workload is not stopped.
  */
-export function imagesRecordedAtStop(workload: AnyObject): LastImages | undefined {
+export function stopRecordOf(workload: AnyObject): LastImages | undefined {
   const text = workload.metadata?.annotations?.[lastImagesAnnotation];
   try {
     return text !== undefined && isStopped(workload) ? LastImages.safeParse(JSON.parse(text)).data : undefined;
@@ -62,7 +62,7 @@ export function imagesRecordedAtStop(workload: AnyObject): LastImages | undefine
  * as unchanged.
  */
 function recordedImagesIfUnchanged({ object }: LiveObject): LastImages["containers"] {
-  const recorded = imagesRecordedAtStop(object);
+  const recorded = stopRecordOf(object);
   return recorded !== undefined && Number(object.metadata?.generation ?? 0) <= recorded.generation + 1
     ? recorded.containers
     : [];

@@ -75,7 +75,7 @@ export async function waitForRollout(
 }
 
 /** Waits up to 30 s for a rolling update to stop the old pods. Reports a note if they are still running. */
-export async function awaitReplacement(context: DeployContext, workload: Manifest): Promise<void> {
+export async function waitForOldPodsToStop(context: DeployContext, workload: Manifest): Promise<void> {
   const { kind, namespace, name } = workload;
   const check = async () => {
     if (hasOnlyCurrentPods(await findObject(context.api, resourcePath(kind, namespace, name)))) return "ok";

@@ -16,7 +16,7 @@ import { composeProjectLabel, imageVolumeKey } from "../../wherry_api/deploy/com
 import { type Bundle, composeBundle, readInThisProcess, resolveBundle } from "../bundle.ts";
 import { keyOf } from "../manifest.ts";
 import { lastAppliedAnnotation, withLastApplied } from "../patch/last_applied.ts";
-import { appliedByAnnotation, missingAppliedByAnnotation } from "../record/membership.ts";
+import { appliedByAnnotation, appliedByAnnotationToAdd } from "../record/membership.ts";
 import { observe } from "../record/observe.ts";
 import { writeRecord } from "../record/store.ts";
 import { planDeploy } from "./deploy.ts";
@@ -137,7 +137,7 @@ export class Cluster {
           [appliedByAnnotation]: live.metadata.annotations[appliedByAnnotation],
         }),
         ...applied.metadata?.annotations,
-        ...missingAppliedByAnnotation(plan.record?.id, step.manifest, live),
+        ...appliedByAnnotationToAdd(plan.record?.id, step.manifest, live),
       };
       const stored = this.put(
         path,
@@ -188,12 +188,12 @@ async function composeBundleOf(version: AppVersion): Promise<Bundle> {
     profiles: [],
     files: reader,
   });
-  const composed = await projectToObjects(
+  const converted = await projectToObjects(
     parsed,
     { files: reader, directories: { nodeName: async () => node, read } },
     version,
   );
-  return { ...composeBundle(composed, namespace, "compose.yaml"), projectName: name };
+  return { ...composeBundle(converted, namespace, "compose.yaml"), projectName: name };
 }
 
 /** One step of a test scenario: a version to deploy, or a function that changes the cluster. */

@@ -7,7 +7,7 @@ import { canonicalJson } from "../../../lib/json/fields.ts";
 import type { Bundle } from "../bundle.ts";
 import type { Manifest } from "../manifest.ts";
 import type { DeploymentId, RecordedService } from "../record/record.ts";
-import { dataKey, serviceKey, servicesOf } from "../record/services.ts";
+import { dataKey, recordedServicesOf, serviceKey } from "../record/services.ts";
 import { isTopLevelWorkload, projectOf, targetKey } from "../record/workloads.ts";
 import type { Hazard, HazardKind } from "./hazard.ts";
 import type { ClusterSnapshot, LiveObject, PlanOptions } from "./plan.ts";
@@ -44,7 +44,7 @@ export function hazard(kind: HazardKind, subject: readonly string[], message: st
 }
 
 /** Returns a service's display name: "db", or "web/sidecar" for a container that is not named after its workload. */
-export const titleOfService = ({ project }: Bundle, { name, workload }: RecordedService): string =>
+export const serviceDisplayName = ({ project }: Bundle, { name, workload }: RecordedService): string =>
   project !== undefined || name === workload ? name : `${workload}/${name}`;
 
 /**
@@ -58,7 +58,7 @@ function nextServices({ manifests, services }: Bundle, { objects }: ClusterSnaps
     ...objects.filter((one) => !keys.has(targetKey(one)) && /Secret|ConfigMap/.test(one.kind.kind)),
   ];
   return manifests.filter(isTopLevelWorkload).flatMap((manifest) =>
-    servicesOf(manifest, referencedObjects).map((service): { manifest: Manifest; next: RecordedService } => {
+    recordedServicesOf(manifest, referencedObjects).map((service): { manifest: Manifest; next: RecordedService } => {
       const info = services.find(({ name, workload }) => name === service.name && workload === service.workload);
       if (info === undefined) return { manifest, next: service };
       const mounts = [
@@ -83,7 +83,7 @@ export function serviceChanges(observed: ClusterSnapshot, bundle: Bundle): Servi
   const adoptedServices = objects
     .filter((one) => keys.has(targetKey(one)) && isTopLevelWorkload(one))
     .filter((one) => bundle.project === undefined || projectOf(one) !== bundle.project)
-    .flatMap((one) => servicesOf(one, objects))
+    .flatMap((one) => recordedServicesOf(one, objects))
     .filter((service) => !recorded.some((one) => serviceKey(one) === serviceKey(service)));
   const previousServices = [...adoptedServices, ...recorded];
   const servicesInFiles = nextServices(bundle, observed);
@@ -118,7 +118,7 @@ export const isDeclaredInComposeFiles = ({ declared }: Bundle, name: string): bo
  * Returns the image's repository without a trailing service name, which Compose appends to the images that it builds.
  * For the service "web", the image "shop-web:1" gives "shop-".
  */
-export function imageRepositoryOf({ image, name }: RecordedService): string {
+export function repositoryWithoutServiceName({ image, name }: RecordedService): string {
   const repository = image.replace(/(:[^/]*)?(@.*)?$/, "").replaceAll("_", "-");
   return repository.endsWith(`-${name}`) ? repository.slice(0, -name.length) : repository;
 }
@@ -138,13 +138,13 @@ const dataKeysOf = (service: RecordedService) =>
  */
 function renamedFrom(
   next: RecordedService,
-  removedServices: readonly RecordedService[],
+  missingServices: readonly RecordedService[],
   added: readonly RecordedService[],
 ) {
   // `isRemoved` marks a service that an earlier deploy already removed. The other missing services are removed by this
   // deploy.
   const isOneAddedAndOneRemoved =
-    added.length === 1 && removedServices.filter(({ isRemoved }) => !isRemoved).length === 1;
+    added.length === 1 && missingServices.filter(({ isRemoved }) => !isRemoved).length === 1;
   const score = (old: RecordedService, candidate = next) => {
     const shares = (keysOf: (service: RecordedService) => string[]) =>
       keysOf(old).some((key) => keysOf(candidate).includes(key));
@@ -152,7 +152,7 @@ function renamedFrom(
     const isSameWorkload = old.workload === candidate.workload && old.namespace === candidate.namespace;
     const evidence: readonly [boolean, number][] = [
       [shares(dataKeysOf), 4],
-      [imageRepositoryOf(old) === imageRepositoryOf(candidate), 2],
+      [repositoryWithoutServiceName(old) === repositoryWithoutServiceName(candidate), 2],
       [isSameWorkload, 1],
       [shares(pathsOf), 1],
       [shares(settingsOf), 1],
@@ -161,5 +161,5 @@ function renamedFrom(
     return evidence.reduce((sum, [applies, weight]) => sum + (applies ? weight : 0), 0);
   };
   const isBestMatch = (old: RecordedService) => added.every((other) => score(old, other) <= score(old));
-  return removedServices.filter((old) => score(old) >= 2 && isBestMatch(old)).sort((a, b) => score(b) - score(a))[0];
+  return missingServices.filter((old) => score(old) >= 2 && isBestMatch(old)).sort((a, b) => score(b) - score(a))[0];
 }

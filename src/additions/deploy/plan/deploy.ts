@@ -14,7 +14,7 @@ import { emptiedValueHazards } from "./hazards/emptied_values.ts";
 import { missingConfigHazards } from "./hazards/in_use.ts";
 import { ownerHazards } from "./hazards/owner.ts";
 import { restrictionHazards } from "./hazards/restriction.ts";
-import { dataHandover } from "./hazards/writer.ts";
+import { planDataHandover } from "./hazards/writer.ts";
 import { oneOffHazardsForDeploy } from "./hazards/writer_one_off.ts";
 import { planPortHandover } from "./hazards/writer_ports.ts";
 import { leftoversOf, whyNotPruned } from "./leftovers.ts";
@@ -44,7 +44,7 @@ export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, op
   const deleteSteps = removalPlan.steps.filter((step) => step.type === "delete");
   const pruned = prunable.filter((one) => deleteSteps.some(({ target }) => target === one));
   // A handover lists the old objects that must be deleted before new workloads can use their data or ports.
-  const handovers = [dataHandover(comparison, leftovers, pruned), planPortHandover(comparison, leftovers, pruned)];
+  const handovers = [planDataHandover(comparison, leftovers, pruned), planPortHandover(comparison, leftovers, pruned)];
   const steps = orderedSteps(
     comparison,
     leftovers,

@@ -11,19 +11,19 @@ const withSpec = (object: AnyObject, fields: object): AnyObject => ({
   spec: { ...(isRecord(object.spec) ? object.spec : {}), ...fields },
 });
 
-const portsAndRoutes = (object: AnyObject) => [...externalPortsOf(object), ...routesOf(object)];
+const declaredPortsAndRoutes = (object: AnyObject) => [...externalPortsOf(object), ...routesOf(object)];
 
-function openPortsAndRoutes(object: AnyObject | undefined): string[] {
+function exposedPortsAndRoutes(object: AnyObject | undefined): string[] {
   if (object === undefined) return [];
   const ports = listAt(object, "spec", "ports").filter((one) => fieldOf(one, "targetPort") !== closedTargetPort);
-  return portsAndRoutes(withSpec(object, { ports }));
+  return declaredPortsAndRoutes(withSpec(object, { ports }));
 }
 
 export const opensPortOrRoute = (next: AnyObject, live: AnyObject | undefined): boolean =>
-  portsAndRoutes(next).some((one) => !openPortsAndRoutes(live).includes(one));
+  declaredPortsAndRoutes(next).some((one) => !exposedPortsAndRoutes(live).includes(one));
 
 export const closesPortOrRoute = (next: AnyObject, live: AnyObject): boolean =>
-  portsAndRoutes(live).some((one) => !portsAndRoutes(next).includes(one));
+  declaredPortsAndRoutes(live).some((one) => !declaredPortsAndRoutes(next).includes(one));
 
 /** Whether the only change to the Ingress's rules is that one rule's hostname becomes `domain`. */
 export function onlyRenamesHost(next: AnyObject, live: AnyObject, domain: string | undefined): boolean {

@@ -8,7 +8,7 @@ import { composeEnvironmentLabel } from "../../wherry_api/deploy/compose_label.t
 import { keyOf } from "../manifest.ts";
 import { routesOf } from "../record/exposure.ts";
 import { appliersOf, isGitManager, isRollbackManager } from "../record/managers.ts";
-import { imageVolumeClaims, servicesOf } from "../record/services.ts";
+import { imageVolumeClaims, recordedServicesOf } from "../record/services.ts";
 import { isKind, isServiceOf, projectOf, targetKey } from "../record/workloads.ts";
 import { type Comparison, isDeclaredInComposeFiles } from "./comparison.ts";
 import type { LiveObject } from "./plan.ts";
@@ -65,7 +65,8 @@ export function leftoversOf(comparison: Comparison): Leftovers {
   );
   const inactiveProfileWorkloads = workloads.filter(
     (one) =>
-      !superseded.includes(one) && servicesOf(one, []).some(({ name }) => isDeclaredInComposeFiles(bundle, name)),
+      !superseded.includes(one) &&
+      recordedServicesOf(one, []).some(({ name }) => isDeclaredInComposeFiles(bundle, name)),
   );
   const unusedImageVolumeClaims = imageVolumeClaims(projectObjects, namespace, project)
     .filter(({ service, workload, path, claim }) => {
@@ -85,10 +86,10 @@ export function leftoversOf(comparison: Comparison): Leftovers {
         ? possibleDependents
         : possibleDependents.slice(0, inactiveProfileWorkloads.length),
     );
-    const isWorkloadWithManifestName = bundle.manifests.some(
+    const isWorkloadStillNamedInFiles = bundle.manifests.some(
       (manifest) => manifest.name === one.name && workloads.includes(one),
     );
-    return recorded.has(targetKey(one)) && !classified.has(one) && !isStillNeeded && !isWorkloadWithManifestName;
+    return recorded.has(targetKey(one)) && !classified.has(one) && !isStillNeeded && !isWorkloadStillNamedInFiles;
   });
   return { superseded, obsoleteServicesAndIngresses, obsoletePolicies, oldEnvSecrets, orphans };
 }

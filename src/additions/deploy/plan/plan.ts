@@ -141,7 +141,7 @@ export interface RemovalRequest {
    * Keeps the Services, Ingresses, NetworkPolicies, ConfigMaps and Secrets, because the workloads are about to be
    * re-created.
    */
-  readonly keepsAttached?: boolean | undefined;
+  readonly keepsServicesAndConfig?: boolean | undefined;
   /** Whether Wherry forgets the app entirely, by also deleting its record and its stored source files and variables. */
   readonly forgets?: boolean | undefined;
   /** The IDs of the hazards that the user has confirmed. */

@@ -160,7 +160,7 @@ describe("removing a project", () => {
     identity: { type: "path", source: "./data" },
   });
 
-  test("deleting a project's volumes removes a host directory from the deployment record only if the Compose file still mounts it", () => {
+  test("when volumes are deleted, the deployment record still tracks a host directory that the Compose file no longer mounts", () => {
     const directory = bind({ type: "hostPath", path: "/srv/data", node: "n1" });
     const record = recordOf(projectObjects, { services: [dbService([directory])] });
     const mountsAfter = (declared: Mount) =>
@@ -223,7 +223,7 @@ describe("removing a project", () => {
 describe.each([
   ["the whole project", {}],
   ["one Compose service", { workloads: [ref(db)] }],
-  ["a workload that is requested without a project", { project: undefined, workloads: [ref(db)] }],
+  ["a workload that is specified without its project", { project: undefined, workloads: [ref(db)] }],
 ])("deleting the volumes of %s", (_, scope) => {
   const replaceObject = (objects: LiveObject[], other: LiveObject) =>
     objects.map((one) => (kindAndName(ref(one)) === kindAndName(ref(other)) ? other : one));

@@ -18,9 +18,9 @@ import { keyOf, type ObjectRef, refOf } from "../manifest.ts";
 import { accessRestrictionTypes } from "../record/exposure.ts";
 import type { DeploymentRecord, RecordedService } from "../record/record.ts";
 import { projectOf } from "../record/workloads.ts";
-import { savedFilesLabel, savedSettingsSecret } from "../route/protocol.ts";
+import { savedFilesLabel, savedSettingsSecretName } from "../route/protocol.ts";
 import { parseSavedObjects } from "../route/saved_files.ts";
-import { settingsIn } from "../saved_settings.ts";
+import { parseSettingsSecret } from "../saved_settings.ts";
 import { hazard } from "./comparison.ts";
 import type { Hazard } from "./hazard.ts";
 import type { ClusterSnapshot, KeptObject, LiveObject, Plan, RemovalRequest } from "./plan.ts";
@@ -51,7 +51,7 @@ export const noTrashNote = (claim: string) =>
 export function planRemoval(observed: ClusterSnapshot, request: RemovalRequest): Plan {
   const scope = scopeOf(observed, request);
   const claims = request.volumes ? claimsToDelete(scope) : { deleted: [], kept: [] };
-  const attached = request.keepsAttached ? { deleted: [], kept: [] } : attachedObjects(scope);
+  const attached = request.keepsServicesAndConfig ? { deleted: [], kept: [] } : attachedObjects(scope);
   const irreplaceable = attached.deleted.flatMap((one) => {
     const reason = reasonToKeepAttachedObject(scope, one);
     return reason === undefined ? [] : [{ object: refOf(one), reason }];
@@ -62,7 +62,7 @@ export function planRemoval(observed: ClusterSnapshot, request: RemovalRequest):
     ...savedFilesSecrets(scope, observed),
     ...claims.deleted,
   ];
-  const { steps, kept } = removalSteps(observed, candidates, [], { releasesClaims: true });
+  const { steps, kept } = removalSteps(observed, candidates, [], { orphansClaims: true });
   const deleted = steps.flatMap((step) => (step.type === "delete" ? [step.target] : []));
   return {
     steps,
@@ -141,7 +141,7 @@ const addedRestrictions = (one: LiveObject) =>
     : [];
 
 const isSettingsSecret = ({ project }: Scope, { kind, name }: Pick<ObjectRef, "kind" | "name">) =>
-  project !== undefined && kind === "Secret" && name === savedSettingsSecret(project);
+  project !== undefined && kind === "Secret" && name === savedSettingsSecretName(project);
 
 /**
  * Returns the reason to keep the object, if it holds something that the next deploy cannot re-create from the files.
@@ -156,7 +156,7 @@ function reasonToKeepAttachedObject(scope: Scope, one: LiveObject): string | und
   const isOrphanedByRollback = record?.objects.some((entry) => entry.isOrphan && isSettingsSecret(scope, entry));
   // Keep the saved variables even if the project has no PVCs left. An earlier removal may have moved its volumes to the
   // trash. If they are restored, their data may still depend on a variable, such as a database password.
-  const hasVariables = Object.keys(settingsIn(one.object)?.variables ?? {}).length > 0;
+  const hasVariables = Object.keys(parseSettingsSecret(one.object)?.variables ?? {}).length > 0;
   return hasVariables && !isOrphanedByRollback
     ? "the project's data may need its saved variables. The next deploy uses them"
     : undefined;
@@ -200,7 +200,7 @@ function savedFilesSecrets(
 function claimsToDelete(scope: Scope): Selection {
   const [deleted, kept]: [LiveObject[], KeptObject[]] = [[], []];
   for (const claim of ofKinds(scope.objects, "PersistentVolumeClaim").filter((one) => isClaimInScope(scope, one))) {
-    const reason = whyClaimStays(scope, claim);
+    const reason = reasonToKeepClaim(scope, claim);
     if (reason === undefined) deleted.push(claim);
     else kept.push({ object: refOf(claim), reason });
   }
@@ -245,7 +245,7 @@ function isClaimInScope(scope: Scope, claim: LiveObject): boolean {
   );
 }
 
-function whyClaimStays(scope: Scope, claim: LiveObject): string | undefined {
+function reasonToKeepClaim(scope: Scope, claim: LiveObject): string | undefined {
   const { request, record, project, workloads } = scope;
   const owners = project === undefined ? workloads.map(projectOf) : [project];
   const declared = declarationsOf(scope, claim);

@@ -31,36 +31,36 @@ export function removalSteps(
   observed: ClusterSnapshot,
   candidates: readonly LiveObject[],
   applied: readonly Manifest[] = [],
-  { releasesClaims = false }: { readonly releasesClaims?: boolean } = {},
+  { orphansClaims = false }: { readonly orphansClaims?: boolean } = {},
 ): RemovalSteps {
   const kept: KeptObject[] = [];
-  let deleted = [...new Map(candidates.map((one) => [targetKey(one), one])).values()];
+  let toDelete = [...new Map(candidates.map((one) => [targetKey(one), one])).values()];
   // Repeat until nothing changes, because a kept object may need other candidates.
   for (let count = -1; count !== kept.length; ) {
     count = kept.length;
-    const remaining = withoutDependents(observed.objects, deleted);
-    deleted = deleted.filter((candidate) => {
+    const remaining = remainingAfterDeleting(observed.objects, toDelete);
+    toDelete = toDelete.filter((candidate) => {
       const reason =
-        (releasesClaims ? undefined : dataOwnershipReason(observed, candidate)) ??
+        (orphansClaims ? undefined : whyDeletionLosesData(observed, candidate)) ??
         whyNeeded(observed, candidate, remaining, applied);
       if (reason !== undefined) kept.push({ object: refOf(candidate), reason });
       return reason === undefined;
     });
   }
-  const ordered = inDeletionOrder(deleted);
+  const ordered = inDeletionOrder(toDelete);
   const deletions = ordered.map((target, index): Step => {
     const after = prerequisites(target, ordered.slice(0, index), applied, observed).map(refOf);
     return { type: "delete", target, ...(after.length === 0 ? {} : { after }) };
   });
-  return { steps: [...ownerReferenceRemovalSteps(observed, deleted), ...deletions], kept };
+  return { steps: [...ownerReferenceRemovalSteps(observed, toDelete), ...deletions], kept };
 }
 
 /** Returns the objects that remain after `gone` is deleted and the garbage collector has deleted its dependents. */
-function withoutDependents(objects: readonly LiveObject[], gone: readonly LiveObject[]): readonly LiveObject[] {
+function remainingAfterDeleting(objects: readonly LiveObject[], gone: readonly LiveObject[]): readonly LiveObject[] {
   if (gone.length === 0) return objects;
   const keys = new Set(gone.map(targetKey));
   const others = objects.filter((one) => !keys.has(targetKey(one)));
-  return withoutDependents(
+  return remainingAfterDeleting(
     others,
     others.filter(({ object }) => gone.some((owner) => isOwnedBy(object, owner.object))),
   );
@@ -78,18 +78,18 @@ const hasDeleteRetentionPolicy = (owner: AnyObject) =>
 const deletesClaim = (owner: AnyObject, claim: AnyObject) =>
   isOwnedBy(claim, owner) || (hasDeleteRetentionPolicy(owner) && referencesObject(owner, claim));
 
-function dataOwnershipReason(observed: ClusterSnapshot, { object }: LiveObject): string | undefined {
+function whyDeletionLosesData(observed: ClusterSnapshot, { object }: LiveObject): string | undefined {
   const ownsData =
     hasDeleteRetentionPolicy(object) || claimsIn(observed).some((claim) => isOwnedBy(claim.object, object));
   return ownsData ? "its volumes would be deleted with it" : undefined;
 }
 
-function ownerReferenceRemovalSteps(observed: ClusterSnapshot, deleted: readonly LiveObject[]): Step[] {
-  const keys = new Set(deleted.map(targetKey));
+function ownerReferenceRemovalSteps(observed: ClusterSnapshot, toDelete: readonly LiveObject[]): Step[] {
+  const keys = new Set(toDelete.map(targetKey));
   return claimsIn(observed)
     .filter((claim) => !keys.has(targetKey(claim)))
     .flatMap((target): Step[] => {
-      const owners = deleted.filter(({ object }) => deletesClaim(object, target.object));
+      const owners = toDelete.filter(({ object }) => deletesClaim(object, target.object));
       const ownerUids = owners.flatMap(({ object }) => object.metadata?.uid ?? []);
       return ownerUids.length === 0 ? [] : [{ type: "release", target, ownerUids }];
     });
@@ -113,7 +113,7 @@ function whyNeeded(
   const appliedKeys = new Set(applied.map(targetKey));
   const isApplied = (one: LiveObject) => appliedKeys.has(targetKey(one));
   const current = remaining.filter((one) => !isObsoleteConsumer(one, object));
-  const unchanged = withoutDependents(current, objects.filter(isApplied));
+  const unchanged = remainingAfterDeleting(current, objects.filter(isApplied));
   const selectedWorkload = unchanged.find((one) => selects(object, one.object));
   if (selectedWorkload !== undefined) return `it applies to ${titleOf(selectedWorkload)}`;
   // The old pods of an updated workload still count as consumers. The rollout may stall, and those pods must then be
@@ -129,8 +129,8 @@ function whyNeeded(
  * of `candidate`, even if it refers to it. Always false if `candidate` is a Compose service's environment Secret,
  * because a rollback needs that Secret.
  */
-function isObsoleteConsumer({ object }: LiveObject, needed: AnyObject): boolean {
-  if (needed.metadata?.labels?.[composeEnvironmentLabel] !== undefined) return false;
+function isObsoleteConsumer({ object }: LiveObject, candidate: AnyObject): boolean {
+  if (candidate.metadata?.labels?.[composeEnvironmentLabel] !== undefined) return false;
   if (object.kind === "Pod") return ["Succeeded", "Failed"].includes(String(fieldOf(object, "status", "phase")));
   return object.kind === "ReplicaSet" && fieldOf(object, "spec", "replicas") === 0;
 }

@@ -195,7 +195,7 @@ class DataLocator {
     if (knownBacking?.type === "hostPath" && knownBacking.node !== undefined && isBind && backing.type === "claim")
       return knownBacking;
     if (backing.type !== "claim" || backing.isExternal) return backing;
-    return this.#reusableImageVolume(change, mount) ?? this.#withUnusedClaimName(identity, backing);
+    return this.#reusableImageVolume(change, mount) ?? this.#resolveClaimNameClash(identity, backing);
   }
 
   /**
@@ -279,7 +279,7 @@ class DataLocator {
    * - Otherwise, they are assumed to be the same volume with a changed definition (for example, `external` was added or
    *   removed). This volume then takes over the PVC with its data.
    */
-  #withUnusedClaimName(identity: DataIdentity, backing: Backing & { type: "claim" }): Backing {
+  #resolveClaimNameClash(identity: DataIdentity, backing: Backing & { type: "claim" }): Backing {
     const findDataOnClaim = (name: string) =>
       this.#knownData.find((one) => one.backing.type === "claim" && one.backing.name === name);
     const other = findDataOnClaim(backing.name)?.identity;

@@ -44,7 +44,7 @@ export function withRollingUpdates(observed: ClusterSnapshot, bundle: Bundle): B
     const withProbeAndPortName = isTemplateUnchanged(withProbe)
       ? withProbe
       : withNamedPort(withProbe, targetPorts(bundle, manifest.object));
-    const isRolling = mayUseRollingUpdate(observed, bundle, manifest, live);
+    const isRolling = shouldUseRollingUpdate(observed, bundle, manifest, live);
     const nonRollingManifest = needsStartupProbe(observed, bundle, manifest) ? withProbeAndPortName : manifest;
     const preferred = isRolling ? withRollingStrategy(withProbeAndPortName) : nonRollingManifest;
     // Adding or removing the probe restarts the pods. To avoid a needless restart, return whichever of the manifests
@@ -142,7 +142,7 @@ function wantsRollingUpdateAsBuiltService(
 }
 
 /** Whether the old and the new pod may run at the same time. */
-function mayUseRollingUpdate(
+function shouldUseRollingUpdate(
   observed: ClusterSnapshot,
   bundle: Bundle,
   manifest: Manifest,

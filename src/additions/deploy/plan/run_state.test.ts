@@ -121,7 +121,7 @@ test.each(planCases)("plans the steps for: %s", async (_, history, request, expe
   expect(groups.map((group) => group.map(({ type, target }) => `${type} ${target.name}`).join())).toEqual(expected);
 });
 
-test("does not re-run a finished Job after a renamed service has taken over its volume", async () => {
+test("rejects restarting a finished Job whose volume is now used by its renamed successor", async () => {
   const cluster = new Cluster();
   const finish: ScenarioStep = ({ objects }) =>
     void Object.assign(objects.get("/apis/batch/v1/namespaces/shop/jobs/db") ?? {}, {

@@ -66,8 +66,8 @@ export function planRunState(observed: ClusterSnapshot, request: RunRequest): Ru
     (one) => one.namespace === namespace && isServiceOf(objectName(project), one),
   );
   const requestedWorkloads = projectWorkloads.filter(({ name }) => request.workloads?.includes(name) ?? true);
-  const replaced = action === "stop" || request.workloads ? [] : replacedOrphans(observed, requestedWorkloads);
-  const selectedWorkloads = requestedWorkloads.filter((one) => !replaced.some(({ orphan }) => orphan === one));
+  const skippedOrphans = action === "stop" || request.workloads ? [] : replacedOrphans(observed, requestedWorkloads);
+  const selectedWorkloads = requestedWorkloads.filter((one) => !skippedOrphans.some(({ orphan }) => orphan === one));
   const podsOf = ({ object }: LiveObject) =>
     observed.objects.filter((one) => isKind(one, "Pod") && isOwnedBy(one.object, object));
   const hasExited = (one: LiveObject) => podsOf(one).length > 0 && podsOf(one).every((pod) => isFinished(pod.object));
@@ -109,7 +109,7 @@ export function planRunState(observed: ClusterSnapshot, request: RunRequest): Ru
         .filter((one) => isKind(one, "Job") && replacesPods(one) && lastApplied(one.object) === undefined)
         .map(({ name }) => `${name} cannot run again without its file. Use: wherry compose up`),
     ],
-    notes: replaced.map(
+    notes: skippedOrphans.map(
       ({ orphan, successor }) =>
         `${orphan.name} is not started, because it is no longer in the files, and ${successor.name} has its data`,
     ),
@@ -152,8 +152,10 @@ function inStartOrder(workloads: readonly LiveObject[]): LiveObject[][] {
   if (workloads.length === 0) return [];
   const hasPendingDependency = ({ object }: LiveObject) =>
     workloads.some(({ name }) => Object.hasOwn(dependenciesOf(object), name));
-  const first = workloads.filter((one) => !hasPendingDependency(one));
-  return first.length === 0 ? [[...workloads]] : [first, ...inStartOrder(workloads.filter(hasPendingDependency))];
+  const firstGroup = workloads.filter((one) => !hasPendingDependency(one));
+  return firstGroup.length === 0
+    ? [[...workloads]]
+    : [firstGroup, ...inStartOrder(workloads.filter(hasPendingDependency))];
 }
 
 function imagesOf({ object: pod }: LiveObject): RunningImage[] {

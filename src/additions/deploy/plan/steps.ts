@@ -58,7 +58,7 @@ export function orderedSteps(
     ...earlyDeletions.filter((one) => !isTopLevelWorkload(one)).map(deleteStep),
     ...closingSteps,
     ...earlyDeletions.filter(isTopLevelWorkload).map(deleteStep),
-    ...applyStepsWithPublishingLast(comparison, inApplyOrder(remaining)),
+    ...stepsWithWorkloadsBeforeExposure(comparison, withNetworkPoliciesFirst(remaining)),
     ...lateDeletions.map((step) => ({ ...step, after: [...manifestsToApply.map(refOf), ...(step.after ?? [])] })),
   ];
 }
@@ -85,7 +85,7 @@ function workloadsExposedBy({ bundle, manifestsToApply, liveOf }: Comparison, ma
  * Returns the apply steps, reordered so that a new port or route opens only after the workloads behind it are updated.
  * If it opened earlier, it could expose an old version of the app that has no authentication.
  */
-function applyStepsWithPublishingLast(comparison: Comparison, manifests: readonly Manifest[]): Step[] {
+function stepsWithWorkloadsBeforeExposure(comparison: Comparison, manifests: readonly Manifest[]): Step[] {
   const steps = manifests.map((manifest) => ({ manifest, exposedWorkloads: workloadsExposedBy(comparison, manifest) }));
   // Adding 0.5 sorts a Service or Ingress directly after the last workload that it exposes.
   const position = ({ manifest, exposedWorkloads }: (typeof steps)[number]) =>
@@ -111,7 +111,7 @@ function closingStep(comparison: Comparison, manifest: Manifest): Step | undefin
  * Moves NetworkPolicies before the first workload, Ingress or externally reachable Service. All other manifests keep
  * their order.
  */
-function inApplyOrder(manifests: readonly Manifest[]): Manifest[] {
+function withNetworkPoliciesFirst(manifests: readonly Manifest[]): Manifest[] {
   const first = manifests.findIndex((one) => isTopLevelWorkload(one) || isExternallyExposed(one));
   const rest = first < 0 ? [] : manifests.slice(first);
   const isPolicy = (one: Manifest) => isKind(one, "NetworkPolicy");
@@ -129,12 +129,12 @@ function inApplyOrder(manifests: readonly Manifest[]): Manifest[] {
 function needsPull(
   { bundle, changes, liveOf }: Comparison,
   manifest: Manifest,
-  stopped: readonly LiveObject[],
+  earlyDeletions: readonly LiveObject[],
 ): boolean {
   if (!isTopLevelWorkload(manifest)) return false;
   if (bundle.project === undefined && !isKind(manifest, "Deployment", "StatefulSet")) return false;
   const live = liveOf(manifest);
-  const replaced = stopped.filter((one) => isTopLevelWorkload(one) && (live === undefined || one === live));
+  const replaced = earlyDeletions.filter((one) => isTopLevelWorkload(one) && (live === undefined || one === live));
   const isRolling =
     isKind(manifest, "Deployment") &&
     [manifest, live].every((one) => fieldOf(one?.object, "spec", "strategy", "type") !== "Recreate");

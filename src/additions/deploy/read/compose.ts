@@ -40,7 +40,7 @@ export async function readCompose(input: DeployInput, paths: readonly string[]):
     return failedRead(withFileLocation(withRelativePaths(error.message).replace(/:$/, ""), texts));
   });
   const includedYamlTexts = [...files.texts].flatMap(([path, text]) => (/\.ya?ml$/.test(path) ? [text] : []));
-  const missingRequiredFiles = [...files.missingTexts].filter((path) => result.problem?.includes(path));
+  const missingRequiredFiles = [...files.missingTextPaths].filter((path) => result.problem?.includes(path));
   return {
     ...result,
     variables: variablesIn([...texts.values(), ...includedYamlTexts], files.texts.get(envFile) ?? ""),

@@ -42,13 +42,13 @@ export function generatedValues(
   const wouldShadowUserValue = (name: string) =>
     userSetNames.has(canonicalVariableName(name)) && (canonicalVariableName(name) !== name || !userValues[name]);
   const values = Object.fromEntries(Object.entries(stored).filter(([name]) => !wouldShadowUserValue(name)));
-  const domainsWithHostname = Object.keys(values).map(canonicalVariableName);
+  const canonicalNamesWithValue = Object.keys(values).map(canonicalVariableName);
   for (const { name, generate } of variables) {
     if (generate === undefined || userSetNames.has(canonicalVariableName(name)) || values[name]) continue;
     const generator = coolifyGeneratorOf(name);
     if (generator !== undefined && previouslySetNames.includes(name)) continue;
     if (generator !== undefined) values[name] = randomValue(generator, random);
-    else if (/^\d+(\.\d+){3}$/.test(address ?? "") && !domainsWithHostname.includes(canonicalVariableName(name))) {
+    else if (/^\d+(\.\d+){3}$/.test(address ?? "") && !canonicalNamesWithValue.includes(canonicalVariableName(name))) {
       const label = name.replace(/^SERVICE_[A-Z]+_|_\d+$/g, "").toLowerCase();
       const nameParts = label.match(/[a-z0-9]+/g) ?? ["app"];
       const host = `${nameParts.join("-").slice(0, 50)}-${nameSuffix(random, 8)}.${address}.sslip.io`;
@@ -56,7 +56,7 @@ export function generatedValues(
       // Equivalent variables, such as SERVICE_URL_APP and SERVICE_FQDN_APP, share this hostname. Variables with
       // different ports, such as SERVICE_URL_APP_80 and SERVICE_URL_APP_3000, each get their own.
       if (!variables.some((other) => isSameDomainWithDifferentPort(name, other.name)))
-        domainsWithHostname.push(canonicalVariableName(name));
+        canonicalNamesWithValue.push(canonicalVariableName(name));
     }
   }
   return values;

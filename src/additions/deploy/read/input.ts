@@ -135,7 +135,7 @@ export const limits = {
 } as const;
 
 /** Returns an error message if the tree is too large or has an invalid path. */
-export function treeProblem(files: FileTree): string | undefined {
+export function fileTreeProblem(files: FileTree): string | undefined {
   if (files.size > limits.files) return `there are ${files.size} files, and the limit is ${limits.files}`;
   let size = 0;
   for (const [path, { bytes }] of files) {

@@ -1,15 +1,15 @@
 import { anyObject } from "../../../client/rest/object.ts";
 import { isRecord } from "../../../lib/record.ts";
-import { yamlDocuments } from "../../../lib/yaml/documents.ts";
+import { parseYamlDocuments } from "../../../lib/yaml/documents.ts";
 import { DeployError } from "../context.ts";
 import { locationOf } from "../location.ts";
-import { serverFields } from "../manifest.ts";
+import { serverManagedMetadataFields } from "../manifest.ts";
 import type { ParsedObject } from "./input.ts";
 import { fieldLines, itemLines } from "./lines.ts";
 
 /** Parses the objects in a YAML or JSON file, expanding Lists. Throws DeployError if any object is malformed. */
 export async function readManifests(source: string, text: string): Promise<ParsedObject[]> {
-  const documents = await yamlDocuments(text).catch((error: unknown) => {
+  const documents = await parseYamlDocuments(text).catch((error: unknown) => {
     // The YAML library throws ReferenceError for an undefined alias and for too many aliases.
     if (error instanceof ReferenceError) throw new DeployError(`${source} is not valid YAML: ${error.message}`);
     throw error;
@@ -51,6 +51,6 @@ function validateManifest(source: string, value: unknown, lines: Record<string, 
   }
   for (const field of ["labels", "annotations"])
     if (!isRecord(metadata[field] ?? {})) throw errorAt(`metadata.${field}`, `metadata.${field} must be a map`);
-  const userMetadata = Object.entries(metadata).filter(([field]) => !serverFields.includes(field));
+  const userMetadata = Object.entries(metadata).filter(([field]) => !serverManagedMetadataFields.includes(field));
   return { source, object: anyObject({ ...value, metadata: Object.fromEntries(userMetadata) }), lines };
 }

@@ -1,6 +1,6 @@
 import { DeployError } from "../context.ts";
 import { readCompose, readDockerfileApp } from "./compose.ts";
-import { type DeployInput, failedRead, limits, type ParsedObject, type ReadResult, treeProblem } from "./input.ts";
+import { type DeployInput, failedRead, fileTreeProblem, limits, type ParsedObject, type ReadResult } from "./input.ts";
 import { readManifests } from "./manifests.ts";
 import { selectInput } from "./select.ts";
 import { decodeUtf8 } from "./text.ts";
@@ -11,7 +11,7 @@ import { decodeUtf8 } from "./text.ts";
  */
 export async function readInput(input: DeployInput): Promise<ReadResult> {
   try {
-    const problem = treeProblem(input.files);
+    const problem = fileTreeProblem(input.files);
     if (problem !== undefined) return failedRead(problem);
     const { type, paths, notes, isDockerfileApp } = selectInput(input);
     const result = isDockerfileApp

@@ -16,7 +16,7 @@ export interface Selection {
 }
 
 /** The directory has no Compose file, and no manifests that can be applied as they are. */
-class NothingToApply extends DeployError {}
+class NothingToApplyError extends DeployError {}
 
 const typeDescriptions = { compose: "is a Compose project", manifests: "consists of manifests" };
 
@@ -64,7 +64,7 @@ export function selectInput({ files, paths = [], type, isDockerfileApp, host }: 
     if (host) throw new DeployError(`both ${dockerfile} and ${first} could be deployed: give one of them as the path`);
     return { ...selection, notes: [`${first} is deployed. To deploy ${dockerfile} instead, give it as the path`] };
   } catch (error) {
-    if (error instanceof NothingToApply) return selectDockerfile();
+    if (error instanceof NothingToApplyError) return selectDockerfile();
     throw error;
   }
 }
@@ -112,7 +112,7 @@ function selectDirectory(files: FileTree, directory: string, requiredType: Input
   );
   const helmOrKustomizeFile = candidates.find((path) => /(^|\/)(kustomization\.ya?ml|Chart\.yaml)$/.test(path));
   if (helmOrKustomizeFile !== undefined && requiredType !== "compose")
-    throw new NothingToApply(
+    throw new NothingToApplyError(
       `${helmOrKustomizeFile} needs ${helmOrKustomizeFile.endsWith("Chart.yaml") ? "Helm" : "Kustomize"}, which Wherry does not run: deploy the rendered manifests instead`,
     );
   const composeFiles = mainComposeFile === undefined ? [] : existingPaths([...composeFileNames, ...overrideFileNames]);
@@ -138,7 +138,7 @@ function selectDirectory(files: FileTree, directory: string, requiredType: Input
   if (detectedComposeFiles.length === 1)
     return { type: "compose", paths: detectedComposeFiles, notes: [], isGuessed: true };
   if (detectedComposeFiles.length === 0)
-    throw new NothingToApply(`there is no Compose file and no manifest in ${location}, and no Dockerfile either`);
+    throw new NothingToApplyError(`there is no Compose file and no manifest in ${location}, and no Dockerfile either`);
   throw new DeployError(
     `there are several Compose files (${detectedComposeFiles.slice(0, 5).join(", ")}): name the one to deploy${files.has(`${prefix}Dockerfile`) ? ", or the Dockerfile" : ""}`,
   );

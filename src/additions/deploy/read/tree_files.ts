@@ -32,7 +32,7 @@ export class TreeFiles implements ProjectFiles, LocalDirectories {
   /** The files and directories that were mounted. */
   readonly #mounted = new Set<string>();
   /** The relative paths that `readText` did not find. */
-  readonly missingTexts = new Set<string>();
+  readonly missingTextPaths = new Set<string>();
   /** The relative paths that were mounted but have no files in the tree. */
   readonly missingMounts = new Set<string>();
   readonly #tree: FileTree;
@@ -44,7 +44,7 @@ export class TreeFiles implements ProjectFiles, LocalDirectories {
   async readText(path: string): Promise<string | undefined> {
     const name = toRelativePath(path);
     const file = this.#tree.get(name);
-    if (file === undefined) return void this.missingTexts.add(name);
+    if (file === undefined) return void this.missingTextPaths.add(name);
     // Only YAML and JSON must be valid UTF-8. The other files are env files, whose comments may use another encoding.
     // The env file parser validates the values itself.
     const text = /\.(ya?ml|json)$/.test(name) ? decodeUtf8(name, file.bytes) : new TextDecoder().decode(file.bytes);
@@ -71,7 +71,7 @@ export class TreeFiles implements ProjectFiles, LocalDirectories {
   }
 
   get requestedPaths(): string[] {
-    return [...this.texts.keys(), ...this.missingTexts, ...this.#mounted];
+    return [...this.texts.keys(), ...this.missingTextPaths, ...this.#mounted];
   }
 
   isUsed(path: string): boolean {

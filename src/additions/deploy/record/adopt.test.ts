@@ -3,7 +3,7 @@ import { Cluster, service } from "../plan/cluster.test_support.ts";
 import { writeRecordFromBundle } from "./adopt.ts";
 import { readRecord } from "./store.ts";
 
-test("if an older Wherry version left a generated variable empty, the new deployment record does not list it as set", async () => {
+test("a deployment record for an app from an older Wherry version does not mark a still-empty generated variable as set", async () => {
   const cluster = new Cluster();
   const appWithPassword = (value: string) => ({
     services: service("db", `environment: ["PW=${value}"]`),

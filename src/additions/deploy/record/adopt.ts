@@ -9,7 +9,7 @@ import type { DeployContext } from "../context.ts";
 import { keyOf } from "../manifest.ts";
 import { planDeploy } from "../plan/deploy.ts";
 import type { ClusterSnapshot, LiveObject, PlanOptions } from "../plan/plan.ts";
-import { missingAppliedByAnnotation } from "./membership.ts";
+import { appliedByAnnotationToAdd } from "./membership.ts";
 import { observe } from "./observe.ts";
 import type { DeploymentId, DeploymentRecord, Owner } from "./record.ts";
 import { ignoreForbiddenOrNotFound, readRecord, writeRecord } from "./store.ts";
@@ -36,10 +36,13 @@ export async function writeRecordFromBundle(writer: Writer, bundle: Bundle, opti
  * project. The workloads' label holds only the normalized name, such as "my-app". If `expectedName` is another spelling
  * of that name, such as "my_app", that spelling is returned.
  */
-export function commonProjectName(objects: readonly LiveObject[], expected: string | undefined): string | undefined {
+export function commonProjectName(
+  objects: readonly LiveObject[],
+  expectedName: string | undefined,
+): string | undefined {
   const [label, ...others] = objects.filter(isTopLevelWorkload).map(projectOf);
   if (others.some((one) => one !== label)) return undefined;
-  return expected !== undefined && objectName(expected) === label ? expected : label;
+  return expectedName !== undefined && objectName(expectedName) === label ? expectedName : label;
 }
 
 /**
@@ -50,13 +53,13 @@ export async function writeRecordFromLiveObjects(
   writer: Writer,
   id: DeploymentId,
   owner: Owner,
-  previous: PlanOptions["previous"],
+  previouslyApplied: PlanOptions["previous"],
 ): Promise<void> {
   if ((await readRecord(writer.api, id)) !== undefined) return;
   const { type, name, namespace } = id;
   const names = type === "compose" ? { project: objectName(name), projectName: name } : { name };
   const bundle = { ...names, namespace, owner, manifests: [], services: [], declared: [], notes: [] };
-  const observed = await observe(writer.api, bundle, { previous });
+  const observed = await observe(writer.api, bundle, { previous: previouslyApplied });
   await annotateAndWriteRecord(writer, observed, observed.record);
 }
 
@@ -68,7 +71,7 @@ async function annotateAndWriteRecord(
   if (record === undefined) return;
   const keys = new Set(record.objects.map(keyOf));
   for (const live of objects.filter((one) => keys.has(targetKey(one)))) {
-    const annotations = missingAppliedByAnnotation(record.id, live, live.object);
+    const annotations = appliedByAnnotationToAdd(record.id, live, live.object);
     if (annotations === undefined) continue;
     await api
       .json({

@@ -10,7 +10,7 @@ import type { LiveObject } from "../plan/plan.ts";
 import { isOwnedBy, podTemplateOf } from "../plan/usage.ts";
 import { appliersOf, isGitManager } from "./managers.ts";
 import { isMemberOf } from "./membership.ts";
-import { derivedProjectName } from "./project_name.ts";
+import { findOriginalProjectName } from "./project_name.ts";
 import type {
   DeploymentId,
   DeploymentRecord,
@@ -20,7 +20,7 @@ import type {
   RecordedObject,
   RecordedService,
 } from "./record.ts";
-import { imageVolumeClaims, isSameBacking, serviceKey, servicesOf, withImageVolumes } from "./services.ts";
+import { imageVolumeClaims, isSameBacking, recordedServicesOf, serviceKey, withImageVolumes } from "./services.ts";
 import { findByKindAndName, isKind, isServiceOf, isTopLevelWorkload, projectOf, targetKey } from "./workloads.ts";
 
 export interface RecordInputs {
@@ -49,7 +49,9 @@ export function currentRecord(inputs: RecordInputs): DeploymentRecord | undefine
   const data = (stored?.data ?? []).filter((one) => dataExists(one.backing, id.namespace));
   const claims = imageVolumeClaims(objects, id.namespace, project);
   const running = workloads
-    .flatMap((workload) => servicesOf(workload, objects).map((service) => withHostPathNode(service, workload, objects)))
+    .flatMap((workload) =>
+      recordedServicesOf(workload, objects).map((service) => withHostPathNode(service, workload, objects)),
+    )
     .map((service) => withStoredFields(service, stored?.services ?? [], data));
   const isRunning = (service: RecordedService) =>
     running.some((one) =>
@@ -78,7 +80,7 @@ export function currentRecord(inputs: RecordInputs): DeploymentRecord | undefine
       ...id,
       name:
         (project &&
-          derivedProjectName(
+          findOriginalProjectName(
             project,
             nameSources.map(({ object }) => object),
           )) ||

@@ -57,9 +57,11 @@ const accessAnnotations: Readonly<Record<string, RegExp>> = {
 /** Returns the types of access restriction that an Ingress's annotations configure. */
 export function accessRestrictionTypes(annotations: Readonly<Record<string, string>> | null | undefined): string[] {
   const entries = Object.entries(annotations ?? {}).filter(([, value]) => value);
-  return Object.entries(accessAnnotations).flatMap(([rule, pattern]) =>
-    entries.some(([key, value]) => pattern.test(key) && !(rule === "allow-list" && allowsAllAddresses(value)))
-      ? [rule]
+  return Object.entries(accessAnnotations).flatMap(([restrictionType, pattern]) =>
+    entries.some(
+      ([key, value]) => pattern.test(key) && !(restrictionType === "allow-list" && allowsAllAddresses(value)),
+    )
+      ? [restrictionType]
       : [],
   );
 }

@@ -15,13 +15,13 @@ async function deploy(cluster: Cluster, version: AppVersion): Promise<Deployment
 
 const cases = ["bank", "shop"].flatMap((namespace) =>
   [undefined, "git"].flatMap((source) =>
-    [false, true].map((hasSecretInSameNamespace) => ({ namespace, source, hasSecretInSameNamespace })),
+    [false, true].map((hasSecretInVictimNamespace) => ({ namespace, source, hasSecretInVictimNamespace })),
   ),
 );
 
 test.each(cases)(
   "a forged deployment record cannot claim another deployment's object, even with the right UID: %j",
-  async ({ namespace, source, hasSecretInSameNamespace }) => {
+  async ({ namespace, source, hasSecretInVictimNamespace }) => {
     const cluster = new Cluster();
     // The deployment shop/shop (namespace/name) forges its record. The victim shares either its namespace (shop/books)
     // or its name (bank/shop).
@@ -37,7 +37,7 @@ test.each(cases)(
       return {
         ...original,
         manifests: original.manifests.map((one) =>
-          hasSecretInSameNamespace && one.name === "keys" ? { ...one, namespace } : one,
+          hasSecretInVictimNamespace && one.name === "keys" ? { ...one, namespace } : one,
         ),
       };
     };

@@ -35,7 +35,7 @@ export function isMemberOf(id: DeploymentId, live: LiveObject): boolean {
  * Returns the annotation to add so that the target is marked as part of the deployment, or undefined if none is needed.
  * `live` is undefined for a new object.
  */
-export function missingAppliedByAnnotation(
+export function appliedByAnnotationToAdd(
   id: DeploymentId | undefined,
   target: Target,
   live: AnyObject | undefined,

@@ -79,11 +79,11 @@ export async function observe(api: RestClient, bundle: Bundle, options: PlanOpti
   const live = new LiveObjects(api);
   const namespaces = namespacesOf(manifests);
   const labelSelectors = project === undefined ? [] : [`${composeProjectLabel}=${project}`];
-  const [{ stored, others }] = await Promise.all([
+  const [{ stored: storedRecord, others }] = await Promise.all([
     readRecords(api, id, namespaces, owner),
     live.list(namespaces.flatMap((namespace) => listRequestsFor(namespace, labelSelectors))),
   ]);
-  const previousTargets = await targetsOf(api, [...(stored?.objects ?? []), ...(previous ?? [])]);
+  const previousTargets = await targetsOf(api, [...(storedRecord?.objects ?? []), ...(previous ?? [])]);
   const oldNamespaces = namespacesOf(previousTargets).filter((namespace) => !namespaces.includes(namespace));
   await live.list(oldNamespaces.flatMap((namespace) => listRequestsFor(namespace, [])));
   const targetKeys = new Set([...manifests, ...previousTargets].map(targetKey));
@@ -92,13 +92,13 @@ export async function observe(api: RestClient, bundle: Bundle, options: PlanOpti
     ...manifests,
     ...previousTargets,
     ...workloads.flatMap(referencedConfigObjects),
-    ...namespaceToRead(id, stored),
+    ...namespaceToRead(id, storedRecord),
   ]);
   const { objects, unreadable } = live;
-  const knownRecords = withoutForeignObjects([...others, ...(stored ? [stored] : [])], objects);
+  const knownRecords = withoutForeignObjects([...others, ...(storedRecord ? [storedRecord] : [])], objects);
   const derivedRecords = await deriveMissingSourceRecords(api, bundle, objects, knownRecords, previous);
   const ownSourceRecord = derivedRecords.find((one) => isSameRecord(one.id, id));
-  const record = id && currentRecord({ id, stored: stored ?? ownSourceRecord, objects, previous, owner });
+  const record = id && currentRecord({ id, stored: storedRecord ?? ownSourceRecord, objects, previous, owner });
   return {
     record,
     otherRecords: [
@@ -120,15 +120,15 @@ export async function observeRemoval(api: RestClient, request: RemovalRequest): 
   const id: DeploymentId | undefined =
     project === undefined ? undefined : { type: "compose", name: project, namespace };
   const live = new LiveObjects(api);
-  const [{ stored, others }] = await Promise.all([
+  const [{ stored: storedRecord, others }] = await Promise.all([
     readRecords(api, id, [namespace], undefined),
     live.list(listRequestsFor(namespace, [composeProjectLabel, environmentOwnerLabel, savedFilesLabel])),
   ]);
   const kindsToRemove = workloads ?? [deploymentKind, daemonSetKind, jobKind];
   requireListPermission(live, namespace, [...kindsToRemove, ...(volumes ? [persistentVolumeClaimKind] : [])]);
-  await live.get(namespaceToRead(id, stored));
+  await live.get(namespaceToRead(id, storedRecord));
   const { objects, unreadable } = live;
-  const record = id && currentRecord({ id, stored, objects });
+  const record = id && currentRecord({ id, stored: storedRecord, objects });
   return { record, otherRecords: withoutForeignObjects(others, objects), objects, unreadable };
 }
 

@@ -14,7 +14,7 @@ const networkLabel = /^network\.compose\.wherry\.io\/(.+)$/;
  * annotation, or from a workload's network labels, whose keys end in "<project>_<network>". Returns undefined if none
  * of the objects has the original name.
  */
-export function derivedProjectName(project: string, objects: readonly AnyObject[]): string | undefined {
+export function findOriginalProjectName(project: string, objects: readonly AnyObject[]): string | undefined {
   const names = objects.flatMap((object) => {
     if (object.kind === "Namespace") return object.metadata?.annotations?.[projectNameAnnotation] ?? [];
     return Object.keys(podTemplateOf(object)?.labels ?? {}).flatMap((key) => {

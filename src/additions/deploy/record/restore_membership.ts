@@ -2,7 +2,7 @@ import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { isConflict } from "../../../kinds/meta/status_error.ts";
 import type { DeployContext } from "../context.ts";
 import { keyOf, type ObjectRef } from "../manifest.ts";
-import { appliedByAnnotation, missingAppliedByAnnotation } from "./membership.ts";
+import { appliedByAnnotation, appliedByAnnotationToAdd } from "./membership.ts";
 import { observeObjects } from "./observe.ts";
 import type { DeploymentId } from "./record.ts";
 import { ignoreForbiddenOrNotFound } from "./store.ts";
@@ -24,7 +24,7 @@ export async function restoreMembershipAnnotations(
   const uids = new Map(applied.map((one) => [keyOf(one), one.uid]));
   for (const live of await observeObjects(api, applied)) {
     const { uid, resourceVersion, annotations: currentAnnotations } = live.object.metadata ?? {};
-    const annotations = missingAppliedByAnnotation(id, live, live.object);
+    const annotations = appliedByAnnotationToAdd(id, live, live.object);
     const belongsToADeployment =
       currentAnnotations?.[appliedByAnnotation] !== undefined || projectOf(live) !== undefined;
     // If the object's UID has changed and it is already marked as a member of some deployment, leave it alone. Another

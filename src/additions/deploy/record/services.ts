@@ -154,18 +154,19 @@ export function withImageVolumes(service: RecordedService, claims: readonly Imag
  * Returns one entry per container. `objects` supplies the related Services, Ingresses, NetworkPolicies, Secrets and
  * ConfigMaps.
  */
-export function servicesOf(workload: LiveObject, objects: readonly LiveObject[]): RecordedService[] {
+export function recordedServicesOf(workload: LiveObject, objects: readonly LiveObject[]): RecordedService[] {
   const { namespace, name, object } = workload;
   const sameNamespace = objects.filter((one) => one.namespace === namespace);
   const selectingObjects = sameNamespace.filter(
     (one) => isKind(one, "Service", "NetworkPolicy") && selects(one.object, object),
   );
-  const services = selectingObjects.filter((one) => isKind(one, "Service"));
+  const kubernetesServices = selectingObjects.filter((one) => isKind(one, "Service"));
   const ingresses = sameNamespace.filter(
-    (one) => isKind(one, "Ingress") && services.some((service) => backendNames(one.object).includes(service.name)),
+    (one) =>
+      isKind(one, "Ingress") && kubernetesServices.some((service) => backendNames(one.object).includes(service.name)),
   );
   const restrictions = [
-    ...selectingObjects.filter((one) => !services.includes(one)).map((one) => `policy:${one.name}`),
+    ...selectingObjects.filter((one) => !kubernetesServices.includes(one)).map((one) => `policy:${one.name}`),
     ...ingresses.flatMap((one) =>
       routesOf(one.object).flatMap((route) =>
         accessRestrictionTypes(one.object.metadata?.annotations).map((rule) => `route:${route}:${rule}`),
@@ -173,7 +174,7 @@ export function servicesOf(workload: LiveObject, objects: readonly LiveObject[])
     ),
   ];
   const declaredContainers = projectOf(workload) === undefined ? undefined : composeContainers(workload);
-  const isScaled = (replicasOf(object) || replicasOf(lastApplied(object) ?? {})) > 1;
+  const hasSeveralReplicas = (replicasOf(object) || replicasOf(lastApplied(object) ?? {})) > 1;
   return containersOf(object)
     .filter((container) => declaredContainers === undefined || Object.hasOwn(declaredContainers, container.name ?? ""))
     .map((container) => ({
@@ -182,8 +183,8 @@ export function servicesOf(workload: LiveObject, objects: readonly LiveObject[])
       namespace,
       image: String(container.image ?? ""),
       mounts: mountsOf(workload, container),
-      ...(isScaled ? { isScaled } : {}),
-      ports: [workload, ...services].flatMap((one) => externalPortsOf(one.object)).sort(),
+      ...(hasSeveralReplicas ? { isScaled: hasSeveralReplicas } : {}),
+      ports: [workload, ...kubernetesServices].flatMap((one) => externalPortsOf(one.object)).sort(),
       routes: ingresses.flatMap((one) => routesOf(one.object)).sort(),
       restrictions: restrictions.toSorted(),
       variables: [...variablesOf(container, namespace, sameNamespace)].flatMap(([key, value]) =>

@@ -15,7 +15,11 @@ export function decodedDataOf(object: AnyObject): Map<string, string> {
       return [key, isEncoded ? Buffer.from(text, "base64").toString() : text];
     });
   const data = entries("data", object.kind === "Secret");
-  return new Map([...data, ...entries("binaryData", true), ...entries("stringData", false)]);
+  return new Map([
+    ...data,
+    ...entries("binaryData", /* isEncoded */ true),
+    ...entries("stringData", /* isEncoded */ false),
+  ]);
 }
 
 export interface KeyReference {

@@ -10,7 +10,7 @@ import { podTemplateOf, referencesObject } from "../plan/usage.ts";
 import { decodedDataOf, keyReferenceOf } from "../record/variables.ts";
 import { containersOf, findByKindAndName, isKind } from "../record/workloads.ts";
 
-export const isConfig = (one: LiveObject): boolean => isKind(one, "ConfigMap", "Secret");
+export const isConfigMapOrSecret = (one: LiveObject): boolean => isKind(one, "ConfigMap", "Secret");
 
 /** `liveObjects` must include the workloads, ConfigMaps and Secrets. */
 export function workloadsWithChangedConfig(
@@ -18,7 +18,9 @@ export function workloadsWithChangedConfig(
   liveObjects: readonly LiveObject[],
 ): Manifest[] {
   const liveOf = ({ kind, namespace, name }: Manifest) => findByKindAndName(liveObjects, kind.kind, namespace, name);
-  const changes = manifests.filter(isConfig).map((config) => ({ config, keys: changedKeys(config, liveOf(config)) }));
+  const changes = manifests
+    .filter(isConfigMapOrSecret)
+    .map((config) => ({ config, keys: changedKeys(config, liveOf(config)) }));
   return manifests
     .filter((one) => isKind(one, "Deployment", "StatefulSet", "DaemonSet") && liveOf(one) !== undefined)
     .filter((workload) => changes.some(({ config, keys }) => keys.length > 0 && readsAnyKey(workload, config, keys)));

@@ -9,7 +9,7 @@ import { hasProblem } from "../../diagnosis/diagnosis.ts";
 import type { ApplyResult } from "../apply.ts";
 import type { Bundle } from "../bundle.ts";
 import type { DeployContext } from "../context.ts";
-import { imagesRecordedAtStop } from "../execute/pinned_images.ts";
+import { stopRecordOf } from "../execute/pinned_images.ts";
 import { keyOf, type ObjectRef, refOf, type Target } from "../manifest.ts";
 import { ignoreForbiddenOrNotFound } from "../record/store.ts";
 import { minReadyDurationMs } from "../workload_status.ts";
@@ -33,7 +33,7 @@ export interface ConcludeOptions extends Pick<ReleaseOrigin, "via" | "user"> {
   readonly variables?: Readonly<Record<string, string>> | undefined;
 }
 
-interface Recovery {
+interface RollbackResult {
   /** The number of the restored release. Set only if its workloads are ready. */
   readonly rolledBackTo?: number;
   /** The reason why the deploy was not rolled back, as a clause that follows "because". */
@@ -42,7 +42,7 @@ interface Recovery {
 
 export type Conclusion =
   | { readonly outcome: "deployed" }
-  | ({ readonly outcome: "failed"; readonly message: string; readonly logLines: readonly string[] } & Recovery);
+  | ({ readonly outcome: "failed"; readonly message: string; readonly logLines: readonly string[] } & RollbackResult);
 
 const incompleteRelease = {
   outcome: "failed",
@@ -60,7 +60,7 @@ const maxOutageMs = 30_000;
  * Waits for the release's pods, and rolls back if the pods fail or the apply failed. Call this after `applyBundle`,
  * even if the apply had errors.
  */
-export async function concludeRelease(
+export async function awaitReleaseOrRollBack(
   context: DeployContext,
   bundle: Bundle,
   result: ApplyResult,
@@ -173,7 +173,7 @@ async function findInterference(
   if (!isOk) return undefined;
   // Stopping a workload records its images on the object, so a workload with recorded images is stopped.
   const isActive = (workload: ObjectRef) =>
-    live.some(({ ref, object }) => keyOf(ref) === keyOf(workload) && imagesRecordedAtStop(object) === undefined);
+    live.some(({ ref, object }) => keyOf(ref) === keyOf(workload) && stopRecordOf(object) === undefined);
   const inactive = workloads.find((one) => one.apiVersion === "apps/v1" && one.kind !== "ReplicaSet" && !isActive(one));
   return inactive && `${inactive.name} was stopped or removed in the meantime`;
 }
@@ -194,18 +194,18 @@ async function rollBack(
   context: DeployContext,
   { trial, record, release, preview }: ApplyResult,
   { via, user, timeoutMs }: ConcludeOptions,
-): Promise<Recovery> {
+): Promise<RollbackResult> {
   if (trial === undefined || record === undefined) return { noRollbackReason: noFallback.obstacle };
   // Remove what the failed deploy added, and nothing else.
   const added = preview.changes.flatMap(({ object, action }) => (action === "create" ? keyOf(object) : []));
-  const scope = (target: Target) => added.includes(keyOf(refOf(target)));
+  const wasAddedByDeploy = (target: Target) => added.includes(keyOf(refOf(target)));
   const outcome = await rollBackTrial(context, {
     id: record.id,
     owner: record.owner,
     trial,
     origin: { via, user },
     belongsToTrial: ({ number }) => number === release,
-    options: { prunes: true, scope },
+    options: { prunes: true, scope: wasAddedByDeploy },
   });
   if ("obstacle" in outcome) return { noRollbackReason: outcome.obstacle };
   const failure = outcome.result.errors[0] ?? (await awaitTrial(context, outcome.result, timeoutMs));

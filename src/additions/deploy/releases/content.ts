@@ -100,7 +100,7 @@ export async function writeContent(
   const compressed = gzipSync(json);
   const canStoreContent =
     content !== undefined && json.length <= maxExpandedBytes && compressed.length <= maxStoredBytes;
-  const buildLogBytes = Math.min(maxBuildLogBytes, maxStoredBytes - (canStoreContent ? compressed.length : 0));
+  const buildLogLimitBytes = Math.min(maxBuildLogBytes, maxStoredBytes - (canStoreContent ? compressed.length : 0));
   const name = secretName(id, number);
   const existingSecret = await findObject(api, pathOf(id, number));
   if (existingSecret !== undefined && existingSecret.metadata?.labels?.[releaseLabel] === undefined)
@@ -117,7 +117,7 @@ export async function writeContent(
     metadata: { name, labels: { [releaseLabel]: objectName(id.name) }, ...existingSecret?.metadata, ownerReferences },
     data: {
       [logKey]: Buffer.from(log).toString("base64"),
-      ...(buildLog ? { [buildLogKey]: compressBuildLog(buildLog, buildLogBytes) } : {}),
+      ...(buildLog ? { [buildLogKey]: compressBuildLog(buildLog, buildLogLimitBytes) } : {}),
       ...(canStoreContent ? { [contentKey]: compressed.toString("base64") } : {}),
     },
   };
@@ -148,9 +148,9 @@ async function freeSecretQuota(api: RestClient, id: DeploymentId, content: Relea
   const releaseSecrets = items.filter(({ metadata }) => metadata?.labels?.[releaseLabel] !== undefined);
   const appSecrets =
     content?.objects.filter(({ kind }) => kind === "Secret") ?? items.filter((one) => !releaseSecrets.includes(one));
-  const reserved = appSecrets.length + 1;
+  const headroom = appSecrets.length + 1;
   const excess =
-    items.length + 1 + reserved - Math.min(...hardLimits.map((limit) => integerValue(parseQuantity(String(limit)))));
+    items.length + 1 + headroom - Math.min(...hardLimits.map((limit) => integerValue(parseQuantity(String(limit)))));
   if (excess <= 0) return;
   const releases = (await readReleases(api, id)).toReversed();
   const deletionCandidates = [

@@ -44,7 +44,7 @@ export function updateRelease(api: RestClient, id: DeploymentId, number: number,
 }
 
 /** Lists the images that must not be garbage-collected, because a recent release uses them. */
-export async function listKeptImages(api: RestClient): Promise<string[]> {
+export async function listRecentReleaseImages(api: RestClient): Promise<string[]> {
   const { items } = await readAnyList(api, configMapKind, undefined, { labelSelector: recordLabel });
   return items.flatMap((record) => keptImages(parseReleases(fieldOf(record, "data", releasesKey))));
 }

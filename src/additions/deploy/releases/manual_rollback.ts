@@ -1,7 +1,7 @@
 /** A rollback that a user requests, with `wherry rollback` or in the console. */
 import type { RestClient } from "../../../client/rest/api_connection.ts";
 import type { ApplyResult } from "../apply.ts";
-import { rejectDuringImport } from "../compose/import_record.ts";
+import { throwIfImportInProgress } from "../compose/import_record.ts";
 import type { DeployContext } from "../context.ts";
 import { type Preview, type PreviewOptions, preview } from "../preview.ts";
 import type { DeploymentRecord, RecordedObject } from "../record/record.ts";
@@ -50,7 +50,7 @@ export async function planManualRollback(
 ): Promise<ManualRollback> {
   const { id, owner } = record;
   const source = await findSource(context.api, record);
-  if (id.type === "compose") await rejectDuringImport(context.api, id);
+  if (id.type === "compose") await throwIfImportInProgress(context.api, id);
   const rollback = await prepareRollback(context, { id, owner, number, runsJobs, usesTags });
   return { rollback, source, options: { ...choices, previous: source?.objects } };
 }
@@ -71,7 +71,7 @@ export async function runManualRollback(
   const result = await applyRollback(context, rollback, origin, {
     ...options,
     onPreviewed: async (checkedPreview) => {
-      if (source !== undefined) await pause(context, source);
+      if (source !== undefined) await pauseSource(context, source);
       await onPreviewed?.(checkedPreview);
     },
   });
@@ -86,7 +86,7 @@ export async function runManualRollback(
   );
 }
 
-async function pause({ report }: DeployContext, source: OwningSource): Promise<void> {
+async function pauseSource({ report }: DeployContext, source: OwningSource): Promise<void> {
   await source.pause();
   await report({
     type: "note",

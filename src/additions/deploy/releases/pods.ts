@@ -116,7 +116,7 @@ export const withPodStates = (release: Release, objects: readonly LiveObject[]):
 /**
  * Whether the workload is a one-time task, such as a migration. Rolling it back to `release` would run the task again.
  */
-export function isOneShotStep(workload: LiveObject, release: Release): boolean {
+export function isOneShotWorkload(workload: LiveObject, release: Release): boolean {
   if (isKind(workload, "Pod")) return (podTemplateOf(workload.object)?.spec.restartPolicy ?? "Always") !== "Always";
   return isKind(workload, "Job") || release.completed?.includes(kindAndName(refOf(workload))) === true;
 }

@@ -68,11 +68,11 @@ export class ReleaseRecorder {
   #hasStarted = false;
   #currentRelease: { readonly id: DeploymentId; readonly number: number; readonly snapshot: Snapshot } | undefined;
 
-  constructor(context: DeployContext, bundle: Bundle, origin: ReleaseOrigin, only: PlanOptions["only"]) {
+  constructor(context: DeployContext, bundle: Bundle, origin: ReleaseOrigin, manifestFilter: PlanOptions["only"]) {
     this.#context = context;
     this.#bundle = bundle;
     this.#origin = origin;
-    this.#manifestFilter = only;
+    this.#manifestFilter = manifestFilter;
   }
 
   /** Adds the release to the list as "unfinished". The deployment record must exist. Later calls do nothing. */
@@ -116,7 +116,7 @@ export class ReleaseRecorder {
 
   async #start(id: DeploymentId, { observed, preview, isNoOp, decisions }: CheckedPlan): Promise<void> {
     const { api } = this.#context;
-    const { restores, source } = this.#origin;
+    const { restores: restoredReleaseNumber, source: gitSource } = this.#origin;
     // Return silently if the user may not read ConfigMaps. The deploy has already reported that it cannot store its
     // record.
     const previousReleases = await readReleases(api, id).catch(ignoreForbiddenOrNotFound);
@@ -124,7 +124,8 @@ export class ReleaseRecorder {
     const [latest] = appliedReleases(previousReleases);
     // Do not record a deploy that changes nothing, unless it is a rollback to a different release. If that rollback
     // were not recorded, the next rollback would choose the same release again instead of an older one.
-    const staysOnSameRelease = restores === undefined || restores === (latest?.restores ?? latest?.number);
+    const staysOnSameRelease =
+      restoredReleaseNumber === undefined || restoredReleaseNumber === (latest?.restores ?? latest?.number);
     if (isNoOp && staysOnSameRelease && latest?.outcome === "deployed") return;
     const snapshot = snapshotOf(this.#bundle, observed, this.#manifestFilter);
     await checkTrial(this.#context, id).catch(ignoreForbiddenOrNotFound);
@@ -142,7 +143,7 @@ export class ReleaseRecorder {
     const entry = {
       ...(await originFields(this.#context, this.#origin)),
       outcome: "unfinished" as const,
-      onTrial: source === undefined && onTrial.length > 0 ? onTrial : undefined,
+      onTrial: gitSource === undefined && onTrial.length > 0 ? onTrial : undefined,
       images: [...snapshot.images],
       changes: changeSummary(id.namespace, preview.changes),
     };
@@ -156,7 +157,7 @@ export class ReleaseRecorder {
     const [newRelease, replacedRelease] = appliedReleases(releases ?? []);
     if (newRelease === undefined) return;
     this.#currentRelease = { id, number: newRelease.number, snapshot };
-    if (source !== undefined) return;
+    if (gitSource !== undefined) return;
     // An automatic rollback may restore only the directly preceding release, and only if that release worked. A failed
     // release may have migrated data, which makes older releases unsafe.
     const fallback = replacedRelease?.outcome === "deployed" ? replacedRelease : undefined;

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { imageList } from "./publish_images.ts";
-import { keptImages, parseReleases, previousRelease, type Release, withoutOldReleases } from "./release.ts";
+import { defaultRollbackTarget, keptImages, parseReleases, type Release, withoutOldReleases } from "./release.ts";
 
 /**
  * Builds a release history from a string with one character per release, oldest first: "d" is a successful deploy, "f"
@@ -34,7 +34,7 @@ test.each([
   ["dd1d", 3],
   ["dd1f", 3],
 ])("after the history %s, a rollback restores release %p", (text, number) => {
-  expect(previousRelease(history(text))?.number).toBe(number);
+  expect(defaultRollbackTarget(history(text))?.number).toBe(number);
 });
 
 test("deployed releases and their images are kept even after many failed releases", () => {
@@ -56,7 +56,7 @@ test("damaged entries are dropped", () => {
   for (const stored of [undefined, "{", "{}"]) expect(parseReleases(stored)).toEqual([]);
 });
 
-test("one namespace cannot fill the list of kept images", () => {
+test("one namespace with many images cannot push another namespace's images off the list of kept images", () => {
   const record = (namespace: string, names: readonly string[]) => {
     const images = names.map((image) => ({ workload: "", container: "", image }));
     const data = { "releases.json": JSON.stringify([{ ...history("d")[0], images }]) };

@@ -129,7 +129,7 @@ export function keptImages(releases: readonly Release[]): string[] {
  * this comparison, a rollback counts as the release that it restored. For example, if release 4 is a rollback to
  * release 2, the next rollback restores release 1, not release 3.
  */
-export function previousRelease(releases: readonly Release[]): Release | undefined {
+export function defaultRollbackTarget(releases: readonly Release[]): Release | undefined {
   const [newest, ...older] = appliedReleases(releases);
   const deployed = older.filter(({ outcome }) => outcome === "deployed");
   if (newest?.outcome !== "deployed") return deployed[0];

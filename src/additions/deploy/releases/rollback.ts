@@ -16,21 +16,21 @@ import type { DeploymentId, Owner } from "../record/record.ts";
 import { findByKindAndName, isKind, isTopLevelWorkload } from "../record/workloads.ts";
 import { parseRequest } from "../route/request.ts";
 import { saveFiles } from "../route/saved_files.ts";
-import { isConfig, replacesPodsOnUpdate, workloadsWithChangedConfig } from "./changed_config.ts";
+import { isConfigMapOrSecret, replacesPodsOnUpdate, workloadsWithChangedConfig } from "./changed_config.ts";
 import { type ReleaseContent, readContent } from "./content.ts";
 import { withReleaseImages } from "./images.ts";
 import { readReleases } from "./ledger.ts";
-import { isOneShotStep, listWorkloads } from "./pods.ts";
+import { isOneShotWorkload, listWorkloads } from "./pods.ts";
 import { currentUser, type ReleaseOrigin } from "./recorder.ts";
-import { appliedReleases, previousRelease, type Release } from "./release.ts";
-import { isInScope, kindAndName } from "./scope.ts";
+import { appliedReleases, defaultRollbackTarget, type Release } from "./release.ts";
+import { isAllowedInRelease, kindAndName } from "./scope.ts";
 import { deleteStuckPods } from "./stuck_pods.ts";
 
 export interface RollbackRequest {
   readonly id: DeploymentId;
   /** The deployment's present owner, which the caller has verified. A rollback does not change it. */
   readonly owner: Owner;
-  /** The release to restore (default: see `previousRelease`). */
+  /** The release to restore (default: see `defaultRollbackTarget`). */
   readonly number?: number | undefined;
   /**
    * Whether to also restore one-shot workloads, such as Jobs. Restoring such a workload runs it again if it differs
@@ -43,7 +43,7 @@ export interface RollbackRequest {
    * Selects the workloads that are pinned to the exact images that the release ran, and that are restarted if the
    * rollback changes their ConfigMaps or Secrets (default: all workloads).
    */
-  readonly shouldPin?: ((manifest: Manifest) => boolean) | undefined;
+  readonly shouldPinAndRestart?: ((manifest: Manifest) => boolean) | undefined;
 }
 
 export interface Rollback {
@@ -85,15 +85,17 @@ export async function prepareRollback(
   const storedBundle = await resolveBundle(api, readResult, namespace);
   const live = await listWorkloads(api, namespace);
   await live.list([{ kind: persistentVolumeClaimKind, namespace }]);
-  const skippedJobs = request.runsJobs ? [] : storedBundle.manifests.filter((one) => isOneShotStep(one, release));
+  const skippedJobs = request.runsJobs ? [] : storedBundle.manifests.filter((one) => isOneShotWorkload(one, release));
   const notes = skippedNotes(skippedJobs, content);
   if (release.failure !== undefined) notes.push(`release ${release.number} failed when it ran: ${release.failure}`);
   // Restart the workloads whose ConfigMaps or Secrets change. A Compose project does not need this, because its pod
   // templates change whenever its variables or files do.
-  const configs = project === undefined ? storedBundle.manifests.filter(isConfig) : [];
+  const configs = project === undefined ? storedBundle.manifests.filter(isConfigMapOrSecret) : [];
   await live.get(configs);
   const staleWorkloads = configs.length === 0 ? [] : workloadsWithChangedConfig(storedBundle.manifests, live.objects);
-  const restarted = staleWorkloads.filter((one) => replacesPodsOnUpdate(one) && request.shouldPin?.(one) !== false);
+  const restarted = staleWorkloads.filter(
+    (one) => replacesPodsOnUpdate(one) && request.shouldPinAndRestart?.(one) !== false,
+  );
   notes.push(...staleWorkloads.filter((one) => !restarted.includes(one)).map(restartNote));
   const mustRecreate = (manifest: Manifest) => restarted.some((one) => keyOf(refOf(one)) === keyOf(refOf(manifest)));
   // Apply the workloads last, so that new pods get the restored values.
@@ -102,7 +104,7 @@ export async function prepareRollback(
   for (const manifest of storedBundle.manifests.toSorted((a, b) => rank(a) - rank(b))) {
     const shouldPinImages = isTopLevelWorkload(manifest) && !skippedJobs.includes(manifest) && !request.usesTags;
     const pinned =
-      shouldPinImages && request.shouldPin?.(manifest) !== false
+      shouldPinImages && request.shouldPinAndRestart?.(manifest) !== false
         ? await withReleaseImages(manifest, release, mustRecreate(manifest) ? [] : live.objects, inspect)
         : undefined;
     manifests.push(pinned?.manifest ?? withCurrentClaimSize(manifest, live.objects));
@@ -130,7 +132,7 @@ export async function prepareRollback(
     release,
     content,
     bundle,
-    options: { only: shouldRestore, mustRecreate, scope: (target) => isInScope(namespace, refOf(target)) },
+    options: { only: shouldRestore, mustRecreate, scope: (target) => isAllowedInRelease(namespace, refOf(target)) },
   };
 }
 
@@ -164,7 +166,8 @@ const restartNote = ({ kind, namespace, name }: Manifest) =>
 
 function chooseRelease(releases: readonly Release[], { id, number }: RollbackRequest): Release {
   const listHint = `To list the releases, run: wherry releases ${id.name} -n ${id.namespace}`;
-  const release = number === undefined ? previousRelease(releases) : releases.find((one) => one.number === number);
+  const release =
+    number === undefined ? defaultRollbackTarget(releases) : releases.find((one) => one.number === number);
   if (release === undefined)
     throw new DeployError(
       `${id.name} has no ${number ? `release ${number}` : "earlier release that worked"}. ${listHint}`,
@@ -190,7 +193,7 @@ async function readValidatedContent(
   if (content === undefined) throw failure("its Secret is missing or damaged");
   for (const { apiVersion, kind, metadata } of content.objects) {
     const { name, namespace = id.namespace } = metadata;
-    if (!isInScope(id.namespace, { apiVersion, kind, name, namespace }))
+    if (!isAllowedInRelease(id.namespace, { apiVersion, kind, name, namespace }))
       throw failure(`its Secret was edited: a release cannot contain ${kindAndName({ kind, name })}`);
   }
   const omittedWorkload = content.omitted.find(({ isWorkload }) => isWorkload);

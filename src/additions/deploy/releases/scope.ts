@@ -16,7 +16,7 @@ const editableKinds: ReadonlyMap<string, readonly string[]> = new Map([
   ["policy/v1", ["PodDisruptionBudget"]],
 ]);
 
-export const isInScope = (namespace: string, object: ObjectRef): boolean =>
+export const isAllowedInRelease = (namespace: string, object: ObjectRef): boolean =>
   object.namespace === namespace && editableKinds.get(object.apiVersion)?.includes(object.kind) === true;
 
 /** Returns a string such as "Deployment/web". */

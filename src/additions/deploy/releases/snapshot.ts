@@ -14,7 +14,7 @@ import type { RecordedService } from "../record/record.ts";
 import { containersOf, isKind, isTopLevelWorkload, projectOf, targetKey } from "../record/workloads.ts";
 import type { ReleaseContent } from "./content.ts";
 import type { Release, ReleaseImage } from "./release.ts";
-import { isInScope, kindAndName } from "./scope.ts";
+import { isAllowedInRelease, kindAndName } from "./scope.ts";
 
 export interface Snapshot {
   readonly content: ReleaseContent;
@@ -37,7 +37,7 @@ export function snapshotOf(bundle: Bundle, observed: ClusterSnapshot, only: Plan
     ...untouched.filter((one) => !fileKeys.has(targetKey(one))),
     ...bundle.manifests.flatMap((one) => (isApplied(one) ? one : (liveVersions.get(targetKey(one)) ?? []))),
   ];
-  const objectsToStore = all.filter((one) => isInScope(bundle.namespace, refOf(one)));
+  const objectsToStore = all.filter((one) => isAllowedInRelease(bundle.namespace, refOf(one)));
   const hasWorkload = (objects: readonly LiveObject[], name: string) =>
     objects.some((one) => isTopLevelWorkload(one) && one.name === name);
   const recordedServices = bundle.project === undefined ? [] : (observed.record?.services ?? []);

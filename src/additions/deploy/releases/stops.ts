@@ -4,7 +4,7 @@
  */
 import type { RestClient } from "../../../client/rest/api_connection.ts";
 import type { Bundle } from "../bundle.ts";
-import { imagesRecordedAtStop } from "../execute/pinned_images.ts";
+import { stopRecordOf } from "../execute/pinned_images.ts";
 import { refOf } from "../manifest.ts";
 import { observeObjects } from "../record/observe.ts";
 import { isComposeWorkloadKind } from "../record/workloads.ts";
@@ -18,7 +18,7 @@ export async function listStopIds(api: RestClient, { project, manifests }: Bundl
   if (project === undefined) return [];
   const workloads = await observeObjects(api, manifests.filter(({ kind }) => isComposeWorkloadKind(kind)).map(refOf));
   return workloads.flatMap(({ object }) => {
-    const stopInfo = imagesRecordedAtStop(object);
+    const stopInfo = stopRecordOf(object);
     return stopInfo === undefined ? [] : `${object.metadata?.uid}/${stopInfo.generation}`;
   });
 }

@@ -14,7 +14,7 @@ import type { Change } from "../preview.ts";
 import { imageVolumeClaims } from "../record/services.ts";
 import { containersOf, findByKindAndName, isKind, projectOf } from "../record/workloads.ts";
 import { isPodReady } from "../workload_status.ts";
-import { containerStatuses, imageIdOf, isOneShotStep, podsOf } from "./pods.ts";
+import { containerStatuses, imageIdOf, isOneShotWorkload, podsOf } from "./pods.ts";
 import type { Release } from "./release.ts";
 import { kindAndName } from "./scope.ts";
 import type { LiveWorkload, RolloutIssue } from "./workloads.ts";
@@ -78,7 +78,7 @@ export function verdictOf(
  * Describes an event during the trial that may have migrated data, which makes a rollback to `fallback` unsafe. Returns
  * undefined if there was no such event. `objects` are the live workloads, pods, PVCs and ConfigMaps.
  */
-export function possibleMigration(
+export function describeMigrationRisk(
   trial: Trial,
   fallback: Release,
   fallbackObjects: readonly AnyObject[],
@@ -102,12 +102,12 @@ export function possibleMigration(
     if (workload === undefined) continue;
     if (kind === "CronJob" && isSinceTrialStart(fieldOf(workload.object, "status", "lastScheduleTime")))
       return `the CronJob ${name} has run`;
-    const isServer = trial.servers?.some((one) => keyOf(one) === keyOf(refOf(workload)));
+    const wasServing = trial.servers?.some((one) => keyOf(one) === keyOf(refOf(workload)));
     // A Deployment also counts as a one-shot step if its pod has Succeeded. This can happen with a Compose service
     // whose `restart` policy is unset or `on-failure`, because Wherry does not restart it after it exits with 0.
     const isOneShot = (pod: AnyObject) =>
-      isOneShotStep(workload, fallback) ||
-      (!isServer && fieldOf(pod, "status", "phase") === "Succeeded" && pod.metadata?.deletionTimestamp === undefined);
+      isOneShotWorkload(workload, fallback) ||
+      (!wasServing && fieldOf(pod, "status", "phase") === "Succeeded" && pod.metadata?.deletionTimestamp === undefined);
     if (startedContainers.some(({ pod }) => isOneShot(pod))) return `the one-shot step ${name} has run`;
     for (const { pod, container } of startedContainers.filter((one) => isInitContainer(one.pod, one.container))) {
       const step = `the init container ${container} of ${name} has run`;
@@ -130,7 +130,7 @@ export function findPendingOneShotStep(
 ): string | undefined {
   return trial.workloads.find(({ kind, namespace, name }) => {
     const workload = findByKindAndName(objects, kind, namespace, name);
-    if (workload === undefined || !isOneShotStep(workload, fallback)) return false;
+    if (workload === undefined || !isOneShotWorkload(workload, fallback)) return false;
     const hasFinished = (pod: AnyObject) => ["Succeeded", "Failed"].includes(String(fieldOf(pod, "status", "phase")));
     const pods = podsOf(objects, workload);
     return pods.length === 0 || !pods.every(hasFinished);

@@ -65,11 +65,11 @@ export async function monitorTrials(options: MonitorOptions, signal: AbortSignal
       continue;
     }
     await sleep(clock, intervalMs, signal);
-    for (const trial of recentTrials()) if (!signal.aborted) await check(options, trial);
+    for (const trial of recentTrials()) if (!signal.aborted) await tryCheckTrial(options, trial);
   }
 }
 
-async function check(options: MonitorOptions, trial: OpenTrial): Promise<void> {
+async function tryCheckTrial(options: MonitorOptions, trial: OpenTrial): Promise<void> {
   try {
     const { parseRecord } = await import("../record/store.ts");
     const { checkTrial } = await import("./trial_outcome.ts");

@@ -21,12 +21,12 @@ export const failureText = ({ object, message }: RolloutIssue): string => `${obj
 export async function storeVerdict(
   { api }: Context,
   id: DeploymentId,
-  number: number,
+  releaseNumber: number,
   verdict: RolloutIssue | "passed",
 ) {
   await updateReleases(api, id, (releases) =>
     withCurrentRelease(releases, (current) => {
-      if (current.number !== number || !isOnTrial(current)) return current;
+      if (current.number !== releaseNumber || !isOnTrial(current)) return current;
       if (verdict === "passed") return { ...current, outcome: "deployed", onTrial: undefined, failure: undefined };
       const { failure = failureText(verdict).slice(0, maxFailureLength) } = current;
       return { ...current, outcome: "failed", failure };

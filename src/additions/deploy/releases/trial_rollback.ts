@@ -21,14 +21,14 @@ import type { ReleaseOrigin } from "./recorder.ts";
 import { appliedReleases, type Release } from "./release.ts";
 import { applyRollback, prepareRollback } from "./rollback.ts";
 import { listStopIds } from "./stops.ts";
-import { findPendingOneShotStep, possibleMigration, type Trial } from "./trial.ts";
+import { describeMigrationRisk, findPendingOneShotStep, type Trial } from "./trial.ts";
 
 /** The applied releases, newest first. Empty if the caller may not read them. */
 export const readAppliedReleases = async ({ api }: DeployContext, id: DeploymentId) =>
   appliedReleases((await readReleases(api, id).catch(ignoreForbiddenOrNotFound)) ?? []);
 
 /**
- * Lists the namespace's workloads, PVCs and ConfigMaps, which `possibleMigration` inspects for signs of a data
+ * Lists the namespace's workloads, PVCs and ConfigMaps, which `describeMigrationRisk` inspects for signs of a data
  * migration.
  */
 export async function listMigrationEvidence({ api }: DeployContext, { namespace }: DeploymentId) {
@@ -51,7 +51,7 @@ export async function describePossibleMigration(
   if (unreadableListing !== undefined)
     return `the deploying user may not list ${unreadableListing.kind.plural} to rule out a migration`;
   const content = await readContent(context.api, id, fallback.number).catch(ignoreForbiddenOrNotFound);
-  return possibleMigration(trial, fallback, content?.objects.map(anyObject) ?? [], live.objects);
+  return describeMigrationRisk(trial, fallback, content?.objects.map(anyObject) ?? [], live.objects);
 }
 
 export type RollbackOutcome =
@@ -98,8 +98,9 @@ export async function rollBackTrial(
     if (step !== undefined) return { obstacle: `the one-shot step ${step} may still run` };
     // Restore the fallback release's exact images only for the workloads on trial. Another workload may run a newer
     // image under the same tag, and pinning it to the old image would needlessly replace its pods.
-    const shouldPin = (manifest: Manifest) => trial.workloads.some((one) => keyOf(one) === keyOf(refOf(manifest)));
-    const rollback = await prepareRollback(context, { id, owner, number, shouldPin });
+    const shouldPinAndRestart = (manifest: Manifest) =>
+      trial.workloads.some((one) => keyOf(one) === keyOf(refOf(manifest)));
+    const rollback = await prepareRollback(context, { id, owner, number, shouldPinAndRestart });
     if ((await listStopIds(context.api, rollback.bundle)).length > 0) return { obstacle: "a service was stopped" };
     // A newer deploy may have run since the first check, so check again once this rollback holds the deploy lock.
     const onChecked = async () => {

@@ -19,11 +19,11 @@ import type { Health } from "../../diagnosis/app_health.ts";
 import { type ClusterObjects, clusterApps } from "../../diagnosis/apps.ts";
 import { hasProblem } from "../../diagnosis/diagnosis.ts";
 import type { RolloutStatus } from "../../diagnosis/observation.ts";
-import { containerStatusesOf, hasCrashed, isReady, isWithinGrace } from "../../diagnosis/pod_view.ts";
+import { containerStatusesOf, hasCrashed, isReady, isWithinGracePeriod } from "../../diagnosis/pod_view.ts";
 import { mustKeepRunning } from "../../wherry_api/deploy/built_images.ts";
 import { hasCompleted } from "../../wherry_api/deploy/compose_settings.ts";
 import { ingressOrServiceOutcome } from "../execute/ingress_service_outcome.ts";
-import { keyOf, type ObjectRef, objectReference } from "../manifest.ts";
+import { keyOf, type ObjectRef, pickObjectRefFields } from "../manifest.ts";
 import { containersOf } from "../record/workloads.ts";
 
 /** A workload that is failing or not ready yet, or an Ingress or Service whose host or port is already in use. */
@@ -54,7 +54,7 @@ export async function readWorkloads(
   for (const ref of objects) {
     const kind = kinds.find((one) => one.kind === ref.kind && one.apiVersion === ref.apiVersion);
     const object = kind && (await findObject(api, resourcePath(kind, ref.namespace, ref.name)));
-    if (object !== undefined) found.push({ ref: objectReference(ref), object });
+    if (object !== undefined) found.push({ ref: pickObjectRefFields(ref), object });
   }
   const workloads: LiveWorkload[] = [];
   for (const [namespace, namespaceWorkloads] of Map.groupBy(found, ({ ref }) => ref.namespace)) {
@@ -102,10 +102,12 @@ export function rolloutIssuesOf(
   return workloads.flatMap((workload): RolloutIssue[] => {
     const { ref: object, rollout, health } = workload;
     if (isExitedServer(workload, portsMustServe))
-      return [{ object, isFailing: !isWithinGrace(appliedAt, nowMs, startupGraceMs), message: exitedServerMessage }];
+      return [
+        { object, isFailing: !isWithinGracePeriod(appliedAt, nowMs, startupGraceMs), message: exitedServerMessage },
+      ];
     if (rollout?.state === "stalled") return [{ object, isFailing: true, message: rollout.reason }];
     if (health !== undefined && isBroken(health, nowMs)) {
-      const isFailing = health.state === "failed" || !isWithinGrace(appliedAt, nowMs, startupGraceMs);
+      const isFailing = health.state === "failed" || !isWithinGracePeriod(appliedAt, nowMs, startupGraceMs);
       return [{ object, isFailing, message: health.reason ?? "", ...(health.state === "failed" && { isFinal: true }) }];
     }
     if (rollout?.state === "progressing") return [{ object, isFailing: false, message: rollout.reason }];
@@ -147,7 +149,7 @@ function isBroken({ state, ready, wanted, failingPods }: Health, nowMs: number):
   const isUnstable = (pod: Health["pods"][number]) =>
     (!isReady(pod) && pod.status.phase !== "Failed") ||
     containerStatusesOf(pod).some(
-      (one) => hasCrashed(one) && isWithinGrace(one.state?.running?.startedAt, nowMs, 10_000),
+      (one) => hasCrashed(one) && isWithinGracePeriod(one.state?.running?.startedAt, nowMs, 10_000),
     );
   return state === "failed" || ready < wanted || failingPods.some(isUnstable);
 }
@@ -158,7 +160,7 @@ export async function hostAndPortConflicts(api: RestClient, objects: readonly Ob
   for (const object of objects) {
     const outcome = await ingressOrServiceOutcome(api, object);
     if (typeof outcome !== "string")
-      conflicts.push({ object: objectReference(object), isFailing: true, message: outcome.problem });
+      conflicts.push({ object: pickObjectRefFields(object), isFailing: true, message: outcome.problem });
   }
   return conflicts;
 }

@@ -7,7 +7,7 @@ import type { DeployContext, DeployEvent } from "../context.ts";
 import { describeRbacDenial } from "../failure_text.ts";
 import { refOf } from "../manifest.ts";
 import { checkBundle, type Preview, preview } from "../preview.ts";
-import { type Conclusion, concludeRelease } from "../releases/conclude.ts";
+import { awaitReleaseOrRollBack, type Conclusion } from "../releases/conclude.ts";
 import { type ReleaseOrigin, recordFailedBuild } from "../releases/recorder.ts";
 import { addToHistory } from "./history.ts";
 import type { LoadedRequest } from "./load_request.ts";
@@ -67,7 +67,7 @@ async function buildAndApply(context: DeployContext, loaded: RequestToApply): Pr
   const release = { ...origin, buildLog, request: savedFilesRef?.namespace === bundle.namespace ? request : undefined };
   const hasBuilds = loaded.buildPlan !== undefined;
   const result = await applyBundle(context, bundle, {
-    awaitsReplacement: !hasBuilds,
+    waitsForOldPodsToStop: !hasBuilds,
     ...options,
     digest,
     onChecked,
@@ -76,7 +76,7 @@ async function buildAndApply(context: DeployContext, loaded: RequestToApply): Pr
   if (!hasBuilds) return result.isOk;
   // Like `wherry deploy`, wait until the built code runs, and roll back if it does not.
   const { variables } = request;
-  const conclusion = await concludeRelease(context, bundle, result, {
+  const conclusion = await awaitReleaseOrRollBack(context, bundle, result, {
     ...origin,
     variables,
     timeoutMs: rolloutTimeoutMs,

@@ -11,8 +11,8 @@ import { readWithGeneratedValues } from "../generated_values.ts";
 import type { PreviewOptions } from "../preview.ts";
 import type { Reader, ReadResult } from "../read/input.ts";
 import { ignoreForbiddenOrNotFound, readRecord } from "../record/store.ts";
-import { settingsIn, settingsPath } from "../saved_settings.ts";
-import { withSettings } from "../shared_settings.ts";
+import { parseSettingsSecret, settingsPath } from "../saved_settings.ts";
+import { withSettingsSecret } from "../shared_settings.ts";
 import type { DeployRequest } from "./protocol.ts";
 import { toDeployInput } from "./request.ts";
 import { readSavedObjects, readSavedRequest, type SavedFilesRef } from "./saved_files.ts";
@@ -59,19 +59,28 @@ export async function loadRequest(
   // if the request's Compose profiles do not select them.
   const readInput = withRunningGuestsPreserved(api, parseFiles, namespace);
   const load = async (images?: BuiltImages) => {
-    const reader = async (values: typeof variables) => {
+    const readWithVariables = async (values: typeof variables) => {
       const result = await readInput({ ...input, images, variables: values });
       onRead?.(result);
       return result;
     };
-    const { read, generated } = await readWithGeneratedValues(api, seededRandom(seed), reader, variables, namespace);
+    const { read, generated } = await readWithGeneratedValues(
+      api,
+      seededRandom(seed),
+      readWithVariables,
+      variables,
+      namespace,
+    );
     const resolved = await resolveRequest(api, read, request);
-    const bundle = read.isDockerfileApp ? await withExpectedVariables(api, resolved.bundle) : resolved.bundle;
+    const bundle = read.isDockerfileApp ? await withPreviouslyUsedVariables(api, resolved.bundle) : resolved.bundle;
     const host = read.domain && !read.isDockerfileApp ? `${read.domain.service}=${read.domain.host}` : request.host;
     const replacedByDotEnv =
       resolved.savedFilesRef && (await findVariablesReplacedByDotEnv(api, resolved.savedFilesRef, read, request));
-    const complete = await withSettings(api, { ...bundle, generated, replacedByDotEnv }, read, { ...request, host });
-    return { ...resolved, bundle: complete, host, builds: read.builds ?? [] };
+    const bundleWithSettings = await withSettingsSecret(api, { ...bundle, generated, replacedByDotEnv }, read, {
+      ...request,
+      host,
+    });
+    return { ...resolved, bundle: bundleWithSettings, host, builds: read.builds ?? [] };
   };
   const bundleWith = async (images: BuiltImages) => (await load(images)).bundle;
   const { bundle, builds, savedFilesRef, previous, host } = await load();
@@ -88,7 +97,7 @@ export async function loadRequest(
  * is marked as having no value (`false`), so that the user is asked to confirm the omission. The names must come from
  * the previous deploy, because a Dockerfile, unlike a Compose file, does not declare its variables.
  */
-async function withExpectedVariables(api: RestClient, bundle: Bundle): Promise<Bundle> {
+async function withPreviouslyUsedVariables(api: RestClient, bundle: Bundle): Promise<Bundle> {
   const record = await readRecord(api, { type: "compose", name: bundle.project ?? "", namespace: bundle.namespace });
   const services = bundle.services.map((service) => {
     const names = record?.services.find(({ name }) => name === service.name)?.interpolated ?? [];
@@ -108,21 +117,23 @@ async function withExpectedVariables(api: RestClient, bundle: Bundle): Promise<B
 async function findVariablesReplacedByDotEnv(
   api: RestClient,
   savedFilesRef: SavedFilesRef,
-  read: ReadResult,
+  readResult: ReadResult,
   request: DeployRequest,
 ) {
-  const fromDotEnv = read.variables.filter(
+  const fromDotEnv = readResult.variables.filter(
     ({ name, isInEnvFile }) => isInEnvFile && request.variables?.[name] === undefined,
   );
   if (fromDotEnv.length === 0) return [];
-  const settings = settingsIn(await findObject(api, settingsPath(savedFilesRef)).catch(ignoreForbiddenOrNotFound));
+  const settings = parseSettingsSecret(
+    await findObject(api, settingsPath(savedFilesRef)).catch(ignoreForbiddenOrNotFound),
+  );
   const variables = (settings ?? (await readSavedRequest(api, savedFilesRef)))?.variables ?? {};
   return fromDotEnv.map(({ name }) => name).filter((name) => Object.hasOwn(variables, name));
 }
 
-async function resolveRequest(api: RestClient, read: ReadResult, request: DeployRequest) {
+async function resolveRequest(api: RestClient, readResult: ReadResult, request: DeployRequest) {
   // `overlapsVersions: "ifNew"` turns on rolling updates if the Compose project is new.
-  const bundle: Bundle = { ...(await resolveBundle(api, read, request.namespace)), overlapsVersions: "ifNew" };
+  const bundle: Bundle = { ...(await resolveBundle(api, readResult, request.namespace)), overlapsVersions: "ifNew" };
   const name = bundle.project ?? request.name;
   if (name && !/^[a-z0-9]([a-z0-9-]*[a-z0-9])?$/.test(name))
     throw new DeployError(`"${name}" is not a valid name: use lower-case letters, digits and hyphens`);

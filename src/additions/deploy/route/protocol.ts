@@ -160,4 +160,4 @@ export interface PastDeployment {
 }
 
 /** The name of the Secret with a project's saved domain and variables. */
-export const savedSettingsSecret = (project: string) => `wherry-settings-${project}`;
+export const savedSettingsSecretName = (project: string) => `wherry-settings-${project}`;

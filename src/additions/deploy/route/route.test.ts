@@ -155,8 +155,15 @@ test("a redeploy does not switch namespaces or detach a service from its data", 
     expect((await apply(project(sharedNetworkMode, "{external: {name: pg}}", target)))[0]).toContain(
       "the claim pg does not exist, and vpn now uses data",
     );
-    const moved = (await apply(project("", "", target))).filter((line) => /Deployment|^ok/.test(line));
-    expect(moved).toEqual(["deleted Deployment/vpn", "created Deployment/vpn", "created Deployment/db", "ok"]);
+    const eventsAfterLeavingVpnPod = (await apply(project("", "", target))).filter((line) =>
+      /Deployment|^ok/.test(line),
+    );
+    expect(eventsAfterLeavingVpnPod).toEqual([
+      "deleted Deployment/vpn",
+      "created Deployment/vpn",
+      "created Deployment/db",
+      "ok",
+    ]);
   });
 });
 
@@ -327,7 +334,7 @@ test("keeps generated variables stable across previews, redeploys and removals",
   });
 });
 
-test("a renamed service starts only under its new name, and later deploys do not overwrite the project's stored files or password", async () => {
+test("after a service is renamed, start skips the old name, and later deploys keep the project's stored files and password", async () => {
   await simulate(8, async (sim) => {
     const { apply, listNames, send } = await startCluster(sim);
     const project = (service: string, variables: Record<string, string> = { SERVICE_PASSWORD_DB: "mine" }) =>

@@ -3,7 +3,7 @@ import { simulate } from "../../../sim/simulation.ts";
 import type { ApplyEvent } from "./protocol.ts";
 import { Run, RunRegistry } from "./runs.ts";
 
-test("a deploy operation starts only once, and replays its events only to the user who started it", async () => {
+test("a deploy run starts only once, and replays its events only to the user who started it", async () => {
   await simulate(1, async ({ clock }) => {
     const runs = new RunRegistry();
     const gate = Promise.withResolvers<void>();

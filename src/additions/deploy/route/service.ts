@@ -78,8 +78,11 @@ export class DeployService {
     return runInSlot(async () => {
       // Use a placeholder project name, because the user may not have entered a name yet. Without a name, parsing would
       // stop before it has found all of the required files.
-      const read = await readWithPlaceholders(this.#reader(request, "unnamed"), request.variables ?? {});
-      return { ...inspectionOf(read), project: read.project === "unnamed" ? undefined : read.project };
+      const readResult = await readWithPlaceholders(this.#reader(request, "unnamed"), request.variables ?? {});
+      return {
+        ...inspectionOf(readResult),
+        project: readResult.project === "unnamed" ? undefined : readResult.project,
+      };
     });
   }
 

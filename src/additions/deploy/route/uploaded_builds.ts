@@ -27,7 +27,7 @@ export interface BuildPlan {
 /** The limits on streamed build output. They are needed because the server keeps all streamed events in memory. */
 const [maxStreamedLength, failureTailLength] = [200_000, 10_000];
 
-const unknownImage = { architecture: "", sizeBytes: 0, ports: [], volumes: [] };
+const emptyImageMetadata = { architecture: "", sizeBytes: 0, ports: [], volumes: [] };
 
 /** Decides which services need a build, without building. Throws DeployError if a build's files are invalid. */
 export async function planBuilds(
@@ -46,7 +46,7 @@ export async function planBuilds(
     if (match !== undefined) reused.push(match);
     // If the service needs a build, return a placeholder image. Its tag is the fingerprint, so that any change to a
     // build input also changes the digest of the deploy preview.
-    return match?.built ?? { ...unknownImage, image: `${placeholderImage}:${fingerprint.slice(0, 12)}` };
+    return match?.built ?? { ...emptyImageMetadata, image: `${placeholderImage}:${fingerprint.slice(0, 12)}` };
   };
   const planned = await buildServices(context, { ...project, withCache }).catch((error: unknown) => {
     throw error instanceof ServiceBuildFailed ? new DeployError(error.message) : error;

@@ -33,7 +33,7 @@ test.each([
 });
 
 // Wherry creates a PVC for each VOLUME in a Compose service's image. The PVC's name starts with the workload's name.
-test("warns about an image volume only if it belongs to the scaled workload", () => {
+test("warns about the PVC of a Dockerfile VOLUME only if it belongs to the scaled workload", () => {
   const imageVolumeClaim = (name: string) => ({
     metadata: { name, labels: { ...labels, "compose.wherry.io/image-volume": "true" } },
   });

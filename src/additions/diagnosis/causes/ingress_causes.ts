@@ -5,7 +5,7 @@ import type { Ingress } from "../../../kinds/networking/ingress.ts";
 import { rejectionReasons, rejectionRepeatMs, rulesAcceptedReason } from "../../wherry_api/networking/host_record.ts";
 import { tlsAnnotation } from "../../wherry_api/networking/tls_annotation.ts";
 import { wherryCommand } from "../command_text.ts";
-import { isWithinGrace, lastSeenMs } from "../pod_view.ts";
+import { isWithinGracePeriod, lastSeenMs } from "../pod_view.ts";
 import type { ReachabilityInput, ReachabilityProblem } from "../reachability.ts";
 import { backendsOf, backendTargetsPort } from "../routing.ts";
 
@@ -115,7 +115,7 @@ function certificateProblems(
   // Report a problem if the latest event is a failure. If there is no event, report a problem only if all Secrets are
   // missing.
   if (latestEvent === undefined ? !areAllSecretsMissing : !isFailure(latestEvent.reason)) return [];
-  const isBeingIssued = latestEvent === undefined && isWithinGrace(creationTimestamp, nowMs);
+  const isBeingIssued = latestEvent === undefined && isWithinGracePeriod(creationTimestamp, nowMs);
   return [
     {
       impact: isBeingIssued ? "starting" : areAllSecretsMissing ? "down" : "degraded",

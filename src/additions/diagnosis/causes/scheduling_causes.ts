@@ -16,9 +16,9 @@ export function podCreationCauses(observation: Observation): Cause[] {
     .find(({ reason }) => reason === "FailedCreate");
   if (rejection === undefined) return [];
   const message = rejection.message ?? "";
-  const quota = /exceeded quota: ([\w.-]+), requested: (.+), used: (.+), limited: (.+)$/.exec(message);
-  if (quota !== null) {
-    const [, name = "", requested = "", used = "", limited = ""] = quota;
+  const quotaErrorMatch = /exceeded quota: ([\w.-]+), requested: (.+), used: (.+), limited: (.+)$/.exec(message);
+  if (quotaErrorMatch !== null) {
+    const [, name = "", requested = "", used = "", limited = ""] = quotaErrorMatch;
     const quotaPatch = JSON.stringify({ spec: { hard: addAmounts(parseAmounts(requested), parseAmounts(used)) } });
     return [
       {

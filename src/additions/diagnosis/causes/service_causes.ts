@@ -4,7 +4,7 @@ import { imagePortsOf } from "../../wherry_api/deploy/image_ports.ts";
 import { portsAvailableCondition } from "../../wherry_api/networking/held_ports.ts";
 import { wherryCommand } from "../command_text.ts";
 import type { Cause } from "../diagnosis.ts";
-import { containerStatusesOf, isReady, isSucceededOrDeleting, isWithinGrace } from "../pod_view.ts";
+import { containerStatusesOf, isReady, isSucceededOrDeleting, isWithinGracePeriod } from "../pod_view.ts";
 import type { ReachabilityInput, ReachabilityProblem } from "../reachability.ts";
 import { expectedPorts, ingressesRoutingTo, isRouted, serviceSelects } from "../routing.ts";
 
@@ -27,7 +27,7 @@ export function serviceProblems(input: ReachabilityInput): ReachabilityProblem[]
   // A closed port is normal just after a container starts, because a container without a readiness probe is reported as
   // ready before its process listens.
   const hasJustStarted = input.pods.some((pod) =>
-    containerStatusesOf(pod).some(({ state }) => isWithinGrace(state?.running?.startedAt, nowMs)),
+    containerStatusesOf(pod).some(({ state }) => isWithinGracePeriod(state?.running?.startedAt, nowMs)),
   );
   return checks.flatMap(({ service, selectorCause, portProblems }): ReachabilityProblem[] => [
     ...(selectorCause === undefined
@@ -60,7 +60,7 @@ function missingAddressProblems(
   // ready. Report nothing in that case, because the unready pods are the real problem.
   if (unassignedCondition?.reason === "NoNode" && !pods.some(isReady)) return [];
   const isOnlyEntryPoint = ingresses.length === 0 && !services.some(hasAddress);
-  const isNew = isWithinGrace(creationTimestamp, nowMs);
+  const isNew = isWithinGracePeriod(creationTimestamp, nowMs);
   const ports = (service.spec.ports ?? []).map(({ port }) => port).join(", ");
   return [
     {

@@ -42,7 +42,7 @@ export interface ClusterSnapshot {
   readonly leases: readonly Observed<Lease>[];
   readonly pods: readonly Observed<Pod>[];
   /** Only these pods are checked for failures (default: all of `pods`). */
-  readonly failingPods?: readonly Observed<Pod>[] | undefined;
+  readonly podsToCheck?: readonly Observed<Pod>[] | undefined;
   readonly claims: readonly Observed<PersistentVolumeClaim>[];
   readonly volumes?: readonly Observed<PersistentVolume>[];
   /** Only the events that match `mountFailureSelector` are needed. */
@@ -99,17 +99,17 @@ export function requestedHostPorts({ pods, services }: ClusterSnapshot): number[
 function memberFindings({ servers }: ClusterSnapshot): Finding[] {
   if (servers === undefined) return [];
   const voting = servers.members.filter(({ role }) => role !== "learner");
-  const lostNames = voting.filter(({ connected }) => !connected).map(({ name }) => name);
-  if (lostNames.length > 0)
+  const unreachableNames = voting.filter(({ connected }) => !connected).map(({ name }) => name);
+  if (unreachableNames.length > 0)
     return [
       {
         id: "MemberLost",
         severity: "high",
-        finding: `${lostNames.join(" and ")} ${lostNames.length === 1 ? "is" : "are"} unreachable`,
+        finding: `${unreachableNames.join(" and ")} ${unreachableNames.length === 1 ? "is" : "are"} unreachable`,
         risk: servers.hasQuorum
           ? "if another server fails, the cluster may lose quorum"
           : "quorum is lost: writes are rejected until another server is back; pods keep running, but freeze if their volumes have automatic failover",
-        command: `wherry member list   # start ${lostNames[0]}; if it is permanently lost: wherry member remove ${lostNames[0]}`,
+        command: `wherry member list   # start ${unreachableNames[0]}; if it is permanently lost: wherry member remove ${unreachableNames[0]}`,
         autoFixable: false,
       },
     ];
@@ -265,8 +265,8 @@ function backupFindings({ backups, servers }: ClusterSnapshot): Finding[] {
 /** The maximum number of failing pods that are reported individually. */
 const maxPodFindings = 5;
 
-function podFindings({ pods, failingPods = pods, nowMs }: ClusterSnapshot): Finding[] {
-  const failing = failingPods.filter(
+function podFindings({ pods, podsToCheck = pods, nowMs }: ClusterSnapshot): Finding[] {
+  const failing = podsToCheck.filter(
     (pod) => !isSucceededOrDeleting(pod) && isPodFailing(pod, nowMs) && !isRecentlyCreated(pod.metadata, nowMs),
   );
   const findings = failing.slice(0, maxPodFindings).map((pod): Finding => {

@@ -4,7 +4,7 @@ import type { ClusterApp, ClusterObjects } from "../apps.ts";
 import { wherryCommand } from "../command_text.ts";
 import { hasProblem } from "../diagnosis.ts";
 import type { Finding } from "../finding.ts";
-import { isWithinGrace } from "../pod_view.ts";
+import { isWithinGracePeriod } from "../pod_view.ts";
 import { ingressesRoutingTo } from "../routing.ts";
 
 export function healthFindings(
@@ -19,7 +19,7 @@ export function healthFindings(
  * Reports apps that have enough ready pods, but are unreachable or cannot start their new version. Apps with too few
  * ready pods are left out, because the caller (alerting) has a separate check for them.
  */
-export function readyAppFindings(apps: readonly ClusterApp[]): Finding[] {
+export function unreachableOrStuckAppFindings(apps: readonly ClusterApp[]): Finding[] {
   return apps.flatMap((app) => {
     const { ready, wanted, reachabilityCauses, rollout } = app.status;
     if (wanted === 0 || ready < wanted) return [];
@@ -68,10 +68,14 @@ function unmatchedServiceFindings(
   return services.flatMap((service): Finding[] => {
     const { namespace, name, creationTimestamp } = service.metadata;
     const { selector = {}, type } = service.spec;
-    if (appServices.has(service) || Object.keys(selector).length === 0 || isWithinGrace(creationTimestamp, nowMs))
+    if (appServices.has(service) || Object.keys(selector).length === 0 || isWithinGracePeriod(creationTimestamp, nowMs))
       return [];
-    const sameNamespace = ingresses.filter(({ metadata }) => metadata.namespace === namespace);
-    if (type !== "LoadBalancer" && type !== "NodePort" && ingressesRoutingTo([service], sameNamespace).length === 0)
+    const ingressesInNamespace = ingresses.filter(({ metadata }) => metadata.namespace === namespace);
+    if (
+      type !== "LoadBalancer" &&
+      type !== "NodePort" &&
+      ingressesRoutingTo([service], ingressesInNamespace).length === 0
+    )
       return [];
     return [
       {

@@ -47,7 +47,7 @@ export function lostHolderProblems({
         about,
         hint,
         pods: podsUsing(pods, { namespace, name }),
-        risk: ` until ${holder} is back or the volume has another holder`,
+        riskSuffix: ` until ${holder} is back or the volume has another holder`,
         cause: {
           id: holderNode === undefined ? "VolumeOnRemovedNode" : "VolumeOnLostNode",
           summary: `the replicated volume of the PVC ${about} is held by the node ${holder}, which is ${holderStatus}${blockedSuffix}`,

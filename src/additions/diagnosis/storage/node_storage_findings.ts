@@ -6,11 +6,11 @@ import { formatBytes, wholeMebibytes } from "../../../lib/byte_size.ts";
 import { wherryCommand } from "../command_text.ts";
 import type { Finding } from "../finding.ts";
 import {
+  backupStateOf,
   isBackedUpByWherry,
+  listVolumeProtections,
   type ProtectionInput,
-  scheduleOf,
   type VolumeProtection,
-  volumeProtection,
 } from "./volume_protection.ts";
 
 /** A node's storage report, as produced by volumes/health/node_health.ts. */
@@ -39,8 +39,8 @@ const minFreeFraction = 0.1;
 export function nodeStorageFindings(
   input: ProtectionInput & { readonly nodeStorage?: readonly NodeStorage[] },
 ): Finding[] {
-  const volumes = volumeProtection(input);
-  const hasScheduledVolumeBackups = scheduleOf(input.backups)?.volumes === "on";
+  const volumes = listVolumeProtections(input);
+  const hasScheduledVolumeBackups = backupStateOf(input.backups)?.volumes === "on";
   return (input.nodeStorage ?? []).flatMap((report) => [
     ...resticFindings(report, volumes, hasScheduledVolumeBackups),
     ...poolFindings(report),

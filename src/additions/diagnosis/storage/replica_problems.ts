@@ -24,7 +24,7 @@ import type { Cause } from "../diagnosis.ts";
 import type { Finding, Severity } from "../finding.ts";
 import { podsUsing } from "./local_volumes.ts";
 import type { NodeCopies } from "./storage_state.ts";
-import { type ProtectionInput, type VolumeProtection, volumeProtection } from "./volume_protection.ts";
+import { listVolumeProtections, type ProtectionInput, type VolumeProtection } from "./volume_protection.ts";
 
 export interface ReplicaInput extends ProtectionInput {
   readonly nowMs: number;
@@ -43,7 +43,7 @@ const transitionGraceMs = 60_000;
 const firstCopyGraceMs = 30 * 60_000;
 
 export function replicaFindings(input: ReplicaInput): Finding[] {
-  return replicatedVolumes(input).flatMap((protection): Finding[] => {
+  return replicatedVolumesToCheck(input).flatMap((protection): Finding[] => {
     const outage = outageOf(protection, input);
     if (outage === undefined)
       return protection.record === undefined
@@ -67,7 +67,7 @@ export function replicaFindings(input: ReplicaInput): Finding[] {
 
 /** Explains why these pods cannot use their replicated volumes. */
 export function volumeReplicaCauses(input: ReplicaInput & { readonly pods: readonly Observed<Pod>[] }): Cause[] {
-  return replicatedVolumes(input)
+  return replicatedVolumesToCheck(input)
     .filter(({ namespace, claim: name }) => podsUsing(input.pods, { namespace, name }).length > 0)
     .flatMap((protection) => outageOf(protection, input) ?? [])
     .map(({ id, summary, risk, remedyCommand, hint }) => ({
@@ -82,8 +82,8 @@ export function volumeReplicaCauses(input: ReplicaInput & { readonly pods: reado
  * Returns the replicated volumes to check. Volumes whose holder is lost are omitted, because lost_holders.ts reports
  * them.
  */
-function replicatedVolumes(input: ReplicaInput): VolumeProtection[] {
-  return volumeProtection(input).filter(
+function replicatedVolumesToCheck(input: ReplicaInput): VolumeProtection[] {
+  return listVolumeProtections(input).filter(
     ({ volume, record }) =>
       isReplicated(volume) &&
       (record === undefined || record.state === "Conflict" || !isNodeLost(record.holder, input)),

@@ -46,7 +46,7 @@ export interface VolumeProblem {
   /** The pods that need the volume. */
   readonly pods: readonly Observed<Pod>[];
   /** Text that is appended to "PODS cannot run", such as " until n2 is back". */
-  readonly risk: string;
+  readonly riskSuffix: string;
   /** Where and when to run the remedy's command. */
   readonly hint: string;
 }

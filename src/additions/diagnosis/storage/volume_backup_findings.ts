@@ -7,12 +7,12 @@ import { backupAnnotation } from "../../wherry_api/storage/volume_backup.ts";
 import { wherryCommand } from "../command_text.ts";
 import type { Finding } from "../finding.ts";
 import {
+  backupStateOf,
   type ItemProtection,
   isBackedUpByWherry,
   listItemProtections,
   type ProtectionInput,
   type ScheduleState,
-  scheduleOf,
 } from "./volume_protection.ts";
 
 /**
@@ -29,7 +29,7 @@ const verificationOverdueMs = 48 * 3_600_000;
 export function volumeBackupFindings(input: ProtectionInput & { readonly nowMs: number }): Finding[] {
   const allItems = listItemProtections(input);
   const includedItems = allItems.filter(isBackedUpByWherry);
-  const schedule = scheduleOf(input.backups);
+  const schedule = backupStateOf(input.backups);
   const isScheduled = schedule?.volumes === "on";
   const itemFindings = includedItems.flatMap((item) => itemFinding(item, isScheduled, input.nowMs) ?? []);
   if (schedule === undefined) return itemFindings;
@@ -184,19 +184,26 @@ function incompleteBackupFindings({ volumeProblem }: ScheduleState): Finding[] {
 }
 
 function verificationFindings(schedule: ScheduleState, items: readonly ItemProtection[]): Finding[] {
-  const { to, file = "FILE", set, last, checked, checkProblem } = schedule;
+  const {
+    to: destination,
+    file = "FILE",
+    set: scheduleSavedAt,
+    last: lastBackupAt,
+    checked: lastVerifiedAt,
+    checkProblem,
+  } = schedule;
   if (checkProblem !== undefined)
     return [
       {
         id: "BackupCheckFailed",
         severity: "high",
-        finding: `the volume data in ${to} cannot be read back: ${checkProblem}`,
+        finding: `the volume data in ${destination} cannot be read back: ${checkProblem}`,
         risk: "the backups may be damaged, and old volume data is not pruned",
-        command: `${wherryCommand(["backup", "verify", `${to.replace(/\/$/, "")}/${file}`])}   # if it is damaged, schedule backups to a new destination`,
+        command: `${wherryCommand(["backup", "verify", `${destination.replace(/\/$/, "")}/${file}`])}   # if it is damaged, schedule backups to a new destination`,
         autoFixable: false,
       },
     ];
-  const [lastBackupMs, unverifiedSinceMs] = [timeMs(last), timeMs(checked ?? set)];
+  const [lastBackupMs, unverifiedSinceMs] = [timeMs(lastBackupAt), timeMs(lastVerifiedAt ?? scheduleSavedAt)];
   const hasData = items.some(({ lastGoodMs }) => lastGoodMs !== undefined);
   if (
     !hasData ||
@@ -209,7 +216,7 @@ function verificationFindings(schedule: ScheduleState, items: readonly ItemProte
     {
       id: "BackupCheckOverdue",
       severity: "medium",
-      finding: `the volume data in ${to} has not been read back since ${checked ?? "the schedule was set"}`,
+      finding: `the volume data in ${destination} has not been read back since ${lastVerifiedAt ?? "the schedule was set"}`,
       risk: "damage to the backups would not be noticed until a restore",
       command: `${retryBackupCommand}   # backs up and checks now`,
       autoFixable: false,

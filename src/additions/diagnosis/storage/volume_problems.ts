@@ -33,12 +33,12 @@ export function volumeCauses(state: StorageState): Cause[] {
 /** Returns findings for unusable volumes. Unlike `volumeCauses`, this includes PVCs that no pod currently uses. */
 export function volumeFindings(state: StorageState): Finding[] {
   return [...unavailableNodeProblems(state), ...lostHolderProblems(state), ...missingDirectoryProblems(state)].map(
-    ({ cause, about, pods, risk, hint }) => ({
+    ({ cause, about, pods, riskSuffix, hint }) => ({
       id: cause.id,
       about,
       severity: pods.length > 0 ? "high" : "medium",
       finding: cause.summary,
-      risk: `${pods.length > 0 ? pods.map(({ metadata }) => metadata.name).join(", ") : "pods that use it"} cannot run${risk}`,
+      risk: `${pods.length > 0 ? pods.map(({ metadata }) => metadata.name).join(", ") : "pods that use it"} cannot run${riskSuffix}`,
       command: `${cause.remedy.command}   # ${hint}`,
       autoFixable: false,
     }),
@@ -78,7 +78,7 @@ function withHoldRemedy(problem: VolumeProblem, hold: VolumeHold | undefined): V
   return {
     ...problem,
     cause: { ...problem.cause, remedy: { text, command: hold.finish } },
-    risk: ` while the volume is held, because ${hold.reason}`,
+    riskSuffix: ` while the volume is held, because ${hold.reason}`,
     hint: "if it is no longer running",
   };
 }
@@ -110,7 +110,7 @@ function unreachableNodeProblem(
         command: "systemctl restart wherry",
       },
     },
-    risk: ` until ${node} is back, because no other node has ${path}`,
+    riskSuffix: ` until ${node} is back, because no other node has ${path}`,
     hint: `on ${node}, after you check its power and network`,
   };
 }
@@ -138,7 +138,7 @@ function removedNodeProblem(
         command: wherryCommand(["volume", "adopt", claim.name, "--node", "NODE"], claim.namespace),
       },
     },
-    risk: `; "${restoreCommandLine}" restores a backup, and "${deleteClaimCommand}" lets you start again with an empty volume`,
+    riskSuffix: `; "${restoreCommandLine}" restores a backup, and "${deleteClaimCommand}" lets you start again with an empty volume`,
     hint: `if NODE has the directory; add --path if it is not ${path}`,
   };
 }
@@ -191,7 +191,7 @@ function missingDirectoryProblems({ pods, volumes = [], events = [] }: StorageSt
           command: `mount -a && ls -ld ${quoted(path)}`,
         },
       },
-      risk: `; creating the directory with mkdir would give an empty volume${claim === undefined ? "" : `, and "${restoreCommand(persistentVolume, claim)}" restores a backup`}`,
+      riskSuffix: `; creating the directory with mkdir would give an empty volume${claim === undefined ? "" : `, and "${restoreCommand(persistentVolume, claim)}" restores a backup`}`,
       hint: `on ${node}; if the data is elsewhere, run "${adoptCommand}"`,
     };
     return [withHoldRemedy(problem, persistentVolume && holdOf(persistentVolume))];

@@ -94,10 +94,11 @@ export interface VolumeProtection extends BackupProtection {
  */
 const clockSlackMs = 60_000;
 
-export const scheduleOf = (backups: BackupScheduleStatus) => (typeof backups === "object" ? backups.state : undefined);
+export const backupStateOf = (backups: BackupScheduleStatus) =>
+  typeof backups === "object" ? backups.state : undefined;
 
 /** Returns the status of each bound volume, sorted by namespace and PVC name. */
-export function volumeProtection({ volumes, claims, backups }: ProtectionInput): VolumeProtection[] {
+export function listVolumeProtections({ volumes, claims, backups }: ProtectionInput): VolumeProtection[] {
   const rows = takeInventory({ volumes, claims }).flatMap((item): VolumeProtection[] => {
     const { volume, namespace = "" } = item;
     const claim = boundClaimOf(item);
@@ -161,7 +162,7 @@ function exclusionResultOf(
 ): BackupResult | undefined {
   if (action === "excluded" || action === "unsupported") return action;
   if (action === "on-request") return "not-requested";
-  const { volumes, bindMounts } = scheduleOf(backups) ?? {};
+  const { volumes, bindMounts } = backupStateOf(backups) ?? {};
   if (kind !== "bind-mount" || volumes !== "on" || bindMounts === "on") return undefined;
   return bindMounts === "off" ? "excluded" : "not-requested";
 }

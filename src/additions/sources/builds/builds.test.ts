@@ -25,7 +25,7 @@ async function packedEntries(contentByPath: Record<string, string>, directory: s
   return entries;
 }
 
-test("a context keeps executable bits and symlinks, and can itself be a symlink", async () => {
+test("a build context preserves executable bits and symlinks, and its directory can be a symlink", async () => {
   const contentByPath = {
     "app/bin/run": "#!sh",
     "app/large": "x".repeat(3e6),
@@ -55,7 +55,7 @@ test.each([
   expect(await packedEntries({ a: "", theme: content }, "", "theme")).toEqual(["context/a 644 0"]);
 });
 
-test("commits that are being built do not block other fetches", async () => {
+test("a build releases its Git fetch slot, so that it does not block other fetches", async () => {
   const ref = { name: "HEAD", commitId: "" };
   const git = withGitConcurrencyLimit({
     resolve: async () => ref,
@@ -73,13 +73,15 @@ test("commits that are being built do not block other fetches", async () => {
 });
 
 test("the image cache keeps the deployed image through many later builds, and ignores tampered entries", () => {
-  const key = new Uint8Array(32);
+  const hmacKey = new Uint8Array(32);
   const built = (image: string) => ({ image, architecture: "amd64", sizeBytes: 1, ports: [], volumes: [] });
-  let stored = markImagesApplied(withImage({ images: [] }, key, "inputs", built("applied")), { web: built("applied") });
-  for (let index = 0; index < 60; index++) stored = withImage(stored, key, `${index}`, built(`${index}`));
-  expect([stored.images.length, findImage(stored, key, "inputs")?.built.image]).toEqual([51, "applied"]);
+  let stored = markImagesApplied(withImage({ images: [] }, hmacKey, "inputs", built("applied")), {
+    web: built("applied"),
+  });
+  for (let index = 0; index < 60; index++) stored = withImage(stored, hmacKey, `${index}`, built(`${index}`));
+  expect([stored.images.length, findImage(stored, hmacKey, "inputs")?.built.image]).toEqual([51, "applied"]);
   const edited = stored.images.map((entry) => ({ ...entry, built: built("other") }));
-  expect(findImage({ images: edited }, key, "inputs")).toBeUndefined();
+  expect(findImage({ images: edited }, hmacKey, "inputs")).toBeUndefined();
 });
 
 test("a reader keeps its position when the start of the log is dropped", () => {

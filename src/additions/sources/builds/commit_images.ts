@@ -4,7 +4,7 @@
  */
 import { createHash } from "node:crypto";
 import { canonicalJson } from "../../../lib/json/fields.ts";
-import { isImagePossiblyGone } from "../../builds/cluster/retention.ts";
+import { mayImageBePruned } from "../../builds/cluster/retention.ts";
 import { includedEntries } from "../../builds/context/pack.ts";
 import type { BuildEvent } from "../../builds/protocol.ts";
 import { buildServices } from "../../deploy/builds/build_services.ts";
@@ -55,7 +55,7 @@ export async function ensureCommitImages(
       if (
         cached &&
         !request.mayImageBeMissing(cached.image) &&
-        !(await isImagePossiblyGone(client, { namespace, name: build.spec.name, image: cached.image }))
+        !(await mayImageBePruned(client, { namespace, name: build.spec.name, image: cached.image }))
       )
         return cached;
       await request.beforeBuild(build.service);

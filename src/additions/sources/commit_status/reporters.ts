@@ -12,7 +12,7 @@ import { backoffDelayMs } from "../../../lib/backoff.ts";
 import type { SourceContext } from "../context.ts";
 import { SourceError } from "../source_error.ts";
 import { secretOfSource } from "../source_secrets.ts";
-import { encodeValue, readStoredSource, type StoredSource } from "../stored_source.ts";
+import { encodeValue, parseStoredSource, type StoredSource } from "../stored_source.ts";
 import { PollTrigger } from "../webhooks/poll_trigger.ts";
 import type { StatusReports, StatusTarget } from "./commit_status.ts";
 import { sendStatus } from "./send_status.ts";
@@ -40,7 +40,7 @@ export class StatusReporters {
   update(secrets: readonly Observed<Secret>[]): void {
     const obsolete = new Map(this.#reporters);
     for (const secret of secrets) {
-      const source = secret.data?.statusTarget === undefined ? undefined : readStoredSource(secret);
+      const source = secret.data?.statusTarget === undefined ? undefined : parseStoredSource(secret);
       if (source?.statusTarget === undefined || !source.hasValidSignature(this.#context.signingKey)) continue;
       const { id } = source.statusTarget;
       if (obsolete.delete(id)) this.#reporters.get(id)?.observe(source);
@@ -68,7 +68,7 @@ class Reporter {
   #source: StoredSource;
   #statuses: StatusReports["statuses"];
   #error: string | undefined;
-  #storedValue: string | undefined;
+  #lastStoredReports: string | undefined;
 
   constructor(context: ReporterContext, source: StoredSource, target: StatusTarget, signal: AbortSignal) {
     const stored = source.statusReports?.targetId === target.id ? source.statusReports : undefined;
@@ -77,7 +77,7 @@ class Reporter {
     this.#source = source;
     this.#statuses = stored?.statuses ?? [];
     this.#error = stored?.error;
-    this.#storedValue = stored && encodeValue(stored);
+    this.#lastStoredReports = stored && encodeValue(stored);
     this.observe(source);
     this.abortController = childAbortController(signal);
     this.stopped = this.#run(this.abortController.signal);
@@ -149,10 +149,10 @@ class Reporter {
   async #store(): Promise<void> {
     const { name, uid } = this.#source;
     const statusReports = encodeValue({ targetId: this.#target.id, statuses: this.#statuses, error: this.#error });
-    if (statusReports === this.#storedValue) return;
+    if (statusReports === this.#lastStoredReports) return;
     // The UID prevents writing to a new source of the same name.
     const patch = { metadata: { uid }, data: { statusReports } };
     await this.#context.client.patch(secretKind, secretOfSource(name), "application/merge-patch+json", patch);
-    this.#storedValue = statusReports;
+    this.#lastStoredReports = statusReports;
   }
 }

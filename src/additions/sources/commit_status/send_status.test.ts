@@ -59,7 +59,7 @@ test.each([200, 301, 400, 403, 404, 503])(
   },
 );
 
-test("GitLab's error for a status that is already running is treated as success", async () => {
+test("GitLab's error for a commit status that is already in the running state is ignored", async () => {
   const [request] = await send("https://gitlab.com/a/b", {}, 400, "Cannot transition status via :run from :running");
   expect(request?.body).toContain('"state":"running"');
 });

@@ -30,13 +30,13 @@ function statusOfFailure({ reason }: Failure): StatusFields {
 }
 
 /** The status of the commit that was applied last. Undefined if another commit has begun to replace it. */
-function appliedStatus({ status, pausedBy }: SourceState, before: Statuses): CommitStatus | undefined {
+function appliedStatus({ status, pausedBy }: SourceState, previousStatuses: Statuses): CommitStatus | undefined {
   const { applied, error, trial, rollouts = [], isDriftUnknown } = status;
   // `applied.revision` is cleared when the next apply starts.
   if (applied === undefined || applied.revision === "") return undefined;
   const commit = applied.commit.id;
   if (applied.error !== undefined) return { commit, ...statusOfFailure(applied.error) };
-  const previous = before.find((one) => one.commit === commit);
+  const previous = previousStatuses.find((one) => one.commit === commit);
   // Once a commit is reported as a success, a later outage such as a failed node does not change its status. The status
   // can still change in two cases:
   // - The commit is still in its `trial`, the period in which it can be rolled back automatically.
@@ -63,9 +63,9 @@ function appliedStatus({ status, pausedBy }: SourceState, before: Statuses): Com
 }
 
 /** Returns up to two statuses: that of the applied commit, followed by that of a newer commit if there is one. */
-export function currentStatuses(source: SourceState, before: Statuses): CommitStatus[] {
+export function currentStatuses(source: SourceState, previousStatuses: Statuses): CommitStatus[] {
   const { applying, build, error, unfinished } = source.status;
-  const applied = appliedStatus(source, before);
+  const applied = appliedStatus(source, previousStatuses);
   const inProgress = source.pausedBy === undefined ? pending("Deploying") : paused;
   let newest: CommitStatus | undefined;
   if (applying !== undefined) newest = { commit: applying.id, ...inProgress };
@@ -78,29 +78,30 @@ export function currentStatuses(source: SourceState, before: Statuses): CommitSt
 }
 
 /** Copies the GitLab pipeline ID from the commit's previous status to its new status. */
-export const withPreviousPipelineId = (status: CommitStatus, before: Statuses): CommitStatus => ({
+export const withPreviousPipelineId = (status: CommitStatus, previousStatuses: Statuses): CommitStatus => ({
   ...status,
-  pipelineId: before.find(({ commit }) => commit === status.commit)?.pipelineId,
+  pipelineId: previousStatuses.find(({ commit }) => commit === status.commit)?.pipelineId,
 });
 
 /**
  * Returns the updated list of commit statuses. Changed statuses move to the end, and have no `sentAt` until they are
  * sent.
  */
-export function planStatuses(source: SourceState, before: Statuses): Statuses {
-  const current = currentStatuses(source, before);
+export function planStatuses(source: SourceState, previousStatuses: Statuses): Statuses {
+  const current = currentStatuses(source, previousStatuses);
   const isCurrent = ({ commit }: CommitStatus) => current.some((one) => one.commit === commit);
   const { error, revision, applying } = source.status;
   // Mark a pending commit as superseded only after a successful poll. Until then, it may still be the newest commit.
   const isPolled = source.pausedBy === undefined && (revision === source.revision || applying !== undefined);
   const isNewestKnown = isPolled && (error === undefined || error.commit !== undefined);
-  const abandoned = before.filter((one) => isNewestKnown && one.state === "pending" && !isCurrent(one));
+  const abandoned = previousStatuses.filter((one) => isNewestKnown && one.state === "pending" && !isCurrent(one));
   const changed = [...abandoned.map(({ commit }) => ({ commit, ...superseded })), ...current].filter(
-    ({ commit, description }) => !before.some((one) => one.commit === commit && one.description === description),
+    ({ commit, description }) =>
+      !previousStatuses.some((one) => one.commit === commit && one.description === description),
   );
   const all = [
-    ...before.filter(({ commit }) => !changed.some((one) => one.commit === commit)),
-    ...changed.map((status) => withPreviousPipelineId(status, before)),
+    ...previousStatuses.filter(({ commit }) => !changed.some((one) => one.commit === commit)),
+    ...changed.map((status) => withPreviousPipelineId(status, previousStatuses)),
   ];
   return all.filter((one, index) => isCurrent(one) || index >= all.length - maxStatuses);
 }

@@ -55,7 +55,7 @@ test("skips submodules and unusable symlinks with a note", async () => {
   expect(notes).toContain("app/theme is a submodule, so it is left out");
 });
 
-test("a project converts to the same objects, whatever the size of its repository and its directory", async () => {
+test("an oversized file that a Compose project does not use has no effect on the project's objects", async () => {
   const web = {
     image: "web",
     env_file: [{ path: "conf/vars", required: false }],

@@ -44,9 +44,9 @@ test.each(["https://ada:hunter2@example.com/a", "https://hunter2@example.com/a",
 );
 
 test("link-local and reserved addresses are forbidden in every notation", () => {
-  const forbidden = ["169.254.1.2", "::ffff:169.254.1.2", "::ffff:a9fe:102", "64:ff9b::a9fe:102", "fe80::1", "febf::1"];
+  const linkLocal = ["169.254.1.2", "::ffff:169.254.1.2", "::ffff:a9fe:102", "64:ff9b::a9fe:102", "fe80::1", "febf::1"];
   const reserved = ["0.0.0.0", "::", "224.0.0.1", "255.255.255.255", "ff02::1", "fe80::1%eth0", "not an address"];
-  expect([...forbidden, ...reserved].filter((address) => !isForbiddenAddress(address))).toEqual([]);
+  expect([...linkLocal, ...reserved].filter((address) => !isForbiddenAddress(address))).toEqual([]);
   const allowed = ["127.0.0.1", "::1", "10.0.0.5", "169.253.255.255", "192.0.2.1", "2001:db8::1", "fd12::1"];
   expect(allowed.filter(isForbiddenAddress)).toEqual([]);
 });

@@ -38,7 +38,7 @@ const historyLength = 10;
  * Adopts a commit that a previous leader or an older Wherry version has already applied. The commit is not applied
  * again, but its record is written if there is none yet.
  */
-export async function adoptCommit(
+export async function adoptAppliedCommit(
   state: SyncState,
   source: StoredSource,
   attempt: AttemptContext,
@@ -88,19 +88,16 @@ export async function applyCommit(
   // Do not retry if a user has stopped a service since the first attempt, because the apply would start it again.
   if (isRetry) await requireNoNewStop(attempt.api, bundle, unfinished.stops);
   const previewResult = await preview(attempt, bundle, options);
-  const switchingHazards = projectSwitchHazards(
-    deployment ?? replacedLegacyProject(state.legacyProject, bundle),
-    bundle,
-  );
-  requireNoProblems(previewResult, switchingHazards);
+  const switchHazards = projectSwitchHazards(deployment ?? replacedLegacyProject(state.legacyProject, bundle), bundle);
+  requireNoProblems(previewResult, switchHazards);
   const nextStep = `Nothing was changed. To accept that, run: wherry source approve ${name} ${shortCommit(commit)}`;
-  requireConfirmed([...switchingHazards, ...previewResult.hazards], allow, nextStep);
+  requireConfirmed([...switchHazards, ...previewResult.hazards], allow, nextStep);
   const onChecked = async ({ changes }: Preview) => {
     const trial = await nextTrial(attempt, { name, status: state.status }, deploymentIdOf(bundle), changes);
     // Check again, because a user may have stopped a service between the first check and taking the deploy lock.
     if (isRetry) await requireNoNewStop(attempt.api, bundle, unfinished.stops);
     else state.update({ unfinished: { commitId: commit.id, revision, stops: await listStopIds(attempt.api, bundle) } });
-    if (switchingHazards.length > 0) await state.context.disownDeployments(name);
+    if (switchHazards.length > 0) await state.context.detachApps(name);
     // Clear `applied.revision`, so that the previous commit no longer counts as applied. If this apply is interrupted,
     // the cluster holds a mix of both commits.
     const applied = previousApply && { ...previousApply, revision: "" };

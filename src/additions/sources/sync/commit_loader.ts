@@ -7,7 +7,7 @@
  */
 import { rfc3339 } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
-import { aborted } from "../../../lib/abort.ts";
+import { untilAborted } from "../../../lib/abort.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
 import { recordFailedBuild } from "../../deploy/releases/recorder.ts";
 import { type BuildLog, finishLog, logPage } from "../builds/build_log.ts";
@@ -85,7 +85,7 @@ export class CommitLoader {
   async #load(source: StoredSource, attempt: AttemptContext, ref: RemoteRef) {
     const state = this.#state;
     const job = new LoadJob(state, source, ref);
-    await Promise.race([job.finishedOrBuilding, aborted(attempt.signal)]);
+    await Promise.race([job.finishedOrBuilding, untilAborted(attempt.signal)]);
     if (attempt.signal.aborted) await job.cancel();
     attempt.signal.throwIfAborted();
     this.#job = job;

@@ -6,7 +6,7 @@ import { rfc3339 } from "../../../env/clock.ts";
 import { SecretMasker } from "../../../lib/secret_masker.ts";
 import { applyBundle } from "../../deploy/apply.ts";
 import { readStoredValues } from "../../deploy/generated_values.ts";
-import { keyOf, objectReference } from "../../deploy/manifest.ts";
+import { keyOf, pickObjectRefFields } from "../../deploy/manifest.ts";
 import { preview } from "../../deploy/preview.ts";
 import { lastLogLines } from "../../deploy/releases/last_log_lines.ts";
 import { verdictOf } from "../../deploy/releases/trial.ts";
@@ -148,7 +148,7 @@ async function rollBackTrial(
     rollouts: undefined,
     drift: [],
     objects: inventoryAfterRollback(objects, changes, result.record?.objects ?? []),
-    removed: changes.flatMap(({ object, action }) => (action === "orphan" ? objectReference(object) : [])),
+    removed: changes.flatMap(({ object, action }) => (action === "orphan" ? pickObjectRefFields(object) : [])),
     // Keep the rolled-back commit in `applied`, so that later polls do not deploy it again.
     applied: { ...applied, at: rfc3339(state.context.clock.now()), error },
     history: history.map((entry, index) => (index === 0 ? { ...entry, isOk: false } : entry)),

@@ -102,10 +102,10 @@ export class LoadJob {
    * images.
    */
   async #load(attempt: AttemptContext, openCommit: OpenCommit): Promise<LoadedCommit> {
-    const unbuilt = await openCommit.convert();
-    this.#state.addGeneratedValues(unbuilt.bundle.generated);
-    if (!unbuilt.hasUnbuiltImages) return unbuilt;
-    const [state, { source }, { bundle, commit }] = [this.#state, this, unbuilt];
+    const unbuiltCommit = await openCommit.convert();
+    this.#state.addGeneratedValues(unbuiltCommit.bundle.generated);
+    if (!unbuiltCommit.hasUnbuiltImages) return unbuiltCommit;
+    const [state, { source }, { bundle, commit }] = [this.#state, this, unbuiltCommit];
     const isApplied = state.isApplied(source, commit.id);
     const isBuildable = () =>
       requireBuildable(state, source, attempt, bundle).then(
@@ -123,7 +123,7 @@ export class LoadJob {
         // because a poll also saves the list of built images. A new leader then does not have to rebuild them.
         if (this.build !== undefined) state.context.triggerPoll(source);
         else if (isApplied || !(await isBuildable())) throw new BuildNotAllowed();
-        this.#ensureBuildProgress(unbuilt).services.push(service);
+        this.#ensureBuildProgress(unbuiltCommit).services.push(service);
         // Stop counting this commit against the limit on concurrent fetches, so that a long build does not block other
         // fetches.
         openCommit.fetched.releaseSlot?.();
@@ -136,10 +136,10 @@ export class LoadJob {
       if (cause instanceof BuildNotAllowed) return undefined;
       // An error such as a missing Dockerfile occurs before any build starts. Set `this.build` anyway, so that the
       // error is reported as a failed build.
-      if (!isApplied && !attempt.signal.aborted) this.#ensureBuildProgress(unbuilt);
+      if (!isApplied && !attempt.signal.aborted) this.#ensureBuildProgress(unbuiltCommit);
       throw new BuildError("the build failed", { cause });
     });
-    return images === undefined ? unbuilt : openCommit.convert(images);
+    return images === undefined ? unbuiltCommit : openCommit.convert(images);
   }
 
   #ensureBuildProgress({ commit, bundle }: LoadedCommit): BuildProgress {

@@ -9,7 +9,7 @@ import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { TokenBucket } from "../../../lib/token_bucket.ts";
 import type { SourceContext } from "../context.ts";
 import { secretOfSource } from "../source_secrets.ts";
-import { encodeValue, readStoredSource, type StoredSource } from "../stored_source.ts";
+import { encodeValue, parseStoredSource, type StoredSource } from "../stored_source.ts";
 import { updateSource } from "../update_source.ts";
 import { BodyReader } from "./body_reader.ts";
 import { readEvent, reasonToIgnore } from "./event.ts";
@@ -32,8 +32,8 @@ interface AuthenticDelivery {
  * crowd out pushes.
  */
 interface WriteQueue {
-  readonly pushes: TokenBucket;
-  readonly ignoredEvents: TokenBucket;
+  readonly pushLimiter: TokenBucket;
+  readonly ignoredEventLimiter: TokenBucket;
   lastWrite: Promise<unknown>;
 }
 
@@ -86,8 +86,8 @@ export class WebhookReceiver {
     if (cachedWebhook.fingerprints.includes(fingerprint)) return duplicateResponse();
     const ignoreReason = reasonToIgnore(event, body, cachedWebhook.ref);
     const queue = this.#queueOf(name);
-    if (ignoreReason !== undefined && !queue.ignoredEvents.take()) return respond(200, ignoreReason);
-    if (ignoreReason === undefined && !queue.pushes.take())
+    if (ignoreReason !== undefined && !queue.ignoredEventLimiter.take()) return respond(200, ignoreReason);
+    if (ignoreReason === undefined && !queue.pushLimiter.take())
       return respond(429, "the source receives too many pushes. The next poll finds this one", { "retry-after": "1" });
     const delivery = { provider: event.provider, fingerprint, ignoreReason };
     const pendingResponse = this.#withStoreTimeout(() =>
@@ -102,7 +102,7 @@ export class WebhookReceiver {
     const { namespace, name } = secretOfSource(sourceName);
     const selection = { namespace, fieldSelector: `metadata.name=${name}`, resourceVersion: "0" };
     const [secret] = (await this.#context.client.list(secretKind, selection)).items;
-    const source = secret && readStoredSource(secret);
+    const source = secret && parseStoredSource(secret);
     return source?.webhook && { ...source.webhook, ref: source.definition.spec.ref };
   }
 
@@ -110,7 +110,7 @@ export class WebhookReceiver {
     const { client, clock } = this.#context;
     const { provider, fingerprint } = delivery;
     const read = async (): Promise<StoredSource> => {
-      const source = readStoredSource(await client.get(secretKind, secretOfSource(name)));
+      const source = parseStoredSource(await client.get(secretKind, secretOfSource(name)));
       if (source === undefined) throw unavailable();
       return source;
     };
@@ -156,7 +156,11 @@ export class WebhookReceiver {
     // its entries belong to deleted sources.
     if (this.#queues.size >= maxQueues) this.#queues.clear();
     const bucket = () => new TokenBucket(30, 1, () => this.#context.clock.monotonicMs());
-    const queue = this.#queues.get(name) ?? { pushes: bucket(), ignoredEvents: bucket(), lastWrite: Promise.resolve() };
+    const queue = this.#queues.get(name) ?? {
+      pushLimiter: bucket(),
+      ignoredEventLimiter: bucket(),
+      lastWrite: Promise.resolve(),
+    };
     this.#queues.set(name, queue);
     return queue;
   }

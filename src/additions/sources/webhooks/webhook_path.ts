@@ -7,8 +7,8 @@ import { webhooksPrefix } from "../sources_path.ts";
 import { equalSecrets } from "./signature.ts";
 
 export function webhookPath(signingKey: Uint8Array, name: string): string {
-  const key = createHmac("sha256", signingKey).update(`webhook path of ${name}`).digest("hex").slice(0, 32);
-  return `${webhooksPrefix}${name}/${key}`;
+  const hmac = createHmac("sha256", signingKey).update(`webhook path of ${name}`).digest("hex").slice(0, 32);
+  return `${webhooksPrefix}${name}/${hmac}`;
 }
 
 /** Returns the source's name, or undefined if the path has the wrong HMAC. The source does not have to exist. */

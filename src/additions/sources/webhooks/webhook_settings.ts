@@ -10,13 +10,13 @@ import { webhookPath } from "./webhook_path.ts";
 
 export async function enableWebhook(
   { client, random, signingKey }: SourceContext,
-  read: () => Promise<StoredSource>,
+  readAuthorizedSource: () => Promise<StoredSource>,
   change: WebhookChange,
 ): Promise<WebhookSetup> {
   // GitLab requires this format for a signing token. The other providers accept any text.
   const secret = change.secret ?? `whsec_${Buffer.from(random.bytes(32)).toString("base64")}`;
   const keepsSecret = !change.rotate && change.secret === undefined;
-  const { name, webhook } = await updateSource(client, read, ({ webhook: before }) =>
+  const { name, webhook } = await updateSource(client, readAuthorizedSource, ({ webhook: before }) =>
     before !== undefined && (keepsSecret || before.secret === secret)
       ? {}
       : { webhook: encodeValue({ secret, pushCount: before?.pushCount ?? 0, fingerprints: [] }) },
@@ -24,5 +24,7 @@ export async function enableWebhook(
   return { path: webhookPath(signingKey, name), secret: webhook?.secret ?? secret };
 }
 
-export const disableWebhook = ({ client }: SourceContext, read: () => Promise<StoredSource>): Promise<StoredSource> =>
-  updateSource(client, read, () => ({ webhook: null }));
+export const disableWebhook = (
+  { client }: SourceContext,
+  readAuthorizedSource: () => Promise<StoredSource>,
+): Promise<StoredSource> => updateSource(client, readAuthorizedSource, () => ({ webhook: null }));

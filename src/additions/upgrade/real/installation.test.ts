@@ -340,7 +340,7 @@ function simulateLegacyUpgrade(from: string): void {
   writeFileSync(attemptFile(), JSON.stringify({ id: "1", phase: "confirmed", version: "0.3.0", timeoutMs: 1 }));
 }
 
-test("a worker node rejects a local rollback to a release that cannot read a storage format that the cluster may use", async () => {
+test("an agent rejects a local rollback if the older release might not support the cluster's storage format", async () => {
   simulateLegacyUpgrade("0.1.5");
   await updateInstallationRecord(realDisk, dataDir(), (record) => ({ ...record, executable }));
   await realDisk.makeDirectory(join(dataDir(), agentStateFile, ".."));
@@ -412,10 +412,17 @@ test("an archive or executable for another architecture is recognized and reject
     bytes,
     sha256: createHash("sha256").update(bytes).digest("hex"),
   }));
-  const keep = uploads.map(({ sha256 }) => sha256);
+  const checksums = uploads.map(({ sha256 }) => sha256);
   for (const { bytes, sha256 } of uploads)
-    await node.handle({ type: "write", sha256, size: bytes.length, offset: 0, keep, data: bytes.toString("base64") });
-  for (const sha256 of keep) expect((await node.handle({ type: "inspect", sha256 })).data).toBe(otherArchitecture);
+    await node.handle({
+      type: "write",
+      sha256,
+      size: bytes.length,
+      offset: 0,
+      keep: checksums,
+      data: bytes.toString("base64"),
+    });
+  for (const sha256 of checksums) expect((await node.handle({ type: "inspect", sha256 })).data).toBe(otherArchitecture);
   for (const { bytes } of uploads)
     await expect(uploadAndStage(node, bytes)).rejects.toThrow(`the archive is for ${otherArchitecture}`);
   expect(installedScript()).toBe(oldScript());

@@ -9,7 +9,7 @@ import type { Clock } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
 import { realDisk } from "../../../env/real/fs/disk.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
-import { whyTooOld } from "../data_version.ts";
+import { whyVersionIsTooOld } from "../data_version.ts";
 import type { NodeRequest, NodeStatus, NodeUpgradeHandler } from "../node_protocol.ts";
 import { legacySoakTimeMs } from "../status.ts";
 import { isSameFile, versionOf } from "./executable.ts";
@@ -77,7 +77,7 @@ export class NodeInstallation implements NodeUpgradeHandler {
    */
   async beforeStart(): Promise<number | undefined> {
     const { dataDir, version, executable, print } = this.#options;
-    const tooOldMessage = await whyTooOld(realDisk, dataDir, version);
+    const tooOldMessage = await whyVersionIsTooOld(realDisk, dataDir, version);
     if (tooOldMessage !== undefined) {
       print(`error: ${tooOldMessage}`);
       return 2;
@@ -249,7 +249,7 @@ export class NodeInstallation implements NodeUpgradeHandler {
 
   async #stage({ archive }: Extract<NodeRequest, { type: "stage" }>): Promise<void> {
     const { version } = await this.#files.stage(archive);
-    const tooOldMessage = await whyTooOld(realDisk, this.#options.dataDir, version);
+    const tooOldMessage = await whyVersionIsTooOld(realDisk, this.#options.dataDir, version);
     if (tooOldMessage !== undefined) throw new Error(tooOldMessage);
     const { executable, runningPath, version: runningVersion } = this.#options;
     if (archive === undefined || version === runningVersion) return;

@@ -4,7 +4,7 @@ import { realDisk } from "../../../env/real/fs/disk.ts";
 import { isOlderRelease } from "../../../lib/version.ts";
 import { readInstallationRecord } from "../../installation/record.ts";
 import { agentStateFile } from "../../wherry_api/cluster/agent_state.ts";
-import { whyTooOld } from "../data_version.ts";
+import { whyVersionIsTooOld } from "../data_version.ts";
 import { versionOf, whyNotReplaceable } from "./executable.ts";
 import { UpgradeFiles } from "./files.ts";
 
@@ -13,21 +13,22 @@ import { UpgradeFiles } from "./files.ts";
  * too old for the stored data.
  */
 export async function stagePrevious(files: UpgradeFiles, dataDir: string, currentVersion: string): Promise<string> {
-  const previous = (await files.previousVersion(currentVersion))?.version;
-  if (previous === undefined)
+  const previousVersion = (await files.previousVersion(currentVersion))?.version;
+  if (previousVersion === undefined)
     throw new Error(
       `there is nothing to roll back: ${dataDir} has no executable that wherry upgrade replaced with ${currentVersion}`,
     );
   await throwIfTooOld(files, dataDir, currentVersion);
   await files.discardStaged();
-  const staged = (await files.stage(undefined)).version;
-  if (staged !== previous) throw new Error(`the saved executable is ${staged}, not ${previous}; install it manually`);
-  return previous;
+  const stagedVersion = (await files.stage(undefined)).version;
+  if (stagedVersion !== previousVersion)
+    throw new Error(`the saved executable is ${stagedVersion}, not ${previousVersion}; install it manually`);
+  return previousVersion;
 }
 
 async function throwIfTooOld(files: UpgradeFiles, dataDir: string, version: string): Promise<void> {
   const { version: previous = version, backup } = (await files.previousVersion(version)) ?? {};
-  const tooOldReason = await whyTooOld(realDisk, dataDir, previous);
+  const tooOldReason = await whyVersionIsTooOld(realDisk, dataDir, previous);
   const backupHint =
     backup === undefined ? "" : `. The backup from before the upgrade is ${backup.path} on ${backup.node}`;
   if (tooOldReason !== undefined) throw new Error(tooOldReason + backupHint);

@@ -10,7 +10,7 @@ const defaultCommandLimitMs = 8 * 3_600_000;
 interface RunningCommand {
   /** The command times out when the namespace's total used time reaches this value. */
   readonly timeoutAtUsedMs: number;
-  expire(): void;
+  onTimeout(): void;
 }
 
 export class CommandBudget {
@@ -41,7 +41,7 @@ export class CommandBudget {
       ? `did not finish within ${timeoutMs / 1000}s: raise ${podAnnotations.timeout}`
       : `was stopped, because ${this.#describeLimit()}`;
     const timeoutAtUsedMs = Math.min(this.#usedMs + timeoutMs, this.#limitMs);
-    const command = { timeoutAtUsedMs, expire: () => onTimeout(reason) };
+    const command = { timeoutAtUsedMs, onTimeout: () => onTimeout(reason) };
     this.#command = command;
     this.#resume();
     return () => {
@@ -66,7 +66,10 @@ export class CommandBudget {
 
   #resume(): void {
     if (this.#command === undefined) return;
-    const timer = this.#clock.schedule(Math.max(0, this.#command.timeoutAtUsedMs - this.#usedMs), this.#command.expire);
+    const timer = this.#clock.schedule(
+      Math.max(0, this.#command.timeoutAtUsedMs - this.#usedMs),
+      this.#command.onTimeout,
+    );
     this.#runningPeriod = { sinceMs: this.#clock.monotonicMs(), timer };
   }
 

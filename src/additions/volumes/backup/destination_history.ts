@@ -162,7 +162,7 @@ export async function checkDestination(
   const to = destination.name;
   const inspection = await inspectDestination(client, destination);
   const { names, archive, repository, lacksArchive, lacksRepository } = inspection;
-  if (acceptMissing === true || inspection.isAccepted) {
+  if (acceptMissing === true || inspection.isLossAccepted) {
     await clearLastGoodBackups(client, to, (backup) => lacksRepository || !names.includes(backup));
     return updateDestinationRecord(client, to, {
       archive: lacksArchive ? null : archive,
@@ -177,7 +177,7 @@ export async function checkDestination(
 /** Describes the backups that the destination has lost, if any. Unlike `checkDestination`, it changes nothing. */
 export async function describeLostBackups(client: Client, destination: Destination): Promise<string | undefined> {
   const inspection = await inspectDestination(client, destination);
-  const loss = inspection.isAccepted ? undefined : describeLoss(destination.name, inspection);
+  const loss = inspection.isLossAccepted ? undefined : describeLoss(destination.name, inspection);
   return loss && `${lostBackupsPhrase} ${destination.name}. ${loss}`;
 }
 
@@ -190,7 +190,7 @@ async function inspectDestination(client: Client, destination: Destination) {
   const names = (await destination.list()).map(({ name }) => name);
   const lacksArchive = archive !== undefined && !names.some((name) => isSameOrLaterArchive(name, archive));
   const lacksRepository = repository !== undefined && !(await hasRepository(destination, repository));
-  return { names, archive, repository, lacksArchive, lacksRepository, isAccepted: record?.acceptsMissing === true };
+  return { names, archive, repository, lacksArchive, lacksRepository, isLossAccepted: record?.acceptsMissing === true };
 }
 
 function describeLoss(to: string, inspection: Awaited<ReturnType<typeof inspectDestination>>): string | undefined {

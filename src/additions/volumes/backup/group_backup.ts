@@ -55,7 +55,7 @@ interface Member {
   readonly job: StorageJob;
   readonly directory: string;
   /** The volume's name. Set only if the volume can be read from a pool snapshot. */
-  readonly poolVolume?: string | undefined;
+  readonly snapshottableVolume?: string | undefined;
   /** The exclude patterns that the node adds to those of the job. */
   readonly excludes?: readonly string[];
   /** The restic snapshot that is kept for this member. */
@@ -154,7 +154,7 @@ export class GroupBackup {
     }
     if (!(await pool.hasData(volume))) throw new BackupError(`its data is missing from the pool of node ${nodeName}`);
     const canSnapshot = (await pool.nestedSubvolumes(volume)).length === 0;
-    return { job, directory: pool.dataPath(volume), poolVolume: canSnapshot ? volume : undefined };
+    return { job, directory: pool.dataPath(volume), snapshottableVolume: canSnapshot ? volume : undefined };
   }
 
   /**
@@ -174,8 +174,9 @@ export class GroupBackup {
     if (reason !== undefined) throw new BackupError(`${reason}: back it up again afterwards`);
   }
 
-  async #deletePoolSnapshot({ poolVolume }: Member): Promise<void> {
-    if (poolVolume !== undefined) await this.#effects.pool.deleteSnapshot(poolVolume, poolSnapshotName);
+  async #deletePoolSnapshot({ snapshottableVolume }: Member): Promise<void> {
+    if (snapshottableVolume !== undefined)
+      await this.#effects.pool.deleteSnapshot(snapshottableVolume, poolSnapshotName);
   }
 
   async #capture(): Promise<void> {
@@ -204,7 +205,8 @@ export class GroupBackup {
     if (containersBefore.running.length > 0) return false;
     const summaries = new Map<Member, BackupSummary>();
     await this.#tryEachMember(this.#members, async (member) => {
-      if (member.poolVolume !== undefined) await this.#effects.pool.snapshot(member.poolVolume, poolSnapshotName);
+      if (member.snapshottableVolume !== undefined)
+        await this.#effects.pool.snapshot(member.snapshottableVolume, poolSnapshotName);
       else summaries.set(member, await this.#runResticPass(member, "unused"));
     });
     if ((await this.#listContainers()).started.some((id) => !containersBefore.started.includes(id))) {
@@ -218,9 +220,11 @@ export class GroupBackup {
   /** Backs up volumes that running pods use. Throws with the reason if they cannot be captured at one instant. */
   async #captureInUse(): Promise<void> {
     const pods = (await this.#listContainers()).runningPods.map(parsePodSettings);
-    const poolVolume = this.#members[0]?.poolVolume;
-    if (this.#members.length === 1 && poolVolume !== undefined) {
-      await this.#withPreAndPostCommands(pods, () => this.#effects.pool.snapshot(poolVolume, poolSnapshotName));
+    const snapshottableVolume = this.#members[0]?.snapshottableVolume;
+    if (this.#members.length === 1 && snapshottableVolume !== undefined) {
+      await this.#withPreAndPostCommands(pods, () =>
+        this.#effects.pool.snapshot(snapshottableVolume, poolSnapshotName),
+      );
       return this.#finishMembers(new Map(), "snapshot");
     }
     const unfreezablePod = pods.find(({ freezeLimitMs }) => freezeLimitMs === 0);
@@ -232,7 +236,7 @@ export class GroupBackup {
         `pod ${unfreezablePod.name} was not frozen, because its ${podAnnotations.freezeLimit} is 0`,
       );
     }
-    const withoutPoolSnapshot = this.#members.filter((member) => member.poolVolume === undefined);
+    const withoutPoolSnapshot = this.#members.filter((member) => member.snapshottableVolume === undefined);
     await this.#tryEachMember(withoutPoolSnapshot, (member) => this.#livePass(member));
     if (this.#members.length === 0) return;
     // The live pass can take hours, during which the pods may have been replaced.
@@ -264,7 +268,7 @@ export class GroupBackup {
     const readAll = async () => {
       for (const member of this.#members) {
         deadline.signal.throwIfAborted();
-        if (member.poolVolume !== undefined) await pool.snapshot(member.poolVolume, poolSnapshotName);
+        if (member.snapshottableVolume !== undefined) await pool.snapshot(member.snapshottableVolume, poolSnapshotName);
         else summaries.set(member, await this.#runResticPass(member, "frozen", deadline.signal));
       }
     };
@@ -327,7 +331,7 @@ export class GroupBackup {
       member.saved = {
         ...summary,
         addedBytes,
-        consistency: member.poolVolume === undefined ? consistency : "snapshot",
+        consistency: member.snapshottableVolume === undefined ? consistency : "snapshot",
       };
     });
   }
@@ -339,18 +343,21 @@ export class GroupBackup {
   async #runResticPass(member: Member, consistency: Consistency, signal?: AbortSignal): Promise<BackupSummary> {
     const { repository, parentSnapshotIds, report, resticSlot } = this.#context;
     const { pool, nodeName: node } = this.#effects;
-    const { job, poolVolume, excludes = [] } = member;
+    const { job, snapshottableVolume, excludes = [] } = member;
     const subject = `${job.title}${consistency === "frozen" ? " (pods frozen)" : ""}`;
-    const isFromPool = consistency === "snapshot" && poolVolume !== undefined;
+    const isFromPool = consistency === "snapshot" && snapshottableVolume !== undefined;
     const label = this.#labelOf(job, consistency);
     const backUp = (parentId: string | undefined) =>
-      repository.backUpDirectory(isFromPool ? pool.snapshotPath(poolVolume, poolSnapshotName) : member.directory, {
-        tags: this.#context.tagsOf(label),
-        parentId,
-        excludes: [...job.excludes, ...excludes, ...(job.kind === "path" ? standardExcludes : [])],
-        onProgress: (progress) => report({ subject, ...progress }),
-        ...(signal === undefined ? {} : { signal }),
-      });
+      repository.backUpDirectory(
+        isFromPool ? pool.snapshotPath(snapshottableVolume, poolSnapshotName) : member.directory,
+        {
+          tags: this.#context.tagsOf(label),
+          parentId,
+          excludes: [...job.excludes, ...excludes, ...(job.kind === "path" ? standardExcludes : [])],
+          onProgress: (progress) => report({ subject, ...progress }),
+          ...(signal === undefined ? {} : { signal }),
+        },
+      );
     await resticSlot.acquire();
     const parentId = member.saved?.snapshotId ?? parentSnapshotIds.get(itemKeyOf(label));
     const summary = await backUp(parentId).catch((error: unknown) => {

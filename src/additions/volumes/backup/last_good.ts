@@ -22,7 +22,7 @@ function ignoreNotFound(error: unknown): undefined {
   return undefined;
 }
 
-const lastGoodBackupAt = (destination: string, status: VolumeBackupStatus | undefined): string | undefined =>
+const lastGoodBackupIn = (destination: string, status: VolumeBackupStatus | undefined): string | undefined =>
   status?.lastGood !== undefined && isSameDestination(status.lastGood.to, destination)
     ? status.lastGood.backup
     : undefined;
@@ -36,7 +36,7 @@ export async function lastGoodBackups(client: Client, destination: string): Prom
     (await client.get(configMapKind, itemStatusConfigMap).catch(ignoreNotFound))?.data,
   );
   return [...volumes.map(backupStatusOf), ...Object.values(nonVolumeStatuses)].flatMap(
-    (status) => lastGoodBackupAt(destination, status) ?? [],
+    (status) => lastGoodBackupIn(destination, status) ?? [],
   );
 }
 
@@ -47,7 +47,7 @@ export async function clearLastGoodBackups(
   isGone: (backup: string) => boolean,
 ): Promise<void> {
   const isStale = (status: VolumeBackupStatus | undefined) => {
-    const backup = lastGoodBackupAt(destination, status);
+    const backup = lastGoodBackupIn(destination, status);
     return backup !== undefined && isGone(backup);
   };
   for (const volume of (await client.listAll(persistentVolumeKind)).items) {

@@ -56,12 +56,13 @@ export const legacyBackupOperation: Operation<LegacyRequest, LegacyResult[], Leg
   progress: LegacyProgress,
 };
 
-const volumesOf = ({ groups }: Jobs) => groups.flatMap(({ members }) => members.filter((job) => job.kind === "volume"));
+const volumeJobsOf = ({ groups }: Jobs) =>
+  groups.flatMap(({ members }) => members.filter((job) => job.kind === "volume"));
 
 /** Maps each job's item ID to the kind and name that an earlier release uses for it. */
 export function legacyNamesByItem(jobs: Jobs): Map<string, Pick<LegacyResult, "kind" | "name" | "claim">> {
   return new Map<string, Pick<LegacyResult, "kind" | "name" | "claim">>([
-    ...volumesOf(jobs).map(({ item, volume, claim }) => [item, { kind: "volume", name: volume, claim }] as const),
+    ...volumeJobsOf(jobs).map(({ item, volume, claim }) => [item, { kind: "volume", name: volume, claim }] as const),
     ...jobs.dumps.map(({ item, pod }) => [item, { kind: "dump", name: pod }] as const),
     ...jobs.images.map(({ item, image }) => [item, { kind: "image", name: image }] as const),
   ]);
@@ -106,7 +107,7 @@ export async function saveOnLegacyNode(
     signal.throwIfAborted();
     fallbackProblem = describeError(error);
   };
-  const legacyRequest = { repository, backup, volumes: volumesOf(request), images };
+  const legacyRequest = { repository, backup, volumes: volumeJobsOf(request), images };
   const handleProgress = (progress: LegacyProgress) =>
     "finished" in progress ? void partialResults.push(progress.finished) : onProgress(progress);
   const nodeResults =

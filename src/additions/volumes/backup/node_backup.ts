@@ -238,9 +238,9 @@ export class NodeBackup {
       const savingGroups = saveGroups();
       return { namespace, runJob, savingGroups, groupsDoneOrSlow: Promise.race([savingGroups, becameSlow.promise]) };
     });
-    const streamsMayStart = awaitAll(namespaceRuns.map(({ groupsDoneOrSlow }) => groupsDoneOrSlow));
+    const allGroupsDoneOrSlow = awaitAll(namespaceRuns.map(({ groupsDoneOrSlow }) => groupsDoneOrSlow));
     const saveImages = async () => {
-      await streamsMayStart;
+      await allGroupsDoneOrSlow;
       for (const image of images)
         onFinished([await this.#resticLock.run(context.signal, () => saveImage(effects, context, image))]);
     };
@@ -248,7 +248,7 @@ export class NodeBackup {
     await awaitAll([
       saveImages(),
       ...namespaceRuns.map(async ({ namespace, runJob, savingGroups }) => {
-        await awaitAll([savingGroups, streamsMayStart]);
+        await awaitAll([savingGroups, allGroupsDoneOrSlow]);
         for (const dump of dumps.filter((job) => job.namespace === namespace))
           await runJob(async (jobContext) => [await saveDump(effects, jobContext, dump, options)]);
       }),

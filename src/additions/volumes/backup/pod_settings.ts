@@ -5,7 +5,7 @@
 import { z } from "zod";
 import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
-import { durationMs } from "../../../kinds/meta/timestamp.ts";
+import { parseGoDurationMs } from "../../../kinds/meta/timestamp.ts";
 import { BackupError } from "../../backup/backup_error.ts";
 import { dumpAnnotation } from "../../inventory/item.ts";
 
@@ -43,7 +43,7 @@ export function parsePodSettings(pod: Observed<Pod>): PodSettings {
     new BackupError(`the annotation ${key} of pod ${namespacedPodName(pod)} is invalid: ${advice}`);
   const parseDuration = (key: string, defaultMs: number, minMs: number) => {
     const text = annotations[key];
-    const value = text === undefined ? defaultMs : text === "0" ? 0 : durationMs(text);
+    const value = text === undefined ? defaultMs : text === "0" ? 0 : parseGoDurationMs(text);
     if (value !== undefined && value >= minMs && value <= 24 * 3_600_000) return value;
     throw invalidAnnotationError(key, `use a duration of up to 24h, such as "30s", not ${JSON.stringify(text)}`);
   };

@@ -43,14 +43,14 @@ export function repositoryLocation({ to, password }: Pick<Repository, "to" | "pa
 /** Stores the encrypted password next to the archive named `backupName`, and verifies it by reading it back. */
 export async function writeKeyFile(
   destination: Destination,
-  backup: string,
+  backupName: string,
   password: string,
   encryption: Encryption,
 ): Promise<void> {
   const encrypted = Buffer.concat(
     await Array.fromAsync(await encryptBackup(singleChunk(Buffer.from(password)), encryption)),
   );
-  await writeSmallFile(destination, keyFileName(backup), encrypted);
+  await writeSmallFile(destination, keyFileName(backupName), encrypted);
 }
 
 /** Stores the file, and verifies it by reading it back. */
@@ -68,10 +68,10 @@ export async function writeSmallFile(destination: Destination, name: string, byt
  */
 export async function readKeyFile(
   destination: Destination,
-  backup: string,
+  backupName: string,
   decryption: Decryption,
 ): Promise<string | undefined> {
-  const name = keyFileName(backup);
+  const name = keyFileName(backupName);
   if (!(await destination.list()).some((file) => file.name === name)) return undefined;
   const plaintext = await decryptBackup(`${destination.name}/${name}`, destination.read(name), decryption);
   return Buffer.concat(await Array.fromAsync(plaintext)).toString();

@@ -113,12 +113,12 @@ export class ResticSlot {
    * Awaits a database dump. If the dump is slow, the job takes the `slowDump` lock as soon as it is free. The job then
    * releases the `main` lock, so that the next job can start.
    */
-  async waitForDump<T>(streaming: Promise<T>): Promise<T> {
-    const streamFinished = new AbortController();
+  async waitForDump<T>(dump: Promise<T>): Promise<T> {
+    const dumpFinished = new AbortController();
     const timer = this.#clock.schedule(commandGraceMs, () => {
-      this.#locks.slowDump.acquire(streamFinished.signal).then(
+      this.#locks.slowDump.acquire(dumpFinished.signal).then(
         (release) => {
-          if (streamFinished.signal.aborted) return release();
+          if (dumpFinished.signal.aborted) return release();
           this.release();
           this.#release = release;
         },
@@ -128,10 +128,10 @@ export class ResticSlot {
       );
     });
     try {
-      return await streaming;
+      return await dump;
     } finally {
       timer.cancel();
-      streamFinished.abort();
+      dumpFinished.abort();
     }
   }
 }

@@ -49,7 +49,7 @@ class SimulatedDestination {
   claimGeneration = 0;
   imagesInUse = ["app:1"];
   /** The backups that the user allows to be deleted, even if they hold an item's last good copy. */
-  released: string[] = [];
+  releasedForDeletion: string[] = [];
   nowMs = Date.parse("2026-01-01T03:00Z");
   keptBeyondPolicy: ReturnType<typeof backupsKeptBeyondPolicy> = [];
   readonly policy: RetentionPolicy;
@@ -67,7 +67,7 @@ class SimulatedDestination {
     const latest = backupName(this.nowMs, owner);
     this.files.push(latest);
     if (format !== "objects-only") this.#saveItems(latest, outcomes, format);
-    const schedule = { ...retentionFields(this.policy), released: this.released };
+    const schedule = { ...retentionFields(this.policy), released: this.releasedForDeletion };
     const retention = { schedule, owner, storeClusterId: "1", latestBackup: latest };
     const { files, manifests, imagesInUse } = this;
     const snapshots = listingFails ? undefined : this.snapshots;
@@ -80,8 +80,8 @@ class SimulatedDestination {
     for (const name of backupsToRemove) manifests.delete(name);
     const backups = [...new Set(this.snapshots.map(({ id }) => id.slice(0, id.indexOf("/"))))];
     const expired = backups.filter((name) => !this.files.includes(name));
-    const forgotten = expiredSnapshots(this.snapshots, expired, this.released);
-    this.snapshots = this.snapshots.filter(({ id }) => !forgotten.includes(id));
+    const snapshotIdsToDelete = expiredSnapshots(this.snapshots, expired, this.releasedForDeletion);
+    this.snapshots = this.snapshots.filter(({ id }) => !snapshotIdsToDelete.includes(id));
     return latest;
   }
 
@@ -198,7 +198,7 @@ test("keeps the last good backup of a deleted PVC until the user releases it", (
   expect(destination.keptBeyondPolicy).toMatchObject([
     { backup: last, reason: `it is the last good backup of the ${dataClaim}` },
   ]);
-  destination.released = [last];
+  destination.releasedForDeletion = [last];
   destination.backUp(night);
   expect(destination.archives).toHaveLength(3);
   expect(destination.snapshots.filter(({ id }) => id.startsWith(last))).toEqual([]);
@@ -235,7 +235,7 @@ test("an expired backup is not kept just because it has the ephemeral volumes of
   expect(destination.keptBeyondPolicy).toEqual([]);
 });
 
-test("backups from an older release expire once their items have newer backups", () => {
+test("backups in an older Wherry's format expire once their items have newer backups", () => {
   const destination = new SimulatedDestination(keepLast(1));
   destination.backUp({ format: "earlier" });
   destination.backUp();
@@ -258,8 +258,8 @@ test("keeps the last good snapshot of each non-image item even if its archive wa
   const destination = new SimulatedDestination(keepLast(2));
   const backups = [destination.backUp(), destination.backUp()];
   destination.snapshots.push({ id: "foreign", time: "", tags: [], root: "" });
-  const forgotten = expiredSnapshots(destination.snapshots, backups);
-  expect(destination.snapshots.map(({ id }) => id).filter((id) => !forgotten.includes(id))).toEqual([
+  const snapshotIdsToDelete = expiredSnapshots(destination.snapshots, backups);
+  expect(destination.snapshots.map(({ id }) => id).filter((id) => !snapshotIdsToDelete.includes(id))).toEqual([
     ...items.filter((item) => item !== image).map((item) => `${backups[1]}/${item}`),
     "foreign",
   ]);

@@ -17,7 +17,7 @@ import { type CommandDependencies, commandOutput } from "./pod_commands.ts";
 import { canRunDumpCommand, namespacedPodName, parsePodSettings } from "./pod_settings.ts";
 import type { SnapshotLabel } from "./tags.ts";
 
-export interface StreamEffects extends CommandDependencies {
+export interface StreamDependencies extends CommandDependencies {
   readonly nodeName: string;
   readonly runtime: Pick<ContainerRuntime, "list" | "exec" | "saveImage">;
   readonly pods: () => readonly Observed<Pod>[];
@@ -31,7 +31,11 @@ const defaultDumpLimitBytes = 1024 ** 4;
  */
 const headBytes = 1024 * 1024;
 
-export async function saveImage({ nodeName: node, runtime }: StreamEffects, run: NodeBackupContext, job: ImageJob) {
+export async function saveImage(
+  { nodeName: node, runtime }: StreamDependencies,
+  run: NodeBackupContext,
+  job: ImageJob,
+) {
   const { item, image, imageId } = job;
   const label = { kind: "image", backup: run.backup, node, item, image, imageId } as const;
   try {
@@ -49,7 +53,7 @@ export interface DumpOptions {
   readonly assignedPods: Set<string>;
 }
 
-export async function saveDump(effects: StreamEffects, run: JobContext, job: DumpJob, options: DumpOptions) {
+export async function saveDump(dependencies: StreamDependencies, run: JobContext, job: DumpJob, options: DumpOptions) {
   // `resticSlot` is a lock that limits the node's restic processes. `budget` limits the total run time of the pods'
   // commands.
   const { resticSlot, budget, backup } = run;
@@ -57,8 +61,8 @@ export async function saveDump(effects: StreamEffects, run: JobContext, job: Dum
   const stop = childAbortController(run.signal);
   try {
     await resticSlot.acquire();
-    const pod = parsePodSettings(findPod(effects.pods(), job, options.assignedPods));
-    const rawOutput = commandOutput(effects, pod, "dump", budget, stop.signal);
+    const pod = parsePodSettings(findPod(dependencies.pods(), job, options.assignedPods));
+    const rawOutput = commandOutput(dependencies, pod, "dump", budget, stop.signal);
     const output = withSizeLimit(rawOutput, pod.name, options.limitBytes ?? defaultDumpLimitBytes);
     const head = await resticSlot.releaseIfSlow(readHead(output));
     if (head.length === 0)
@@ -72,7 +76,7 @@ export async function saveDump(effects: StreamEffects, run: JobContext, job: Dum
       yield head;
       yield* output;
     })();
-    const label = { kind: "dump", backup, node: effects.nodeName, item, pod: pod.name } as const;
+    const label = { kind: "dump", backup, node: dependencies.nodeName, item, pod: pod.name } as const;
     return await resticSlot.waitForDump(saveStream(run, job, label, content));
   } catch (error) {
     return { item, problem: describeError(error) };

@@ -89,10 +89,10 @@ export class VolumeBackup {
   /** The node that runs `restic forget` at the end: any node that reported superseded snapshots. */
   #nodeForForget: string | undefined;
 
-  constructor(options: Options, plan: BackupPlan, backup: string) {
+  constructor(options: Options, plan: BackupPlan, backupName: string) {
     this.#options = options;
     this.#plan = plan;
-    this.#attempt = { time: rfc3339(options.clock.now()), to: options.target.to, backup };
+    this.#attempt = { time: rfc3339(options.clock.now()), to: options.target.to, backup: backupName };
     this.#groups = Map.groupBy(plan.items, ({ group }) => group);
     this.#problems = [...plan.problems];
     this.#warnings = [...plan.warnings];
@@ -163,7 +163,7 @@ export class VolumeBackup {
     for (const { node, items, request } of requests) {
       // Start the next node only after this one has opened the repository, so that two nodes never both create it.
       const opened = Promise.withResolvers<void>();
-      pendingSaves.push(this.#saveOnNode(node, items, request, opened.resolve).finally(opened.resolve));
+      pendingSaves.push(this.#saveOnNodeIfSupported(node, items, request, opened.resolve).finally(opened.resolve));
       await opened.promise;
     }
     const supportsSaveOperation = await Promise.all(pendingSaves);
@@ -177,7 +177,7 @@ export class VolumeBackup {
    * Runs the node's jobs and records their outcomes. Returns false only if the node's release is too old to support
    * this RPC. Never throws.
    */
-  async #saveOnNode(node: string, items: readonly Item[], request: SaveRequest, onOpened: () => void) {
+  async #saveOnNodeIfSupported(node: string, items: readonly Item[], request: SaveRequest, onOpened: () => void) {
     const { nodeRpc, signal, onProgress } = this.#options;
     try {
       const result = await nodeRpc.call(node, saveOperation, request, {

@@ -24,11 +24,11 @@ import {
 } from "../../../kinds/storage/replicated.ts";
 import { type ContainerRuntime, RuntimeError } from "../../../node/container/runtime.ts";
 import type { FencedPods } from "./fenced_pods.ts";
-import type { Guard, GuardOrder } from "./guard.ts";
+import type { Guard, GuardInstruction } from "./guard.ts";
 import {
   canFailOver,
   type Epochs,
-  guardOrderFor,
+  guardInstructionFor,
   hasVolumeMoved,
   type Lease,
   leaseAfterRead,
@@ -67,7 +67,7 @@ export class Fence {
   /** The volumes that this node holds according to the informer cache. */
   readonly #observedHeldVolumeNames = new Set<string>();
   /** The instructions that the guard has confirmed, by pod UID. Undefined if the guard is not running. */
-  #orders: ReadonlyMap<string, GuardOrder> | undefined;
+  #confirmedInstructions: ReadonlyMap<string, GuardInstruction> | undefined;
   #guardFailure: { readonly message: string; readonly retryAtMs: number } | undefined;
   /** For each pod, the last monotonic time at which it was known to be frozen. */
   readonly #frozenAtMs = new Map<string, number>();
@@ -92,10 +92,10 @@ export class Fence {
    * kubelet starts.
    */
   async recover(): Promise<void> {
-    const orders = await this.#options.guard.readInheritedOrders();
-    if (orders === undefined) return;
-    this.#orders = new Map(orders.map((order) => [order.podUid, order]));
-    for (const { podUid, epochs: text, until } of orders) {
+    const instructions = await this.#options.guard.readInheritedInstructions();
+    if (instructions === undefined) return;
+    this.#confirmedInstructions = new Map(instructions.map((instruction) => [instruction.podUid, instruction]));
+    for (const { podUid, epochs: text, until } of instructions) {
       const epochs = parseEpochs(text);
       this.#options.pods.getOrAdd(podUid, epochs);
       const expiresAtMs = until === "kill" ? 0 : until;
@@ -155,8 +155,8 @@ export class Fence {
     await this.#requestPass();
     // If the guard is still running, try once more. The write that disarms a volume may have conflicted with a write by
     // the replication controller.
-    if (this.#orders !== undefined) await this.#requestPass();
-    if (this.#orders !== undefined)
+    if (this.#confirmedInstructions !== undefined) await this.#requestPass();
+    if (this.#confirmedInstructions !== undefined)
       this.#options.log.warn("cannot disarm automatic failover; its pods freeze until this node has a lease again");
   }
 
@@ -184,7 +184,7 @@ export class Fence {
     const pod = pods.get(podUid);
     if (pod === undefined || hasVolumeMoved(pod.epochs, this.#leases))
       throw retryableError("the pod's sandbox was stopped");
-    const isGuarded = pod.canFreeze && this.#guardFailure === undefined && this.#orders?.has(podUid);
+    const isGuarded = pod.canFreeze && this.#guardFailure === undefined && this.#confirmedInstructions?.has(podUid);
     if (!isGuarded && volumeNames.some((name) => this.#leases.get(name)?.mayBeArmed))
       throw retryableError("its volume is armed for automatic failover, but the guard does not protect the pod");
   }
@@ -201,7 +201,7 @@ export class Fence {
 
   #updateFrozenState(podUid: string): boolean {
     const { guard, clock } = this.#options;
-    const until = this.#orders?.get(podUid)?.until;
+    const until = this.#confirmedInstructions?.get(podUid)?.until;
     const isFrozen = until !== undefined && (until === "kill" || until <= guard.nowMs());
     if (isFrozen) this.#frozenAtMs.set(podUid, clock.monotonicMs());
     return isFrozen;
@@ -217,7 +217,7 @@ export class Fence {
   }
 
   #isIdle(): boolean {
-    return this.#observedHeldVolumeNames.size + this.#leases.size === 0 && this.#orders === undefined;
+    return this.#observedHeldVolumeNames.size + this.#leases.size === 0 && this.#confirmedInstructions === undefined;
   }
 
   /**
@@ -246,9 +246,9 @@ export class Fence {
       (one) => one !== undefined,
     );
     const toArm = heldVolumes.filter((one) => this.#shouldArm(one)).map(({ volume }) => volume.metadata.name);
-    await this.#sendOrdersToGuard(toArm);
+    await this.#sendInstructionsToGuard(toArm);
     const armResults = await Promise.all(heldVolumes.map((one) => this.#writeArmedFlag(one, toArm)));
-    if (armResults.includes("disarmed")) await this.#sendOrdersToGuard([]);
+    if (armResults.includes("disarmed")) await this.#sendInstructionsToGuard([]);
     this.#stopPodsOfMovedVolumes();
     const volumesInUse = pods.volumeNames();
     for (const name of names) {
@@ -289,29 +289,32 @@ export class Fence {
     return pods.findUnfreezablePod(volume.metadata.name) === undefined;
   }
 
-  async #sendOrdersToGuard(toArm: readonly string[]): Promise<void> {
+  async #sendInstructionsToGuard(toArm: readonly string[]): Promise<void> {
     const { guard, pods, clock, log } = this.#options;
     const armed = [...this.#leases].filter(([, { mayBeArmed }]) => mayBeArmed).map(([name]) => name);
     const guarded = new Set([...armed, ...toArm]);
-    const orders = pods.list().flatMap(({ uid, epochs }) => guardOrderFor(uid, epochs, this.#leases, guarded) ?? []);
+    const instructions = pods
+      .list()
+      .flatMap(({ uid, epochs }) => guardInstructionFor(uid, epochs, this.#leases, guarded) ?? []);
     try {
       if (guarded.size > 0) {
-        this.#orders ??= new Map();
-        await guard.enforce(orders);
+        this.#confirmedInstructions ??= new Map();
+        await guard.enforce(instructions);
         if (toArm.length > 0) this.#guardFailure = undefined;
-      } else if (this.#orders !== undefined) await guard.release();
+      } else if (this.#confirmedInstructions !== undefined) await guard.release();
     } catch (error) {
       const message = describeError(error);
       if (message !== this.#guardFailure?.message) log.error("the fencing guard failed", { error: message });
       this.#guardFailure = { message, retryAtMs: clock.monotonicMs() + guardRetryDelayMs };
       return;
     }
-    for (const uid of this.#orders?.keys() ?? []) {
+    for (const uid of this.#confirmedInstructions?.keys() ?? []) {
       if (!this.#updateFrozenState(uid) || this.#loggedAsFrozen.has(uid)) continue;
       this.#loggedAsFrozen.add(uid);
       log.warn("the guard has frozen a pod because its volume's lease expired", { podUid: uid });
     }
-    this.#orders = guarded.size > 0 ? new Map(orders.map((order) => [order.podUid, order])) : undefined;
+    this.#confirmedInstructions =
+      guarded.size > 0 ? new Map(instructions.map((instruction) => [instruction.podUid, instruction])) : undefined;
     for (const uid of this.#loggedAsFrozen) {
       if (this.#updateFrozenState(uid)) continue;
       this.#loggedAsFrozen.delete(uid);

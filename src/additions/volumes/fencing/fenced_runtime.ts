@@ -32,7 +32,7 @@ export function fencedRuntime(runtime: ContainerRuntime, options: FencedRuntimeO
   const { fence, fencedPods } = options;
   const fencedVolumesOf = createVolumeLookup(options);
   /** Maps the ID of each existing container that uses a fenced volume to its pod's UID. */
-  const podUids = new Map<string, string>();
+  const podUidByContainerId = new Map<string, string>();
   const overrides: Partial<ContainerRuntime> = {
     async createPodSandbox(config) {
       // If the lookup fails (for example, because a claim is not bound yet), create an unfenced sandbox.
@@ -60,11 +60,11 @@ export function fencedRuntime(runtime: ContainerRuntime, options: FencedRuntimeO
         throw new RuntimeError("Unavailable", "Cannot use a sandbox that is not fenced; it is created again");
       }
       const id = await runtime.createContainer(sandboxId, config);
-      podUids.set(id, config.pod.uid);
+      podUidByContainerId.set(id, config.pod.uid);
       return id;
     },
     async startContainer(id) {
-      const podUid = podUids.get(id);
+      const podUid = podUidByContainerId.get(id);
       if (podUid !== undefined) await fence.admit(podUid);
       await runtime.startContainer(id);
     },
@@ -80,7 +80,7 @@ export function fencedRuntime(runtime: ContainerRuntime, options: FencedRuntimeO
     },
     async removeContainer(id) {
       await runtime.removeContainer(id);
-      podUids.delete(id);
+      podUidByContainerId.delete(id);
     },
     async stopPodSandbox(id) {
       await runtime.stopPodSandbox(id);

@@ -7,7 +7,7 @@
 /** If the guard stops feeding the watchdog, the watchdog resets the host after this time. */
 export const watchdogSeconds = 10;
 
-export interface GuardOrder {
+export interface GuardInstruction {
   readonly podUid: string;
   /**
    * The pod's volumes and their epochs (counters that increase when a volume changes nodes), such as "pv-a=1,pv-b=2".
@@ -26,7 +26,7 @@ export interface Guard {
    * Returns the orders from the previous Wherry process. Returns undefined if that process called `release`, or if the
    * host has rebooted since.
    */
-  readInheritedOrders(): Promise<readonly GuardOrder[] | undefined>;
+  readInheritedInstructions(): Promise<readonly GuardInstruction[] | undefined>;
   /**
    * Whether the pod has a parent cgroup that the guard can freeze. Call this only after the pod's sandbox has started.
    */
@@ -36,7 +36,7 @@ export interface Guard {
    * Resolves when the guard has the orders and has opened the watchdog. If this throws, either the old or the new
    * orders may be in effect.
    */
-  enforce(orders: readonly GuardOrder[]): Promise<void>;
+  enforce(orders: readonly GuardInstruction[]): Promise<void>;
   /** Thaws all pods, closes the watchdog so that it does not reset the host, and stops the guard. */
   release(): Promise<void>;
 }

@@ -5,7 +5,7 @@
  * This module does no I/O.
  */
 import { grantsLease, type ReplicaRecord } from "../../../kinds/storage/replicated.ts";
-import type { GuardOrder } from "./guard.ts";
+import type { GuardInstruction } from "./guard.ts";
 
 export const leaseMs = 15_000;
 export const renewEveryMs = 2000;
@@ -72,12 +72,12 @@ export function hasVolumeMoved(epochs: Epochs, leases: ReadonlyMap<string, Lease
  * Returns the instruction that tells the guard when to freeze or kill the pod, or undefined if the pod uses none of
  * `guardedVolumes`.
  */
-export function guardOrderFor(
+export function guardInstructionFor(
   podUid: string,
   epochs: Epochs,
   leases: ReadonlyMap<string, Lease>,
   guardedVolumes: ReadonlySet<string>,
-): GuardOrder | undefined {
+): GuardInstruction | undefined {
   const expiryTimes = [...epochs.keys()]
     .filter((name) => guardedVolumes.has(name))
     .map((name) => leases.get(name)?.expiresAtMs ?? 0);

@@ -64,13 +64,13 @@ export function expectedPods(
         const record = replicaRecordOf(volume);
         if (record === undefined) return [];
         const stage = stageOf(record, nodeName);
-        return { volume, record, stage, rank: `${stage} ${record.group?.[0] ?? volume.metadata.name}` };
+        return { volume, record, stage, arrivalSortKey: `${stage} ${record.group?.[0] ?? volume.metadata.name}` };
       })
-      .sort((a, b) => (a.rank < b.rank ? -1 : 1));
+      .sort((a, b) => (a.arrivalSortKey < b.arrivalSortKey ? -1 : 1));
   const [firstGroupVolume] = sortByArrival(groupVolumes);
-  const earlierVolumes = sortByArrival(volumes).filter(({ volume, record, stage, rank }) => {
+  const earlierVolumes = sortByArrival(volumes).filter(({ volume, record, stage, arrivalSortKey }) => {
     if (groupVolumes.some(({ metadata }) => metadata.name === volume.metadata.name)) return false;
-    if (firstGroupVolume !== undefined && rank >= firstGroupVolume.rank) return false;
+    if (firstGroupVolume !== undefined && arrivalSortKey >= firstGroupVolume.arrivalSortKey) return false;
     if (stage !== stages.notStarted) return true;
     return (
       record.holder === firstGroupVolume?.record.holder &&

@@ -6,7 +6,7 @@ import { FakeApi } from "../../../sim/fake_api.ts";
 import { simulate } from "../../../sim/simulation.ts";
 import { groupOfVolume, takeInventory } from "../../inventory/inventory.ts";
 import { claim, deployment, pod, podSpec, volume } from "../../inventory/objects.test_support.ts";
-import { whyNotPlaceable } from "./placement.ts";
+import { unschedulableReasonsByNode } from "./placement.ts";
 
 const memory = (amount: string, key = "requests") => ({ resources: { [key]: { memory: amount } } });
 
@@ -32,7 +32,7 @@ async function placementProblemOnN2({
       }
       const items = takeInventory({ volumes: [volume("data")], claims: [claim("data")], ...workloads });
       reason = (
-        await whyNotPlaceable({ client, clock }, groupOfVolume(items, "pv-data") as never, ["n2"], options)
+        await unschedulableReasonsByNode({ client, clock }, groupOfVolume(items, "pv-data") as never, ["n2"], options)
       ).get("n2");
     };
     await clock.complete(work(), 60_000);
@@ -79,7 +79,7 @@ test("rejects a node if the pods that share a volume do not fit on it together",
   );
 });
 
-test("rejects a node that is cordoned or differs from the template's nodeName", async () => {
+test("rejects a node if it is cordoned, or if the template's nodeName names another node", async () => {
   expect(await placementProblemOnN2({ workloads: deploymentWithoutPods({ nodeName: "n1" }) })).toContain(
     "nodeName: n1",
   );

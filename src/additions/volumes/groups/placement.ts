@@ -98,7 +98,7 @@ export class PlacementChecker {
       target = withPod(target, pod);
       arrivingNames.push(`${workload.name} in ${workload.namespace}`);
     }
-    const claims = group.items.flatMap(({ claim }) => claim?.metadata.name ?? []);
+    const movingClaims = group.items.flatMap(({ claim }) => claim?.metadata.name ?? []);
     // Wherry creates an "image volume" (a Docker volume) for each VOLUME instruction in a Compose service's image. The
     // ComposeImageVolumes plugin would reject every node except the one that currently stores these volumes. Skip that
     // plugin, because the volumes will move to the target node with the group.
@@ -109,7 +109,7 @@ export class PlacementChecker {
     for (let unplaced = withoutReplacedPods(group.workloads); unplaced.length > 0; ) {
       const failed: { readonly workload: Workload; readonly reason: string }[] = [];
       for (const workload of unplaced) {
-        const pod = this.#podFor(workload, claims);
+        const pod = this.#podFor(workload, movingClaims);
         const reason =
           nodeNameConflict(workload, nodeName) ?? filterFailureReason(pod, target, otherNodes, filterPlugins);
         if (reason !== undefined) failed.push({ workload, reason });
@@ -198,7 +198,7 @@ function uncordoned(node: Observed<Node>): Observed<Node> {
 const syncTimeoutMs = 30_000;
 
 /** Returns, by node name, why the group cannot move to that node. Suitable nodes are absent from the result. */
-export async function whyNotPlaceable(
+export async function unschedulableReasonsByNode(
   { client, clock }: { readonly client: Client; readonly clock: Clock },
   group: GroupContents,
   nodeNames: readonly string[],

@@ -18,7 +18,7 @@ export interface WorkloadsToRestore {
    */
   readonly savedObjects: InventoryInput;
   /** Whether `other`, a workload in another namespace, was already writing to the data when the objects were saved. */
-  wasSharing(other: Writer, live: InventoryInput): boolean;
+  wasAlreadyWriting(other: Writer, live: InventoryInput): boolean;
 }
 
 /** A workload, paired with one PVC or host path that it writes to. */
@@ -127,7 +127,7 @@ export async function secondWriterProblem(client: Client, toRestore: WorkloadsTo
   const isNewWriter = (other: Writer) =>
     other.workload.namespace === namespace
       ? !savedWriters.some((each) => isSameWriter(each, other))
-      : !toRestore.wasSharing(other, live);
+      : !toRestore.wasAlreadyWriting(other, live);
   for (const writer of savedWriters) {
     const { workload, storage } = writer;
     if (workload.isIdle || existing.some(({ name }) => name === workload.name)) continue;

@@ -16,7 +16,7 @@ import {
 } from "../../../kinds/meta/status_error.ts";
 import type { VolumeHold } from "../../../kinds/storage/volume_hold.ts";
 import type { VolumeCluster } from "../cluster.ts";
-import { manifestOf, needsRecreating } from "./volume_pods.ts";
+import { manifestForRecreating, needsRecreating } from "./volume_pods.ts";
 
 type Api = Pick<VolumeCluster, "client" | "clock">;
 
@@ -40,7 +40,7 @@ const stopMarginMs = 60_000;
 export function withSavedPods<Hold extends VolumeHold>(hold: Hold, pods: readonly Observed<Pod>[]): Hold {
   const newEntries = pods
     .filter((pod) => needsRecreating(pod) && !hold.pods?.some(({ uid }) => uid === pod.metadata.uid))
-    .map((pod) => ({ uid: pod.metadata.uid, manifest: manifestOf(pod) }));
+    .map((pod) => ({ uid: pod.metadata.uid, manifest: manifestForRecreating(pod) }));
   return newEntries.length === 0 ? hold : { ...hold, pods: [...newEntries, ...(hold.pods ?? [])] };
 }
 

@@ -57,7 +57,7 @@ export function whyNotStoppable(pod: Observed<Pod>, claimName: string, force: bo
 }
 
 /** The manifest has no node name, because the volume may have moved to another node. */
-export function manifestOf(pod: Observed<Pod>): Record<string, unknown> {
+export function manifestForRecreating(pod: Observed<Pod>): Record<string, unknown> {
   const { metadata, spec } = mutableCopy(pod);
   const { name, namespace, labels, annotations, ownerReferences } = metadata;
   const { nodeName: _node, ephemeralContainers: _debuggers, priority: _priority, ...portableSpec } = spec;

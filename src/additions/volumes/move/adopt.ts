@@ -11,7 +11,7 @@ import { nodeOfVolume } from "../../inventory/volume_items.ts";
 import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
 import { localPathLocation } from "../../wherry_api/storage/local_path.ts";
 import type { VolumeCluster } from "../cluster.ts";
-import { whyNotPlaceable } from "../groups/placement.ts";
+import { unschedulableReasonsByNode } from "../groups/placement.ts";
 import { checkStoppable, holdVolumeAndStopPods, releaseHold, volumeHeldError } from "../hold/hold.ts";
 import { pinnedNodeOf, readGroup, rejectionError, requireNode, volumeArguments } from "./move_checks.ts";
 import { locationOf } from "./move_record.ts";
@@ -102,7 +102,9 @@ export async function adoptDirectory(
  */
 async function checkGroup(cluster: VolumeCluster, volume: Volume, nodeName: string, path: string): Promise<string[]> {
   const group = await readGroup(cluster.client, volume);
-  const placementProblem = (await whyNotPlaceable(cluster, group, [nodeName], { ignoreCordon: true })).get(nodeName);
+  const placementProblem = (await unschedulableReasonsByNode(cluster, group, [nodeName], { ignoreCordon: true })).get(
+    nodeName,
+  );
   const warnings = placementProblem === undefined ? [] : [placementProblem];
   for (const item of group.items.filter((each) => each.volume?.metadata.name !== volume.metadata.name)) {
     const pinnedNode = pinnedNodeOf(item) ?? nodeName;

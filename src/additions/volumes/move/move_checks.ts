@@ -10,7 +10,7 @@ import type { Item } from "../../inventory/item.ts";
 import { nodeOfVolume } from "../../inventory/volume_items.ts";
 import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
 import type { VolumeCluster } from "../cluster.ts";
-import { whyNotPlaceable } from "../groups/placement.ts";
+import { unschedulableReasonsByNode } from "../groups/placement.ts";
 import { readInventoryInput } from "../groups/read_inventory.ts";
 import { volumeSizesOperation } from "../listing/volume_sizes.ts";
 import { parentOf } from "../paths.ts";
@@ -83,7 +83,7 @@ export async function checkGroupFits(
     throw rejectionError(
       `node "${nodeName}" is cordoned, so no pod could start there: run "wherry uncordon ${nodeName}"`,
     );
-  const reason = (await whyNotPlaceable(cluster, group, [nodeName])).get(nodeName);
+  const reason = (await unschedulableReasonsByNode(cluster, group, [nodeName])).get(nodeName);
   if (reason !== undefined) throw rejectionError(`${reason}. Change that first, or choose another node`);
 }
 

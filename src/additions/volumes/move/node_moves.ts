@@ -99,10 +99,10 @@ export class NodeMoves {
       this.#inspect(path ?? (await this.#provisionedPath(await this.#getVolume(volumeName)))),
     );
     handlers.handle(copyLive, (attempt, context) =>
-      mutex.run(attempt.volumeName, () => this.#copyLive(attempt, context)),
+      mutex.run(attempt.volumeName, () => this.#copyFirstPass(attempt, context)),
     );
     handlers.handle(copyRemainder, (attempt, context) =>
-      mutex.run(attempt.volumeName, () => this.#copyRemainder(attempt, context)),
+      mutex.run(attempt.volumeName, () => this.#copySecondPass(attempt, context)),
     );
     handlers.handle(discardCopy, ({ volumeName }) => mutex.run(volumeName, () => this.#discard(volumeName)));
     handlers.serve(readVolume, async (request, signal) => this.#read(request, signal));
@@ -250,7 +250,7 @@ export class NodeMoves {
     await directories.setQuota(staging, integerValue(parseQuantity(spec.capacity?.storage ?? "0")));
   }
 
-  async #copyLive(attempt: Attempt, context: OperationContext<CopyProgress>): Promise<CopyProgress> {
+  async #copyFirstPass(attempt: Attempt, context: OperationContext<CopyProgress>): Promise<CopyProgress> {
     const { volumeName, id } = attempt;
     const { clock, log } = this.#options;
     const copier = await this.#options.loadCopier();
@@ -276,7 +276,7 @@ export class NodeMoves {
     return copied;
   }
 
-  async #copyRemainder(attempt: Attempt, context: OperationContext<CopyProgress>): Promise<CopyProgress> {
+  async #copySecondPass(attempt: Attempt, context: OperationContext<CopyProgress>): Promise<CopyProgress> {
     const { volumeName, id } = attempt;
     const { signal } = context;
     const { nodeName, nodeRpc, directories, docker, log } = this.#options;
@@ -357,7 +357,7 @@ export class NodeMoves {
       throw moveRejectedError(
         `the directory ${current.path} is missing on node "${current.nodeName}", so this copy is kept`,
       );
-    const group = isSource && move.id !== undefined ? `move-${move.id}` : undefined;
+    const trashGroup = isSource && move.id !== undefined ? `move-${move.id}` : undefined;
     const path = isSource ? move.fromPath : move.toPath;
     // The trash entry stores a copy of the PersistentVolume, whose location is the other node. For an image volume,
     // store this node as the location instead, because `wherry undelete` re-creates an image volume on the node that
@@ -367,7 +367,7 @@ export class NodeMoves {
       path,
       reason: "moved",
       volume: dockerVolumeRecord ? withLocation(volume, { nodeName, path }) : volume,
-      group,
+      group: trashGroup,
     });
     if (dockerVolumeRecord !== undefined) await docker?.remove(dockerVolumeRecord.dockerVolume);
     return {};

@@ -57,10 +57,10 @@ export async function deleteRedundantCopy(options: CopyDeletionOptions, minBytes
   }
   // Try the volumes that this node holds first, because deleting a holder's snapshot does the least harm. At worst the
   // next transfer must send the full volume, and the standby keeps its copy meanwhile.
-  const isHolderThisNode = ({ record }: Candidate) => record.holder === nodeName;
-  candidates.sort((a, b) => Number(isHolderThisNode(b)) - Number(isHolderThisNode(a)) || b.bytes - a.bytes);
+  const isHeldByThisNode = ({ record }: Candidate) => record.holder === nodeName;
+  candidates.sort((a, b) => Number(isHeldByThisNode(b)) - Number(isHeldByThisNode(a)) || b.bytes - a.bytes);
   for (const candidate of candidates) {
-    const deleteSnapshots = isHolderThisNode(candidate) ? deleteHolderSnapshot : deleteStandbyCopy;
+    const deleteSnapshots = isHeldByThisNode(candidate) ? deleteHolderSnapshot : deleteStandbyCopy;
     if (await deleteSnapshots(options, candidate, minBytes).catch(logFailure(candidate.volume))) return true;
   }
   return false;

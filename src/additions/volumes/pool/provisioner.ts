@@ -33,7 +33,7 @@ import {
 } from "../../../kinds/storage/replicated.ts";
 import { storageClassKind } from "../../../kinds/storage/storage_class.ts";
 import { volumeAnnotations } from "../../../kinds/storage/volume_annotations.ts";
-import { isReleased } from "../../wherry_api/storage/local_path.ts";
+import { isReleasedOrDeleting } from "../../wherry_api/storage/local_path.ts";
 import { trashPoolVolume } from "../trash/pool_volumes.ts";
 import type { Trash } from "../trash/trash.ts";
 import { bytesOf, capacityBytesOf, whyUnsupported } from "./claim_checks.ts";
@@ -71,7 +71,7 @@ export function runProvisioner(options: ProvisionerOptions, signal: AbortSignal)
   // Claims and volumes share one queue. Their keys cannot collide, because only a claim's key contains a slash.
   const queue = new WorkQueue(options.clock);
   /** Volumes that are being deleted and whose holder is another node. This node may still have snapshots of them. */
-  const deletedElsewhere = new Map<string, Volume>();
+  const deletedVolumesOfOtherHolders = new Map<string, Volume>();
   const onClaim = (claim: Claim) => {
     const volume = volumes.byKey(claim.spec.volumeName ?? "");
     if (awaitsProvisioningOnNode(claim, nodeName) || (volume !== undefined && isReplicated(volume)))
@@ -81,7 +81,7 @@ export function runProvisioner(options: ProvisionerOptions, signal: AbortSignal)
     const { metadata, spec } = volume;
     const record = replicaRecordOf(volume);
     if (record !== undefined && record.holder !== nodeName && isBeingDeleted(volume))
-      deletedElsewhere.set(metadata.name, volume);
+      deletedVolumesOfOtherHolders.set(metadata.name, volume);
     else if (record?.holder !== nodeName) return;
     queue.add(metadata.name);
     queue.add(`${spec.claimRef?.namespace}/${spec.claimRef?.name}`);
@@ -90,15 +90,19 @@ export function runProvisioner(options: ProvisionerOptions, signal: AbortSignal)
   volumes.on({ add: onVolume, update: onVolume });
 
   const reconcile = async (key: string) => {
-    const [claim, volume, deletedVolume] = [claims.byKey(key), volumes.byKey(key), deletedElsewhere.get(key)];
+    const [claim, volume, deletedVolume] = [
+      claims.byKey(key),
+      volumes.byKey(key),
+      deletedVolumesOfOtherHolders.get(key),
+    ];
     if (claim !== undefined) await (awaitsProvisioningOnNode(claim, nodeName) ? provision : expand)(options, claim);
     else if (deletedVolume !== undefined) {
       // If a PersistentVolume with the same name but a new UID exists, `wherry undelete` has re-created the volume.
       // This node's snapshots are then needed again, so do not move them to the trash.
       if (volume === undefined || volume.metadata.uid === deletedVolume.metadata.uid)
         await moveToTrash(options, deletedVolume);
-      deletedElsewhere.delete(key);
-    } else if (volume !== undefined && isReleased(volume) && replicaRecordOf(volume)?.holder === nodeName) {
+      deletedVolumesOfOtherHolders.delete(key);
+    } else if (volume !== undefined && isReleasedOrDeleting(volume) && replicaRecordOf(volume)?.holder === nodeName) {
       if (await options.isInUse(key)) return { requeueAfterMs: inUseRetryMs };
       await reclaim(options, volume);
     }
@@ -126,8 +130,8 @@ async function provision(
       "ProvisioningFailed",
       `failed to provision volume with StorageClass "${className}": ${why}`,
     );
-  const unsupported = whyUnsupported(claim, storageClass.parameters ?? {});
-  if (unsupported !== undefined) return reportFailure(unsupported);
+  const unsupportedReason = whyUnsupported(claim, storageClass.parameters ?? {});
+  if (unsupportedReason !== undefined) return reportFailure(unsupportedReason);
   await checkClusterVersion?.().catch((error: unknown) => {
     reportFailure(describeError(error));
     throw error;
@@ -185,7 +189,8 @@ async function reclaim(options: ProvisionerOptions, cached: Volume): Promise<voi
   const { name, uid } = cached.metadata;
   // Read the volume again, because the cached reclaim policy and holder may be out of date.
   const volume = await findVolume(client, name);
-  if (volume?.metadata.uid !== uid || !isReleased(volume) || replicaRecordOf(volume)?.holder !== nodeName) return;
+  if (volume?.metadata.uid !== uid || !isReleasedOrDeleting(volume) || replicaRecordOf(volume)?.holder !== nodeName)
+    return;
   const { deletionTimestamp, resourceVersion } = volume.metadata;
   if (volume.spec.persistentVolumeReclaimPolicy === "Delete") {
     if (deletionTimestamp === undefined)
@@ -229,6 +234,8 @@ function awaitsProvisioningOnNode(
 function isBeingDeleted(volume: Volume): boolean {
   const { metadata, spec } = volume;
   return (
-    metadata.deletionTimestamp !== undefined && isReleased(volume) && spec.persistentVolumeReclaimPolicy === "Delete"
+    metadata.deletionTimestamp !== undefined &&
+    isReleasedOrDeleting(volume) &&
+    spec.persistentVolumeReclaimPolicy === "Delete"
   );
 }

@@ -35,7 +35,7 @@ export interface RollbackResult {
   readonly replicationProblem: string | undefined;
 }
 
-const operation = rollbackOperation.name;
+const rollbackOperationName = rollbackOperation.name;
 const conflictError = (message: string) => new StatusError(409, "Conflict", message);
 const namesOf = (members: readonly SnapshotMember[]) => members.map(({ volumeName }) => volumeName);
 
@@ -47,10 +47,10 @@ function findInterruptedRollback({ target, otherMembers, namespaceVolumes }: Sna
   hold?: VolumeHold;
   heldMembers: SnapshotMember[];
 } {
-  const hold = [target, ...otherMembers].find((member) => member.hold?.operation === operation)?.hold;
+  const hold = [target, ...otherMembers].find((member) => member.hold?.operation === rollbackOperationName)?.hold;
   if (hold === undefined) return { heldMembers: [] };
   const hasRollbackHold = (member: SnapshotMember) =>
-    member.hold?.operation === operation &&
+    member.hold?.operation === rollbackOperationName &&
     (member === target ||
       otherMembers.includes(member) ||
       (hold.data !== undefined && member.hold.data?.keepAs === hold.data.keepAs));
@@ -84,7 +84,7 @@ export async function rollBack(
   // If an earlier rollback was interrupted, reuse its hold. This is safe even if that rollback used another snapshot,
   // because this rollback replaces the data of every volume again.
   const request: HoldRequest = hold ?? {
-    operation,
+    operation: rollbackOperationName,
     reason,
     finish: finishCommand,
     cancel: cancelCommand,
@@ -114,7 +114,7 @@ export async function rollBack(
     });
     throw error;
   }
-  await releaseGroup(cluster, namesOf(members), operation);
+  await releaseGroup(cluster, namesOf(members), rollbackOperationName);
   const replicationProblem = await waitForReplacedDataOnStandby(cluster, "rollback", {
     volumeName: group.target.volumeName,
     holder,
@@ -135,7 +135,7 @@ async function chooseMembers(
   const snapshot = found.find(({ nodeName }) => nodeName === holder);
   if (snapshot === undefined) {
     const advice =
-      target.hold?.operation === operation
+      target.hold?.operation === rollbackOperationName
         ? `Run "wherry volume rollback ${claim.name} --cancel -n ${claim.namespace}", and move`
         : "Move";
     throw cannotRollBackError(
@@ -156,7 +156,9 @@ async function chooseMembers(
       `its pods also use ${leftOutDisplayNames.join(" and ")}, without a snapshot of the same instant. They would start on data from different times, which can corrupt a database. Restore a backup instead, or add --allow-mixed`,
     );
   const volumesOutsideGroup = namespaceVolumes.filter((member) => member !== target && !otherMembers.includes(member));
-  const [formerGroupMember] = allowMixed ? [] : await membersInSameSet(cluster, holder, volumesOutsideGroup, snapshot);
+  const [formerGroupMember] = allowMixed
+    ? []
+    : await membersInSameSnapshotSet(cluster, holder, volumesOutsideGroup, snapshot);
   if (formerGroupMember !== undefined)
     throw cannotRollBackError(
       `the snapshot was taken together with claim "${formerGroupMember.claimName}", but no workload uses both now, so that claim would keep its later data. Create the workload first, or add --allow-mixed`,
@@ -168,7 +170,7 @@ async function chooseMembers(
  * Returns the members that were snapshotted on `nodeName` together with the given snapshot. Snapshots that were taken
  * together share a `set` ID.
  */
-async function membersInSameSet(
+async function membersInSameSnapshotSet(
   cluster: VolumeCluster,
   nodeName: string,
   members: readonly SnapshotMember[],
@@ -190,7 +192,7 @@ async function undo(
     if (keepAs !== undefined && snapshots.some(({ name }) => name === keepAs))
       await cluster.nodeRpc.call(record.holder, rollbackOperation, { volumeName, name: keepAs, keepAs });
   }
-  await releaseGroup(cluster, namesOf(members), operation);
+  await releaseGroup(cluster, namesOf(members), rollbackOperationName);
 }
 
 /** Undoes an interrupted rollback, and lets the pods start. Returns false if there is none. */

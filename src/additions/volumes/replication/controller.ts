@@ -42,7 +42,10 @@ export interface ReplicaControllerOptions extends Omit<ObserverOptions, "informe
 const resyncMs = 30_000;
 const retryMs = 100;
 
-export async function runReplicaController(options: ReplicaControllerOptions, signal: AbortSignal): Promise<void> {
+export async function runVolumeReplicaController(
+  options: ReplicaControllerOptions,
+  signal: AbortSignal,
+): Promise<void> {
   const { client, clock, log } = options;
   const informers = new Informers(options);
   const volumes = informers.of(persistentVolumeKind);

@@ -11,7 +11,7 @@ import { dataKeyOf } from "../trash/keep.ts";
 import { originOf } from "../trash/marks.ts";
 import { readTrashOf } from "../trash/operations.ts";
 import { trashPoolVolume } from "../trash/pool_volumes.ts";
-import { poolStorage } from "../trash/trash.ts";
+import { poolStorageName } from "../trash/trash.ts";
 import type { NodeContext } from "./node_context.ts";
 
 /**
@@ -36,7 +36,9 @@ export async function trashIfDeleted(context: NodeContext, name: string): Promis
     .flat()
     .findLast(
       ({ storage, volume }) =>
-        storage === poolStorage && volume.metadata.name === name && (replicaRecordOf(volume)?.epoch ?? 0) >= poolEpoch,
+        storage === poolStorageName &&
+        volume.metadata.name === name &&
+        (replicaRecordOf(volume)?.epoch ?? 0) >= poolEpoch,
     );
   if (entry !== undefined) await trashPoolVolume(context, entry.volume);
   return entry !== undefined;
@@ -58,7 +60,7 @@ export async function recoverUndeletedVolume(
   try {
     if ((await pool.volumes()).includes(name)) return;
     const entry = (await trash.list()).findLast(
-      (each) => each.storage === poolStorage && trashKeys.includes(dataKeyOf(each)),
+      (each) => each.storage === poolStorageName && trashKeys.includes(dataKeyOf(each)),
     );
     if (entry !== undefined) await trash.recover(entry.id, pool.directoryOf(name));
   } catch (error) {

@@ -32,7 +32,7 @@ export function toGroupMember(volume: Volume | undefined): GroupMember | undefin
 export const displayNameOf = ({ name, volume }: GroupMember): string => volume.spec.claimRef?.name ?? name;
 
 /** Returns the value to store in a replica record's `group` field: the sorted names, or undefined for one volume. */
-export const groupField = (names: readonly string[]): string[] | undefined =>
+export const toGroupFieldValue = (names: readonly string[]): string[] | undefined =>
   names.length > 1 ? names.toSorted() : undefined;
 
 export const isSameGroup = (group: readonly string[] | undefined, other: readonly string[] | undefined): boolean =>

@@ -65,12 +65,16 @@ export function lineageAt(lineage: Lineage, source: SnapshotPosition): Lineage {
  * Reads the volume's lineage. The file may be unreadable, or missing because an older Wherry release did not write it.
  * In that case, the result contains only `localSnapshots`, the snapshots that this node has.
  */
-export async function readLineage(pool: Pool, volume: string, copies: readonly SnapshotPosition[]): Promise<Lineage> {
+export async function readLineage(
+  pool: Pool,
+  volume: string,
+  localSnapshots: readonly SnapshotPosition[],
+): Promise<Lineage> {
   const text = await pool.readLineage(volume);
   try {
     return Lineage.parse(JSON.parse(text ?? ""));
   } catch {
-    return { spans: copies.map(({ epoch, takenAtMs }) => ({ epoch, fromMs: takenAtMs, toMs: takenAtMs })) };
+    return { spans: localSnapshots.map(({ epoch, takenAtMs }) => ({ epoch, fromMs: takenAtMs, toMs: takenAtMs })) };
   }
 }
 

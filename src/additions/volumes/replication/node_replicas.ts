@@ -163,7 +163,7 @@ export class NodeReplicas {
    * Checks that the volume is safe to mount, and throws if any node's data contradicts the record. After a successful
    * check, the next one is needed only when the holder changes or this process restarts.
    */
-  async beforeMount(volume: Volume): Promise<void> {
+  async checkSafeToMount(volume: Volume): Promise<void> {
     const { client, nodeName, pool } = this.#context;
     const { name } = volume.metadata;
     const record = replicaRecordOf(volume);

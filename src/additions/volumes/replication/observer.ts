@@ -26,9 +26,9 @@ import { PlacementChecker } from "../groups/placement.ts";
 import {
   displayNameOf,
   type GroupMember,
-  groupField,
   type ReplicaGroup,
   replicaGroupOf,
+  toGroupFieldValue,
   toGroupMember,
   whyPinnedElsewhere,
 } from "./groups.ts";
@@ -217,7 +217,7 @@ export class Observer {
         ({ metadata, spec }) => spec.nodeName === record.holder && metadata.deletionTimestamp === undefined,
       ),
       isOnHold: holdOf(volume) !== undefined,
-      wantedGroup: groupField(wantedMembers.map((each) => each.name)),
+      wantedGroup: toGroupFieldValue(wantedMembers.map((each) => each.name)),
     };
   }
 

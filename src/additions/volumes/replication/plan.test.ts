@@ -4,7 +4,7 @@ import {
   firstReplicaRecord,
   type ReplicaRecord,
 } from "../../../kinds/storage/replicated.ts";
-import { groupField } from "./groups.ts";
+import { toGroupFieldValue } from "./groups.ts";
 import { nextNodeAction } from "./node_plan.ts";
 import type { MemberState, NodeState, Observation } from "./observation.ts";
 import type { CopyStatus } from "./operations.ts";
@@ -46,7 +46,7 @@ type Overrides = Partial<Observation & MemberState> & { status?: CopyStatus };
 /** Returns the replica records that the leader plans to write for a group, by volume name. */
 function plannedRecords(records: Record<string, Partial<ReplicaRecord>>, nodes: Nodes, overrides: Overrides = {}) {
   const names = Object.keys(records);
-  const group = groupField(names);
+  const group = toGroupFieldValue(names);
   const plan = planGroup({
     members: Object.entries(records).map(([name, record]) => ({
       name,

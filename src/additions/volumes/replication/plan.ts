@@ -13,7 +13,7 @@
  */
 import type { ReplicaRecord } from "../../../kinds/storage/replicated.ts";
 import { whyCannotBeStandby } from "./copy_status.ts";
-import { groupField, isSameGroup } from "./groups.ts";
+import { isSameGroup, toGroupFieldValue } from "./groups.ts";
 import {
   type HolderObservation,
   isAvailable,
@@ -40,7 +40,7 @@ const retryFullNodeAfterMs = 3_600_000;
 
 const wait: Plan = { action: "wait" };
 const canRunWorkloads = (node: NodeState | undefined) => isAvailable(node) && node?.unschedulableReason === undefined;
-const switchingToProtected = (state: ReplicaRecord["state"]) => (state === "Switching" ? "Protected" : state);
+const stateWithoutSwitchover = (state: ReplicaRecord["state"]) => (state === "Switching" ? "Protected" : state);
 
 export function planGroup(observed: Observation): Plan {
   const { members } = observed;
@@ -88,11 +88,11 @@ function planForHolder(observation: HolderObservation): Plan {
  * Volumes are grouped by the pods that use them, so a group without pods would seem to have split.
  */
 function planGroupUpdate({ members, holderVolumes }: HolderObservation, mayRemoveVolumes: boolean): Plan | undefined {
-  const allNames = groupField(members.map(({ name }) => name));
+  const allNames = toGroupFieldValue(members.map(({ name }) => name));
   const groupOf = ({ wantedGroup }: MemberState) => (mayRemoveVolumes ? wantedGroup : allNames);
   if (holderVolumes.every((member) => isSameGroup(member.record.group, groupOf(member)))) return undefined;
   return planRecordUpdate(holderVolumes, (record, member) => ({
-    state: switchingToProtected(record.state),
+    state: stateWithoutSwitchover(record.state),
     ...(!isSameGroup(record.group, groupOf(member)) && { group: groupOf(member), copiedTogether: undefined }),
   }));
 }
@@ -126,7 +126,7 @@ function planLiveHolder(observation: HolderObservation, holder: NodeState): Plan
 
   const planMoveRejection = (reason: string) =>
     planRecordUpdate(holderVolumes, ({ state }) => ({
-      state: switchingToProtected(state),
+      state: stateWithoutSwitchover(state),
       requested: undefined,
       reason,
     }));
@@ -154,12 +154,12 @@ function planLiveHolder(observation: HolderObservation, holder: NodeState): Plan
     (target !== undefined || isHolderDrained) &&
     canRunWorkloads(standby) &&
     !holderVolumes.some(({ isOnHold }) => isOnHold) &&
-    records.every((record) => record.standby === standbyName && switchingToProtected(record.state) === "Protected");
+    records.every((record) => record.standby === standbyName && stateWithoutSwitchover(record.state) === "Protected");
   // The holder commits a switchover by updating the first volume's record, so that record decides the outcome for the
   // whole group. Starting or cancelling a switchover must therefore write the records in the order of `holderVolumes`.
   if (shouldSwitch) return planRecordUpdate(holderVolumes, () => ({ state: "Switching", requested })) ?? wait;
   if (isSwitching)
-    return planRecordUpdate(holderVolumes, ({ state }) => ({ state: switchingToProtected(state) })) ?? wait;
+    return planRecordUpdate(holderVolumes, ({ state }) => ({ state: stateWithoutSwitchover(state) })) ?? wait;
 
   const standbyUpdate =
     standbyName !== undefined && planRecordUpdate(holderVolumes, (record) => withStandby(record, standbyName));

@@ -14,7 +14,7 @@ import { readCopyStatusByNode, type StatusReader } from "./copy_status.ts";
 import { displayNameOf, type GroupMember, whyPinnedElsewhere } from "./groups.ts";
 import { choosePromotionSources, type PromotionSource } from "./promotion.ts";
 import { readReplicaGroup, whyCannotRunOn } from "./read_group.ts";
-import { type RecordReader, type WaitOptions, waitForNextEpoch } from "./switchover.ts";
+import { type ClientAndClock, type WaitOptions, waitForNextEpoch } from "./switchover.ts";
 
 export interface PromotionChoice {
   readonly to?: string | undefined;
@@ -44,7 +44,7 @@ export interface PreparedPromotion {
  * volume move` would achieve the same without losing data.
  */
 export async function preparePromotion(
-  reader: RecordReader & StatusReader,
+  reader: ClientAndClock & StatusReader,
   volume: Observed<PersistentVolume>,
   choice: PromotionChoice,
 ): Promise<PreparedPromotion> {
@@ -69,10 +69,10 @@ export async function preparePromotion(
   const statusesByVolume = await Promise.all(
     membersOnHolder.map((member) => readCopyStatusByNode(reader, nodes, member.name)),
   );
-  const statuses = statusesByVolume.flatMap((byNode) => byNode.get(node) ?? []);
-  if (statuses.length < membersOnHolder.length)
+  const targetStatuses = statusesByVolume.flatMap((byNode) => byNode.get(node) ?? []);
+  if (targetStatuses.length < membersOnHolder.length)
     throw new Error(`node ${node} does not respond, so it cannot take over; start it first`);
-  const { sources, areFromSameInstant } = choosePromotionSources(statuses, choice.snapshot);
+  const { sources, areFromSameInstant } = choosePromotionSources(targetStatuses, choice.snapshot);
   // A user can select only a "kept" snapshot, which preserves data that an earlier failover or rollback replaced.
   if (choice.snapshot !== undefined && sources[0]?.kind !== "kept")
     throw new Error(`node ${node} has no kept data named ${JSON.stringify(choice.snapshot)}; ${copiesHint}`);
@@ -85,7 +85,7 @@ export async function preparePromotion(
         ? `node ${node} already holds volume ${name}`
         : `node ${record.holder} is running and has the latest data; to move the volume without loss, run "wherry volume move pv/${name} --to ${node}"`,
     );
-  const damage = statuses[0]?.damage;
+  const damage = targetStatuses[0]?.damage;
   if (sources[0] === undefined && damage !== undefined)
     throw new Error(
       `the copy of volume ${name} on node ${node} is damaged: ${JSON.stringify(damage.file)} cannot be read. Start node ${record.holder} or restore a backup. You can copy the readable files from ${damage.path} on node ${node}`,
@@ -153,7 +153,7 @@ export async function findAlreadyPromotedNode(
  * `preparePromotion`.
  */
 export async function promote(
-  reader: RecordReader,
+  reader: ClientAndClock,
   promotion: PreparedPromotion,
   options: WaitOptions = {},
 ): Promise<void> {

@@ -7,7 +7,7 @@ import type { Clock } from "../../../env/clock.ts";
 import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { takeInventory } from "../../inventory/inventory.ts";
-import { whyNotPlaceable } from "../groups/placement.ts";
+import { unschedulableReasonsByNode } from "../groups/placement.ts";
 import { readInventoryInput } from "../groups/read_inventory.ts";
 import { type ReplicaGroup, replicaGroupOf, toGroupMember, whyPinnedElsewhere } from "./groups.ts";
 
@@ -26,6 +26,7 @@ export async function whyCannotRunOn(
   node: string,
 ): Promise<string | undefined> {
   return (
-    whyPinnedElsewhere(group, node) ?? (await whyNotPlaceable(cluster, group, [node], { ignoreCordon: true })).get(node)
+    whyPinnedElsewhere(group, node) ??
+    (await unschedulableReasonsByNode(cluster, group, [node], { ignoreCordon: true })).get(node)
   );
 }

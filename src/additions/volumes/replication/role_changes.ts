@@ -147,12 +147,17 @@ export async function stepDown(context: NodeContext, member: GroupMember): Promi
   if (await pool.hasData(name)) {
     if (await context.isInUse(name)) return false;
     const copies = await copiesOf(pool, name);
-    const source = copies.find((copy) => copy.name === snapshot);
+    const promotedCopy = copies.find((copy) => copy.name === snapshot);
     // Keep a snapshot that the new holder probably has too, as the base for an incremental transfer. The best choice is
     // the promoted snapshot. Otherwise use the second newest, because the newest may not have reached the new holder.
-    const commonSnapshot = (source ?? copies.at(-2) ?? copies.at(-1))?.name;
+    const commonSnapshot = (promotedCopy ?? copies.at(-2) ?? copies.at(-1))?.name;
     await pruneAncestorCopies(context, name, commonSnapshot);
-    if (kind === "switchover" && from === nodeName && source && !(await pool.hasChangedSince(name, source.name))) {
+    if (
+      kind === "switchover" &&
+      from === nodeName &&
+      promotedCopy &&
+      !(await pool.hasChangedSince(name, promotedCopy.name))
+    ) {
       // After a planned move, the new holder has all of this data. Turn the data into a copy with the special epoch 0,
       // which the pruning below may always delete.
       await pool.convertDataToSnapshot(name, copyName(0, clock.now()));

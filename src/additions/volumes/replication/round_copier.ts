@@ -21,7 +21,7 @@ export interface ConfirmedRound {
   /** The round's snapshots, one for each volume. Both nodes have them. */
   readonly copies: readonly Copy[];
   /** The monotonic time at which the volumes were last known to match the copies. */
-  readonly atMs: number;
+  readonly upToDateAtMs: number;
 }
 
 interface VolumeState {
@@ -81,7 +81,7 @@ export class RoundCopier {
     if (!wasStandbyStateKnown || states.some(({ localCopies, parent }) => localCopies.at(-1)?.id !== parent?.id))
       await this.#compareWithStandby();
 
-    const atMs = clock.monotonicMs();
+    const upToDateAtMs = clock.monotonicMs();
     let copies = await this.#unchangedCopies();
     const isAlreadyOnStandby = copies?.every(({ id }, index) => id === states[index]?.parent?.id) === true;
     // Do not copy the group while a rollback or restore is in progress. Those operations replace the volumes one by
@@ -93,9 +93,9 @@ export class RoundCopier {
     checkNotBlocked();
     copies ??= await this.#snapshot();
     checkNotBlocked();
-    for (const [index, state] of states.entries()) await this.#send(state, copies[index], atMs, signal);
+    for (const [index, state] of states.entries()) await this.#send(state, copies[index], upToDateAtMs, signal);
 
-    this.confirmedRound = { copies, atMs };
+    this.confirmedRound = { copies, upToDateAtMs };
     this.#isStandbyStateKnown = true;
     for (const [index, state] of states.entries()) {
       [state.parent, state.copyToRetain] = [copies[index], copies[index]?.name];
@@ -171,7 +171,7 @@ export class RoundCopier {
     return snapshots.map((snapshot, index) => ({ ...snapshot, epoch: states[index]?.epoch ?? 0, takenAtMs }));
   }
 
-  async #send(state: VolumeState, copy: Copy | undefined, atMs: number, signal: AbortSignal): Promise<void> {
+  async #send(state: VolumeState, copy: Copy | undefined, upToDateAtMs: number, signal: AbortSignal): Promise<void> {
     if (copy === undefined) return;
     const { nodeRpc, clock, nodeName } = this.#context;
     const { volume, epoch, parent, lineage } = state;
@@ -182,7 +182,7 @@ export class RoundCopier {
       holder: nodeName,
       snapshot: { name: copy.name, id: copy.id },
       parent: isIncremental ? parent.name : undefined,
-      ageMs: clock.monotonicMs() - atMs,
+      ageMs: clock.monotonicMs() - upToDateAtMs,
       lineage,
       // The standby must always have one complete round, so it retains the previous round until the new round has
       // arrived. Sending the last volume completes the new round, so nothing needs to be retained for that volume.

@@ -124,20 +124,22 @@ export class Sender {
     const deadlineMs =
       confirmedRound === undefined
         ? this.#startedAtMs + copyIntervalMs
-        : confirmedRound.atMs + this.#maxLossMs - commitMarginMs;
+        : confirmedRound.upToDateAtMs + this.#maxLossMs - commitMarginMs;
     return deadlineMs - this.#context.clock.monotonicMs();
   }
 
   /** Returns the time until copying counts as stalled. Unlike Behind, a stall only shows up in status reports. */
   #msUntilStalled(): number {
     return (
-      (this.#copier.confirmedRound?.atMs ?? this.#startedAtMs) + copyStallTimeoutMs - this.#context.clock.monotonicMs()
+      (this.#copier.confirmedRound?.upToDateAtMs ?? this.#startedAtMs) +
+      copyStallTimeoutMs -
+      this.#context.clock.monotonicMs()
     );
   }
 
   #lastCopyTimestamp(): string | undefined {
     const [{ clock }, { confirmedRound }] = [this.#context, this.#copier];
-    return confirmedRound && formatTime(clock.now() - (clock.monotonicMs() - confirmedRound.atMs));
+    return confirmedRound && formatTime(clock.now() - (clock.monotonicMs() - confirmedRound.upToDateAtMs));
   }
 
   async #areAllVolumesUnused(): Promise<boolean> {
@@ -208,7 +210,7 @@ export class Sender {
 
   async #markProtected(members: readonly GroupMember[], { copies }: ConfirmedRound): Promise<void> {
     const nowMs = this.#context.clock.now();
-    const fieldsOf = ({ group }: ReplicaRecord, { volume }: GroupMember, index: number) => {
+    const copyStatusFieldsOf = ({ group }: ReplicaRecord, { volume }: GroupMember, index: number) => {
       const copy = copies[index];
       // An idle volume gets no new snapshots, so the standby's copy grows old although it has all the data. Shortly
       // before the copy's age reaches `maxLoss`, store the copy's name in `idleCopy`. This tells the leader that a
@@ -220,16 +222,17 @@ export class Sender {
         idleCopy: isIdle && replicationParameters(volume).failoverAfterMs !== undefined ? copy.name : undefined,
       };
     };
-    const isCurrent = members.every(({ record, ...member }, index) => {
-      const { copiedAt, copiedTogether, idleCopy } = fieldsOf(record, { ...member, record }, index);
+    const areRecordsUpToDate = members.every(({ record, ...member }, index) => {
+      const { copiedAt, copiedTogether, idleCopy } = copyStatusFieldsOf(record, { ...member, record }, index);
       const isSame = record.copiedAt === copiedAt && record.copiedTogether === copiedTogether;
       return isProtected(record) && isSame && record.idleCopy === idleCopy;
     });
-    if ((isCurrent && !this.#isBehindCommitted) || members.some(({ record }) => record.state === "Fencing")) return;
+    if ((areRecordsUpToDate && !this.#isBehindCommitted) || members.some(({ record }) => record.state === "Fencing"))
+      return;
     this.#isBehindCommitted = false;
     await this.#updateRecords((record, member, index) => ({
       ...record,
-      ...fieldsOf(record, member, index),
+      ...copyStatusFieldsOf(record, member, index),
       state: record.state === "Switching" ? record.state : "Protected",
       reason: undefined,
       noSpaceOn: undefined,

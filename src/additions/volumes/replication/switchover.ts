@@ -25,7 +25,7 @@ import { displayNameOf, type GroupMember, toGroupMember } from "./groups.ts";
 import { withStandby } from "./plan.ts";
 import { readReplicaGroup, whyCannotRunOn } from "./read_group.ts";
 
-export interface RecordReader {
+export interface ClientAndClock {
   readonly client: Client;
   readonly clock: Clock;
 }
@@ -55,7 +55,7 @@ function describeProgress({ state, holder, standby, reason, requested }: Replica
  * requested move.
  */
 export async function waitForNextEpoch(
-  { client, clock }: RecordReader,
+  { client, clock }: ClientAndClock,
   name: string,
   epoch: number,
   failureReason: (record: ReplicaRecord) => string | undefined,
@@ -113,12 +113,12 @@ async function whyCannotMove(
  * deleted, and their controllers re-create them on `toNode`. Returns false if all volumes were already there.
  */
 export async function switchOver(
-  reader: RecordReader,
+  context: ClientAndClock,
   volumeName: string,
   toNode: string,
   options: MoveOptions = {},
 ): Promise<boolean> {
-  const { client } = reader;
+  const { client } = context;
   const group = await readReplicaGroup(client, await client.get(persistentVolumeKind, { name: volumeName }));
   if (group.members.length === 0) throw new Error(`volume ${volumeName} is not a replicated volume`);
   const membersToMove = group.members.filter(({ record }) => record.holder !== toNode || record.state === "Conflict");
@@ -129,14 +129,14 @@ export async function switchOver(
     const problem = await whyCannotMove(client, volume, options);
     if (problem !== undefined) throw new Error(`cannot move volume ${name}: ${problem}`);
   }
-  const placementProblem = await whyCannotRunOn(reader, group, toNode);
+  const placementProblem = await whyCannotRunOn(context, group, toNode);
   if (placementProblem !== undefined) throw new Error(`cannot move volume ${volumeName}: ${placementProblem}`);
-  const otherTitles = membersToMove.filter(({ name }) => name !== volumeName).map(displayNameOf);
-  if (otherTitles.length > 0)
-    options.onProgress?.(`Also moving ${otherTitles.join(", ")}, which the same workload uses`);
+  const otherDisplayNames = membersToMove.filter(({ name }) => name !== volumeName).map(displayNameOf);
+  if (otherDisplayNames.length > 0)
+    options.onProgress?.(`Also moving ${otherDisplayNames.join(", ")}, which the same workload uses`);
   // A switchover request for one volume moves all volumes of the group that have the same holder. So the first
   // iteration normally starts the entire move, and the later iterations only wait for it.
-  for (const member of membersToMove) await moveMember(reader, member, toNode, options);
+  for (const member of membersToMove) await moveMember(context, member, toNode, options);
   return true;
 }
 
@@ -154,13 +154,13 @@ function checkMovable(name: string, { state, reason, requested }: ReplicaRecord)
 }
 
 async function moveMember(
-  reader: RecordReader,
+  context: ClientAndClock,
   member: GroupMember,
   toNode: string,
   options: WaitOptions,
 ): Promise<void> {
   const { name } = member;
-  const updatedRecord = await changeRecord(reader.client, name, reader.clock.now(), (record) => {
+  const updatedRecord = await changeRecord(context.client, name, context.clock.now(), (record) => {
     if (record.holder === toNode && record.state !== "Conflict") return record;
     checkMovable(name, record);
     return { ...record, requested: { node: toNode, action: "switchover" } };
@@ -170,8 +170,8 @@ async function moveMember(
     record.requested?.node === toNode ? undefined : (record.reason ?? "the move was cancelled");
   // The volume may already have moved along with another volume of its group. In that case, pass the previous epoch, so
   // that `waitForNextEpoch` does not wait for a second move.
-  const epoch = updatedRecord.holder === toNode ? updatedRecord.epoch - 1 : updatedRecord.epoch;
-  const { holder } = await waitForNextEpoch(reader, name, epoch, failureReason, options);
+  const epochBeforeMove = updatedRecord.holder === toNode ? updatedRecord.epoch - 1 : updatedRecord.epoch;
+  const { holder } = await waitForNextEpoch(context, name, epochBeforeMove, failureReason, options);
   if (holder !== toNode) throw new Error(`volume ${name} was taken over by node ${holder} during the move`);
 }
 
@@ -179,16 +179,16 @@ async function moveMember(
  * Makes `toNode` the group's standby, and waits until it has a full copy. A later `switchOver` then has little to send.
  */
 export async function prepareStandby(
-  reader: RecordReader & StatusReader,
+  context: ClientAndClock & StatusReader,
   volumeName: string,
   toNode: string,
   { signal, onProgress, timeoutMs = firstCopyTimeoutMs }: WaitOptions = {},
 ): Promise<void> {
-  const { client, clock } = reader;
+  const { client, clock } = context;
   const group = await readReplicaGroup(client, await client.get(persistentVolumeKind, { name: volumeName }));
   const names = group.members.filter(({ record }) => record.holder !== toNode).map(({ name }) => name);
   if (names.length > 0) await checkNodeIsServer(client, volumeName, toNode);
-  const problem = await queryStandbyProblem(reader, toNode, names);
+  const problem = await queryStandbyProblem(context, toNode, names);
   if (problem !== undefined) throw new Error(`cannot copy volume ${volumeName}: ${problem}`);
   for (const name of names)
     await changeRecord(client, name, clock.now(), (record) => {
@@ -215,7 +215,7 @@ export async function prepareStandby(
  * Cancels a requested switchover. Returns false if no switchover was requested. Pods that were stopped start again on
  * the current node.
  */
-export async function cancelSwitchover({ client, clock }: RecordReader, volumeName: string): Promise<boolean> {
+export async function cancelSwitchover({ client, clock }: ClientAndClock, volumeName: string): Promise<boolean> {
   const group = toGroupMember(await client.get(persistentVolumeKind, { name: volumeName }))?.record.group;
   let wasRequested = false;
   for (const name of group ?? [volumeName]) {

@@ -59,14 +59,16 @@ export async function chooseBackup(query: BackupQuery, reader: ArchiveReader): P
   if (newest === undefined) throw allBackupsTooNewError(backups.at(-1));
   // Maps each archive name to its cluster tag, a short ID of the cluster that wrote the archive. The tag normally comes
   // from the file name. If the name has none, `tagOf` reads the archive.
-  const tags = new Map(backups.flatMap(({ name, owner }) => (owner ? [[name, owner.cluster] as const] : [])));
+  const clusterTagByArchive = new Map(
+    backups.flatMap(({ name, owner }) => (owner ? [[name, owner.cluster] as const] : [])),
+  );
   const undecryptableNames = new Set<string>();
   const tagOf = async (name: string) => {
-    if (tags.has(name) || undecryptableNames.has(name)) return tags.get(name);
+    if (clusterTagByArchive.has(name) || undecryptableNames.has(name)) return clusterTagByArchive.get(name);
     const uid = await reader.clusterUidOf(name);
     if (uid === undefined) undecryptableNames.add(name);
-    else tags.set(name, clusterTagOf(uid));
-    return tags.get(name);
+    else clusterTagByArchive.set(name, clusterTagOf(uid));
+    return clusterTagByArchive.get(name);
   };
 
   if (clusterUid !== undefined && backups.length > 1) {
@@ -76,14 +78,14 @@ export async function chooseBackup(query: BackupQuery, reader: ArchiveReader): P
       const newerNames = candidates.slice(0, index).map((each) => each.name);
       return {
         name,
-        otherClusterArchives: newerNames.filter((each) => tags.has(each)),
-        undecryptableArchives: newerNames.filter((each) => !tags.has(each)),
+        otherClusterArchives: newerNames.filter((each) => clusterTagByArchive.has(each)),
+        undecryptableArchives: newerNames.filter((each) => !clusterTagByArchive.has(each)),
       };
     }
     for (const laterBackup of backups.filter((each) => !isEarlyEnough(each)).reverse())
       if ((await tagOf(laterBackup.name)) === ownTag) throw allBackupsTooNewError(laterBackup);
   } else if (backups.length > 1) for (const { name } of candidates.slice(0, maxArchivesToCompare)) await tagOf(name);
-  if (new Set(tags.values()).size > 1)
+  if (new Set(clusterTagByArchive.values()).size > 1)
     throw new BackupError(
       `${source} has backups of several clusters${clusterUid === undefined ? "" : ", and none of this cluster"}. Name the file to restore: wherry backup list ${source} shows them`,
     );

@@ -171,24 +171,24 @@ export async function restorePendingGroup(context: GroupContext, group: PendingG
     for (const { pending, current } of volumes) found.push(await volumeMember(context, pending, current, node));
     return found;
   };
-  const keepsExistingData = ({ hasData, pending }: Member) => hasData && !context.hasCommitStarted(keyOf(pending));
+  const usesExistingData = ({ hasData, pending }: Member) => hasData && !context.hasCommitStarted(keyOf(pending));
   const decidedNode = movedTo ?? (await nodeOfInterruptedRestore(context, group));
   const initialMembers = await membersOn(decidedNode ?? defaultNode);
   const mayChooseNode =
     decidedNode === undefined &&
-    !initialMembers.some(keepsExistingData) &&
+    !initialMembers.some(usesExistingData) &&
     initialMembers.some(({ pending }) => pending.snapshot);
   const nodeName =
     decidedNode ?? (mayChooseNode ? await chooseNode(context, group, initialMembers, defaultNode) : defaultNode);
   const members = nodeName === (decidedNode ?? defaultNode) ? initialMembers : await membersOn(nodeName);
 
-  const kept = members.filter(keepsExistingData);
-  const toRestore = members.filter((member) => !keepsExistingData(member) && member.pending.snapshot !== undefined);
+  const kept = members.filter(usesExistingData);
+  const toRestore = members.filter((member) => !usesExistingData(member) && member.pending.snapshot !== undefined);
   // Check for newer data even if the host appears to be new. It may be a reinstalled host: uninstalling Wherry removes
   // the host's identity, but keeps its volume data.
   await checkNewerData(context, members, nodeName);
   for (const member of kept) await member.adopt();
-  checkNotPartlyRestored(kept, toRestore, nodeName);
+  checkNoMixOfCurrentAndBackupData(kept, toRestore, nodeName);
   if (nodeName !== defaultNode) {
     // Delete the pods from the backup, because they are assigned to a node that no longer has the data.
     const held = volumes.map(({ current }) => ({ volumeName: current.metadata.name, nodeName: undefined }));
@@ -337,7 +337,11 @@ async function checkNoOrphanedPods({ nodeRpc, signal }: GroupContext, nodeName: 
  * Moves the host paths of a deleted node to this server, and puts holds on them here. Returns the paths of the groups
  * that could not be moved.
  */
-export async function takeOverPathsOf(context: GroupContext, groups: readonly PendingGroup[], deletedNode: string) {
+export async function takeOverPathsOfDeletedNode(
+  context: GroupContext,
+  groups: readonly PendingGroup[],
+  deletedNode: string,
+) {
   const { takeover } = context;
   const blockedPaths: PendingPath[] = [];
   for (const group of groups.filter((each) => successorOf(takeover, oldNodeOf(each)) === deletedNode)) {
@@ -438,7 +442,11 @@ async function takeOverPaths(
  * Throws if some members would keep their current data while others get older data from the backup. A member whose
  * snapshot is empty does not count as getting older data, because its directory may simply have stayed empty.
  */
-function checkNotPartlyRestored(kept: readonly Member[], toRestore: readonly Member[], nodeName: string): void {
+function checkNoMixOfCurrentAndBackupData(
+  kept: readonly Member[],
+  toRestore: readonly Member[],
+  nodeName: string,
+): void {
   const present = kept.filter(({ pending }) => pending.snapshot !== undefined);
   const absent = toRestore.filter(({ pending }) => pending.bytes !== 0);
   if (present.length === 0 || absent.length === 0) return;

@@ -10,7 +10,7 @@ import type { DeepReadonly } from "../../../kinds/schema.ts";
 import { isReplicated } from "../../../kinds/storage/replicated.ts";
 import { groupsOf, takeInventory } from "../../inventory/inventory.ts";
 import type { VolumeCluster } from "../cluster.ts";
-import { whyNotPlaceable } from "../groups/placement.ts";
+import { unschedulableReasonsByNode } from "../groups/placement.ts";
 import { readInventoryInput } from "../groups/read_inventory.ts";
 import type { PendingPath, PendingVolume } from "./cluster_plan.ts";
 import { readyNodes } from "./group_node.ts";
@@ -61,7 +61,7 @@ export async function findPlacementProblem(
   const canStore = (name: string) =>
     !volumes.some(isReplicated) || nodeNamed(name)?.metadata.labels?.[controlPlaneLabel] !== undefined;
   const otherNodes = (await readyNodes(cluster)).filter((name) => name !== intendedNode && canStore(name));
-  const reasons = await whyNotPlaceable(cluster, { items, workloads }, [intendedNode, ...otherNodes]);
+  const reasons = await unschedulableReasonsByNode(cluster, { items, workloads }, [intendedNode, ...otherNodes]);
   const reason = reasons.get(intendedNode);
   if (reason === undefined) return undefined;
   const alternativeNode = otherNodes.find((name) => !reasons.has(name));

@@ -16,7 +16,7 @@ import {
   NotReadyError,
   recordProblemInHolds,
   restorePendingGroup,
-  takeOverPathsOf,
+  takeOverPathsOfDeletedNode,
 } from "./cluster_group.ts";
 import { type ClusterPlan, successorOf, type Takeover } from "./cluster_plan.ts";
 import { loadImage } from "./operations.ts";
@@ -60,23 +60,28 @@ interface Step {
  */
 export async function completeClusterRestore(
   options: ClusterRestoreOptions,
-  initial: ClusterPlan,
+  initialPlan: ClusterPlan,
   takeover: Takeover,
   signal: AbortSignal,
 ): Promise<readonly string[] | undefined> {
   const { clock, log, save } = options;
   const unreadyNodes = new Set<string>();
-  let plan: ClusterPlan = { ...initial, takeover };
+  let plan: ClusterPlan = { ...initialPlan, takeover };
   const context: Context = {
-    ...{ ...options, plan: initial, takeover, unreadyNodes, signal },
+    ...{ ...options, plan: initialPlan, takeover, unreadyNodes, signal },
     async resolveReadyNode(wanted) {
-      const name = await resolveReadyNode(context, wanted);
+      const name = await readyNodeOrReplacement(context, wanted);
       const { [wanted]: deletedNode, ...expected } = plan.takeover?.expected ?? {};
       if (name === wanted || deletedNode === undefined) return name;
-      // The user has deleted the node `wanted`, so this server replaces it. First, `takeOverPathsOf` assigns the
-      // deleted node's host paths to this server, and blocks pods from using them. Without that block, the deleted
+      // The user has deleted the node `wanted`, so this server replaces it. First, `takeOverPathsOfDeletedNode` assigns
+      // the deleted node's host paths to this server, and blocks pods from using them. Without that block, the deleted
       // node's workloads could start on this server before their data is restored.
-      await replaceDeletedNode(context, takeover, wanted, await takeOverPathsOf(context, groupsIn(plan), wanted));
+      await replaceDeletedNode(
+        context,
+        takeover,
+        wanted,
+        await takeOverPathsOfDeletedNode(context, groupsIn(plan), wanted),
+      );
       plan = { ...plan, takeover: { ...takeover, ...plan.takeover, expected } };
       await save(plan);
       return name;
@@ -198,7 +203,7 @@ function stepsOf(context: Context): Step[] {
  * Returns the name of the node to use, which is normally `wanted`. If the user has deleted `wanted` instead of letting
  * it rejoin, returns this server's node. Throws NotReadyError if the resulting node is not ready.
  */
-async function resolveReadyNode({ client, takeover, unreadyNodes }: Context, wanted: string): Promise<string> {
+async function readyNodeOrReplacement({ client, takeover, unreadyNodes }: Context, wanted: string): Promise<string> {
   const wasDeleted =
     Object.hasOwn(takeover.nodeMap, wanted) && !(await getIfExists(client, nodeKind, { name: wanted }));
   const name = wasDeleted ? takeover.nodeName : wanted;

@@ -184,7 +184,7 @@ export class BackupContents {
         (label.pod === pod || (itemId !== undefined && label.item === itemId && backup !== this.#requestedBackup)),
     );
     if (saved === undefined) return undefined;
-    this.#checkManifest(saved.backup);
+    this.#throwIfManifestDamaged(saved.backup);
     const { snapshot, backup, time } = saved;
     return {
       snapshot,
@@ -259,7 +259,7 @@ export class BackupContents {
     return manifest instanceof BackupError ? undefined : manifest?.items;
   }
 
-  #checkManifest(backup: string): void {
+  #throwIfManifestDamaged(backup: string): void {
     const manifest = this.#manifests.get(backup);
     if (manifest instanceof BackupError) throw manifest;
   }
@@ -308,7 +308,7 @@ export class BackupContents {
 
   #toChosenSnapshot(item: Item, saved: SavedSnapshot, usable: readonly SavedSnapshot[]): ChosenSnapshot {
     const { snapshot, backup, time, entry } = saved;
-    this.#checkManifest(backup);
+    this.#throwIfManifestDamaged(backup);
     const warnings: string[] = [];
     if (backup !== this.#requestedBackup)
       warnings.push(
@@ -366,12 +366,13 @@ function hasSameId({ id, kind }: Item, { snapshot: { label } }: SavedSnapshot): 
 export function imageUsagePredicate(objects: () => unknown): (image: string) => boolean {
   let names: Set<string> | undefined;
   return (image) => {
-    names ??= new Set(imagesIn(objects()).map(fullName));
-    return names.has(fullName(image));
+    names ??= new Set(imagesIn(objects()).map(repositoryAndTagOf));
+    return names.has(repositoryAndTagOf(image));
   };
 }
 
-const fullName = (image: string) => `${repositoryOf(image)}:${/:([^/:@]+)(@|$)/.exec(image)?.[1] ?? "latest"}`;
+const repositoryAndTagOf = (image: string) =>
+  `${repositoryOf(image)}:${/:([^/:@]+)(@|$)/.exec(image)?.[1] ?? "latest"}`;
 
 function imagesIn(value: unknown): string[] {
   if (typeof value !== "object" || value === null) return [];

@@ -42,7 +42,7 @@ const privateVolumeKeys = new Set([
 const statelessPaths = /^\/etc\/(localtime|timezone)$|\.sock$/;
 
 /** Lists the pod's writable storage that is not namespaced, and that a copy would therefore share with the original. */
-function sharedStorage({ volumes, containers, initContainers }: PodSpec): string[] {
+function sharedWritableLocations({ volumes, containers, initContainers }: PodSpec): string[] {
   const mounts = [...containers, ...(initContainers ?? [])].flatMap((container) => container?.volumeMounts ?? []);
   return (Array.isArray(volumes) ? volumes : []).flatMap((volume) => {
     const [kind, source]: [string?, unknown?] =
@@ -92,7 +92,7 @@ export interface CopiedObject {
 
 /** Stops a workload whose pods would write to the original's storage. Other objects are returned unchanged. */
 export function withoutSharedWrites(original: RestorableObject): CopiedObject {
-  const sharedLocations = [...new Set(podSpecsOf(original.object).flatMap(sharedStorage))];
+  const sharedLocations = [...new Set(podSpecsOf(original.object).flatMap(sharedWritableLocations))];
   if (sharedLocations.length === 0 || original.plural === "podtemplates") return { copy: original };
   const { object, description = "is not restored" } = asStoppedWorkload(original) ?? {};
   return {

@@ -10,7 +10,7 @@ import { nodeKind } from "../../../kinds/core/node.ts";
 import { BackupError } from "../../backup/backup_error.ts";
 import { pinnedNodeOf, type Workload } from "../../inventory/workloads.ts";
 import type { VolumeCluster } from "../cluster.ts";
-import { whyNotPlaceable } from "../groups/placement.ts";
+import { unschedulableReasonsByNode } from "../groups/placement.ts";
 import { memberDisplayName } from "./members.ts";
 import { mappedNode, type NodeMap } from "./node_map.ts";
 import type { ChosenMember } from "./plan.ts";
@@ -92,7 +92,7 @@ export class NodeChooser {
     const oldNode = members.flatMap(({ live, data }) => live?.node ?? data?.snapshot.label.node ?? [])[0] ?? "";
     const workloads = workloadsOf(members, namespace);
     const isPinned = workloads.some(({ spec }) => pinnedNodeOf(spec) === oldNode);
-    const mappedOldNode = mappedNode(isPinned ? this.replacementNodes : this.#nodeMap, oldNode);
+    const oldNodeReplacement = mappedNode(isPinned ? this.replacementNodes : this.#nodeMap, oldNode);
     const membersWithNode = members.filter((member) => this.fixedNodeOf(member) !== undefined);
     const [fixedMember] = membersWithNode;
     const fixedNode = fixedMember && this.fixedNodeOf(fixedMember);
@@ -104,17 +104,17 @@ export class NodeChooser {
     );
     if (memberWithoutNode === undefined && (someMemberStaysOnItsNode || fixedNode === undefined))
       return { node: fixedNode ?? this.#readyNodes[0] };
-    const requestedNode = mappedNode(this.#nodeMap, memberWithoutNode?.data?.snapshot.label.node ?? "");
+    const userRequestedNode = mappedNode(this.#nodeMap, memberWithoutNode?.data?.snapshot.label.node ?? "");
     if (
       memberWithoutNode !== undefined &&
       fixedMember !== undefined &&
-      requestedNode !== undefined &&
-      requestedNode !== fixedNode
+      userRequestedNode !== undefined &&
+      userRequestedNode !== fixedNode
     )
       throw new BackupError(
-        `${memberDisplayName(memberWithoutNode)} cannot go to node ${requestedNode}, because its workload also uses ${memberDisplayName(fixedMember)} on node ${fixedNode}. Restore without --map-node, and then use "wherry volume move"`,
+        `${memberDisplayName(memberWithoutNode)} cannot go to node ${userRequestedNode}, because its workload also uses ${memberDisplayName(fixedMember)} on node ${fixedNode}. Restore without --map-node, and then use "wherry volume move"`,
       );
-    const requiredNode = fixedNode ?? mappedOldNode;
+    const requiredNode = fixedNode ?? oldNodeReplacement;
     const preferredNode = requiredNode ?? oldNode;
     const candidates = [...new Set([requiredNode ?? [], this.#readyNodes].flat())].sort(
       (a, b) => Number(b === preferredNode) - Number(a === preferredNode),
@@ -128,7 +128,7 @@ export class NodeChooser {
     };
     const needsPlacementCheck = (this.#nodeNames.length > 1 || isOldNodeReplaced) && workloads.length > 0;
     const unfitReasonByNode = needsPlacementCheck
-      ? await whyNotPlaceable(this.#cluster, group, candidates)
+      ? await unschedulableReasonsByNode(this.#cluster, group, candidates)
       : new Map<string, string>();
     const suitableNode = candidates.find((name) => !unfitReasonByNode.has(name));
     // Restore the data even if the pods cannot run on any node yet.

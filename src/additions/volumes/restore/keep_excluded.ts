@@ -23,7 +23,10 @@ export interface KeepExcludedOptions {
  * Finds the excluded files to preserve, without changing anything. Throws if the backup has a regular file or a link
  * where an excluded file needs a parent directory.
  */
-export async function planExcluded(files: RestoreFiles, { liveRoot, stagedRoot, excludes, path }: KeepExcludedOptions) {
+export async function planKeepingExcludedFiles(
+  files: RestoreFiles,
+  { liveRoot, stagedRoot, excludes, path }: KeepExcludedOptions,
+) {
   const kept: string[] = [];
   for (const entry of await findExcluded(files, liveRoot, excludes)) {
     // If the live volume's excluded directory is empty and the backup has the same path, use the backup's version. It
@@ -43,7 +46,7 @@ export async function planExcluded(files: RestoreFiles, { liveRoot, stagedRoot, 
  */
 export async function keepExcluded(files: RestoreFiles, request: KeepExcludedOptions): Promise<void> {
   const { liveRoot, stagedRoot } = request;
-  const { kept, parents } = await planExcluded(files, request);
+  const { kept, parents } = await planKeepingExcludedFiles(files, request);
   if (kept.length === 0) return;
   try {
     // Create the parent directories that the staged data lacks. `subpath` is a directory's path below the root.

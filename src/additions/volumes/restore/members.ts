@@ -11,7 +11,7 @@ import type { Claim } from "./restored_claims.ts";
  * One member of a group: a PVC, bind mount or host path. `saved` describes it in the backup, and `live` describes it in
  * the cluster. At least one of the two is set.
  */
-export interface Member {
+export interface RestoreGroupMember {
   readonly saved?: Item | undefined;
   readonly live?: Item | undefined;
   /** The name of the PVC to restore into. Absent for a path. */
@@ -37,7 +37,7 @@ export const isRestorableItem = (item: Item): boolean =>
 export const idInNamespace = ({ id }: Item, namespace: string): string => id.replace(/\/[^/]+\//, `/${namespace}/`);
 
 /** Pairs a saved item with the live PVC that has the given name. */
-export function pairWithClaim(saved: Item, claimName: string, { items, claims }: LiveState): Member {
+export function pairWithClaim(saved: Item, claimName: string, { items, claims }: LiveState): RestoreGroupMember {
   const claim = claims.find(({ metadata }) => metadata.name === claimName);
   return { saved, claimName, claim, live: items.find((item) => item.claim?.metadata.name === claimName) };
 }
@@ -46,7 +46,7 @@ export function pairWithClaim(saved: Item, claimName: string, { items, claims }:
  * Pairs each saved item with its live counterpart. PVCs are normally matched by name. The PVC for an image's VOLUME
  * path has a random name, so it is matched by item ID instead. That ID stays the same if the service is reinstalled.
  */
-export function matchMembers(saved: readonly Item[], state: LiveState): Member[] {
+export function matchMembers(saved: readonly Item[], state: LiveState): RestoreGroupMember[] {
   const savedClaimNames = new Set(saved.map(({ claim }) => claim?.metadata.name));
   return saved.map((item) => {
     const id = idInNamespace(item, state.namespace);
@@ -68,16 +68,16 @@ export function matchMembers(saved: readonly Item[], state: LiveState): Member[]
  * the cluster. If a pod in the cluster uses a member and also some other item, that item joins the group, because all
  * of a pod's data must stay consistent.
  */
-export function partitionIntoGroups(members: readonly Member[], state: LiveState): Member[][] {
+export function partitionIntoGroups(members: readonly RestoreGroupMember[], state: LiveState): RestoreGroupMember[][] {
   const matched = new Set(members.map(({ live }) => live));
   const liveOnlyMembers = groupsOf(state.items)
     .filter(({ items }) => items.some((item) => matched.has(item)))
     .flatMap(({ items }) => items.filter((item) => !matched.has(item)))
-    .map((live): Member => ({ live, claim: live.claim, claimName: live.claim?.metadata.name }));
-  const areUsedTogether = (a: Member, b: Member) =>
+    .map((live): RestoreGroupMember => ({ live, claim: live.claim, claimName: live.claim?.metadata.name }));
+  const areUsedTogether = (a: RestoreGroupMember, b: RestoreGroupMember) =>
     (a.saved !== undefined && a.saved.group === b.saved?.group) ||
     (a.live !== undefined && a.live.group === b.live?.group);
-  let groups: Member[][] = [];
+  let groups: RestoreGroupMember[][] = [];
   for (const member of [...members, ...liveOnlyMembers]) {
     const groupsToMerge = groups.filter((group) => group.some((other) => areUsedTogether(member, other)));
     groups = [...groups.filter((group) => !groupsToMerge.includes(group)), [...groupsToMerge.flat(), member]];
@@ -86,7 +86,7 @@ export function partitionIntoGroups(members: readonly Member[], state: LiveState
 }
 
 /** Returns the member's display name, such as "persistentvolumeclaims/data" or "bind mount /srv/shop/pgdata". */
-export function memberDisplayName({ saved, live, claimName }: Member): string {
+export function memberDisplayName({ saved, live, claimName }: RestoreGroupMember): string {
   const item = saved ?? live;
   return claimName === undefined
     ? `${item?.kind.replace("-", " ")} ${item?.path}`

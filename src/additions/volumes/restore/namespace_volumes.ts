@@ -92,7 +92,7 @@ export class NamespaceVolumeRestorer {
       const defaultPlan = planRestoredClaim(claim, state);
       const plan = allowEmpty ? defaultPlan : waitInsteadOfProvisioning(claim, defaultPlan);
       const existingClaim = existingClaims.find(({ metadata }) => metadata.name === name);
-      if (existingClaim !== undefined && !isWaitingFor(existingClaim, plan)) continue;
+      if (existingClaim !== undefined && !isWaitingForPlannedVolume(existingClaim, plan)) continue;
       this.#plans.set(name, plan);
       if (plan.action !== "rebind" && plan.action !== "recreate") continue;
       const volumeName = plan.volume.metadata.name;
@@ -249,7 +249,7 @@ export class NamespaceVolumeRestorer {
  * Whether an existing claim refers to the plan's volume but is not bound to it. An incomplete restore can leave such a
  * claim.
  */
-function isWaitingFor({ metadata, spec, status }: Claim, plan: ClaimPlan): boolean {
+function isWaitingForPlannedVolume({ metadata, spec, status }: Claim, plan: ClaimPlan): boolean {
   if (status.phase === "Bound" || metadata.deletionTimestamp !== undefined) return false;
   if (plan.action === "leaveUnbound") return spec.volumeName === plan.volumeName;
   return "volume" in plan && spec.volumeName === plan.volume.metadata.name;

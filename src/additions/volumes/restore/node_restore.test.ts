@@ -100,28 +100,39 @@ test.each([
     { "orders/1": "saved 1", "orders/[2]*": "saved 2", note: "live note" },
     { "orders/1": "live 1", "orders/3": "live 3" },
   ],
-])("restoring %s loses no data after a crash at any step, and can be repeated", async (_, path, after, replaced) => {
-  for (let stepsBeforeCrash = 0, hasCrashed = true; hasCrashed; stepsBeforeCrash++) {
-    const { directory, trashed, options, restore } = createHost();
-    let stepsLeft = stepsBeforeCrash;
-    hasCrashed = false;
-    const withCrashes = <T extends object>(dependency: T) =>
-      new Proxy(dependency, {
-        get:
-          (real, name) =>
-          async (...args: unknown[]) => {
-            hasCrashed ||= stepsLeft-- === 0;
-            if (hasCrashed) throw new Error("power cut");
-            return Reflect.apply(Reflect.get(real, name) as () => unknown, real, args);
-          },
+])(
+  "restoring %s loses no data after a crash at any step, and can be repeated",
+  async (_, path, expectedFiles, expectedTrash) => {
+    for (let stepsBeforeCrash = 0, hasCrashed = true; hasCrashed; stepsBeforeCrash++) {
+      const { directory, trashed, options, restore } = createHost();
+      let stepsLeft = stepsBeforeCrash;
+      hasCrashed = false;
+      const withCrashes = <T extends object>(dependency: T) =>
+        new Proxy(dependency, {
+          get:
+            (real, name) =>
+            async (...args: unknown[]) => {
+              hasCrashed ||= stepsLeft-- === 0;
+              if (hasCrashed) throw new Error("power cut");
+              return Reflect.apply(Reflect.get(real, name) as () => unknown, real, args);
+            },
+        });
+      const node = new NodeRestore({
+        ...options,
+        files: withCrashes(options.files),
+        trash: withCrashes(options.trash),
       });
-    const node = new NodeRestore({ ...options, files: withCrashes(options.files), trash: withCrashes(options.trash) });
-    await restore({ path }, node).catch((error: Error) => expect(error.message).toBe("power cut"));
-    if (path === undefined) expect<Tree[]>([liveFiles, {}, backupFiles]).toContainEqual(readTree(directory));
-    if (hasCrashed) await restore({ path });
-    expect([readTree(directory), trashed[0], fs.readdirSync(dirname(directory))]).toEqual([after, replaced, ["pv"]]);
-  }
-});
+      await restore({ path }, node).catch((error: Error) => expect(error.message).toBe("power cut"));
+      if (path === undefined) expect<Tree[]>([liveFiles, {}, backupFiles]).toContainEqual(readTree(directory));
+      if (hasCrashed) await restore({ path });
+      expect([readTree(directory), trashed[0], fs.readdirSync(dirname(directory))]).toEqual([
+        expectedFiles,
+        expectedTrash,
+        ["pv"],
+      ]);
+    }
+  },
+);
 
 test("preserves files that backups exclude, even if the restore crashes at any step", async () => {
   const excludes = ["/videos", "*.log"];
@@ -130,14 +141,14 @@ test("preserves files that backups exclude, even if the restore crashes at any s
     const { directory, trashed, options, restore } = createHost();
     writeTree(directory, excludedFiles);
     let stepsLeft = stepsBeforeCrash;
-    const crash = async () => {
+    const maybeCrash = async () => {
       if (stepsLeft-- <= 0) throw new Error("power cut");
     };
     const { files, trash } = options;
     const node = new NodeRestore({
       ...options,
-      files: { ...files, rename: (from, to) => crash().then(() => files.rename(from, to)) },
-      trash: { markRestored: async () => {}, put: (item) => crash().then(() => trash.put(item)) },
+      files: { ...files, rename: (from, to) => maybeCrash().then(() => files.rename(from, to)) },
+      trash: { markRestored: async () => {}, put: (item) => maybeCrash().then(() => trash.put(item)) },
     });
     hasCrashed = await restore({ excludes }, node).then(
       () => false,

@@ -16,7 +16,7 @@ import { parentOf } from "../paths.ts";
 import { type Pool, snapshotPrefixes } from "../pool/pool.ts";
 import type { Trash } from "../trash/trash.ts";
 import type { RestoreFiles } from "./files.ts";
-import { keepExcluded, planExcluded } from "./keep_excluded.ts";
+import { keepExcluded, planKeepingExcludedFiles } from "./keep_excluded.ts";
 import type { CommitRequest, CommitResult, RestoreProgress, StageRequest, Target } from "./operations.ts";
 import { longestExistingPrefix, replacePath } from "./replace_path.ts";
 import { checkFreeSpace, withProgress } from "./staging.ts";
@@ -110,7 +110,12 @@ export class NodeRestore {
         // Check now that the excluded files can be carried over. A workload's volumes are all staged before any is
         // committed, so a failure here leaves all of them unchanged.
         if (excludes.length > 0)
-          await planExcluded(files, { liveRoot: this.#dataPathOf(target), stagedRoot: root, excludes, path });
+          await planKeepingExcludedFiles(files, {
+            liveRoot: this.#dataPathOf(target),
+            stagedRoot: root,
+            excludes,
+            path,
+          });
         await files.sync(directory);
         this.#stages.set(target.volume, { id, target, directory, root, excludes });
         return { stageId: id, bytes, keepsExcluded: true };
@@ -223,9 +228,9 @@ export class NodeRestore {
     const { files } = this.#options;
     const incoming = incomingDirectory(volume, directory);
     if ((await files.kindOf(incoming)) === undefined) return false;
-    const isMissing = (await files.list(directory)).length === 0;
-    await (isMissing ? files.rename(incoming, directory) : files.remove(incoming));
-    return isMissing;
+    const isVolumeEmpty = (await files.list(directory)).length === 0;
+    await (isVolumeEmpty ? files.rename(incoming, directory) : files.remove(incoming));
+    return isVolumeEmpty;
   }
 
   #dataPathOf({ volume, directory }: Target): string {

@@ -6,7 +6,7 @@
  */
 import { BackupError } from "../../backup/backup_error.ts";
 import type { BackupContents, ChosenSnapshot, MissingData } from "./contents.ts";
-import { type Member, memberDisplayName } from "./members.ts";
+import { memberDisplayName, type RestoreGroupMember } from "./members.ts";
 
 export interface DataRestoreOptions {
   /** Replace data that exists. */
@@ -29,7 +29,7 @@ export interface DataRestoreOptions {
  * A member with its chosen snapshot (`data`), or the reason why it has none (`missing`). A member that exists only in
  * the cluster has neither.
  */
-export interface ChosenMember extends Member {
+export interface ChosenMember extends RestoreGroupMember {
   readonly data?: ChosenSnapshot | undefined;
   readonly missing?: MissingData | undefined;
 }
@@ -51,7 +51,7 @@ export interface PlannedMember extends ChosenMember {
 
 export const willBeWritten = ({ action }: PlannedMember): boolean => action === "create" || action === "replace";
 
-export function chooseSnapshots(members: readonly Member[], contents: BackupContents): ChosenMember[] {
+export function chooseSnapshots(members: readonly RestoreGroupMember[], contents: BackupContents): ChosenMember[] {
   const { chosen, missing } = contents.chooseForGroup(members.flatMap(({ saved }) => saved ?? []));
   return members.map((member) => {
     const id = member.saved?.id ?? "";
@@ -73,10 +73,10 @@ export function planGroup<T extends ChosenMember & { readonly presence: Presence
   // - The backup has no data for it.
   // - Its data is present in the cluster.
   // - It is a host path (it has no `claimName`) that is empty both now and in the backup.
-  const isIntact = ({ claimName, data, presence }: T) =>
+  const hasNothingToRestore = ({ claimName, data, presence }: T) =>
     data === undefined || presence === "present" || (presence === "absent" && claimName === undefined && data.isEmpty);
   const isInUse = members.some(({ data, presence, live }) => data && (presence === "present" || live !== undefined));
-  const isGroupIntact = !inPlace && isInUse && members.every(isIntact);
+  const isGroupIntact = !inPlace && isInUse && members.every(hasNothingToRestore);
   const actionOf = ({ data, presence }: T): PlannedMember["action"] => {
     if (data === undefined) return "none";
     if (presence !== "present" && !isGroupIntact) return "create";
@@ -122,7 +122,7 @@ function isLeftOutOnPurpose({ saved, live, missing }: ChosenMember): boolean {
   return live === undefined || live.coverage.action === "excluded" || live.coverage.action === "on-request";
 }
 
-const formatMemberList = (members: readonly Member[]): string => members.map(memberDisplayName).join(", ");
+const formatMemberList = (members: readonly RestoreGroupMember[]): string => members.map(memberDisplayName).join(", ");
 
 function mixedDataError(
   membersToWrite: readonly PlannedMember[],

@@ -40,7 +40,7 @@ import {
 import { nonDataFileNames } from "./paths/host_path_restorer.ts";
 import { inspectHostPath } from "./paths/operations.ts";
 import { pathHoldOf } from "./paths/path_hold.ts";
-import { inspectPath, type PathTarget, stagePath } from "./paths/restore_path.ts";
+import { checkPathRestorable, type PathTarget, stagePath } from "./paths/restore_path.ts";
 import {
   type ChosenMember,
   chooseSnapshots,
@@ -75,7 +75,7 @@ export interface StageSettings {
   readonly runId: string;
 }
 
-export interface ReadyMember extends PlannedMember {
+export interface PreparedMember extends PlannedMember {
   /** The target node, and a function that downloads the data there. Set only if the restore writes this member. */
   readonly write?: {
     readonly nodeName: string;
@@ -87,7 +87,7 @@ export interface DataPlan {
   readonly request: DataRequest;
   /** The namespace that is restored into. */
   readonly namespace: string;
-  readonly groups: readonly (readonly ReadyMember[])[];
+  readonly groups: readonly (readonly PreparedMember[])[];
   readonly nodeChooser: NodeChooser;
 }
 
@@ -142,7 +142,7 @@ export async function planDataRestore(
   const hasPaths = chosen.flat().some(({ claimName, data }) => claimName === undefined && data !== undefined);
   const paths = hasPaths ? takeInventory(await readInventoryInput(context.client)).filter(isHostPath) : [];
   const nodeChooser = await NodeChooser.open(context, backupReader.nodeMap);
-  const groups: ReadyMember[][] = [];
+  const groups: PreparedMember[][] = [];
   for (const members of chosen)
     groups.push(
       await prepareGroup(
@@ -228,10 +228,10 @@ async function prepareGroup(
   planning: PlanningContext,
   members: readonly ChosenMember[],
   otherClusterUid: string | undefined,
-): Promise<ReadyMember[]> {
+): Promise<PreparedMember[]> {
   const { request, live, nodeChooser } = planning;
-  const backupHasData = members.some(({ data }) => data !== undefined);
-  const { node, warning, rejection }: GroupNode = backupHasData
+  const backupHasGroupData = members.some(({ data }) => data !== undefined);
+  const { node, warning, rejection }: GroupNode = backupHasGroupData
     ? await nodeChooser.chooseForGroup(members, live.namespace)
     : { node: "" };
   const inspectedMembers: (ChosenMember & { readonly nodeName: string; readonly presence: Presence })[] = [];
@@ -241,33 +241,33 @@ async function prepareGroup(
     inspectedMembers.push({
       ...member,
       nodeName,
-      presence: await presenceOf(planning, member, nodeName, backupHasData),
+      presence: await presenceOf(planning, member, nodeName, backupHasGroupData),
     });
   }
-  const readyMembers: ReadyMember[] = [];
+  const preparedMembers: PreparedMember[] = [];
   let placementWarning = warning;
   for (const member of planGroup(inspectedMembers, request, otherClusterUid)) {
     const { data, nodeName } = member;
     if (!willBeWritten(member) || data === undefined) {
-      readyMembers.push(member);
+      preparedMembers.push(member);
       continue;
     }
     const warnings = [
       ...member.warnings,
       ...checkStillMounted(planning, member),
-      ...checkFormerPaths(planning, member),
+      ...checkForMissingBindMounts(planning, member),
     ];
     const prepare = member.claimName === undefined ? preparePath : prepareVolume;
     const write = await prepare(planning, member, data, nodeName);
     if (rejection !== undefined) throw new BackupError(rejection);
-    readyMembers.push({ ...member, write, warnings: placementWarning ? [...warnings, placementWarning] : warnings });
+    preparedMembers.push({ ...member, write, warnings: placementWarning ? [...warnings, placementWarning] : warnings });
     placementWarning = undefined;
   }
   // Sort the longest paths first, so that /data/cache is restored before /data. Otherwise, replacing /data would delete
   // the data that has been downloaded for /data/cache.
-  const pathLengthOf = ({ claimName, saved }: ReadyMember) =>
+  const pathLengthOf = ({ claimName, saved }: PreparedMember) =>
     claimName === undefined ? (saved?.path?.length ?? 0) : 0;
-  return readyMembers.sort((a, b) => pathLengthOf(b) - pathLengthOf(a));
+  return preparedMembers.sort((a, b) => pathLengthOf(b) - pathLengthOf(a));
 }
 
 /**
@@ -314,7 +314,7 @@ function checkStillMounted({ request, live }: PlanningContext, member: PlannedMe
  * Compose project was down during the backup. Throws if the restore would replace the volume's data without
  * --allow-mixed, and otherwise returns a warning.
  */
-function checkFormerPaths({ request, saved, live }: PlanningContext, member: PlannedMember): string[] {
+function checkForMissingBindMounts({ request, saved, live }: PlanningContext, member: PlannedMember): string[] {
   const isCopy = live.namespace !== request.namespace || member.claimName === request.newName;
   if (isCopy || request.path !== undefined || (member.live?.workloads.length ?? 0) > 0) return [];
   const formerGroup = member.saved && saved.contents.formerGroupOf(member.saved);
@@ -338,14 +338,14 @@ async function presenceOf(
   planning: PlanningContext,
   member: ChosenMember,
   nodeName: string,
-  backupHasData: boolean,
+  backupHasGroupData: boolean,
 ): Promise<Presence> {
   const { context, request, claims } = planning;
   const { saved, claim, claimName, data, missing } = member;
   if (claimName === undefined) {
     if (data === undefined && (missing?.isIntentional !== false || saved?.node === undefined)) return "present";
-    if (!backupHasData && member.live !== undefined) return "present";
-    if (!backupHasData && planning.nodeChooser.fixedNodeOf(member) === undefined) return "absent";
+    if (!backupHasGroupData && member.live !== undefined) return "present";
+    if (!backupHasGroupData && planning.nodeChooser.fixedNodeOf(member) === undefined) return "absent";
     const target = pathTarget(planning, member, nodeName);
     const { path, excludes, keep } = target;
     const { contains } = await context.nodeRpc.call(nodeName, inspectHostPath, { path, excludes, keep });
@@ -358,7 +358,7 @@ async function presenceOf(
     if (hold.data?.isNew === undefined) throw new BackupError(describePathHold(hold));
     return "unfinished";
   }
-  if (!backupHasData) return "absent";
+  if (!backupHasGroupData) return "absent";
   const volume = member.live?.volume;
   const hold = volume && holdOf(volume);
   const restoreHold = volume && restoreHoldOf(volume);
@@ -376,7 +376,7 @@ type Prepare = (
   member: PlannedMember,
   data: ChosenSnapshot,
   nodeName: string,
-) => Promise<NonNullable<ReadyMember["write"]>>;
+) => Promise<NonNullable<PreparedMember["write"]>>;
 
 const excludesOf = ({ saved, live, data }: ChosenMember): string[] => [
   ...new Set([...(data?.excludes ?? []), ...(saved?.excludes ?? []), ...(live?.excludes ?? [])]),
@@ -450,7 +450,7 @@ const preparePath: Prepare = async (planning, member, { snapshot, time }, nodeNa
     throw new BackupError(
       `the namespace ${conflictingItem.namespace} also writes to ${path} on node ${nodeName}, so nothing was restored. To replace that path for both namespaces, add --allow-mixed`,
     );
-  await inspectPath(context, target);
+  await checkPathRestorable(context, target);
   const itemId = (member.live ?? member.saved)?.id ?? "";
   const restore = {
     ...target,

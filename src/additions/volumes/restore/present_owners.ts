@@ -58,7 +58,7 @@ function subjectsOnlyInFirst(bindings: readonly Observed<RoleBinding>[], others:
  * namespace UIDs is not enough: the same users also get a new UID after a reinstall, a restore or an interrupted
  * undelete.
  */
-export async function describeUserConflict(
+export async function describeOwnershipChange(
   client: Client,
   namespace: string,
   saved: readonly RestorableObject[],

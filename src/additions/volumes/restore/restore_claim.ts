@@ -132,16 +132,16 @@ async function existingVolumePlacement(
   await checkRestorable(cluster.client, volume, request.path);
   const oldNodeExists = (await getIfExists(cluster.client, nodeKind, { name: oldNode })) !== undefined;
   const nodeName = oldNodeExists && restoreHoldOf(volume)?.isNew ? oldNode : request.nodeName;
-  const isMoved = nodeName !== oldNode;
-  if (isMoved && oldNodeExists)
+  const movesToOtherNode = nodeName !== oldNode;
+  if (movesToOtherNode && oldNodeExists)
     throw new BackupError(
       `volume ${name} is on node ${oldNode}, which may still be using it. If that node is permanently lost, run "wherry delete node ${oldNode}" first. Otherwise, use "wherry volume move"`,
     );
   const record = replicaRecordOf(volume);
   // A replicated volume's epoch is a generation counter. Increasing it makes the restored data supersede other nodes'
   // copies.
-  const needsNewEpoch = isReplicated(volume) && (isMoved || record?.state === "Conflict");
-  if (request.path !== undefined && (isMoved || needsNewEpoch))
+  const needsNewEpoch = isReplicated(volume) && (movesToOtherNode || record?.state === "Conflict");
+  if (request.path !== undefined && (movesToOtherNode || needsNewEpoch))
     throw new BackupError(`volume ${name} has no usable data to restore one path into. Restore the entire volume`);
   if (needsNewEpoch) {
     const { epoch } = await cluster.nodeRpc.call(nodeName, inspectTarget, { target: restoreTargetOf(volume) });
@@ -149,7 +149,7 @@ async function existingVolumePlacement(
   }
   const problem = record && whyNotMountable(record, nodeName);
   if (problem !== undefined) throw new BackupError(`volume ${name} cannot be restored now, because ${problem}`);
-  return { volume, nodeName, needsDirectory: isMoved || imageVolumeOf(volume) !== undefined };
+  return { volume, nodeName, needsDirectory: movesToOtherNode || imageVolumeOf(volume) !== undefined };
 }
 
 function newVolumePlacement(request: ClaimRestoreRequest, claim: Claim | undefined, volumeName: string): Placement {

@@ -2,7 +2,7 @@
 
 import { describeError } from "../../../env/log.ts";
 import { BackupError } from "../../backup/backup_error.ts";
-import { namesIn } from "../../backup/objects.ts";
+import { objectNamesInBackup } from "../../backup/objects.ts";
 import { type InventoryInput, takeInventory } from "../../inventory/inventory.ts";
 import type { Item } from "../../inventory/item.ts";
 import type { Repository } from "../backup/repository.ts";
@@ -86,13 +86,15 @@ export class BackupDataReader {
   }
 
   /** If this backup lacks the namespace, claim or host path, returns the newest earlier backup that has its data. */
-  earlierBackupFor(namespace: string, claim: string | undefined, revision?: number): string | undefined {
-    const hasNamespace = namesIn(this.source.backup, "namespaces", revision).includes(namespace);
-    if (hasNamespace && claim?.startsWith("/"))
-      return this.pathsOnlyInEarlierBackups(namespace, revision).find(({ path }) => path === claim)?.backup;
-    const claims = hasNamespace && claim !== undefined ? this.readNamespace(namespace, revision).input.claims : [];
-    const isInBackup = claim === undefined ? hasNamespace : claims?.some(({ metadata }) => metadata.name === claim);
-    return isInBackup ? undefined : this.contents.earlierBackupWith(namespace, claim);
+  earlierBackupFor(namespace: string, claimOrPath: string | undefined, revision?: number): string | undefined {
+    const hasNamespace = objectNamesInBackup(this.source.backup, "namespaces", revision).includes(namespace);
+    if (hasNamespace && claimOrPath?.startsWith("/"))
+      return this.pathsOnlyInEarlierBackups(namespace, revision).find(({ path }) => path === claimOrPath)?.backup;
+    const claims =
+      hasNamespace && claimOrPath !== undefined ? this.readNamespace(namespace, revision).input.claims : [];
+    const isInBackup =
+      claimOrPath === undefined ? hasNamespace : claims?.some(({ metadata }) => metadata.name === claimOrPath);
+    return isInBackup ? undefined : this.contents.earlierBackupWith(namespace, claimOrPath);
   }
 
   /**
@@ -128,7 +130,7 @@ export class BackupDataReader {
    * of the pod.
    */
   dumpOf(namespace: string, podName: string): ChosenSnapshot {
-    const items = namesIn(this.source.backup, "namespaces").includes(namespace)
+    const items = objectNamesInBackup(this.source.backup, "namespaces").includes(namespace)
       ? this.readNamespace(namespace).items
       : [];
     const item = items.find(({ kind, workloads }) => kind === "dump" && workloads[0]?.pod?.metadata.name === podName);

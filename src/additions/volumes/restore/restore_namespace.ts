@@ -7,7 +7,7 @@ import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
 import type { Backup } from "../../backup/archive.ts";
 import { BackupError } from "../../backup/backup_error.ts";
-import { type BackedUpObject, namesIn, readNamespaceFromBackup } from "../../backup/objects.ts";
+import { type BackedUpObject, objectNamesInBackup, readNamespaceFromBackup } from "../../backup/objects.ts";
 import { mayHoldGeneratedData, type RestorableObject, restorableObjects } from "../../backup/restored_objects.ts";
 import { isSameWriter, secondWriterProblem, writersIn } from "../groups/second_writers.ts";
 import { createIfMissing, kindOf } from "../trash/create_objects.ts";
@@ -20,7 +20,7 @@ import { loadImage } from "./operations.ts";
 import { type DataRestoreOptions, willBeWritten } from "./plan.ts";
 import { type DataPlan, planDataRestore } from "./plan_data.ts";
 import { withNodesRemapped } from "./pod_specs.ts";
-import { describeHostAndPortConflicts, describeUserConflict } from "./present_owners.ts";
+import { describeHostAndPortConflicts, describeOwnershipChange } from "./present_owners.ts";
 import type { BackupDataReader } from "./restore_data.ts";
 import { getIfExists } from "./restore_volume.ts";
 import { planRestoredClaim } from "./restored_claims.ts";
@@ -72,7 +72,7 @@ export async function planNamespaceRestore(
   const originalsInTarget = originals.map((each) => movedToNamespace(each, sourceNamespace, namespace));
   const otherUsersProblem = options.allowNewUsers
     ? undefined
-    : await describeUserConflict(client, namespace, originalsInTarget, isCopy);
+    : await describeOwnershipChange(client, namespace, originalsInTarget, isCopy);
   if (otherUsersProblem !== undefined)
     throw new BackupError(
       `nothing was restored: ${otherUsersProblem}. To restore beside it, use --new-name with an unused name`,
@@ -129,8 +129,10 @@ async function checkNoSecondWriter(
   const problem = await secondWriterProblem(client, {
     namespace,
     savedObjects: inventoryInputOf(objects),
-    wasSharing(other) {
-      const names = namesIn(backup, "namespaces", revision).filter((name) => name === other.workload.namespace);
+    wasAlreadyWriting(other) {
+      const names = objectNamesInBackup(backup, "namespaces", revision).filter(
+        (name) => name === other.workload.namespace,
+      );
       return writersIn(savedInventoryInput(backup, names, revision, random)).some((each) => isSameWriter(each, other));
     },
   });
@@ -166,12 +168,12 @@ export function describeNamespacePlan({ origin, dataPlan, images, warnings }: Na
 
 /** Lists the objects that the restore would create, and those that already exist, as "PLURAL/NAME". */
 export async function previewObjects(client: Client, { namespace, restorable }: NamespacePlan) {
-  const [created, unchanged]: [string[], string[]] = [[], []];
+  const [toCreate, unchanged]: [string[], string[]] = [[], []];
   for (const each of restorable) {
     const present = await getIfExists(client, kindOf(each), { namespace, name: nameOf(each) });
-    (present === undefined ? created : unchanged).push(objectDisplayName(each));
+    (present === undefined ? toCreate : unchanged).push(objectDisplayName(each));
   }
-  return { created, unchanged };
+  return { created: toCreate, unchanged };
 }
 
 /** Creates the missing objects, and leaves existing ones unchanged. Returns whether everything was restored. */

@@ -17,7 +17,7 @@ import type { RestoreContext } from "./context.ts";
 import { memberDisplayName } from "./members.ts";
 import { pathHoldOf } from "./paths/path_hold.ts";
 import { willBeWritten } from "./plan.ts";
-import type { DataPlan, ReadyMember } from "./plan_data.ts";
+import type { DataPlan, PreparedMember } from "./plan_data.ts";
 import type { BackupDataReader } from "./restore_data.ts";
 import { type RestoredMember, restoreGroup, type StagedMember } from "./restore_group.ts";
 import { restoreHoldOf, restoreOperationName } from "./restore_volume.ts";
@@ -58,7 +58,7 @@ export async function readBackupOrigin(
 }
 
 /** Returns the volumes and paths to report to the user. Omits host paths that the user never opted to back up. */
-export function shownMembers({ groups, request }: DataPlan): ReadyMember[] {
+export function shownMembers({ groups, request }: DataPlan): PreparedMember[] {
   return groups
     .flat()
     .filter(({ saved, data }) => saved !== undefined && (data !== undefined || saved.coverage.action !== "on-request"))
@@ -98,10 +98,10 @@ const shellQuote = (text: string) => (/^[\w./:=@-]+$/.test(text) ? text : `'${te
  * command selects only this group, by naming one of its volumes. Groups that are already done are then not restored
  * again.
  */
-function resumeCommandFor(
+function finishCommandFor(
   { source, nodeMap }: BackupDataReader,
   plan: DataPlan,
-  groupMembers: readonly ReadyMember[],
+  groupMembers: readonly PreparedMember[],
 ): string {
   const { namespace, newName, path, revision, inPlace, allowMixed, fromOtherCluster } = plan.request;
   const canNarrowToVolume = inPlace && !allowMixed && plan.namespace === namespace;
@@ -144,7 +144,7 @@ function newRunId({ clock, random }: RestoreContext): string {
  * (markers that keep pods off the data), and each hold records the ID. The new attempt reuses the ID, so that the data
  * that both attempts replaced stays together in the trash.
  */
-async function interruptedRunId({ client }: RestoreContext, group: readonly ReadyMember[]) {
+async function interruptedRunId({ client }: RestoreContext, group: readonly PreparedMember[]) {
   for (const { live, saved, claimName, write } of group) {
     const path = claimName === undefined ? saved?.path : undefined;
     const hold = path && write ? await pathHoldOf(client, { nodeName: write.nodeName, path }) : undefined;
@@ -162,12 +162,12 @@ async function interruptedRunId({ client }: RestoreContext, group: readonly Read
  */
 async function prepareRun(
   context: RestoreContext,
-  data: BackupDataReader,
+  backupReader: BackupDataReader,
   plan: DataPlan,
-  group: readonly ReadyMember[],
+  group: readonly PreparedMember[],
 ) {
   const writes = group.flatMap((member) => (member.write === undefined ? [] : [{ ...member, ...member.write }]));
-  const finishCommand = resumeCommandFor(data, plan, writes);
+  const finishCommand = finishCommandFor(backupReader, plan, writes);
   const runId = (await interruptedRunId(context, group)) ?? newRunId(context);
   const staged: StagedMember[] = [];
   const stages = writes.map((member, index) => async () => {
@@ -195,11 +195,11 @@ const haveOverlappingPaths = (first: GroupRun, second: GroupRun) =>
  * stops the restore before any data changes. As an exception, a group whose paths overlap an earlier group's is staged
  * just before its own commit.
  */
-export async function runPlan(context: RestoreContext, data: BackupDataReader, plan: DataPlan): Promise<void> {
+export async function runPlan(context: RestoreContext, backupReader: BackupDataReader, plan: DataPlan): Promise<void> {
   const runs: GroupRun[] = [];
   for (const group of plan.groups.filter((members) => members.some(({ write }) => write !== undefined)))
-    runs.push(await prepareRun(context, data, plan, group));
-  let [finishedCount, startedCount] = [0, 0];
+    runs.push(await prepareRun(context, backupReader, plan, group));
+  let [finishedCount, changedGroupCount] = [0, 0];
   try {
     for (const [index, run] of runs.entries())
       if (!runs.slice(0, index).some((earlier) => haveOverlappingPaths(earlier, run)))
@@ -207,12 +207,12 @@ export async function runPlan(context: RestoreContext, data: BackupDataReader, p
     for (const { group, writes, finishCommand, stages, labels } of runs) {
       // The callback runs only if the group fails partway through its commit.
       const restored = await restoreGroup(stages, () => {
-        startedCount++;
+        changedGroupCount++;
         return context.warn(
           `The restore of ${labels} is unfinished, and their pods stay stopped. To finish it, run: ${finishCommand}`,
         );
       });
-      [finishedCount, startedCount] = [finishedCount + 1, startedCount + 1];
+      [finishedCount, changedGroupCount] = [finishedCount + 1, changedGroupCount + 1];
       for (const [index, member] of writes.entries())
         for (const line of describeResult(plan, member, restored[index] ?? { bytes: 0 })) await context.print(line);
       if (plan.request.path === undefined && !canUndoWithOneCommand(group, restored))
@@ -221,16 +221,16 @@ export async function runPlan(context: RestoreContext, data: BackupDataReader, p
         );
     }
   } catch (error) {
-    const unstartedRuns = runs.slice(startedCount);
+    const unchangedRuns = runs.slice(changedGroupCount);
     // Ignore errors, because the next restore removes leftover staged data.
-    for (const member of unstartedRuns.flatMap(({ staged }) => staged)) await member.discard().catch(() => undefined);
+    for (const member of unchangedRuns.flatMap(({ staged }) => staged)) await member.discard().catch(() => undefined);
     if (finishedCount > 0) {
       const labels = runs.slice(0, finishedCount).map((run) => run.labels);
       await context.warn(
         `Restored before the failure: ${labels.join(", ")}. Replaced data is kept, as described above`,
       );
     }
-    for (const { labels, finishCommand } of startedCount > 0 ? unstartedRuns : [])
+    for (const { labels, finishCommand } of changedGroupCount > 0 ? unchangedRuns : [])
       await context.warn(`Not restored: ${labels}. To continue, run: ${finishCommand}`);
     throw error;
   }
@@ -250,14 +250,14 @@ export async function runPlan(context: RestoreContext, data: BackupDataReader, p
  * volume rollback` brings back only snapshots. So the replaced data must be either all in the trash or all in
  * snapshots. Also true if nothing was replaced.
  */
-function canUndoWithOneCommand(group: readonly ReadyMember[], restored: readonly RestoredMember[]): boolean {
+function canUndoWithOneCommand(group: readonly PreparedMember[], restored: readonly RestoredMember[]): boolean {
   const trashEntryCount = restored.filter(({ trashPath }) => trashPath !== undefined).length;
   const snapshotCount = restored.filter(({ keptSnapshot }) => keptSnapshot !== undefined).length;
   const members = group.filter((member) => willBeWritten(member) || member.live?.coverage.action === "save");
   return trashEntryCount + snapshotCount === 0 || Math.max(trashEntryCount, snapshotCount) === members.length;
 }
 
-function describeResult({ namespace, request }: DataPlan, member: ReadyMember, restored: RestoredMember): string[] {
+function describeResult({ namespace, request }: DataPlan, member: PreparedMember, restored: RestoredMember): string[] {
   const { bytes, trashPath, keptSnapshot } = restored;
   const { claimName, saved, write } = member;
   const what = request.path ?? `its data (${formatBytes(bytes)})`;

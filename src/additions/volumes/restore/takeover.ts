@@ -20,7 +20,7 @@ import { pinnedNodeOf, type WorkloadObjects } from "../../inventory/workloads.ts
 import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
 import { readInventoryInput } from "../groups/read_inventory.ts";
 import { updateHold } from "../hold/hold.ts";
-import { manifestOf, needsRecreating } from "../hold/volume_pods.ts";
+import { manifestForRecreating, needsRecreating } from "../hold/volume_pods.ts";
 import { findConflictingPaths } from "./cluster_choice.ts";
 import { type ClusterPlan, type PendingPath, type PendingVolume, successorOf, type Takeover } from "./cluster_plan.ts";
 import { mappedNode, type NodeMap } from "./node_map.ts";
@@ -71,11 +71,11 @@ export function planTakeover(
   // Host paths from different nodes conflict if they would end up in the same place on one node.
   const conflictingPaths = findConflictingPaths(paths, (node) => successorOf({ nodeName, nodeMap }, node));
   const nodeMapFor = createNodeMapLookup(nodeMap, conflictingPaths);
-  const labels: Takeover["labels"] = {};
+  const labelsBySuccessor: Takeover["labels"] = {};
   // For each node that is expected to rejoin, this records its user labels, its pods without a controller, and whether
   // a workload selects it by name. If the user deletes the node instead, this server inherits those labels and pods.
-  const expected: Takeover["expected"] = {};
-  const pods: Takeover["pods"] = [];
+  const nodesExpectedToRejoin: Takeover["expected"] = {};
+  const podsToRecreate: Takeover["pods"] = [];
   for (const { metadata } of nodes.filter((node) => node.metadata.name !== nodeName)) {
     const { name } = metadata;
     const userLabels = Object.fromEntries(
@@ -84,16 +84,27 @@ export function planTakeover(
     const barePods = barePodsOf(objects, name, paths);
     const isNamedByWorkload = planRepins(objects, () => ({ [name]: nodeName })).length > 0;
     if (!replacedNames.includes(name))
-      expected[name] = { labels: userLabels, pods: barePods, isNamed: isNamedByWorkload };
+      nodesExpectedToRejoin[name] = { labels: userLabels, pods: barePods, isNamed: isNamedByWorkload };
     else {
       const successor = nodeMap[name] ?? nodeName;
-      if (Object.keys(userLabels).length > 0) labels[successor] = { ...userLabels, ...labels[successor] };
-      pods.push(...barePods.map((manifest) => repinnedPod(manifest, nodeMapFor)));
+      if (Object.keys(userLabels).length > 0)
+        labelsBySuccessor[successor] = { ...userLabels, ...labelsBySuccessor[successor] };
+      podsToRecreate.push(...barePods.map((manifest) => repinnedPod(manifest, nodeMapFor)));
     }
   }
   // A "repin" updates a workload that is pinned to a replaced node, so that it is pinned to the replacement node.
-  const [repins, collisions] = [planRepins(objects, nodeMapFor), conflictingPaths.map(({ id }) => id)];
-  return { nodeName, isSameHost, nodeMap, labels, pods, expected, repins, collisions, isApplied: false };
+  const [repins, conflictingPathIds] = [planRepins(objects, nodeMapFor), conflictingPaths.map(({ id }) => id)];
+  return {
+    nodeName,
+    isSameHost,
+    nodeMap,
+    labels: labelsBySuccessor,
+    pods: podsToRecreate,
+    expected: nodesExpectedToRejoin,
+    repins,
+    collisions: conflictingPathIds,
+    isApplied: false,
+  };
 }
 
 type NodeMapLookup = (spec: DeepReadonly<PodSpec>) => NodeMap;
@@ -120,7 +131,7 @@ function barePodsOf({ pods = [] }: WorkloadObjects, node: string, paths: readonl
     .map((pod) => {
       const mountsBackedUpPath = paths.some((each) => each.oldNode === node && mountsPath(pod.spec, each));
       const nodeSelector = { ...pod.spec.nodeSelector, "kubernetes.io/hostname": node };
-      return manifestOf(mountsBackedUpPath ? { ...pod, spec: { ...pod.spec, nodeSelector } } : pod);
+      return manifestForRecreating(mountsBackedUpPath ? { ...pod, spec: { ...pod.spec, nodeSelector } } : pod);
     });
 }
 

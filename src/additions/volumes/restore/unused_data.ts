@@ -4,7 +4,7 @@
  */
 import { writableMounts } from "../../inventory/host_path_items.ts";
 import type { Workload } from "../../inventory/workloads.ts";
-import type { Member } from "./members.ts";
+import type { RestoreGroupMember } from "./members.ts";
 
 /** A workload that mounted the data when the backup was taken, but no longer does. */
 export interface FormerConsumer {
@@ -19,7 +19,7 @@ export interface FormerConsumer {
  * the backup. `liveWorkloads` are the workloads in the target namespace.
  */
 export function formerConsumerOf(
-  { saved, claimName }: Member,
+  { saved, claimName }: RestoreGroupMember,
   liveWorkloads: readonly Workload[],
 ): FormerConsumer | undefined {
   // Skip the volumes that Wherry creates for a Dockerfile's VOLUME paths, because pod specs do not list them. Also skip

@@ -114,8 +114,8 @@ const maxOriginKeys = 8;
 
 /** Builds the origin annotation for an undeleted volume. The annotation records where the volume's data came from. */
 export function originFor({ key, oldVolume, deletion }: DeletedClaim): Origin {
-  const earlierKeys = (oldVolume && originOf(oldVolume)?.keys) ?? [];
-  const keys = [...new Set([key, ...earlierKeys])].slice(0, maxOriginKeys);
+  const earlierDataKeys = (oldVolume && originOf(oldVolume)?.keys) ?? [];
+  const keys = [...new Set([key, ...earlierDataKeys])].slice(0, maxOriginKeys);
   return { keys, createdAtMs: createdAtMsOf(oldVolume), deletedAtMs: deletion.deletedAtMs };
 }
 

@@ -34,7 +34,7 @@ export async function createObjects(
 ): Promise<boolean> {
   const { client } = context;
   const originalMetadata = new Map(originals.map((each) => [keyOf(each), metadataOf(each.object)]));
-  const uids = new Map<string, string>();
+  const newUidByOldUid = new Map<string, string>();
   const objectsWithoutOwners: RestorableObject[] = [];
   let isComplete = true;
   for (const each of objects) {
@@ -42,7 +42,7 @@ export async function createObjects(
     try {
       const created = await createIfMissing(client, each);
       const liveObject = created ?? { ...(await client.get(kindOf(each), metadataOf(each.object))) };
-      uids.set(originalMetadata.get(keyOf(each))?.uid ?? "", metadataOf(liveObject).uid);
+      newUidByOldUid.set(originalMetadata.get(keyOf(each))?.uid ?? "", metadataOf(liveObject).uid);
       if (!metadataOf(liveObject).ownerReferences?.length) objectsWithoutOwners.push(each);
       if (created !== undefined) await context.print(`${name} undeleted`);
       else if (each.object.data === undefined || isDeepStrictEqual(each.object.data, liveObject.data))
@@ -59,7 +59,7 @@ export async function createObjects(
   }
   for (const each of objectsWithoutOwners) {
     const ownerReferences = (originalMetadata.get(keyOf(each))?.ownerReferences ?? []).flatMap((owner) => {
-      const uid = uids.get(owner.uid);
+      const uid = newUidByOldUid.get(owner.uid);
       return uid === undefined ? [] : [{ ...owner, uid }];
     });
     if (ownerReferences.length === 0) continue;

@@ -52,7 +52,7 @@ const skippedResources = new Set([
   "podcertificaterequests",
 ]);
 
-const idOf = (uid: string) => createHash("sha256").update(uid).digest("hex").slice(0, 10);
+const recordIdOf = (uid: string) => createHash("sha256").update(uid).digest("hex").slice(0, 10);
 const hasCode = (error: unknown, ...codes: number[]) => error instanceof StatusError && codes.includes(error.code);
 
 type DeletedObjectRef = Pick<DeletionSummary, "kind" | "namespace" | "name"> & { readonly uid: string };
@@ -130,7 +130,7 @@ export class DeletionRecorder {
   ): Promise<void> {
     const { client, clock, log, retentionMs } = this.#options;
     if (retentionMs === 0) return;
-    const id = idOf(uid);
+    const id = recordIdOf(uid);
     const failingSinceMs = this.#failingSince.get(uid) ?? clock.monotonicMs();
     const isLastTry = clock.monotonicMs() - failingSinceMs >= retryForMs;
     try {

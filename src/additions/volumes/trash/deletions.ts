@@ -104,7 +104,7 @@ export async function listDeletions(
     keptBecause: ownEntries.find(({ keptBecause }) => keptBecause)?.keptBecause,
     group: ownEntries.map((entry) => replacementInfoOf(entry).group).find((group) => group !== undefined),
   });
-  const deletionsWithObjects = summaries.map((recordSummary): Deletion => {
+  const deletionsWithSavedObjects = summaries.map((recordSummary): Deletion => {
     const { id, kind, namespace, name, deletedAtMs, claims } = recordSummary;
     const ownEntries = [
       ...new Set([...claims.flatMap(({ uid }) => byKey.get(uid) ?? []), ...entries.filter((each) => each.id === id)]),
@@ -116,9 +116,9 @@ export async function listDeletions(
     const { group = recordSummary.group, ...data } = entryFields(ownEntries);
     return { id, kind, namespace, name, reason: "deleted", deletedAtMs, expiresAtMs, recordSummary, group, ...data };
   });
-  const entriesWithObjects = new Set(deletionsWithObjects.flatMap((deletion) => deletion.entries));
+  const assignedEntries = new Set(deletionsWithSavedObjects.flatMap((deletion) => deletion.entries));
   const dataOnlyDeletions = [...byKey.values()].flatMap((all): Deletion[] => {
-    const dataOnlyEntries = all.filter((entry) => !entriesWithObjects.has(entry));
+    const dataOnlyEntries = all.filter((entry) => !assignedEntries.has(entry));
     const [entry] = dataOnlyEntries;
     if (entry === undefined) return [];
     const times = { deletedAtMs: entry.trashedAtMs, expiresAtMs: expiryOf(entry) };
@@ -134,7 +134,7 @@ export async function listDeletions(
       },
     ];
   });
-  const deletions = [...deletionsWithObjects, ...dataOnlyDeletions].sort((a, b) => b.deletedAtMs - a.deletedAtMs);
+  const deletions = [...deletionsWithSavedObjects, ...dataOnlyDeletions].sort((a, b) => b.deletedAtMs - a.deletedAtMs);
   return { deletions: deletions.map(ungroupIfRepeated), retentionMsByNode, outdatedNodes, unreachableNodes };
 }
 

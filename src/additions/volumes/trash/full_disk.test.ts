@@ -87,7 +87,7 @@ describe.skipIf(!canRun)("the trash on a full ext4 disk (needs root)", () => {
     expect(warnings).toEqual([expect.stringContaining("too full")]);
   });
 
-  test("fails with ENOSPC instead of deleting data that a restore replaces, and can still recover an entry", async () => {
+  test("keeps the data that a restore would replace and fails with ENOSPC, while existing entries stay recoverable", async () => {
     const [deleted, replaced] = [createVolume("deleted"), createVolume("replaced", "restored")];
     const entry = await trash.put(deleted);
     fillDisk();

@@ -11,7 +11,7 @@ import type { DockerVolumes } from "../../../node/image_volumes/docker_volumes.t
 import type { StorageDirectories } from "../../../node/local_path/storage_directories.ts";
 import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
 import { parentOf } from "../paths.ts";
-import { dockerStorage, type Trash } from "./trash.ts";
+import { dockerStorageName, type Trash } from "./trash.ts";
 
 interface Options {
   readonly trash: Trash;
@@ -22,7 +22,7 @@ interface Options {
 
 /** Registers Docker volumes with the trash. Returns an idempotent function that moves a volume's data to the trash. */
 export function setUpImageVolumeTrash({ trash, docker, disk, directories }: Options) {
-  trash.registerStorage(dockerStorage, {
+  trash.registerStorage(dockerStorageName, {
     remove: (path) => directories.remove(path),
     prepareRecovery: ({ originalPath }) => disk.makeDirectory(parentOf(originalPath)),
     async afterRecovery({ volume }) {

@@ -7,7 +7,7 @@
 import { type KeepReason, type PlannedDeletion, whyKeep } from "../../inventory/gate.ts";
 import { backupStatusOf } from "../../wherry_api/storage/volume_backup.ts";
 import { replacedAnnotationOf } from "./marks.ts";
-import { poolStorage, type TrashEntry } from "./trash.ts";
+import { poolStorageName, type TrashEntry } from "./trash.ts";
 
 export interface EntryState {
   readonly isEmpty?: boolean | undefined;
@@ -23,7 +23,7 @@ type HolderState = "hasData" | "lacksData" | "unreachable";
  * or snapshots) on any node other than the holder. Its stored reason is "replaced", even though the volume was deleted.
  */
 export const isSecondaryCopy = ({ reason, storage }: TrashEntry): boolean =>
-  reason === "replaced" && storage === poolStorage;
+  reason === "replaced" && storage === poolStorageName;
 
 /**
  * Returns a key that all trash entries from one deletion of a volume share. The key is the first of these that applies:

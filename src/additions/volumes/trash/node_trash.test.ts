@@ -68,7 +68,7 @@ test("data is kept for the full retention period, even if the wall clock jumps f
     expect(await files.list(`${base}/.trash`)).toEqual([]);
   }));
 
-test("data does not expire while the check for a restored claim hangs, or after the check finds that the claim was restored", () =>
+test("data does not expire if its claim was restored, or while that check hangs", () =>
   simulate(1, async (sim) => {
     const { clock, start, put, names } = await setUp(sim, hourMs);
     let isClaimRestored = () => new Promise<boolean>(() => {});
@@ -172,7 +172,7 @@ test("a retention of 0 deletes data at once", () =>
     expect(await files.list(base)).toEqual([]);
   }));
 
-test("under disk pressure, purges redundant data first and never purges replaced data", () =>
+test("disk pressure purges the leftovers of a move first, and never purges data that a restore replaced", () =>
   simulate(1, async (sim) => {
     const { clock, complete, files, directories, diskStats, start, names } = await setUp(sim, hourMs);
     const trash = start();

@@ -12,7 +12,7 @@ import { describeError, type Log } from "../../../env/log.ts";
 import type { Random } from "../../../env/random.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { isReplicated, replicaRecordOf } from "../../../kinds/storage/replicated.ts";
-import { aborted } from "../../../lib/abort.ts";
+import { untilAborted } from "../../../lib/abort.ts";
 import { isRecord } from "../../../lib/record.ts";
 import { KeyedMutex } from "../../../node/csi/keyed_mutex.ts";
 import { conditionOf, isMet } from "../../../node/eviction/pressure.ts";
@@ -31,7 +31,14 @@ import {
   replacementInfoOf,
   whyKeepEntry,
 } from "./keep.ts";
-import { dockerStorage, poolStorage, type Trash, TrashEntry, type TrashItem, type TrashStorage } from "./trash.ts";
+import {
+  dockerStorageName,
+  poolStorageName,
+  type Trash,
+  TrashEntry,
+  type TrashItem,
+  type TrashStorage,
+} from "./trash.ts";
 
 export interface NodeTrashOptions {
   readonly clock: Clock;
@@ -121,7 +128,7 @@ export class NodeTrash implements Trash {
     // - It should not go in `volumes`, because Docker treats every directory there as a volume.
     // If `volumes` is a separate mount, the move to DOCKER-ROOT fails with EXDEV, and `volumes` is used after all.
     const volumesDirectory = parentOf(directory);
-    const dockerItem = nameOf(path) === "_data" ? { ...item, storage: dockerStorage } : item;
+    const dockerItem = nameOf(path) === "_data" ? { ...item, storage: dockerStorageName } : item;
     return this.#put(dockerItem, parentOf(volumesDirectory)).catch((error: unknown) => {
       if (codeOf(error) === "EXDEV") return this.#put(dockerItem, volumesDirectory);
       throw error;
@@ -179,7 +186,7 @@ export class NodeTrash implements Trash {
    * Whether the entry's data is an empty directory, such as the volume of a claim that was re-created but never used.
    */
   async isEmpty({ path, storage, hostPath }: TrashEntry): Promise<boolean> {
-    if (storage === poolStorage || hostPath !== undefined) return false;
+    if (storage === poolStorageName || hostPath !== undefined) return false;
     return this.#options.directories.list(path).then(
       (names) => names.length === 0,
       () => false,
@@ -248,7 +255,7 @@ export class NodeTrash implements Trash {
   async #baseDirectoriesFor(volume: TrashEntry["volume"]): Promise<string[]> {
     const path = volume.spec.local?.path;
     if (path === undefined) {
-      const root = isReplicated(volume) ? await this.#storages.get(poolStorage)?.openRoot?.() : undefined;
+      const root = isReplicated(volume) ? await this.#storages.get(poolStorageName)?.openRoot?.() : undefined;
       return root === undefined ? [] : [root];
     }
     const directory = parentOf(path);
@@ -276,7 +283,7 @@ export class NodeTrash implements Trash {
     const { clock, log, isClaimRestored } = this.#options;
     if (entry.reason !== "deleted" || isClaimRestored === undefined) return "unchanged";
     const { signal, cancel } = abortAfter(clock, claimTimeoutMs);
-    const isRestored = await Promise.race([isClaimRestored(entry), aborted(signal)])
+    const isRestored = await Promise.race([isClaimRestored(entry), untilAborted(signal)])
       .catch((error: unknown) => log.debug("cannot read a deleted volume's claim", { error: describeError(error) }))
       .finally(cancel);
     if (isRestored === undefined) return "unknown";

@@ -4,7 +4,7 @@ import type { Observed } from "../../../kinds/kind.ts";
 import { replicaRecordOf } from "../../../kinds/storage/replicated.ts";
 import { type Pool, snapshotPrefixes } from "../pool/pool.ts";
 import { copiesOf } from "../replication/snapshot_names.ts";
-import { poolStorage, type Trash } from "./trash.ts";
+import { poolStorageName, type Trash } from "./trash.ts";
 
 /** Moves the volume to the trash. Does nothing if the pool has no data or snapshots of it. */
 export async function trashPoolVolume(
@@ -27,7 +27,7 @@ export async function trashPoolVolume(
     // "replaced".
     reason: isPrimaryNode ? "deleted" : "replaced",
     volume,
-    storage: poolStorage,
+    storage: poolStorageName,
     baseDirectory: pool.root,
     pool: {
       copies: (await copiesOf(pool, name)).filter(({ isDamaged }) => !isDamaged).map((copy) => copy.name),

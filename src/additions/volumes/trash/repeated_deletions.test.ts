@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import type { DeletionSummary } from "./deletion_records.ts";
 import { dataKeyOf, holderStateOf } from "./keep.ts";
 import { separateDeletions } from "./repeated_deletions.ts";
-import { poolStorage, TrashEntry } from "./trash.ts";
+import { poolStorageName, TrashEntry } from "./trash.ts";
 
 const minuteMs = 60_000;
 
@@ -12,7 +12,14 @@ const minuteMs = 60_000;
  */
 const entry = (id: string, releasedMinute: number, trashedMinute = releasedMinute) =>
   TrashEntry.parse({
-    ...{ version: 1, id, storage: poolStorage, originalPath: "/v", path: "/t", trashedAtMs: trashedMinute * minuteMs },
+    ...{
+      version: 1,
+      id,
+      storage: poolStorageName,
+      originalPath: "/v",
+      path: "/t",
+      trashedAtMs: trashedMinute * minuteMs,
+    },
     reason: id.startsWith("b") ? "replaced" : "deleted",
     volume: {
       metadata: { name: "v" },

@@ -16,9 +16,9 @@ import { isRecord } from "../../../lib/record.ts";
 export type TrashReason = "deleted" | "restored" | "moved" | "replaced";
 
 /** The name of the TrashStorage for replicated volumes, which are stored in the node's btrfs pool. */
-export const poolStorage = "pool";
+export const poolStorageName = "pool";
 /** The name of the TrashStorage for the Docker volumes that store an image's VOLUME paths. */
-export const dockerStorage = "docker-volume";
+export const dockerStorageName = "docker-volume";
 
 /** Describes the data that replaced a trash entry's data. */
 export const Replacement = z.object({

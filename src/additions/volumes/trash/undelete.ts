@@ -20,14 +20,14 @@ import { checkStoppable, type HoldRequest, stopGroupPods } from "../hold/hold.ts
 import { waitForReplacedVolumesOnStandbys } from "../replication/wait_for_round.ts";
 import { releasePathHold } from "../restore/paths/path_hold.ts";
 import { stagePath } from "../restore/paths/restore_path.ts";
-import { describeHostAndPortConflicts, describeUserConflict } from "../restore/present_owners.ts";
+import { describeHostAndPortConflicts, describeOwnershipChange } from "../restore/present_owners.ts";
 import { inventoryInputOf } from "../restore/saved_inventory.ts";
 import { createObjects } from "./create_objects.ts";
 import { packContents, removeDeletionRecord, saveDeletionRecord } from "./deletion_records.ts";
 import { undeleteCommand } from "./deletions.ts";
 import { type ReplacementInfo, replacedAnnotationOf, undeleteOperation } from "./marks.ts";
 import { purgeFromTrash } from "./operations.ts";
-import { checkPlan, hasConflictingClaim, problemsOf } from "./undelete_checks.ts";
+import { checkPlan, describeUnrestorableItems, hasConflictingClaim } from "./undelete_checks.ts";
 import { type UndeleteContext, type UndeleteRequest, undefinedIfNotFound, waitOrThrow } from "./undelete_context.ts";
 import {
   NotInTrashError,
@@ -62,7 +62,7 @@ export async function undelete(context: UndeleteContext, request: UndeleteReques
   });
   if (plan === undefined) return true;
   if (request.kind === "namespace" && !request.allowNewUsers) {
-    const userConflict = await describeUserConflict(client, request.namespace, plan.sources[0].objects);
+    const userConflict = await describeOwnershipChange(client, request.namespace, plan.sources[0].objects);
     if (userConflict !== undefined) throw new Error(`nothing was undeleted: ${userConflict}`);
   }
   const warnings = checkPlan(plan, request);
@@ -91,7 +91,7 @@ export async function undelete(context: UndeleteContext, request: UndeleteReques
     for (const line of await describeHostAndPortConflicts(client, request.namespace))
       await context.warn(`warning: ${line}`);
 
-  const problems = problemsOf(plan);
+  const problems = describeUnrestorableItems(plan);
   for (const problem of problems) await context.warn(`error: ${problem}`);
   if (await hasPendingClaim(context, claims))
     await context.warn(
@@ -125,7 +125,7 @@ async function checkNoOtherWriter({ client }: UndeleteContext, { deletion, objec
     savedObjects: inventoryInputOf(objects),
     // Whether the other workload already shared the data before the deletion. The trash does not record what other
     // namespaces mounted, so any workload that is older than the deletion is assumed to have shared the data.
-    wasSharing({ workload: { namespace, name, pod } }, live) {
+    wasAlreadyWriting({ workload: { namespace, name, pod } }, live) {
       const { deployments = [], statefulSets = [], daemonSets = [], cronJobs = [] } = live;
       const owners = [...deployments, ...statefulSets, ...daemonSets, ...cronJobs].filter(
         ({ metadata }) =>
@@ -144,10 +144,10 @@ async function executePlan(context: UndeleteContext, plan: UndeletePlan, request
   const { sources, claims } = plan;
   const [{ deletion }] = sources;
   const claimsWithData = claims.filter((each) => "volume" in each.plan);
-  const swaps = claimsWithData.filter(
+  const claimsToSwap = claimsWithData.filter(
     (each) => each.plan.action === "swap" && (each.plan.entry || holdOf(each.plan.volume)),
   );
-  const conflicts = claimsWithData.filter(hasConflictingClaim);
+  const conflictingClaims = claimsWithData.filter(hasConflictingClaim);
   const { replace, partial, allowMixed, allowSecondWriter, allowNewUsers } = request;
   const flags = [
     replace && " --replace",
@@ -170,7 +170,7 @@ async function executePlan(context: UndeleteContext, plan: UndeletePlan, request
   });
   const group = `undelete-${sources.map((source) => source.deletion.id).sort()[0]}`;
   const requestedName = sources.length > 1 || claims.length > 1 ? request.name : undefined;
-  const replacedAnnotationFor = (source: Pick<UndeleteSource, "deletion">): ReplacementInfo => ({
+  const replacementInfoFor = (source: Pick<UndeleteSource, "deletion">): ReplacementInfo => ({
     group,
     replacement: {
       timeMs: source.deletion.deletedAtMs,
@@ -179,13 +179,14 @@ async function executePlan(context: UndeleteContext, plan: UndeletePlan, request
     },
   });
   const report = (line: string) => void context.warn(line);
-  const paths = await stagePaths(context, sources, finishCommand, replacedAnnotationFor);
+  const paths = await stagePaths(context, sources, finishCommand, replacementInfoFor);
   // If existing data is replaced, hold all volumes, so that no pod starts on a mix of replaced and unreplaced data.
-  const mustHold = claimsWithData.length + paths.length > 1 && swaps.length + conflicts.length + paths.length > 0;
+  const mustHold =
+    claimsWithData.length + paths.length > 1 && claimsToSwap.length + conflictingClaims.length + paths.length > 0;
   // `markFormatInUse` records that the cluster uses holds, and throws if a node is too old to support them.
   if (mustHold) await markFormatInUse(context.client, "volume-holds");
 
-  const swapHolds = swaps.map((each) => ({
+  const swapHolds = claimsToSwap.map((each) => ({
     volumeName: volumeNameOf(each),
     nodeName: each.currentVolume && nodeOfVolume(each.currentVolume),
     request: holdFor(each),
@@ -196,8 +197,8 @@ async function executePlan(context: UndeleteContext, plan: UndeletePlan, request
   for (const each of claimsWithData) await restoreVolume(context, each, mustHold ? holdFor(each) : undefined);
   if (swapHolds.length > 0) await stopGroupPods(context, swapHolds, { report });
   for (const { staged } of paths) await staged?.stopPods();
-  await removeCurrentClaims(context, conflicts, replacedAnnotationFor);
-  for (const each of swaps) await swapData(context, each, replacedAnnotationFor(each));
+  await removeCurrentClaims(context, conflictingClaims, replacementInfoFor);
+  for (const each of claimsToSwap) await swapData(context, each, replacementInfoFor(each));
   for (const { staged, nodeName, id, path } of paths) {
     await staged?.commit();
     // Purge the trash entry. It is redundant now, because its files are hard links to the restored files.
@@ -210,7 +211,7 @@ async function executePlan(context: UndeleteContext, plan: UndeletePlan, request
   for (const each of claimsWithData) await awaitBinding(context, each);
   const hasUndeleteHold = (each: PlannedClaim) =>
     (mustHold && each.plan.action === "recover") ||
-    swaps.includes(each) ||
+    claimsToSwap.includes(each) ||
     (each.plan.action === "rebind" &&
       (holdOf(each.plan.volume)?.operation ?? (mustHold && undeleteOperation)) === undeleteOperation);
   await releaseGroup(context, claimsWithData.filter(hasUndeleteHold).map(volumeNameOf), undeleteOperation);
@@ -226,7 +227,7 @@ async function stagePaths(
   context: UndeleteContext,
   sources: readonly UndeleteSource[],
   finishCommand: string,
-  replacedAnnotationFor: (source: UndeleteSource) => ReplacementInfo,
+  replacementInfoFor: (source: UndeleteSource) => ReplacementInfo,
 ) {
   const paths = sources.filter(({ deletion }) => deletion.kind === "path");
   const targets = [];
@@ -244,7 +245,7 @@ async function stagePaths(
       keep,
       trashId: id,
       finishCommand,
-      ...replacedAnnotationFor(source),
+      ...replacementInfoFor(source),
     };
     targets.push({ nodeName, path, id, staged: entry && (await stagePath(context, request, {})) });
   }

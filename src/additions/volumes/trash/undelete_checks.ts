@@ -19,7 +19,10 @@ export const hasConflictingClaim = ({ currentClaim, plan }: PlannedClaim): boole
   currentClaim.spec.volumeName !== plan.volume.metadata.name;
 
 /** Describes the data and objects that cannot be restored. */
-export function problemsOf({ claims, sources: [{ deletion, isEntireDeletion }] }: UndeletePlan): string[] {
+export function describeUnrestorableItems({
+  claims,
+  sources: [{ deletion, isEntireDeletion }],
+}: UndeletePlan): string[] {
   return [
     ...claims.flatMap(({ claim, plan }) => ("why" in plan ? [`claim ${claim.metadata.name}: ${plan.why}`] : [])),
     ...(isEntireDeletion ? (deletion.recordSummary?.omitted ?? []) : []).map((what) => `not kept: ${what}`),
@@ -31,7 +34,7 @@ export function problemsOf({ claims, sources: [{ deletion, isEntireDeletion }] }
  * show.
  */
 export function checkPlan(plan: UndeletePlan, request: UndeleteRequest): string[] {
-  const problems = problemsOf(plan);
+  const problems = describeUnrestorableItems(plan);
   if (problems.length > 0 && !request.partial) {
     const hint = request.kind === "namespace" ? "\nTo bring back the rest, add --partial" : "";
     throw new Error(`nothing was undeleted:\n  ${problems.join("\n  ")}${hint}`);
@@ -58,7 +61,11 @@ export function checkPlan(plan: UndeletePlan, request: UndeleteRequest): string[
   const lostVolumeTitles =
     request.kind === "namespace" ? [] : plan.lostClaimNames.map((name) => `volume ${request.namespace}/${name}`);
   const mismatchedTitles = [
-    ...new Set([...blockingItems.map(({ title }) => title), ...lostVolumeTitles, ...volumesMismatchingFallback(plan)]),
+    ...new Set([
+      ...blockingItems.map(({ title }) => title),
+      ...lostVolumeTitles,
+      ...volumesOutOfStepWithFallback(plan),
+    ]),
   ];
   if (mismatchedTitles.length > 0 && !request.allowMixed)
     throw new Error(
@@ -97,17 +104,17 @@ function describePossiblyRelated(names: readonly string[]): string[] {
  * replica, which is used if a claim's latest data is lost. A volume is out of step if the same workload uses it, but
  * its data is from a different time.
  */
-function volumesMismatchingFallback({ claims, namespaceState, sources }: UndeletePlan): string[] {
+function volumesOutOfStepWithFallback({ claims, namespaceState, sources }: UndeletePlan): string[] {
   const objects = sources.flatMap((source) => source.objects);
   // Safe cast: the objects came from the API.
   const objectsOfPlural = (plural: string) =>
     objects.filter((each) => each.plural === plural).map(({ object }) => object as never);
-  const timeOf = (name: string) => {
+  const dataTimeOf = (name: string) => {
     const plan = claims.find(({ claim }) => claim.metadata.name === name)?.plan;
     if (plan?.action === "recover") return plan.fallbackCopy?.timeMs ?? "latest";
     return namespaceState.items.some(({ claim }) => claim?.metadata.name === name) ? "latest" : undefined;
   };
-  if (!claims.some(({ claim }) => typeof timeOf(claim.metadata.name) === "number")) return [];
+  if (!claims.some(({ claim }) => typeof dataTimeOf(claim.metadata.name) === "number")) return [];
   const deletedWorkloads = workloadsOf({
     ...{
       pods: objectsOfPlural("pods"),
@@ -121,9 +128,11 @@ function volumesMismatchingFallback({ claims, namespaceState, sources }: Undelet
     },
   });
   return [...namespaceState.workloads, ...deletedWorkloads].flatMap(({ namespace, claims: names }) => {
-    const fallbackTimeMs = names.map(timeOf).find((time) => typeof time === "number");
+    const fallbackTimeMs = names.map(dataTimeOf).find((time) => typeof time === "number");
     const mismatched =
-      fallbackTimeMs === undefined ? [] : names.filter((name) => (timeOf(name) ?? fallbackTimeMs) !== fallbackTimeMs);
+      fallbackTimeMs === undefined
+        ? []
+        : names.filter((name) => (dataTimeOf(name) ?? fallbackTimeMs) !== fallbackTimeMs);
     return mismatched.map((name) => `volume ${namespace}/${name}`);
   });
 }

@@ -75,7 +75,7 @@ export async function planUndelete(context: UndeleteContext, request: UndeleteRe
     sources.push(await readSource(context, other, undefined));
   // If an earlier undelete was interrupted, finish the claims that it was restoring. Their data may have left the trash
   // already, so find them through the holds that it left. A hold is an annotation that keeps pods off a volume.
-  for (const { deletion: id, claim } of undeleteHoldsOf(deletion, initialState.volumes)) {
+  for (const { deletion: id, claim } of interruptedClaimsOf(deletion, initialState.volumes)) {
     const other = deletions.find((each) => each.id === id);
     const isKnown = sources.some(({ deletedClaims }) =>
       deletedClaims.some((each) => each.deletion.id === id && each.claim.metadata.name === claim),
@@ -142,7 +142,7 @@ async function readState(context: UndeleteContext, namespace: string) {
  * Lists the claims that an interrupted undelete of this deletion was restoring, as recorded in the volumes' holds. Each
  * result has the claim's name and the ID of the deletion that contains the claim.
  */
-const undeleteHoldsOf = ({ id }: Deletion, volumes: readonly Volume[]) =>
+const interruptedClaimsOf = ({ id }: Deletion, volumes: readonly Volume[]) =>
   volumes
     .map(holdOf)
     .flatMap((hold) => (hold?.operation === undeleteOperation && hold.data?.requested === id ? [hold.data] : []));
@@ -166,7 +166,7 @@ function chooseDeletion(
     kind === "namespace"
       ? `the namespace ${name}`
       : `the ${kind === "pvc" ? "claim" : "path"} ${name} of namespace ${namespace}`;
-  const interrupted = matches.find((each) => undeleteHoldsOf(each, volumes).length > 0);
+  const interrupted = matches.find((each) => interruptedClaimsOf(each, volumes).length > 0);
   if (interrupted !== undefined) return interrupted;
   const [first] = matches;
   if (first === undefined) {

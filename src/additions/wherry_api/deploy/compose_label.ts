@@ -52,4 +52,4 @@ export function isImageVolumeOf(claim: Labelled, { name, labels }: Labelled): bo
   return claim.labels?.[imageVolumeKey] !== undefined && isSameProject && claim.name?.startsWith(`${name}.`) === true;
 }
 /** Labels a `compose run` pod that does not override the command, and so runs as a copy of its service. */
-export const oneOffCopyLabel = "compose.wherry.io/copy";
+export const runsServiceCommandLabel = "compose.wherry.io/copy";

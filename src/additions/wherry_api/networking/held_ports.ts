@@ -7,7 +7,7 @@
 import type { Service } from "../../../kinds/core/service.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 
-export const heldPortsCondition = "PortsHeld";
+export const portsHeldCondition = "PortsHeld";
 /**
  * The condition that reports port conflicts. It is False while a requested port is unavailable on the nodes or on an
  * external IP.
@@ -18,9 +18,9 @@ export const portsAvailableCondition = "PortsAvailable";
  * The `kubernetes` Service. Its PortsHeld condition lists Wherry's own ports. The leader updates this Service last, so
  * once it has the condition, the ports of all other Services have been recorded.
  */
-export const kubernetesService = { namespace: "default", name: "kubernetes" } as const;
+export const kubernetesServiceRef = { namespace: "default", name: "kubernetes" } as const;
 export const isKubernetesService = ({ metadata }: Observed<Service>): boolean =>
-  metadata.namespace === kubernetesService.namespace && metadata.name === kubernetesService.name;
+  metadata.namespace === kubernetesServiceRef.namespace && metadata.name === kubernetesServiceRef.name;
 
 /** Formats a port, such as "80/TCP". */
 export const formatPort = ({
@@ -37,7 +37,7 @@ export const heldPortEntry = (address: string | undefined, port: string): string
 
 /** The entries of the Service's PortsHeld condition, or undefined if it has no such condition. */
 export function heldPortsOf(service: Observed<Service> | undefined): ReadonlySet<string> | undefined {
-  const record = service?.status?.conditions?.find(({ type }) => type === heldPortsCondition);
+  const record = service?.status?.conditions?.find(({ type }) => type === portsHeldCondition);
   return record && new Set(record.message?.match(/[^\s,]+/g));
 }
 

@@ -6,7 +6,7 @@ import * as z from "zod/mini";
 import type { Namespace } from "../../../kinds/core/namespace.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 
-export const hostRecordAnnotation = "wherry.io/hosts";
+export const ownedHostsAnnotation = "wherry.io/hosts";
 /**
  * The annotation that lets a host's owner share the host. It is set on an Ingress, a Gateway or a route. Its value
  * lists the other namespaces that may use the host, or is "*" for all.
@@ -26,7 +26,7 @@ export const rejectionRepeatMs = 600_000;
  * How long a host stays reserved for a namespace after the last object with that host is deleted. This leaves time to
  * re-create the object.
  */
-export const hostReleaseMinutes = 2;
+export const hostReleaseDelayMinutes = 2;
 
 /**
  * The roles that a namespace can have for a host, strongest first:
@@ -48,7 +48,7 @@ const maxRecordBytes = 128 * 1024;
 
 /** The namespace's role for each host. Undefined if there is no record, or if it was copied from another Namespace. */
 export function recordedHostRoles({ metadata }: Observed<Namespace>): HostRoles | undefined {
-  const text = metadata.annotations?.[hostRecordAnnotation];
+  const text = metadata.annotations?.[ownedHostsAnnotation];
   if (text === undefined) return undefined;
   try {
     const record = HostRecord.parse(JSON.parse(text));

@@ -87,6 +87,6 @@ export function localPathLocation({
 }
 
 /** Whether the volume is released, or is being deleted while unbound. */
-export function isReleased({ metadata, status }: Observed<PersistentVolume>): boolean {
+export function isReleasedOrDeleting({ metadata, status }: Observed<PersistentVolume>): boolean {
   return status.phase === "Released" || (metadata.deletionTimestamp !== undefined && status.phase !== "Bound");
 }

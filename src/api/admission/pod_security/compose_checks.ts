@@ -10,7 +10,7 @@ import {
 } from "../../../additions/wherry_api/deploy/compose_settings.ts";
 import { type Check, containersOf, describeContainers } from "./checked_pod.ts";
 
-export const hostAccess: Check = ({ annotations, spec }) => {
+export const checkHostAccess: Check = ({ annotations, spec }) => {
   // Skip a pod with a hostPath volume, because the hostPath check already rejects it.
   if (spec.volumes?.some(({ hostPath }) => hostPath !== undefined)) return undefined;
   const settings = composeSettingsOf({ metadata: { annotations } })?.containers ?? {};
@@ -22,7 +22,7 @@ export const hostAccess: Check = ({ annotations, spec }) => {
   };
 };
 
-export const rootUser: Check = ({ annotations, spec }) => {
+export const checkRootUser: Check = ({ annotations, spec }) => {
   const settings = composeSettingsOf({ metadata: { annotations } })?.containers ?? {};
   const violators = containersOf(spec).filter(({ name, securityContext }) => {
     const user = settings[name]?.user;

@@ -135,8 +135,8 @@ const allChecks: readonly VersionedCheck[] = [
       [25, unlessWindows(restricted.requiredSeccompProfile)],
     ],
   },
-  { level: "baseline", versions: [[0, compose.hostAccess]] },
-  { level: "restricted", versions: [[0, compose.rootUser]] },
+  { level: "baseline", versions: [[0, compose.checkHostAccess]] },
+  { level: "restricted", versions: [[0, compose.checkRootUser]] },
 ];
 
 /** The pod's violations of the standard. */

@@ -69,13 +69,13 @@ test("the fast parser yields the same value, duplicate keys and errors as the fu
     "---\n",
     "",
   );
-  const textEdit = fc.record({ at: fc.nat(), drop: fc.nat(3), piece: insertedText });
+  const textEdit = fc.record({ at: fc.nat(), deleteCount: fc.nat(3), piece: insertedText });
   fc.assert(
     fc.property(fc.dictionary(texts, values), styles, fc.array(textEdit, { maxLength: 3 }), (value, style, changes) => {
       const text = changes.reduce(
-        (before, { at, drop, piece }) => {
+        (before, { at, deleteCount, piece }) => {
           const offset = at % (before.length + 1);
-          return before.slice(0, offset) + piece + before.slice(offset + drop);
+          return before.slice(0, offset) + piece + before.slice(offset + deleteCount);
         },
         stringify(value, style),
       );

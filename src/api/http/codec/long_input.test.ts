@@ -11,7 +11,7 @@ import { strategicMerge } from "../../../kinds/machinery/patch/strategic_merge.t
 import { parseQuantity } from "../../../kinds/machinery/quantity.ts";
 import { parseFieldSelector } from "../../../kinds/meta/field_selector.ts";
 import { labelMatcher, parseLabelSelector } from "../../../kinds/meta/label_selector.ts";
-import { durationMs } from "../../../kinds/meta/timestamp.ts";
+import { parseGoDurationMs } from "../../../kinds/meta/timestamp.ts";
 import { decodeFrame } from "../../../store/replication/peer_message.ts";
 import { RoleIndex } from "../../rbac/role_index.ts";
 import { ruleAllows } from "../../rbac/rules.ts";
@@ -30,7 +30,7 @@ const labelSets = arrayOf(5000, () => ({ a: "x" }));
 
 const inputs: Readonly<Record<string, () => unknown>> = {
   "a quantity of many digits": () => parseQuantity(`0.${"0".repeat(50_000)}x`),
-  "a duration that causes regex backtracking": () => durationMs(`${"11h".repeat(5000)}!`),
+  "a duration that causes regex backtracking": () => parseGoDurationMs(`${"11h".repeat(5000)}!`),
   "a number of many digits": () => parseDouble(`${"9".repeat(200_000)}!`),
   "an RBAC nonResourceURL with many wildcards": () =>
     ruleAllows(

@@ -1,6 +1,6 @@
 /** Encodes API objects as Kubernetes protobuf. The field numbers come from each kind's schema. */
 import { ListMeta, ObjectMeta } from "../../../kinds/meta/meta.ts";
-import { durationMs } from "../../../kinds/meta/timestamp.ts";
+import { parseGoDurationMs } from "../../../kinds/meta/timestamp.ts";
 import type { KindRegistry } from "../../../kinds/registry.ts";
 import { fieldType, list, type Message, message, optional, type Type } from "../../../kinds/schema.ts";
 import { concatBytes } from "../../../lib/bytes.ts";
@@ -109,7 +109,7 @@ function encodeField(number: number, type: Type, value: unknown): Uint8Array {
     case "microTime":
       return lengthDelimitedField(number, encodeTimestamp(String(value)));
     case "duration":
-      return lengthDelimitedField(number, integerField(1, Math.round((durationMs(String(value)) ?? 0) * 1e6)));
+      return lengthDelimitedField(number, integerField(1, Math.round((parseGoDurationMs(String(value)) ?? 0) * 1e6)));
     case "fieldsV1":
     case "any":
     case "json":

@@ -4,7 +4,7 @@ import { allKinds } from "../../../kinds/all.ts";
 import { arbitraryValueOf } from "../../../kinds/machinery/arbitrary.test_support.ts";
 import { checkMessage } from "../../../kinds/machinery/check.ts";
 import { omitsZero } from "../../../kinds/machinery/omitted_zeroes.ts";
-import { durationMs } from "../../../kinds/meta/timestamp.ts";
+import { parseGoDurationMs } from "../../../kinds/meta/timestamp.ts";
 import { fieldType, type Message, type Type } from "../../../kinds/schema.ts";
 import { concatBytes } from "../../../lib/bytes.ts";
 import { isRecord } from "../../../lib/record.ts";
@@ -74,7 +74,7 @@ function encodeField(fieldNumber: number, type: Type, value: unknown): Uint8Arra
       );
     }
     case "duration":
-      return lengthDelimitedField(fieldNumber, varintField(1, (durationMs(String(value)) ?? 0) * 1_000_000));
+      return lengthDelimitedField(fieldNumber, varintField(1, (parseGoDurationMs(String(value)) ?? 0) * 1_000_000));
     case "fieldsV1":
     case "any":
     case "json":

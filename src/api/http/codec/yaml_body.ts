@@ -105,9 +105,9 @@ function describeDuplicates(
   duplicates: readonly { readonly key: string; readonly offset: number }[],
 ): string[] {
   let line = 1;
-  let counted = 0;
+  let scannedOffset = 0;
   return duplicates.map(({ key, offset }) => {
-    for (; counted < offset; counted++) if (text[counted] === "\n") line++;
+    for (; scannedOffset < offset; scannedOffset++) if (text[scannedOffset] === "\n") line++;
     return duplicateKeyMessage(line, key);
   });
 }

@@ -27,20 +27,20 @@ import { acceptChannels, logProtocols, streamBodyOverWebSocket, withBase64Varian
  */
 export async function upgradePodStream(
   options: HttpOptions,
-  resource: ResourceRequest,
+  resourceRequest: ResourceRequest,
 ): Promise<WebSocketAccept | ProtocolSwitch | Response> {
-  const { request, url, path } = resource;
+  const { request, url, path } = resourceRequest;
   const { subresource } = path;
-  if (path.plural === "pods" && path.group === "" && subresource === "log") return upgradeLog(options, resource);
+  if (path.plural === "pods" && path.group === "" && subresource === "log") return upgradeLog(options, resourceRequest);
   const isStreamSubresource = subresource === "exec" || subresource === "attach" || subresource === "portforward";
   if (path.plural !== "pods" || path.group !== "" || !isStreamSubresource)
     throw badRequest(
       `Cannot upgrade ${url.pathname}: only watches, pods/exec, pods/attach, pods/portforward and pods/log are streams`,
     );
-  const target = await authorizeAndReadPod(options, resource, "create");
+  const target = await authorizeAndReadPod(options, resourceRequest, "create");
   const { namespace, name, group, version, plural } = path;
   const connectRequest = {
-    identity: resource.identity,
+    identity: resourceRequest.identity,
     resource: { group, version, plural },
     namespace,
     name,
@@ -49,7 +49,7 @@ export async function upgradePodStream(
   if (subresource === "portforward") {
     const ports = url.searchParams.getAll("ports").flatMap((text) => text.split(",").map(Number));
     await options.core.connect({ ...connectRequest, options: { kind: "PodPortForwardOptions", ports } });
-    return upgradePortForward(options, resource, target);
+    return upgradePortForward(options, resourceRequest, target);
   }
   const container = chooseContainer(target, url.searchParams.get("container"));
   const flag = (name: string) => {
@@ -93,10 +93,10 @@ export async function upgradePodStream(
 /** Serves a watch with one event per frame. As in Kubernetes, the subprotocol does not affect the frames. */
 export async function upgradeWatch(
   options: HttpContext,
-  resource: ResourceRequest,
+  resourceRequest: ResourceRequest,
 ): Promise<WebSocketAccept | Response> {
-  const [protocol = ""] = offeredProtocols(resource.request);
-  const response = await serveResource(options, resource);
+  const [protocol = ""] = offeredProtocols(resourceRequest.request);
+  const response = await serveResource(options, resourceRequest);
   if (!response.ok) return response;
   const isProtobuf = response.headers.get("content-type")?.startsWith(protobufType);
   // Strip the four-byte length prefix from each protobuf event, because a WebSocket message already has a length.
@@ -106,9 +106,9 @@ export async function upgradeWatch(
 }
 
 /** Serves a log with one frame per chunk. */
-async function upgradeLog(options: HttpOptions, resource: ResourceRequest): Promise<WebSocketAccept | Response> {
-  const protocol = negotiateProtocol(resource.request, logProtocols);
-  return streamBodyOverWebSocket(await serveLog(options, resource), protocol, "bytes");
+async function upgradeLog(options: HttpOptions, resourceRequest: ResourceRequest): Promise<WebSocketAccept | Response> {
+  const protocol = negotiateProtocol(resourceRequest.request, logProtocols);
+  return streamBodyOverWebSocket(await serveLog(options, resourceRequest), protocol, "bytes");
 }
 
 function upgradePortForward(
@@ -126,8 +126,8 @@ function upgradePortForward(
     return switchToSpdy(request, [portStreamProtocol], ({ input: messages, write: send, end: close }) =>
       serveSpdyPortForward({ messages, send, close }, dial),
     );
-  const channels = withBase64Variants([portChannelProtocol, halfClosingPortProtocol]);
-  const protocol = negotiateProtocol(request, [tunnelProtocol, ...channels]);
+  const channelProtocols = withBase64Variants([portChannelProtocol, halfClosingPortProtocol]);
+  const protocol = negotiateProtocol(request, [tunnelProtocol, ...channelProtocols]);
   if (protocol === tunnelProtocol) return { protocol, serve: (connection) => serveSpdyPortForward(connection, dial) };
   const ports = url.searchParams.getAll("ports").flatMap((text) => text.split(",").map(Number));
   if (ports.length === 0 || ports.length > 32) throw badRequest("you must specify at least 1 and at most 32 ports");

@@ -16,12 +16,12 @@ const maxBodyBytes = 3 * 1024 * 1024;
  * root and can read and replace the data of every namespace.
  */
 export async function serveVolumeOperation(
-  { volumes, authorizer }: HttpOptions,
+  { runVolumeOperation, authorizer }: HttpOptions,
   identity: Identity,
   request: Request,
   { nodeName, operation }: { readonly nodeName: string; readonly operation: string },
 ): Promise<Response> {
-  if (volumes === undefined) return pathNotFound();
+  if (runVolumeOperation === undefined) return pathNotFound();
   const isServer = identity.groups.includes("system:wherry:servers");
   if (!isServer)
     authorize(authorizer, { identity, verb: "create", group: "wherry", resource: "volumeoperations", name: operation });
@@ -31,7 +31,7 @@ export async function serveVolumeOperation(
   const access = isServer && (forwardedAccess === null || forwardedAccess === "servers") ? "servers" : "admins";
   const body = parseOperationBody(await readBody(request, maxBodyBytes));
   const call = { nodeName, operation, body, access, isForwarded: forwardedAccess !== null } as const;
-  return operationResponse(request.signal, (signal) => volumes({ ...call, signal }));
+  return operationResponse(request.signal, (signal) => runVolumeOperation({ ...call, signal }));
 }
 
 /** Starts an operation and streams its output. The operation is aborted if the client disconnects. */

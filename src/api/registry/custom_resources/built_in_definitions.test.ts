@@ -6,7 +6,7 @@ import type { Fields } from "../object.ts";
 const gatewayClass = (name: string, controllerName: string) => ({ metadata: { name }, spec: { controllerName } });
 
 async function startCluster(): Promise<TestCluster> {
-  const cluster = await TestCluster.started({ builtInDefinitions: loadGatewayDefinitions });
+  const cluster = await TestCluster.started({ loadBuiltInCrds: loadGatewayDefinitions });
   await cluster.core.refreshKinds();
   return cluster;
 }

@@ -34,7 +34,7 @@ function apply(
 }
 
 describe("apply", () => {
-  test("of an unchanged configuration writes nothing and repeats no warnings, even if it contains 64-bit integers", async () => {
+  test("neither writes nor warns again for an unchanged configuration, even if it contains 64-bit integers", async () => {
     const cluster = await TestCluster.started();
     const schema = { type: "object", properties: { size: { type: "integer", maximum: 9223372036854775807n } } };
     const definition = {
@@ -323,7 +323,7 @@ describe("apply", () => {
     expect(valueAt(object, "metadata.managedFields.0.fieldsV1.f:spec.f:replicas")).toEqual({});
   });
 
-  test("to /status takes ownership only of status, and to /scale only of the replicas", async () => {
+  test("takes ownership of only the status through /status, and of only the replicas through /scale", async () => {
     const cluster = await TestCluster.started();
     await apply(cluster, "deployments", deployment({ replicas: 1 }));
     const requestOptions = (subresource: string, force = "false") => ({

@@ -115,7 +115,10 @@ export async function applyConfiguration(
       const body = checkBody(kind, copyJson(object), "Ignore", [], []);
       body.metadata.name = name;
       body.metadata.managedFields = toManagedFields(managerEntries);
-      return { object: await createObject(registry, scope, body, options, warnings, true), created: true };
+      return {
+        object: await createObject(registry, scope, body, options, warnings, /* keepsBodyManagedFields */ true),
+        created: true,
+      };
     } catch (error) {
       // Another request created the object concurrently, so retry as an update.
       if (!isAlreadyExists(error)) throw error;

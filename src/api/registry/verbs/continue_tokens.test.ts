@@ -31,9 +31,9 @@ test("a continue token expires after five minutes, and the 410 has a token for t
   // The server advances the revision when it rejects an expired token, so the resumed list has a newer resourceVersion.
   expect(cluster.store.status().revision).toBe(first.version + 1);
 
-  const inconsistentToken = String(valueAt(expiredError.toStatus(), "metadata.continue"));
+  const resumeToken = String(valueAt(expiredError.toStatus(), "metadata.continue"));
   cluster.clock.advance(600_000);
-  const rest = await listPage(inconsistentToken);
+  const rest = await listPage(resumeToken);
   expect(rest).toMatchObject({ names: ["c", "d"], version: first.version + 1 });
   expect(await listPage(rest.token)).toEqual({ names: ["e"], token: "", version: rest.version });
 });

@@ -187,7 +187,7 @@ describe("a warning about a pod spec", () => {
     pods: (image) => ({ spec: podSpec(image) }),
   };
   for (const [plural, specWithImage] of Object.entries(specBuildersByResource))
-    test(`is returned for new ${plural}, ${plural === "pods" ? "and never again" : "and for a spec change, but not for a label change"}`, async () => {
+    test(`is returned for new ${plural}, ${plural === "pods" ? "but not for updates" : "and for a spec change, but not for a label change"}`, async () => {
       const cluster = await TestCluster.started();
       await cluster.create("serviceaccounts", { metadata: { name: "default" } });
       const patchOptions = { name: "web", patchType: "application/strategic-merge-patch+json" };

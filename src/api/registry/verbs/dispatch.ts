@@ -54,7 +54,7 @@ function handleResource(registry: Registry, scope: RequestScope, request: CoreRe
     warnings: kind.deprecationWarning ? [kind.deprecationWarning] : [],
   };
   if (request.subresource !== undefined) return handleSubresource(call, request.subresource);
-  if (kind.verbs && !kind.verbs.includes(request.verb)) throw methodNotAllowed();
+  if (kind.verbs && !kind.verbs.includes(request.verb)) throw methodNotAllowedError();
   return handleMainResource(call);
 }
 
@@ -127,8 +127,8 @@ function handleSubresource(call: CallContext, subresource: string): Promise<Core
     return handlePartialUpdate(call, "verbatim", withFinalizers);
   if (subresourceKey === "pods./binding" && verb === "create") return bindPod(registry, scope, request);
   if (subresourceKey === "pods./eviction" && verb === "create") return evictPod(registry, scope, request);
-  if (kind.subresources?.some(({ name }) => name === subresource)) throw methodNotAllowed();
-  throw unknownResource();
+  if (kind.subresources?.some(({ name }) => name === subresource)) throw methodNotAllowedError();
+  throw unknownResourceError();
 }
 
 /**
@@ -145,7 +145,7 @@ async function handlePartialUpdate(
 ): Promise<CoreResponse> {
   const { registry, scope, request, name } = call;
   if (request.verb === "get") return respond(call, await getObject(registry, scope, name, request.query));
-  if (request.verb !== "update" && request.verb !== "patch") throw methodNotAllowed();
+  if (request.verb !== "update" && request.verb !== "patch") throw methodNotAllowedError();
   if (part !== "verbatim" && isApply(request)) return apply(call, part, discardDisallowedChanges);
   return respond(call, await updateOrPatch(call, part, discardDisallowedChanges));
 }
@@ -193,7 +193,7 @@ async function handleScale(call: CallContext, scaleAccessor: NonNullable<AnyKind
   const { registry, scope, request, name, warnings } = call;
   if (request.verb === "get")
     return respond(call, scaleOf(scaleAccessor, await getObject(registry, scope, name, request.query)));
-  if (request.verb !== "update" && request.verb !== "patch") throw methodNotAllowed();
+  if (request.verb !== "update" && request.verb !== "patch") throw methodNotAllowedError();
   if (isApply(request)) {
     const body = toParentApplyConfiguration(scope.kind, scaleAccessor, request.body);
     const { object } = await applyConfiguration(registry, scope, { ...request, body }, warnings, {
@@ -284,14 +284,14 @@ function withFinalizers(old: StoredObject, desired: ApiObject): ApiObject {
 
 function podScopeOf(registry: Registry, scope: RequestScope): RequestScope {
   const kind = registry.kinds.byResource("", "v1", "pods");
-  if (kind === undefined) throw unknownResource();
+  if (kind === undefined) throw unknownResourceError();
   return { ...scope, kind };
 }
 
-export function unknownResource(): StatusError {
+export function unknownResourceError(): StatusError {
   return new StatusError(404, "NotFound", "the server could not find the requested resource");
 }
 
-export function methodNotAllowed(): StatusError {
+export function methodNotAllowedError(): StatusError {
   return new StatusError(405, "MethodNotAllowed", "the server does not allow this method on the requested resource");
 }

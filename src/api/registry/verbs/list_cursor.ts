@@ -8,7 +8,7 @@ import {
 } from "../../../kinds/meta/status_error.ts";
 import { isRecord } from "../../../lib/record.ts";
 import type { Query } from "./query.ts";
-import { integerOf, revisionOf } from "./query.ts";
+import { parseIntegerParameter, parseRevision } from "./query.ts";
 
 /** The start key and revision of a list. */
 export interface ListCursor {
@@ -61,13 +61,14 @@ export function parseListCursor(query: Query): ListCursor {
     errors.push(forbiddenValue("sendInitialEvents", "sendInitialEvents is forbidden for list"));
   throwIfInvalid(errors);
 
-  const resourceVersion = revisionOf(query.resourceVersion) ?? 0;
+  const resourceVersion = parseRevision(query.resourceVersion) ?? 0;
   if (token !== "") {
     if (resourceVersion !== 0) throw badRequest("specifying resource version is not allowed when using continue");
     return { ...readToken(token), minRevision: 0, allowsStale: false };
   }
   // As in Kubernetes, a limit with a resourceVersion implies an exact match, so that the pages are consistent.
-  const exact = match === "Exact" || (match === "" && resourceVersion > 0 && (integerOf(query, "limit") ?? 0) > 0);
+  const exact =
+    match === "Exact" || (match === "" && resourceVersion > 0 && (parseIntegerParameter(query, "limit") ?? 0) > 0);
   if (exact) return { revision: resourceVersion, start: "", minRevision: 0, allowsStale: false };
   return { revision: 0, start: "", minRevision: resourceVersion, allowsStale: query.resourceVersion === "0" };
 }

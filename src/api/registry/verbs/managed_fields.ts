@@ -87,9 +87,10 @@ export async function managedFieldsAfterUpdate(
   writer: FieldManager,
 ): Promise<ManagedFields> {
   const storedEntries = managedFieldsOf(old);
-  const isEdited = requested !== undefined && writer.subresource === undefined && !equalJson(requested, storedEntries);
-  if (isEdited && isReset(requested)) return undefined;
-  const sentEntries = isEdited ? (parseManagedFields(requested) ?? []) : [];
+  const clientEditedEntries =
+    requested !== undefined && writer.subresource === undefined && !equalJson(requested, storedEntries);
+  if (clientEditedEntries && isReset(requested)) return undefined;
+  const sentEntries = clientEditedEntries ? (parseManagedFields(requested) ?? []) : [];
   const entries = sentEntries.length > 0 ? sentEntries : (parseManagedFields(storedEntries) ?? []);
   if (entries.length === 0) return undefined;
 
@@ -102,9 +103,9 @@ export async function managedFieldsAfterUpdate(
     isStatus ? { metadata: { ...object.metadata, ...unownedFields }, status: object.status } : object;
   const changes = ownableChanges(changesOf(kind.schema, comparedPart(old), comparedPart(desired)));
   if (isEmptySet(changes.changed) && isEmptySet(changes.removed))
-    return isEdited ? toManagedFields(entries) : storedEntries;
-  const requestChanges = [kind.apiVersion, changes] as const;
-  const allChanges = await changesByVersion(versionsOf(registry, kind), old, desired, requestChanges, entries);
+    return clientEditedEntries ? toManagedFields(entries) : storedEntries;
+  const changesInRequestVersion = [kind.apiVersion, changes] as const;
+  const allChanges = await changesByVersion(versionsOf(registry, kind), old, desired, changesInRequestVersion, entries);
   return toManagedFields(entriesAfterUpdate(entries, allChanges, manager, rfc3339(registry.clock.now())));
 }
 

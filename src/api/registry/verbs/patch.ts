@@ -33,9 +33,9 @@ export function patchedObject(kind: AnyKind, old: StoredObject, patch: Patch, wa
     if (!(error instanceof StatusError)) throw error;
     // The check may have failed because a newer release stored fields that this release does not recognize. That is not
     // the client's fault, so drop those fields from the stored object and apply the patch again.
-    const stored = kind.custom ? undefined : checkObject(kind, old);
+    const checkedOld = kind.custom ? undefined : checkObject(kind, old);
     // Safe cast: the check removes only unknown fields.
-    if (stored?.problems.length) return patchedObject(kind, stored.object as StoredObject, patch, warnings);
+    if (checkedOld?.problems.length) return patchedObject(kind, checkedOld.object as StoredObject, patch, warnings);
     throw invalid(kind, old.metadata.name, [invalidValue("patch", patch.body, error.message)]);
   }
   // The patched object inherits the stored resourceVersion. Remove it, so that a concurrent write makes the server

@@ -107,7 +107,7 @@ export function parseSelectors(kind: AnyKind, query: Query): Selection {
 }
 
 /** Parses a revision parameter. Returns undefined if it is absent or empty. */
-export function revisionOf(text: string | undefined, field = "resourceVersion"): number | undefined {
+export function parseRevision(text: string | undefined, field = "resourceVersion"): number | undefined {
   if (text === undefined || text === "") return undefined;
   const revision = Number(text);
   if (!/^\d+$/.test(text) || !Number.isSafeInteger(revision))
@@ -118,7 +118,7 @@ export function revisionOf(text: string | undefined, field = "resourceVersion"):
 }
 
 /** Parses an integer parameter. Returns undefined if it is absent or empty. */
-export function integerOf(query: Query, name: string): number | undefined {
+export function parseIntegerParameter(query: Query, name: string): number | undefined {
   const text = query[name];
   if (text === undefined || text === "") return undefined;
   if (!/^-?\d+$/.test(text))

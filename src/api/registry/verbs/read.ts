@@ -14,7 +14,7 @@ import {
   resourceVersionTooLarge,
   resourceVersionTooOld,
 } from "./list_cursor.ts";
-import { integerOf, parseSelectors, type Query, revisionOf, type Selection } from "./query.ts";
+import { parseIntegerParameter, parseRevision, parseSelectors, type Query, type Selection } from "./query.ts";
 
 export interface ObjectList {
   readonly kind: string;
@@ -37,7 +37,7 @@ export async function getObject(
   query: Query,
 ): Promise<StoredObject> {
   const { kind, namespace } = scope;
-  const minRevision = revisionOf(query.resourceVersion) ?? 0;
+  const minRevision = parseRevision(query.resourceVersion) ?? 0;
   const key = objectKey(kind, namespace, name);
   // resourceVersion=0 allows a stale read, which this server can serve without quorum.
   const { entry, revision } = await registry.storage.getAt(key, 0, query.resourceVersion === "0");
@@ -114,7 +114,7 @@ async function listAt(
 ): Promise<PagedList> {
   const { kind, namespace } = scope;
   const selection = parseSelectors(kind, query);
-  const limit = integerOf(query, "limit") ?? 0;
+  const limit = parseIntegerParameter(query, "limit") ?? 0;
   if (limit < 0) throw badRequest(`limit: ${limit} is negative`);
   const prefix = collectionPrefix(kind, namespace);
   const listOf = (

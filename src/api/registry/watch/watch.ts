@@ -5,7 +5,7 @@ import { deepFreeze } from "../object.ts";
 import type { Registry, RequestScope } from "../registry.ts";
 import { collectionPrefix } from "../storage/keys.ts";
 import { checkWatchOptions, resourceVersionTooLarge } from "../verbs/list_cursor.ts";
-import { integerOf, isTrue, parseSelectors, type Query, revisionOf } from "../verbs/query.ts";
+import { isTrue, parseIntegerParameter, parseRevision, parseSelectors, type Query } from "../verbs/query.ts";
 import { listObjects } from "../verbs/read.ts";
 import { ChangeFeed } from "./change_feed.ts";
 import { WatchEventQueue } from "./event_queue.ts";
@@ -32,7 +32,7 @@ export interface ParsedWatchQuery {
 export function parseWatchQuery(scope: RequestScope, query: Query): ParsedWatchQuery {
   // Called only to reject invalid selectors.
   parseSelectors(scope.kind, query);
-  const revision = revisionOf(query.resourceVersion);
+  const revision = parseRevision(query.resourceVersion);
   const initialEventsParameter = query.sendInitialEvents;
   checkWatchOptions(query);
   const fromNow = revision === undefined || revision === 0;
@@ -46,7 +46,7 @@ export function parseWatchQuery(scope: RequestScope, query: Query): ParsedWatchQ
     sendsInitialEventsEndBookmark: initialEventsParameter !== undefined && sendsInitialEvents && sendsBookmarks,
     minRevision: sendsInitialEvents ? (revision ?? 0) : 0,
     sendsBookmarks,
-    timeoutMs: Math.max(0, integerOf(query, "timeoutSeconds") ?? 0) * 1000,
+    timeoutMs: Math.max(0, parseIntegerParameter(query, "timeoutSeconds") ?? 0) * 1000,
   };
 }
 

@@ -2,13 +2,13 @@ import { expect, test } from "bun:test";
 import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { secretKind } from "../../../kinds/core/secret.ts";
 import type { RequestScope } from "../registry.ts";
-import { WatchFilters } from "./watch_filter.ts";
+import { SharedWatchFilters } from "./watch_filter.ts";
 
 const scope: RequestScope = { kind: configMapKind, namespace: "shop", identity: { name: "ann", groups: [] } };
 const selectors = { labelSelector: "app=web", fieldSelector: "" };
 
 test("only watches with the same kind, namespace and selectors share a filter", () => {
-  const filters = new WatchFilters();
+  const filters = new SharedWatchFilters();
   const filter = filters.acquire(scope, selectors);
   expect(filters.acquire({ ...scope }, { ...selectors })).toBe(filter);
   const others = [
@@ -22,7 +22,7 @@ test("only watches with the same kind, namespace and selectors share a filter", 
 });
 
 test("a filter is forgotten when its last watch releases it", () => {
-  const filters = new WatchFilters();
+  const filters = new SharedWatchFilters();
   const filter = filters.acquire(scope, selectors);
   filters.acquire(scope, selectors).release();
   expect(filters.acquire(scope, selectors)).toBe(filter);

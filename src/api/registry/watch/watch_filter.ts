@@ -43,7 +43,7 @@ export class WatchFilter {
  * many watchers by avoiding CPU cache misses: each filter consists of about a dozen heap objects, which are read for
  * every event.
  */
-export class WatchFilters {
+export class SharedWatchFilters {
   /**
    * The filters and their reference counts, keyed by the kind object rather than its name. Updating a CRD creates a new
    * kind object, so later watches do not reuse the old filters. This matters because the update may have changed the

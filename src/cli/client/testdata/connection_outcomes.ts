@@ -74,7 +74,7 @@ await once(closedServer.close(), "close");
 console.log(
   JSON.stringify({
     serverName: await tryAllTransports(validUrl, tls),
-    wrongName: await tryAllTransports(validUrl, tlsWithoutServerName),
+    noServerName: await tryAllTransports(validUrl, tlsWithoutServerName),
     wrongServerName: await tryAllTransports(validUrl, { ...tls, serverName: "other.test" }),
     unknownCa: await tryAllTransports(validUrl, { ...tls, caPem: otherCa.certificatePem }),
     expired: await tryAllTransports(expiredCertUrl, tls),

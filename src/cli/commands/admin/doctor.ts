@@ -52,8 +52,8 @@ export function define(cli: Cli) {
       if (beforeInstall === true)
         return checkBeforeInstall(cli, dataDir, flags.dockerHost, { fix, yes, bundle, output });
       const hostInfo = await inspectHostIfInstalled(cli, dataDir, flags.dockerHost);
-      const cluster = await readClusterInfo(cli).catch((error: unknown) => formatError(error));
-      const canListObjects = typeof cluster !== "string" && cluster.servers?.hasQuorum !== false;
+      const clusterOrError = await readClusterInfo(cli).catch((error: unknown) => formatError(error));
+      const canListObjects = typeof clusterOrError !== "string" && clusterOrError.servers?.hasQuorum !== false;
       // `agent` is set if this host is an agent (a worker node) and has no kubeconfig. Only local checks are possible
       // then.
       const agent = await inspectAgentIfNoKubeconfig(cli, dataDir);
@@ -61,15 +61,15 @@ export function define(cli: Cli) {
       // access control.
       const closedRoutes = canListObjects ? await readClosedRoutes(cli) : [];
       const [appsResult, diskFindings] = canListObjects
-        ? await Promise.all([readApps(cli, { ...cluster, closedRoutes }), readDiskFindings(cli)])
+        ? await Promise.all([readApps(cli, { ...clusterOrError, closedRoutes }), readDiskFindings(cli)])
         : [undefined, []];
       const sources = canListObjects ? await listSourcesOrEmpty(cli) : [];
       const appsReport = appsResult instanceof StatusError ? undefined : appsResult;
-      const failingPods = appsReport?.apps.flatMap(({ status }) => status.failingPods);
-      const snapshot = typeof cluster === "string" ? cluster : { ...cluster, failingPods };
+      const podsToCheck = appsReport?.apps.flatMap(({ status }) => status.failingPods);
+      const snapshotOrError = typeof clusterOrError === "string" ? clusterOrError : { ...clusterOrError, podsToCheck };
       const unfilteredFindings = sortBySeverity([
         ...(agent === undefined
-          ? clusterAndHostFindings(hostInfo, snapshot, await nodeCertificates(cli, dataDir))
+          ? clusterAndHostFindings(hostInfo, snapshotOrError, await nodeCertificates(cli, dataDir))
           : [...localAgentFindings(agent), ...(hostInfo === undefined ? [] : hostFindings(hostInfo))]),
         ...(await tokenFindings(cli.env.disk, dataDir)),
         ...(appsReport?.findings ?? []),
@@ -92,7 +92,11 @@ export function define(cli: Cli) {
         await cli.print(wrapText(summary(findings, hostInfo, agent !== undefined), width).join("\n"));
       }
       if (bundle !== undefined)
-        await writeBundle(cli, absolutePath(cli.env.workingDirectory, bundle), { findings, hostInfo, cluster });
+        await writeBundle(cli, absolutePath(cli.env.workingDirectory, bundle), {
+          findings,
+          hostInfo,
+          cluster: clusterOrError,
+        });
       const remaining = fix === true ? await applyFixes(cli, findings, yes === true) : findings;
       if (remaining.some(({ severity }) => severity !== "low")) throw new ExitError(1);
     });
@@ -167,16 +171,16 @@ async function dataDirectory({ env }: Cli, dataDirFlag: string | undefined): Pro
 
 function clusterAndHostFindings(
   hostInfo: HostDiagnostics | undefined,
-  cluster: ClusterSnapshot | string,
+  clusterOrError: ClusterSnapshot | string,
   localCertificates: ClusterSnapshot["certificates"],
 ): Finding[] {
   return [
-    ...(typeof cluster === "string"
-      ? [apiUnreachableFinding(cluster, hostInfo)]
-      : clusterFindings({ ...cluster, certificates: [...localCertificates, ...cluster.certificates] })),
+    ...(typeof clusterOrError === "string"
+      ? [apiUnreachableFinding(clusterOrError, hostInfo)]
+      : clusterFindings({ ...clusterOrError, certificates: [...localCertificates, ...clusterOrError.certificates] })),
     ...(hostInfo === undefined
       ? []
-      : hostFindings(hostInfo, typeof cluster === "string" ? [] : requestedHostPorts(cluster))),
+      : hostFindings(hostInfo, typeof clusterOrError === "string" ? [] : requestedHostPorts(clusterOrError))),
   ];
 }
 
@@ -212,8 +216,9 @@ function appsNotCheckedFinding({ message }: StatusError): Finding {
 }
 
 function summary(findings: readonly Finding[], hostInfo: HostDiagnostics | undefined, isAgent: boolean): string {
-  const cluster = hostInfo === undefined ? "the cluster (there is no node on this host)" : "the cluster and this host";
-  const scope = isAgent ? "this agent and its host" : cluster;
+  const clusterScope =
+    hostInfo === undefined ? "the cluster (there is no node on this host)" : "the cluster and this host";
+  const scope = isAgent ? "this agent and its host" : clusterScope;
   if (findings.length === 0) return `Checked ${scope}: no problems found.`;
   const count = (wanted: Finding["severity"]) => findings.filter(({ severity }) => severity === wanted).length;
   const parts = severities.flatMap((severity) => (count(severity) === 0 ? [] : [`${count(severity)} ${severity}`]));

@@ -60,7 +60,7 @@ async function volumeWarning(cli: Cli, node: string): Promise<string | undefined
         ({ volume, ageMs, ownAgeMs }) =>
           ownAgeMs === undefined
             ? []
-            : [{ node: other, volume, ageMs: ageMs ?? ownAgeMs, isMixed: ageMs === undefined }],
+            : [{ node: other, volume, ageMs: ageMs ?? ownAgeMs, mayBeInconsistent: ageMs === undefined }],
       );
     const replicas = (await Promise.all(otherNodes.map(replicasOn))).flat();
     return removalWarnings(takeInventory(input), node, replicas).join("\n") || undefined;

@@ -164,12 +164,12 @@ function statusCommand(cli: Cli, probeCache: ProbeCache) {
         const ingressCondition = condition("IngressReady");
         const networkCondition = condition("NetworkProblem");
         const { podCIDR } = node.spec;
-        const conflictingNode = nodes.find((other) => other !== node && podCIDR && other.spec.podCIDR === podCIDR);
+        const nodeWithSameCidr = nodes.find((other) => other !== node && podCIDR && other.spec.podCIDR === podCIDR);
         const nodeProblemLines = [
-          ...(conflictingNode === undefined
+          ...(nodeWithSameCidr === undefined
             ? []
             : [
-                `Pod CIDR of ${node.metadata.name}:\tnode ${conflictingNode.metadata.name} has ${podCIDR} too. Remove one of them, and join it again`,
+                `Pod CIDR of ${node.metadata.name}:\tnode ${nodeWithSameCidr.metadata.name} has ${podCIDR} too. Remove one of them, and join it again`,
               ]),
           ...(networkCondition?.status === "True"
             ? [`Network of ${node.metadata.name}:\t${networkCondition.message}`]
@@ -222,12 +222,18 @@ function statusCommand(cli: Cli, probeCache: ProbeCache) {
       report.diskProblems = diskFindings;
       isClusterHealthy = isClusterHealthy && !diskFindings.some(({ severity }) => severity === "high");
       const backups = await findBackupState(api).catch(() => undefined);
-      const problem = backups && backupProblem(backups, now);
+      const backupsProblem = backups && backupProblem(backups, now);
       if (backups !== undefined) {
-        report.backups = { to: backups.to, last: backups.last, due: backups.due, checked: backups.checked, problem };
-        isClusterHealthy = isClusterHealthy && problem === undefined;
+        report.backups = {
+          to: backups.to,
+          last: backups.last,
+          due: backups.due,
+          checked: backups.checked,
+          problem: backupsProblem,
+        };
+        isClusterHealthy = isClusterHealthy && backupsProblem === undefined;
         lines.push(
-          `Backups:\t${problem ?? `${backups.last === undefined ? "none taken yet" : `last taken ${backups.last}`}, destination ${backups.to}`}`,
+          `Backups:\t${backupsProblem ?? `${backups.last === undefined ? "none taken yet" : `last taken ${backups.last}`}, destination ${backups.to}`}`,
         );
       }
       // Ignore errors, so that a user without permission to list volumes still sees the other status lines.
@@ -242,7 +248,7 @@ function statusCommand(cli: Cli, probeCache: ProbeCache) {
         pods,
         volumes,
         claims,
-        backups: backups && { problem, state: backups },
+        backups: backups && { problem: backupsProblem, state: backups },
         backupObjects: await readBackupObjects(clientOf(api)),
         nodeStorage: await readNodeStorage(cli, nodes, volumes),
       };

@@ -1,6 +1,6 @@
 import { Command } from "@commander-js/extra-typings";
 import { testAlertAnnotation } from "../../../additions/alerts/report.ts";
-import { alertsObjectRef, readSettings } from "../../../additions/alerts/settings.ts";
+import { alertsObjectRef, parseAlertSettings } from "../../../additions/alerts/settings.ts";
 import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { findObject } from "../../../client/rest/object.ts";
 import { sleep } from "../../../env/clock.ts";
@@ -30,7 +30,7 @@ export function define(cli: Cli) {
           `alerts are not configured: there is no Secret ${name} in ${namespace}. Create alerts.yaml, for example:\n\n` +
             `  to:\n    - ntfy: https://ntfy.sh/YOUR-TOPIC\n\nThen run: wherry create secret generic ${name} -n ${namespace} --from-file=alerts.yaml`,
         );
-      const { to } = readSettings(toStringMap(secret.data));
+      const { to } = parseAlertSettings(toStringMap(secret.data));
       if (to.length === 0)
         throw new Error(`the Secret ${name} has no alert targets: add one under "to" in alerts.yaml`);
       const requestedAt = new Date(clock.now()).toISOString();

@@ -1,7 +1,7 @@
 import { Command, InvalidArgumentError, Option } from "@commander-js/extra-typings";
 import { BackupError } from "../../../additions/backup/backup_error.ts";
 import { keyFileName } from "../../../additions/backup/names.ts";
-import { namesIn } from "../../../additions/backup/objects.ts";
+import { objectNamesInBackup } from "../../../additions/backup/objects.ts";
 import { checkHasNoCluster } from "../../../additions/backup/restore.ts";
 import { findLocalNode } from "../../../additions/installation/local_node.ts";
 import type { RestoreContext } from "../../../additions/volumes/restore/context.ts";
@@ -169,7 +169,7 @@ async function openVolumeData(
   const data = await BackupDataReader.open(
     context,
     source,
-    parseNodeMap(mapNode, namesIn(source.backup, "nodes", revision)),
+    parseNodeMap(mapNode, objectNamesInBackup(source.backup, "nodes", revision)),
   );
   const earlierBackup = dump === undefined ? data?.earlierBackupFor(namespace, volume, revision) : undefined;
   if (earlierBackup === undefined) return { source, data };

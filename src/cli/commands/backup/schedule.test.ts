@@ -168,7 +168,7 @@ test("WHERRY_BACKUP_PASSPHRASE replaces the passphrase only if both a cron expre
   expect(schedule().encryption).toEqual({ passphrase: "a long phrase for a test" });
 });
 
-test("the Secret keeps the keys that earlier releases read", async () => {
+test("the stored schedule still uses the JSON field names that earlier releases read", async () => {
   const { run, storedJson } = fakeCluster(legacySchedule);
   await run(["adopt", `/backups/${manualBackup}`]);
   expect(storedJson()).toBe(

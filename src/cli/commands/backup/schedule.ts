@@ -101,7 +101,7 @@ export function define(cli: Cli) {
       if (previous === undefined && flags.to === undefined)
         throw new UsageError("--to is required: specify a directory or s3://BUCKET/PREFIX for the backups");
       const to = flags.to === undefined ? undefined : resolveLocation(cli, flags.to);
-      const s3 = to !== undefined && isBucket(to) ? await checkedBucketAccess(cli, to, previous) : undefined;
+      const s3 = to !== undefined && isBucket(to) ? await readAndTestBucketAccess(cli, to, previous) : undefined;
       const change: ScheduleChange = {
         schedule,
         to,
@@ -115,7 +115,7 @@ export function define(cli: Cli) {
         throw error instanceof BackupError ? new UsageError(error.message) : error;
       });
       const state = flags.release === undefined ? undefined : await findBackupState(client);
-      const release = flags.release?.map((file) => keptBackupName(cli, settings.to, state, file));
+      const release = flags.release?.map((file) => backupNameToRelease(cli, settings.to, state, file));
       const actions = { release, acceptMissing: flags.acceptMissing };
       const stored = await setSchedule({ ...cli.env, client }, previous, settings, actions);
       await printSettings(cli, stored);
@@ -147,7 +147,7 @@ function checkValues(schedule: string | undefined, retention: Readonly<Record<st
  * backup. A directory destination cannot be tested like this, because it is on the servers and the CLI may run
  * elsewhere.
  */
-async function checkedBucketAccess(cli: Cli, to: string, previous: BackupSchedule | undefined) {
+async function readAndTestBucketAccess(cli: Cli, to: string, previous: BackupSchedule | undefined) {
   const environmentAccess = await s3AccessOf(cli);
   const { AWS_REGION, AWS_DEFAULT_REGION, AWS_S3_ADDRESSING_STYLE } = cli.env.environment;
   const storedAccess = previous?.s3?.endpoint === environmentAccess?.endpoint ? previous?.s3 : undefined;
@@ -199,7 +199,7 @@ async function readNewEncryptionKey(
  * retention policy requires, for example because they have the last copy of a volume. Only such a backup can be
  * released, which lets it be deleted.
  */
-function keptBackupName(cli: Cli, to: string, state: BackupState | undefined, file: string): string {
+function backupNameToRelease(cli: Cli, to: string, state: BackupState | undefined, file: string): string {
   const name = backupNameIn(cli, to, file);
   if (isSameDestination(state?.to ?? "", to) && keptBackupsOf(state).some(({ backup }) => backup === name)) return name;
   throw new UsageError(`${name} is not kept beyond the policy: wherry backup schedule lists the backups that are`);

@@ -7,10 +7,10 @@ import { goYaml } from "../../../lib/yaml/go_yaml.ts";
 import type { Cli } from "../../cli.ts";
 import { httpConnection } from "../../client/http_connection.ts";
 import { UsageError } from "../../errors.ts";
-import { addCertificateName } from "../../kubeconfig/certificate_name.ts";
+import { addCertificateSan } from "../../kubeconfig/certificate_name.ts";
 import { type MergeOptions, mergeRemoteKubeconfig, readUserKubeconfig } from "../../kubeconfig/connect.ts";
 import { normalizeKubeconfig } from "../../kubeconfig/edit.ts";
-import { clusterAccess, type Kubeconfig } from "../../kubeconfig/parse.ts";
+import { type Kubeconfig, resolveClusterAccess } from "../../kubeconfig/parse.ts";
 import { directoryOf } from "../../path.ts";
 import { readOutput, runOverSsh } from "../../ssh.ts";
 
@@ -23,16 +23,16 @@ export function define(cli: Cli) {
       "after",
       "\nExample:\n  wherry connect root@192.0.2.7\n  wherry connect root@192.0.2.7 --server https://api.example.com:6443",
     )
-    .action(async (target, { name = hostOf(target) }) => {
-      const addresses = candidateAddresses(target, cli.flags.server);
+    .action(async (sshTarget, { name = hostOf(sshTarget) }) => {
+      const addresses = candidateAddresses(sshTarget, cli.flags.server);
       const output = await readOutput(
         // `runOverSsh` defines $S as the prefix that runs a command as root.
-        runOverSsh(cli, target, 'echo "$SSH_CONNECTION"; $S wherry kubeconfig'),
-        `read the kubeconfig of ${target}`,
+        runOverSsh(cli, sshTarget, 'echo "$SSH_CONNECTION"; $S wherry kubeconfig'),
+        `read the kubeconfig of ${sshTarget}`,
       );
       const { path, content } = await readUserKubeconfig(cli);
       const merge = (address: ServerAddress) =>
-        mergeRemoteKubeconfig(content, output, { name, target, path, ...address });
+        mergeRemoteKubeconfig(content, output, { name, sshTarget, path, ...address });
       const { address, failure } = await chooseAddress(cli, addresses, (candidate) =>
         connectionTo(cli, path, merge(candidate).file),
       );
@@ -43,7 +43,7 @@ export function define(cli: Cli) {
       await cli.print(`Switched to context "${name}", saved in ${path}.`);
       if (failure !== undefined)
         throw new Error(
-          `cannot reach ${merged.server} from this host: ${failure}\nIf a firewall blocks the port, open a tunnel with "ssh -N -L 6443:127.0.0.1:6443 ${target}" and use --server https://127.0.0.1:6443`,
+          `cannot reach ${merged.server} from this host: ${failure}\nIf a firewall blocks the port, open a tunnel with "ssh -N -L 6443:127.0.0.1:6443 ${sshTarget}" and use --server https://127.0.0.1:6443`,
         );
       await cli.print("The API server is reachable. Try: wherry get nodes");
     });
@@ -69,7 +69,7 @@ function candidateAddresses(target: string, server: string | undefined): ServerA
 
 async function connectionTo({ env }: Cli, path: string, content: Kubeconfig): Promise<ApiConnection> {
   const readText = () => Promise.reject(new Error("the server's kubeconfig refers to a file on the server"));
-  const access = await clusterAccess({ path, content, overrides: {}, readText });
+  const access = await resolveClusterAccess({ path, content, overrides: {}, readText });
   const userAgent = `wherry/${env.version}`;
   return httpConnection({ ...env, access, userAgent, requestTimeoutMs: timeoutMs, warn: () => undefined });
 }
@@ -99,7 +99,7 @@ async function chooseAddress(
     const verifiedConnection = await connect(addressWithFallbackTlsName);
     const host = new URL(verifiedConnection.server).hostname.replace(/^\[|\]$/g, "");
     try {
-      await addCertificateName(verifiedConnection, host);
+      await addCertificateSan(verifiedConnection, host);
     } catch (error) {
       await cli.warn(`Warning: cannot add ${host} to the API server's certificate: ${describeError(error)}`);
       return { address: addressWithFallbackTlsName };

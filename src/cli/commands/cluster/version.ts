@@ -13,19 +13,19 @@ export function define(cli: Cli) {
     .addHelpText("after", "\nExample:\n  wherry version")
     .action(async ({ client, output }) => {
       const { version } = cli.env;
-      let server: unknown;
+      let serverVersion: unknown;
       let failure: unknown;
       if (client !== true) {
         try {
-          server = await (await cli.session()).api.json({ method: "GET", path: "/version" });
+          serverVersion = await (await cli.session()).api.json({ method: "GET", path: "/version" });
         } catch (error) {
           failure = error;
         }
       }
-      const gitVersion = isRecord(server) ? String(server.gitVersion) : undefined;
+      const gitVersion = isRecord(serverVersion) ? String(serverVersion.gitVersion) : undefined;
       const versions = {
         clientVersion: { version, platform: `linux/${processArchitecture()}` },
-        ...(server === undefined ? {} : { serverVersion: server }),
+        ...(serverVersion === undefined ? {} : { serverVersion }),
       };
       if (output === "json") await cli.print(goJson(versions, "  "));
       else if (output === "yaml") await cli.env.terminal.write(goYaml(versions));

@@ -1,5 +1,5 @@
 import { withDependencies } from "../../../additions/compose/selection.ts";
-import { buildArguments } from "../../builds/build_flags.ts";
+import { parseBuildArgs } from "../../builds/build_flags.ts";
 import type { Cli } from "../../cli.ts";
 import { buildAndRecord, builderOption } from "../../compose/builds/builder.ts";
 import { withBaseBuilds } from "../../compose/builds/selection.ts";
@@ -34,18 +34,18 @@ export function define(cli: Cli) {
       const requested = serviceArguments.length > 0 ? serviceArguments : Object.keys(project.services);
       const services = flags.withDependencies ? withDependencies(project, requested) : requested;
       const deployment = await planDeployment(cli, target, project, services, { isLenient: true });
-      const builds = withBaseBuilds(deployment.composed.builds, services).map(({ build, ...service }) => ({
+      const builds = withBaseBuilds(deployment.converted.builds, services).map(({ build, ...service }) => ({
         ...service,
         build: {
           ...build,
-          args: { ...build.args, ...buildArguments(flags.buildArg, project.environment) },
+          args: { ...build.args, ...parseBuildArgs(flags.buildArg, project.environment) },
           no_cache: !flags.cache || build.no_cache,
           pull: flags.pull ?? build.pull,
         },
       }));
       if (builds.length === 0) return cli.warn("warning: no services to build");
       await checkNamespaceIsFree(cli, target);
-      for (const note of deployment.composed.notes.filter((text) => /\.build\b|^the variable /.test(text)))
+      for (const note of deployment.converted.notes.filter((text) => /\.build\b|^the variable /.test(text)))
         await cli.warn(`note: ${note}`);
       await buildAndRecord(cli, deployment, builds, { builder: flags.builder, quietBuild: flags.quiet });
     });

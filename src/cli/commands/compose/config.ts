@@ -10,11 +10,11 @@ import { projectFiles } from "../../compose/files.ts";
 import { composeCommand } from "../../compose/project_flags.ts";
 import { absolutePath } from "../../path.ts";
 
-const onlyResolvedReason = "Wherry prints only the resolved project";
+const unresolvedOutputMessage = "Wherry prints only the resolved project";
 const unsupportedFlags = {
   ...Object.fromEntries(
     ["no-interpolate", "no-normalize", "no-path-resolution", "no-env-resolution", "no-consistency", "variables"].map(
-      (name) => [`--${name}`, onlyResolvedReason],
+      (name) => [`--${name}`, unresolvedOutputMessage],
     ),
   ),
   "--hash <services>": "Wherry compares objects, not hashes. To see what would change, use up --dry-run",
@@ -62,7 +62,7 @@ export function define(cli: Cli) {
       if (flags.quiet) return;
       const canonical = await canonicalForm(project, files, names);
       const { fullProject } = definition;
-      const list = [
+      const requestedLines = [
         flags.services && names,
         flags.volumes && Object.keys(canonical.volumes ?? {}),
         flags.networks && Object.keys(canonical.networks ?? {}),
@@ -77,7 +77,7 @@ export function define(cli: Cli) {
           ? `${JSON.stringify(canonical, null, 2)}\n`
           : stringify(canonical, { version: "1.1", lineWidth: 0, aliasDuplicateObjects: false });
       // Escape "$" as "$$", because the output is itself a Compose file, where "$" starts a variable.
-      const text = list?.map((line) => `${line}\n`).join("") ?? document.replaceAll("$", () => "$$");
+      const text = requestedLines?.map((line) => `${line}\n`).join("") ?? document.replaceAll("$", () => "$$");
       if (flags.output === undefined) return cli.env.terminal.write(text);
       const content = (async function* () {
         yield new TextEncoder().encode(text);

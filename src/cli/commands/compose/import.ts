@@ -171,11 +171,11 @@ async function finishImport(
   containers: readonly DockerContainer[],
   options: ImportOptions,
 ): Promise<void> {
-  const started = await containersStartedSinceCopy(cli, target, record);
+  const restartedContainers = await containersStartedSinceCopy(cli, target, record);
   const cancelHint = `To go back to Docker's data, run: wherry compose import --cancel ${target.name}`;
-  if (started.length > 0)
+  if (restartedContainers.length > 0)
     throw new Error(
-      `${started.join(", ")} ran after the volumes were copied, so both sides may have newer data, and nothing was changed. To keep Wherry's data, stop the containers and run: wherry compose up -d. ${cancelHint}`,
+      `${restartedContainers.join(", ")} ran after the volumes were copied, so both sides may have newer data, and nothing was changed. To keep Wherry's data, stop the containers and run: wherry compose up -d. ${cancelHint}`,
     );
   const { deployment } = await selectServicesToImport(cli, target, containers);
   await startServices(cli, deployment, record, options).catch((error: unknown) => {

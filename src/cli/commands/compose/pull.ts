@@ -34,13 +34,13 @@ export function define(cli: Cli) {
       const project = await definition.enabledProject(serviceArguments);
       const serviceNames = serviceArguments.length > 0 ? serviceArguments : Object.keys(project.services);
       const images: string[] = [];
-      const unbuildableImages = new Set<string>();
+      const pullOnlyImages = new Set<string>();
       for (const name of flags.includeDeps ? withDependencies(project, serviceNames) : serviceNames) {
         const { image, build, pull_policy: policy } = serviceSpec(project, name);
         const skipsPull = policy === "never" || policy === "build" || (build !== undefined && flags.ignoreBuildable);
         if (image !== undefined && !skipsPull) images.push(image);
         else if (!flags.quiet) await reportStep(cli, "Service", name, "Skipped: no image to be pulled");
-        if (image !== undefined && build === undefined) unbuildableImages.add(image);
+        if (image !== undefined && build === undefined) pullOnlyImages.add(image);
       }
       const options = { isQuiet: flags.quiet === true, onlyMissing: flags.policy === "missing" };
       const failedImages = await pullImages(cli, await nodeDockerHosts(cli, flags.to), images, options);
@@ -51,7 +51,6 @@ export function define(cli: Cli) {
       );
       if (buildsReplacedByPull.length > 0 && flags.to === undefined && !options.onlyMissing)
         await recordBuilds((await cli.session()).api, await resolveTarget(cli, definition), buildsReplacedByPull, {});
-      if (!flags.ignorePullFailures && failedImages.some((image) => unbuildableImages.has(image)))
-        throw new ExitError(1);
+      if (!flags.ignorePullFailures && failedImages.some((image) => pullOnlyImages.has(image))) throw new ExitError(1);
     });
 }

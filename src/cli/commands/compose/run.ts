@@ -16,12 +16,12 @@ import { composeCommand } from "../../compose/project_flags.ts";
 import { oneOffPod, oneOffPolicy } from "../../compose/run/pod.ts";
 import { prepareRun } from "../../compose/run/prepare.ts";
 import {
-  awaitStarted,
   createOneOff,
   type OneOffPod,
   removeOneOff,
   runAttached,
   StartError,
+  waitUntilStarted,
 } from "../../compose/run/session.ts";
 import { findTargetFromFiles } from "../../compose/target.ts";
 import { pullOption } from "../../compose/up_images.ts";
@@ -158,7 +158,7 @@ async function supervise(
   });
   let code = 0;
   try {
-    if (attach === undefined) await cli.print((await awaitStarted(cli, oneOff, interrupt.signal)).id);
+    if (attach === undefined) await cli.print((await waitUntilStarted(cli, oneOff, interrupt.signal)).id);
     else code = await runAttached(cli, oneOff, attach, interrupt.signal);
   } catch (error) {
     if (interrupt.signal.aborted || error instanceof StartError || error instanceof BrokenPipe)

@@ -139,11 +139,11 @@ export function define(cli: Cli) {
     const plan = await planDeployment(cli, target, project, services);
     const existingWorkloads = await listObjects(cli, target, workloadKinds);
     const workloadNames = plan.workloads.map(({ name }) => name);
-    const isLeftUnchanged = (name: string) =>
+    const isSkippedByNoRecreate = (name: string) =>
       !flags.recreate && existingWorkloads.some((workload) => workload.name === name);
     const deployment: ComposeDeployment = {
       ...plan,
-      workloads: plan.workloads.filter(({ name }) => !isLeftUnchanged(name)),
+      workloads: plan.workloads.filter(({ name }) => !isSkippedByNoRecreate(name)),
     };
     const declaredNames = Object.keys(target.definition.fullProject.services).map(objectName);
     const orphans = existingWorkloads.filter(({ name }) => !declaredNames.includes(name));
@@ -152,7 +152,7 @@ export function define(cli: Cli) {
     const options = {
       allow: flags.allow,
       // Workloads that --no-recreate skips are not applied, but the services that depend on them still wait for them.
-      awaited: plan.workloads.filter(({ name }) => isLeftUnchanged(name)),
+      unchangedDependencies: plan.workloads.filter(({ name }) => isSkippedByNoRecreate(name)),
       prunes: removesOrphans,
     };
     const workloadsOf = (chosen: readonly string[]) =>
@@ -167,8 +167,8 @@ export function define(cli: Cli) {
         ? await planAnonymousVolumeRenewal(cli, deployment, workloadsWithNewVolumes, flags.allow)
         : undefined;
     const printNotes = async () => {
-      for (const note of plan.composed.notes) await cli.warn(`note: ${note}`);
-      if (cli.flags.namespace === undefined && target.namespace !== plan.composed.dedicatedNamespace)
+      for (const note of plan.converted.notes) await cli.warn(`note: ${note}`);
+      if (cli.flags.namespace === undefined && target.namespace !== plan.converted.dedicatedNamespace)
         await cli.warn(
           `note: the project ${target.name} stays in the namespace ${target.namespace}, which has its data`,
         );
@@ -182,7 +182,7 @@ export function define(cli: Cli) {
     // With --no-recreate, existing workloads are left out of the apply request, so stopped workloads would stay
     // stopped. Resume them separately.
     const stopped = existingWorkloads.filter(
-      ({ name, object }) => workloadNames.includes(name) && isLeftUnchanged(name) && isStopped(object),
+      ({ name, object }) => workloadNames.includes(name) && isSkippedByNoRecreate(name) && isStopped(object),
     );
     const resumeRequest = { action: "resume", workloads: stopped, allow: flags.allow } as const;
     await checkCanStopOrStart(cli, target, resumeRequest);

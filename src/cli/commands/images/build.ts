@@ -2,7 +2,7 @@ import { Command, Option } from "@commander-js/extra-typings";
 import { buildImage } from "../../../additions/builds/client.ts";
 import { maxContextBytes } from "../../../additions/builds/protocol.ts";
 import { formatBytes } from "../../../lib/byte_size.ts";
-import { buildRequestFromFlags } from "../../builds/build_flags.ts";
+import { prepareBuildFromFlags } from "../../builds/build_flags.ts";
 import { archiveWithProgress, showBuildEvent } from "../../builds/show_build.ts";
 import type { Cli } from "../../cli.ts";
 import { collect } from "../../flags.ts";
@@ -31,7 +31,7 @@ export function define(cli: Cli) {
       '\nThe log goes to standard error. The tag is derived from the image\'s content, so it never changes.\n\nExamples:\n  wherry build\n  wherry set image deployment/shop shop="$(wherry build ./shop)"',
     )
     .action(async (directory, { key, output, ...flags }) => {
-      const { spec, context } = await buildRequestFromFlags(cli, directory ?? ".", flags);
+      const { spec, context } = await prepareBuildFromFlags(cli, directory ?? ".", flags);
       const { api, namespace } = await cli.session();
       const built = await buildImage(api, cli.env.clock, {
         namespace,

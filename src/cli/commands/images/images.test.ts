@@ -134,7 +134,7 @@ test.each([
   ["already has that layer", `${blobPathOf("low")}\n${blobPathOf("top")}\n`, [false]],
   ["has that layer with a different compression", `${blobPathOf("top")}\n`, [false, true]],
 ])(
-  "push retries with the base layer only if the node cannot reuse its copy: containerd %s",
+  "push resends the base layer only if the node cannot reuse it (the node's containerd %s)",
   async (_, listing, includesBaseLayerByAttempt) => {
     const { started, commandRunner } = fakeDockers([
       [/^docker image save/, tarOf(ociFiles("shop:2", { amd64: ["low", "top"] }))],

@@ -6,7 +6,7 @@ import { UsageError } from "../../errors.ts";
 import { collect } from "../../flags.ts";
 import { decompress } from "../../images/decompress.ts";
 import { nodeDockerHosts } from "../../images/docker_hosts.ts";
-import { type Daemon, describeDaemon, destinationsOf, loadArchive } from "../../images/load_archive.ts";
+import { type Daemon, destinationsOf, inspectDaemon, loadArchive } from "../../images/load_archive.ts";
 import { withProgress } from "../../images/progress.ts";
 import { absolutePath } from "../../path.ts";
 
@@ -27,7 +27,7 @@ export function define(cli: Cli) {
           throw new Error(`cannot import ${file}: ${describeError(error)}`);
         });
         const daemons: Daemon[] = [];
-        for (const host of await nodeDockerHosts(cli, to)) daemons.push(await describeDaemon(host));
+        for (const host of await nodeDockerHosts(cli, to)) daemons.push(await inspectDaemon(host));
         for (const destination of await destinationsOf(cli, contents, daemons)) {
           const { host, images, architecture } = destination;
           // Send the file as is, even if it is compressed. Repack it only if the archive's manifest must be rewritten

@@ -1,5 +1,5 @@
 import { Command } from "@commander-js/extra-typings";
-import { listKeptImages } from "../../../additions/deploy/releases/ledger.ts";
+import { listRecentReleaseImages } from "../../../additions/deploy/releases/ledger.ts";
 import { readAnyList, readList } from "../../../client/rest/object.ts";
 import { readLines } from "../../../client/rest/watch.ts";
 import { describeError } from "../../../env/log.ts";
@@ -124,7 +124,7 @@ const workloadKinds = [
 async function referencedImages(cli: Cli): Promise<string[]> {
   const { api } = await cli.session();
   const lists = await Promise.all(workloadKinds.map((kind) => readAnyList(api, kind, undefined, {})));
-  const names = new Set(await listKeptImages(api));
+  const names = new Set(await listRecentReleaseImages(api));
   const visit = (value: unknown) => {
     if (Array.isArray(value)) for (const item of value) visit(item);
     else if (isRecord(value))

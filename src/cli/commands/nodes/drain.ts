@@ -8,7 +8,7 @@ import { type Pod, podKind } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { parseLabelSelector } from "../../../kinds/meta/label_selector.ts";
 import { isNamespaceTerminating, isNotFound, StatusError } from "../../../kinds/meta/status_error.ts";
-import { durationText } from "../../../kinds/meta/timestamp.ts";
+import { formatGoDuration } from "../../../kinds/meta/timestamp.ts";
 import type { Cli } from "../../cli.ts";
 import { waitForDeletion } from "../../client/wait_for_object.ts";
 import { ExitError, formatError, UsageError } from "../../errors.ts";
@@ -61,7 +61,7 @@ export function define(cli: Cli) {
         usesEvictionApi: flags.disableEviction !== true,
         deleteOptions: flags.gracePeriod >= 0 ? { gracePeriodSeconds: flags.gracePeriod } : {},
         remainingMs: () => Math.max(0, deadlineMs - clock.monotonicMs()),
-        timeoutText: durationText(flags.timeout),
+        timeoutText: formatGoDuration(flags.timeout),
       };
       const dryRunSuffix = { none: "", client: " (dry run)", server: " (server dry run)" }[flags.dryRun ?? "none"];
       const pendingNodes: string[] = [];

@@ -124,7 +124,7 @@ export function define(cli: Cli) {
       } else {
         const { applyProject } = await import("../../compose/apply.ts");
         const options = {
-          isDry: dryRun !== "none",
+          isDryRun: dryRun !== "none",
           shouldBuild: flags.build === true,
           allow: flags.allow,
           plainManifests: manifests,

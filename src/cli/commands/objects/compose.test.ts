@@ -179,7 +179,7 @@ test("commands fail if COMPOSE_PROJECT_NAME differs from the name under which th
   expect(JSON.stringify([...clusterWithProject.stored])).toBe(before);
 });
 
-test("a service keeps the Recreate strategy while its image's VOLUME still has a PVC", async () => {
+test("a service keeps the Recreate strategy as long as a PVC exists for a VOLUME path of its image", async () => {
   const record = { namespace: "default", project: "shop", service: "db", slot: "s", path: "/var/lib/db", node: "n1" };
   const annotations = { "compose.wherry.io/image-volume": JSON.stringify({ ...record, dockerVolume: "v" }) };
   const { respond } = fakeApiServer({

@@ -61,7 +61,7 @@ export function define(cli: Cli) {
         );
       if (force === true && flags.gracePeriod > 0)
         throw new UsageError("--force and --grace-period greater than 0 cannot be specified together");
-      const grace = now === true ? 1 : force === true ? 0 : flags.gracePeriod;
+      const graceSeconds = now === true ? 1 : force === true ? 0 : flags.gracePeriod;
       if (force === true)
         await cli.warn(
           "Warning: Immediate deletion does not wait for confirmation that the running resource has been terminated. The resource may continue to run on the cluster indefinitely.",
@@ -72,8 +72,8 @@ export function define(cli: Cli) {
       const onPlanned = (deployment: ComposeDeployment) => {
         project = deployment;
       };
-      const compose = { profiles: ["*"], isLenient: true, onPlanned };
-      const targets = await selectObjects(cli, args, "delete", { ...flags, compose });
+      const composeOptions = { profiles: ["*"], isLenient: true, onPlanned };
+      const targets = await selectObjects(cli, args, "delete", { ...flags, compose: composeOptions });
       const printOptions = { output: flags.output, force: force === true, dryRun };
       let projectExisted = false;
       if (project !== undefined) {
@@ -92,7 +92,7 @@ export function define(cli: Cli) {
         const { deleteProject } = await import("../../compose/delete.ts");
         projectExisted = await deleteProject(cli, project, {
           ...{ volumes: flags.volumes, allow: flags.allow, isDryRun: dryRun !== "none", timeoutMs: flags.timeout },
-          graceSeconds: grace < 0 ? undefined : grace,
+          graceSeconds: graceSeconds < 0 ? undefined : graceSeconds,
           printDeleted: async ({ apiVersion, kind: kindName, namespace, name }) => {
             const kind = cli.kinds.byKind(apiVersion, kindName);
             if (kind !== undefined) await printDeleted(cli, { kind, namespace, name }, printOptions);
@@ -106,7 +106,7 @@ export function define(cli: Cli) {
       const deleted: { readonly target: SelectedObject; readonly uid: string }[] = [];
       for (const target of targets) {
         try {
-          const uid = await deleteObject(cli, target, { grace, cascade: flags.cascade, dryRun });
+          const uid = await deleteObject(cli, target, { grace: graceSeconds, cascade: flags.cascade, dryRun });
           await printDeleted(cli, target, printOptions);
           deleted.push({ target, uid });
         } catch (error) {

@@ -5,7 +5,7 @@ import { type AnyObject, anyObject, withoutManagedFields } from "../../../client
 import { sameValue } from "../../../kinds/machinery/equality.ts";
 import { qualifiedResource, StatusError } from "../../../kinds/meta/status_error.ts";
 import { isRecord } from "../../../lib/record.ts";
-import { yamlDocuments } from "../../../lib/yaml/documents.ts";
+import { parseYamlDocuments } from "../../../lib/yaml/documents.ts";
 import { goYaml } from "../../../lib/yaml/go_yaml.ts";
 import type { Cli } from "../../cli.ts";
 import { ExitError } from "../../errors.ts";
@@ -71,7 +71,7 @@ async function editObject(
       return cli.warn(`Edit cancelled, ${content === text ? "no changes made" : "saved file was empty"}.`);
     }
     text = content;
-    const [document] = await yamlDocuments(content);
+    const [document] = await parseYamlDocuments(content);
     if (document === undefined || "problem" in document || !isRecord(document.value)) {
       const problem = document !== undefined && "problem" in document ? document.problem : "it is not an object";
       failure = `The edited file had a syntax error: ${problem}`;
@@ -80,7 +80,7 @@ async function editObject(
       continue;
     }
     const desired = anyObject(document.value);
-    if (!sameValue(identity(desired), identity(original)))
+    if (!sameValue(identifyingFields(desired), identifyingFields(original)))
       return abort("At least one of apiVersion, kind and name was changed");
     const patch = threeWayPatch(original, desired, original, kind.schema);
     if (patch === undefined) {
@@ -111,6 +111,6 @@ async function editObject(
   }
 }
 
-function identity({ apiVersion, kind, metadata }: AnyObject): readonly unknown[] {
+function identifyingFields({ apiVersion, kind, metadata }: AnyObject): readonly unknown[] {
   return [apiVersion, kind, metadata?.name, metadata?.namespace];
 }

@@ -8,7 +8,7 @@ import {
   outputOption,
   selectorOption,
 } from "../../flags.ts";
-import { metadataChange, parseMetadataChanges } from "../../objects/metadata_patch.ts";
+import { buildMetadataPatch, parseMetadataChanges } from "../../objects/metadata_patch.ts";
 import { patchEach, splitChanges } from "../../objects/patch_each.ts";
 
 export function define(cli: Cli) {
@@ -30,7 +30,7 @@ export function define(cli: Cli) {
         flags.filename === undefined ? splitChanges(args) : { targets: [], changes: [...args] };
       const labelChanges = parseMetadataChanges(changes);
       await patchEach(cli, targets, "label", flags, "kubectl-label", (object) =>
-        metadataChange(object, "labels", labelChanges, flags.overwrite === true),
+        buildMetadataPatch(object, "labels", labelChanges, flags.overwrite === true),
       );
     });
 }

@@ -116,7 +116,7 @@ describe("create", () => {
     expect(requests[0]?.body).toMatchObject({ data: { p: "w6k=" } });
   });
 
-  test("--dry-run=client -o yaml prints empty fields for objects built from flags, but not for objects from files", async () => {
+  test('--dry-run=client -o yaml adds empty fields such as "status: {}" only to objects that are built from flags', async () => {
     const dryRunOutput = async (...argv: string[]) => (await wherry([...argv, "--dry-run=client", "-o", "yaml"])).out;
     expect(await dryRunOutput("create", "ns", "x")).toBe(
       "apiVersion: v1\nkind: Namespace\nmetadata:\n  name: x\nspec: {}\nstatus: {}\n",
@@ -176,14 +176,14 @@ describe("create", () => {
 
 describe("run and expose", () => {
   test("arguments after -- become the container's args, or its command with --command", async () => {
-    const container = async (...flags: string[]) => {
+    const createdPod = async (...flags: string[]) => {
       const { requests } = await wherry(["run", "a", "--image=busybox", ...flags, "--", "sleep", "-x", "5"], {
         respond: echo,
       });
       return requests[0]?.body;
     };
-    expect(await container()).toMatchObject({ spec: { containers: [{ args: ["sleep", "-x", "5"] }] } });
-    expect(await container("--command")).toMatchObject({ spec: { containers: [{ command: ["sleep", "-x", "5"] }] } });
+    expect(await createdPod()).toMatchObject({ spec: { containers: [{ args: ["sleep", "-x", "5"] }] } });
+    expect(await createdPod("--command")).toMatchObject({ spec: { containers: [{ command: ["sleep", "-x", "5"] }] } });
   });
 
   test("--expose prints two YAML documents, and an invalid image name is rejected", async () => {
@@ -544,9 +544,9 @@ describe("patch", () => {
       "-o",
       "jsonpath={.data.b}",
     ];
-    const dryRunOutput = await wherry(dryRunArgs, { respond });
-    expect(dryRunOutput.out).toBe("2");
-    expect(dryRunOutput.requests[1]?.path).toContain("dryRun=All");
+    const dryRunResult = await wherry(dryRunArgs, { respond });
+    expect(dryRunResult.out).toBe("2");
+    expect(dryRunResult.requests[1]?.path).toContain("dryRun=All");
   });
 
   test("--local applies each patch type to a file without contacting the server", async () => {

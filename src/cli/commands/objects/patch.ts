@@ -1,6 +1,6 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import { sameValue } from "../../../kinds/machinery/equality.ts";
-import { yamlDocuments } from "../../../lib/yaml/documents.ts";
+import { parseYamlDocuments } from "../../../lib/yaml/documents.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { collect, dryRunOption, outputOption } from "../../flags.ts";
@@ -72,7 +72,7 @@ async function patchOf(
       ? patch
       : new TextDecoder().decode(await readUserFile(cli.env.disk, absolutePath(cli.env.workingDirectory, patchFile)));
   if (!text) throw new UsageError("must specify --patch or --patch-file containing the contents of the patch");
-  const [document] = await yamlDocuments(text);
+  const [document] = await parseYamlDocuments(text);
   if (document === undefined || "problem" in document)
     throw new UsageError(`unable to parse ${JSON.stringify(text)}: ${document?.problem ?? "it is empty"}`);
   return document.value;

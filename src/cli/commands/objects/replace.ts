@@ -80,7 +80,7 @@ export function define(cli: Cli) {
         const replaced =
           dryRun === "client"
             ? object
-            : await put(cli, { ...manifest, object }, flags.subresource, {
+            : await putObject(cli, { ...manifest, object }, flags.subresource, {
                 ...writeParams,
                 dryRun: dryRun === "server" ? "All" : undefined,
               });
@@ -90,7 +90,7 @@ export function define(cli: Cli) {
 }
 
 /** Replaces the object. If the manifest has no resourceVersion, uses the live object's resourceVersion. */
-async function put(
+async function putObject(
   cli: Cli,
   { kind, namespace, name, object }: Manifest,
   subresource: string | undefined,

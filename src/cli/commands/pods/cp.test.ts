@@ -73,14 +73,14 @@ function fakeContainer(directories: readonly string[], output: readonly Uint8Arr
       messages: (async function* () {
         await stdinClosed;
         for (const chunk of command[0] === "test" ? [] : output) yield Uint8Array.of(1, ...chunk);
-        yield Uint8Array.of(3, ...bytes(JSON.stringify(code === 0 ? { status: "Success" } : failure(code))));
+        yield Uint8Array.of(3, ...bytes(JSON.stringify(code === 0 ? { status: "Success" } : nonZeroExitStatus(code))));
       })(),
       close: () => undefined,
     };
   };
   return { commands, stdin, webSocket };
 }
-const failure = (code: number) => ({
+const nonZeroExitStatus = (code: number) => ({
   status: "Failure",
   reason: "NonZeroExitCode",
   details: { causes: [{ reason: "ExitCode", message: String(code) }] },
@@ -102,7 +102,7 @@ const tarEntry = (path: string, text: string) => [
 ];
 
 describe("cp", () => {
-  test("copies into an existing destination directory, and otherwise treats the destination as the copy's name", async () => {
+  test("copies into the destination if it is a directory, and otherwise creates the copy at the destination path", async () => {
     const { files: localFiles } = fakeFiles();
     const withDirectory = fakeContainer(["/srv"]);
     const result = await wherry(["cp", "ship", "web:/srv"], {

@@ -2,7 +2,7 @@ import { Command } from "@commander-js/extra-typings";
 import { bodyChunks } from "../../../env/http.ts";
 import type { LocalFiles } from "../../../env/local_files.ts";
 import type { Terminal } from "../../../env/terminal.ts";
-import { type ReadEntry, readTar, TruncatedArchive, tarEnd, tarHeader, tarPadding } from "../../../lib/tar.ts";
+import { readTar, type StreamedTarEntry, TruncatedArchive, tarEnd, tarHeader, tarPadding } from "../../../lib/tar.ts";
 import type { Cli } from "../../cli.ts";
 import { ExitError, UsageError } from "../../errors.ts";
 import { absolutePath, baseName, directoryOf } from "../../path.ts";
@@ -120,7 +120,7 @@ export async function copyIn(
 /**
  * An archive entry. `relativeParts` is its path relative to the copied directory, split at "/". It never contains "..".
  */
-export type CopiedEntry = ReadEntry & {
+export type CopiedEntry = StreamedTarEntry & {
   readonly relativeParts: readonly string[];
   /** The `relativeParts` of the earlier entry that this entry links to. Set only for hard links. */
   readonly hardLinkTarget?: readonly string[];

@@ -121,10 +121,8 @@ async function sourcesOf(
   const { initContainers = [], containers } = pod.spec;
   if (allContainers) return [...initContainers, ...containers].map(({ name }) => ({ pod, container: name }));
   const container = chooseContainer(pod, containerName);
-  const allContainerNames = [...containers, ...initContainers.map(({ name }) => ({ name: `${name} (init)` }))];
-  if (containerName === undefined && allContainerNames.length > 1 && !quiet)
-    await cli.warn(
-      `Defaulted container "${container}" out of: ${allContainerNames.map(({ name }) => name).join(", ")}`,
-    );
+  const listedContainers = [...containers, ...initContainers.map(({ name }) => ({ name: `${name} (init)` }))];
+  if (containerName === undefined && listedContainers.length > 1 && !quiet)
+    await cli.warn(`Defaulted container "${container}" out of: ${listedContainers.map(({ name }) => name).join(", ")}`);
   return [{ pod, container }];
 }

@@ -51,28 +51,28 @@ export function define(cli: Cli) {
       await patchEach(cli, targets, "set env", flags, "kubectl-set", async (object, kind) => {
         const { name = "" } = object.metadata ?? {};
         const containers = selectContainers(object, kind, flags.containers);
-        const notes =
+        const outputLines =
           containers.length === 0
             ? [`Warning: ${kind.kind}/${name} does not have any containers matching "${flags.containers}"`]
             : [];
         if (list === true) {
           const warnings: string[] = [];
           for (const container of containers) {
-            notes.push(`# ${kind.kind} ${name}, container ${container.name}`);
+            outputLines.push(`# ${kind.kind} ${name}, container ${container.name}`);
             const unresolved: string[] = [];
             for (const variable of container.env ?? [])
               try {
                 const value = await resolver?.valueOf(variable, container, object);
-                notes.push(value === undefined ? variableText(variable) : `${variable.name}=${value}`);
+                outputLines.push(value === undefined ? variableText(variable) : `${variable.name}=${value}`);
               } catch (error) {
                 if (!(error instanceof UnresolvedVariableError)) throw error;
-                notes.push(variableText(variable));
+                outputLines.push(variableText(variable));
                 unresolved.push(`error retrieving reference for ${variable.name}: ${error.message}`);
               }
             warnings.push(...unresolved.sort());
           }
           // --list changes nothing, so return an empty patch.
-          return { ...containersPatch(object, kind, [], ""), notes, warnings };
+          return { ...containersPatch(object, kind, [], ""), notes: outputLines, warnings };
         }
         const updatedContainers = containers.map((container) => {
           const { env = [] } = container;
@@ -88,7 +88,7 @@ export function define(cli: Cli) {
             env: [...updatedEntries, ...addedEntries].filter((entry) => !toRemove.has(entry.name)),
           };
         });
-        return { ...containersPatch(object, kind, updatedContainers, "env updated"), notes };
+        return { ...containersPatch(object, kind, updatedContainers, "env updated"), notes: outputLines };
       });
     });
 }
@@ -133,9 +133,9 @@ async function variablesFrom(
   const variables: Variable[] = [];
   for (const key of Object.keys(isRecord(data) ? data : {}).sort()) {
     if (selectedKeys !== undefined && !selectedKeys.includes(key)) continue;
-    const variable = key.toUpperCase().replace(/[^A-Z0-9_]/g, "_");
-    if (variable !== key) await cli.warn(`Warning: key ${key} transferred to ${variable}`);
-    variables.push({ name: prefix + variable, valueFrom: { [refField]: { name, key } } });
+    const variableName = key.toUpperCase().replace(/[^A-Z0-9_]/g, "_");
+    if (variableName !== key) await cli.warn(`Warning: key ${key} transferred to ${variableName}`);
+    variables.push({ name: prefix + variableName, valueFrom: { [refField]: { name, key } } });
   }
   return variables;
 }

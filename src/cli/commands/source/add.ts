@@ -3,10 +3,10 @@ import { type NewSource, SourceType } from "../../../additions/sources/source.ts
 import type { Cli } from "../../cli.ts";
 import { rejectEmptyNamespace } from "../../global_flags.ts";
 import { callSourceApi, waitAndReportSync } from "../../sources/source_api.ts";
-import { commandWithSettings, settingsFromFlags } from "../../sources/source_flags.ts";
+import { commandWithSettingFlags, settingsFromFlags } from "../../sources/source_flags.ts";
 
 export function define(cli: Cli) {
-  return commandWithSettings()
+  return commandWithSettingFlags()
     .description("Build and deploy the Compose file, Dockerfile or manifests in a Git repository, and every later push")
     .argument("<url>", "Clone URL: https://HOST/PATH, USER@HOST:PATH, or an ssh://, git:// or http:// URL")
     .option("--name <name>", "Name of the source (default: the name of the repository)")

@@ -1,7 +1,7 @@
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { callSourceApi, waitAndReportSync } from "../../sources/source_api.ts";
-import { commandWithSettings, settingsFromFlags } from "../../sources/source_flags.ts";
+import { commandWithSettingFlags, settingsFromFlags } from "../../sources/source_flags.ts";
 
 /**
  * The settings of a Git source that do not affect what is deployed. They take effect even if a commit is waiting for
@@ -16,7 +16,7 @@ const nonDeploymentSettings: readonly string[] = [
 ];
 
 export function define(cli: Cli) {
-  return commandWithSettings()
+  return commandWithSettingFlags()
     .description("Change a source's URL, settings, variables or credentials, and apply it again")
     .argument("<name>", "Name of the source")
     .option("--url <url>", "New clone URL of the repository")

@@ -29,13 +29,17 @@ export function define(cli: Cli) {
         );
       }
       const report = (line: string) => void cli.print(line);
-      const { claims, keptAs, replicationProblem } = await rollBack(cluster, claim, snapshot, {
+      const {
+        claims,
+        keptAs: replacedDataSnapshot,
+        replicationProblem,
+      } = await rollBack(cluster, claim, snapshot, {
         force,
         allowMixed,
         report,
       });
       for (const each of claims) await cli.print(`claim "${each}" rolled back to snapshot "${snapshot}"`);
-      await cli.print(`The replaced data is kept as snapshot "${keptAs}" until you delete it.`);
+      await cli.print(`The replaced data is kept as snapshot "${replacedDataSnapshot}" until you delete it.`);
       if (replicationProblem !== undefined)
         await cli.warn(
           `Warning: a failover would undo the rollback until the standby has the result: ${replicationProblem}`,

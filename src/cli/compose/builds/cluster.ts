@@ -15,7 +15,7 @@ import type { ComposeDeployment } from "../deployment.ts";
 /** Runs `builds` in the cluster. With `isQuiet`, the build log is printed only if a build fails. */
 export async function buildInCluster(
   cli: Cli,
-  { bundle, composed, images }: ComposeDeployment,
+  { bundle, converted, images }: ComposeDeployment,
   builds: readonly ServiceBuild[],
   isQuiet = false,
 ): Promise<BuiltServices> {
@@ -25,7 +25,7 @@ export async function buildInCluster(
   try {
     return await buildServices(await deployContext(cli), {
       bundle,
-      builds: [...builds, ...composed.builds.filter(({ service }) => Object.hasOwn(existingImages, service))],
+      builds: [...builds, ...converted.builds.filter(({ service }) => Object.hasOwn(existingImages, service))],
       existingImages,
       files: diskBuildFiles(cli),
       archiveOf: ({ context }) => (isQuiet ? context.archive() : archiveWithProgress(cli, context)),

@@ -6,7 +6,7 @@ import { servicePrefix } from "../../../additions/deploy/builds/prepare.ts";
 import { goArchitecture } from "../../../lib/images/platform.ts";
 import type { Cli } from "../../cli.ts";
 import { type DockerHost, nodeDockerHosts, shellDockerHost } from "../../images/docker_hosts.ts";
-import { describeDaemon } from "../../images/load_archive.ts";
+import { inspectDaemon } from "../../images/load_archive.ts";
 import { type PushResult, pushImage } from "../../images/push_image.ts";
 import { shellQuote } from "../../ssh.ts";
 import { dockerHostsIfAllReachable, dockerOutput } from "../node_images.ts";
@@ -19,7 +19,7 @@ async function platformFlags(cli: Cli, nodes: readonly DockerHost[]): Promise<st
   if (nodes.length === 0 || cli.env.environment.DOCKER_DEFAULT_PLATFORM) return [];
   const architectures: string[] = [];
   for (const host of [shellDockerHost(cli), ...nodes])
-    architectures.push(goArchitecture((await describeDaemon(host)).architecture));
+    architectures.push(goArchitecture((await inspectDaemon(host)).architecture));
   const [local = "", ...nodeArchitectures] = architectures;
   return nodeArchitectures.includes(local) ? [] : ["--platform", `linux/${nodeArchitectures[0]}`];
 }
@@ -79,20 +79,21 @@ export async function buildWithLocalDocker(
   builds: readonly ServiceBuild[],
   isQuiet = false,
 ): Promise<ReadonlyMap<string, PushResult>> {
-  const built = new Map<string, PushResult>();
+  const pushResultsByImage = new Map<string, PushResult>();
   const hosts = builds.length === 0 ? [] : await nodeDockerHosts(cli);
   const commonFlags = [...(await platformFlags(cli, hosts)), ...(isQuiet ? ["--quiet"] : [])];
   for (const serviceBuild of builds) {
     const { image, build } = serviceBuild;
     const argv = ["docker", "build", "--tag", image, ...commonFlags, ...dockerArguments(cli, serviceBuild, builds)];
-    const input = build.dockerfile_inline === undefined ? "" : `printf %s ${shellQuote(build.dockerfile_inline)} | `;
+    const dockerfilePipe =
+      build.dockerfile_inline === undefined ? "" : `printf %s ${shellQuote(build.dockerfile_inline)} | `;
     // Disable build attestations. They differ in every build, so an unchanged image would get a new ID in Docker's
     // containerd image store.
     const hasUserAttestationSetting = cli.env.environment.BUILDX_NO_DEFAULT_ATTESTATIONS !== undefined;
     const prefix = hasUserAttestationSetting ? "" : "BUILDX_NO_DEFAULT_ATTESTATIONS=1 ";
-    const code = await cli.env.hostInspector.run(input + prefix + argv.map(shellQuote).join(" "));
+    const code = await cli.env.hostInspector.run(dockerfilePipe + prefix + argv.map(shellQuote).join(" "));
     if (code !== 0) throw new Error(`cannot build ${image}: docker build exited with code ${code}`);
-    built.set(image, await pushImage(cli, image, hosts));
+    pushResultsByImage.set(image, await pushImage(cli, image, hosts));
   }
-  return built;
+  return pushResultsByImage;
 }

@@ -103,7 +103,7 @@ export async function checkSettings(
   cli: Cli,
   project: Project,
   containers: readonly DockerContainer[],
-  wasImported: boolean,
+  hasEarlierImport: boolean,
   { problems, hazards }: Findings,
 ) {
   const remedy = 'Export the variables that it was started with, use --env-file, or run "docker compose up -d" first';
@@ -126,7 +126,7 @@ export async function checkSettings(
     const imageConfig = DockerConfig.parse(JSON.parse(text) ?? {});
     // After an earlier import, ignore the restart policy, because an import sets it to "no" on the original containers.
     for (const { key, values } of differencesOf(project, spec, container, imageConfig))
-      if (key !== "restart" || !wasImported)
+      if (key !== "restart" || !hasEarlierImport)
         hazards.push({
           id: `changed:${objectName(service)}:${key}`,
           text: `${name} differs from the files in ${key}${values ? ` (it has ${values.running}, and the files give ${values.file})` : ""}. ${remedy}`,
@@ -280,7 +280,7 @@ export async function checkVolumes(
 
 export async function checkClaims(
   cli: Cli,
-  { target, composed }: ComposeDeployment,
+  { target, converted }: ComposeDeployment,
   copies: readonly SizedVolumeCopy[],
   composeVolumes: ReturnType<typeof namedVolumes>,
   { problems }: Findings,
@@ -294,8 +294,8 @@ export async function checkClaims(
     if (!("claim" in to)) continue;
     const { isExternal, size = "10g" } = composeVolumes.find((item) => item.to.claim === to.claim) ?? {};
     // Omit the project label on an external volume, so that `down -v` does not delete it.
-    const labels = isExternal ? {} : { [composeProjectLabel]: composed.project };
-    const claim = composed.objects.find(
+    const labels = isExternal ? {} : { [composeProjectLabel]: converted.project };
+    const claim = converted.objects.find(
       ({ kind, metadata }) => kind === "PersistentVolumeClaim" && metadata.name === to.claim,
     ) ?? {
       apiVersion: "v1",

@@ -185,7 +185,7 @@ export async function checkNotWrittenByDocker(
   }
 }
 
-const startAttempts = 15;
+const maxStartAttempts = 15;
 
 /**
  * Starts a Docker container. Retries on failure, because Wherry's proxy keeps a port bound for a moment after its
@@ -196,7 +196,7 @@ export async function startContainer(cli: Cli, { id, name }: Pick<DockerContaine
     try {
       return void (await runProgram(cli, `start ${name}`, "docker", "start", id));
     } catch (error) {
-      if (attempt === startAttempts) throw error;
+      if (attempt === maxStartAttempts) throw error;
       await sleep(cli.env.clock, 1000);
     }
 }

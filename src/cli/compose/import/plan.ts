@@ -59,15 +59,15 @@ export async function selectServicesToImport(
   projectContainers: readonly DockerContainer[],
 ) {
   const { fullProject, enabledProject: loadEnabledProject } = target.definition;
-  const ownContainers = projectContainers.filter(
+  const serviceContainers = projectContainers.filter(
     ({ service, isOneOff }) => !isOneOff && service in fullProject.services,
   );
   // Skip stopped services of optional profiles: such a service may be a one-time task, like a database reset, that must
   // not run again.
   const defaultServices = (await loadEnabledProject()).services;
-  const activeContainers = ownContainers.filter(
+  const activeContainers = serviceContainers.filter(
     ({ service }) =>
-      service in defaultServices || ownContainers.some((item) => item.service === service && item.isRunning),
+      service in defaultServices || serviceContainers.some((item) => item.service === service && item.isRunning),
   );
   const byService = Map.groupBy(activeContainers, ({ service }) => service);
   const enabledProject = await loadEnabledProject([...byService.keys()]);
@@ -80,7 +80,7 @@ export async function selectServicesToImport(
     project,
     activeContainers.length > 0 ? [...byService.keys()] : Object.keys(project.services),
   );
-  const containers = services.flatMap((name) => ownContainers.filter(({ service }) => service === name));
+  const containers = services.flatMap((name) => serviceContainers.filter(({ service }) => service === name));
   return {
     project,
     services,
@@ -103,7 +103,7 @@ export async function planImport(
     projectContainers,
   );
   const workloads = deployment.workloads.map(({ object }) => object);
-  const findings: Findings = { problems: [], hazards: [], notes: [...deployment.composed.notes] };
+  const findings: Findings = { problems: [], hazards: [], notes: [...deployment.converted.notes] };
   const { problems, notes } = findings;
   for (const { name, isOneOff } of projectContainers.filter((item) => item.isRunning && !containers.includes(item)))
     problems.push(
@@ -161,7 +161,7 @@ export async function planImport(
     );
   // The PVCs for external volumes do not exist yet, so checkDeployment reports a risk of data loss. Allow that hazard,
   // because the import creates these PVCs.
-  const allowedHazardIds = deployment.composed.services.flatMap(({ name, mounts }) =>
+  const allowedHazardIds = deployment.converted.services.flatMap(({ name, mounts }) =>
     mounts
       .filter(
         ({ backing }) =>
@@ -174,8 +174,8 @@ export async function planImport(
   await checkDeployment(cli, deployment, { allow: [...(allow ?? []), ...allowedHazardIds] });
 
   const isHealthy = (name: string) => {
-    const ownContainers = containers.filter(({ service }) => objectName(service) === name);
-    return ownContainers.every((item) => item.isHealthy);
+    const serviceContainers = containers.filter(({ service }) => objectName(service) === name);
+    return serviceContainers.every((item) => item.isHealthy);
   };
   const healthyWorkloads = workloads
     .filter((item) => serviceNamesIn(item).every(isHealthy))

@@ -7,7 +7,7 @@ import {
   importRecordName,
   importRecordPath,
   parseImportRecord,
-  rejectDuringImport,
+  throwIfImportInProgress,
 } from "../../../additions/deploy/compose/import_record.ts";
 import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { findObject } from "../../../client/rest/object.ts";
@@ -61,5 +61,5 @@ export class ImportRecordStore {
 
 /** Throws if an import is in progress, because a service must not start on a partially copied volume. */
 export async function checkNoImportInProgress(cli: Cli, target: TargetProject): Promise<void> {
-  await rejectDuringImport((await cli.session()).api, target);
+  await throwIfImportInProgress((await cli.session()).api, target);
 }

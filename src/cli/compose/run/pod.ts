@@ -3,7 +3,7 @@
 import { escapeVariableReferences } from "../../../additions/compose/environment.ts";
 import type { PortSpec } from "../../../additions/compose/service_spec.ts";
 import { podTemplateOf } from "../../../additions/deploy/plan/usage.ts";
-import { oneOffCopyLabel, oneOffLabel } from "../../../additions/wherry_api/deploy/compose_label.ts";
+import { oneOffLabel, runsServiceCommandLabel } from "../../../additions/wherry_api/deploy/compose_label.ts";
 import { composeSettingsAnnotation, composeSettingsOf } from "../../../additions/wherry_api/deploy/compose_settings.ts";
 import { composeServiceLabel } from "../../../additions/wherry_api/storage/image_volumes.ts";
 import type { AnyObject } from "../../../client/rest/object.ts";
@@ -107,7 +107,7 @@ export function oneOffPod(workload: AnyObject, service: string, overrides: Overr
         ...labels,
         [oneOffLabel]: service,
         [runLabel]: overrides.name,
-        ...(runsServiceCommand ? { [oneOffCopyLabel]: "true" } : {}),
+        ...(runsServiceCommand ? { [runsServiceCommandLabel]: "true" } : {}),
       },
       annotations: {
         ...(isRecord(annotations) ? annotations : {}),

@@ -96,7 +96,7 @@ async function planRun(cli: Cli, fullDeployment: ComposeDeployment, request: Run
   const hazards = plan.hazards.filter(
     ({ kind, id }) => kind !== "restriction" && (request.runsDefaultCommand || id !== `writer:${name}:run`),
   );
-  const mounts = fullDeployment.composed.services.find((item) => item.name === name)?.mounts ?? [];
+  const mounts = fullDeployment.converted.services.find((item) => item.name === name)?.mounts ?? [];
   const writableMount = mounts.find(({ isWritable, identity }) => isWritable && identity?.type !== "anonymous");
   const isRunning = async () =>
     (await listContainers(cli, target)).some((item) => item.name === name && item.state === "running");
@@ -131,7 +131,7 @@ async function planRun(cli: Cli, fullDeployment: ComposeDeployment, request: Run
     ...(plan.record?.services ?? []),
   ].flatMap((item): readonly RecordedMount[] => item.mounts);
   const requestedMounts = request.volumes.map((volume) => extraMount(project, knownMounts, node, volume));
-  const declaredMounts = fullDeployment.composed.services.flatMap((item) => item.mounts);
+  const declaredMounts = fullDeployment.converted.services.flatMap((item) => item.mounts);
   const extraClaims = request.volumes.flatMap((volume) => claimNameOf(project, declaredMounts, volume) ?? []);
 
   const workloads = fullDeployment.workloads.filter((item) => item !== serviceWorkload);

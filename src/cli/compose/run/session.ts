@@ -90,7 +90,7 @@ async function pollDuringStartup<T>(
   }
 }
 
-export const awaitStarted = (cli: Cli, oneOff: OneOffPod, signal: AbortSignal) =>
+export const waitUntilStarted = (cli: Cli, oneOff: OneOffPod, signal: AbortSignal) =>
   pollDuringStartup(cli, oneOff, signal, async (container) => (container.state === "created" ? undefined : container));
 
 /**
@@ -140,7 +140,7 @@ export async function runAttached(cli: Cli, oneOff: OneOffPod, options: StreamOp
     await cli.warn(
       `warning: the container started before this command was attached, as it does on a node of an earlier release. Its complete output is in: wherry logs ${oneOff.name} -n ${oneOff.namespace}`,
     );
-  const started = awaitStarted(cli, oneOff, signal);
+  const started = waitUntilStarted(cli, oneOff, signal);
   if (connection === undefined) await printLog(cli, oneOff);
   else {
     // Send the terminal size after the start, because Docker can only resize a running container's terminal.

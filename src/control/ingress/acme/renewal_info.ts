@@ -19,7 +19,7 @@ export interface RenewalAdvice {
 }
 
 const hourMs = 3_600_000;
-const never = Number.POSITIVE_INFINITY;
+const neverMs = Number.POSITIVE_INFINITY;
 
 /** Fetches the CA's renewal advice, and caches it for the duration of the CA's Retry-After header. */
 export class RenewalAdvisor {
@@ -36,11 +36,15 @@ export class RenewalAdvisor {
   async advice(certificatePem: string): Promise<RenewalAdvice> {
     const nowMs = this.#clock.now();
     const id = certificateId(certificatePem);
-    if (id === undefined) return { result: "unsupported", renewAtMs: never, nextCheckAtMs: never };
+    if (id === undefined) return { result: "unsupported", renewAtMs: neverMs, nextCheckAtMs: neverMs };
     const cached = this.#cache.get(id);
     if (cached !== undefined && cached.nextCheckAtMs > nowMs) return cached;
     const advice = await this.#fetch(id, nowMs).catch(
-      (): RenewalAdvice => ({ result: "failed", renewAtMs: cached?.renewAtMs ?? never, nextCheckAtMs: nowMs + hourMs }),
+      (): RenewalAdvice => ({
+        result: "failed",
+        renewAtMs: cached?.renewAtMs ?? neverMs,
+        nextCheckAtMs: nowMs + hourMs,
+      }),
     );
     for (const [cachedId, { nextCheckAtMs }] of this.#cache)
       if (nextCheckAtMs < nowMs - 24 * hourMs) this.#cache.delete(cachedId);
@@ -55,11 +59,11 @@ export class RenewalAdvisor {
   ignoreAdviceForFirstHour(certificatePem: string): void {
     const id = certificateId(certificatePem);
     if (id !== undefined)
-      this.#cache.set(id, { result: "window", renewAtMs: never, nextCheckAtMs: this.#clock.now() + hourMs });
+      this.#cache.set(id, { result: "window", renewAtMs: neverMs, nextCheckAtMs: this.#clock.now() + hourMs });
   }
 
   async #fetch(id: string, nowMs: number): Promise<RenewalAdvice> {
-    const withoutWindow = { renewAtMs: never, nextCheckAtMs: nowMs + 6 * hourMs };
+    const withoutWindow = { renewAtMs: neverMs, nextCheckAtMs: nowMs + 6 * hourMs };
     const { renewalInfo } = await this.#session.directory();
     if (renewalInfo === undefined) return { result: "unsupported", ...withoutWindow };
     try {

@@ -146,7 +146,7 @@ describe("a CronJob", () => {
     });
   });
 
-  test("follows its time zone after a jump of the host's clock", async () => {
+  test("still runs at the scheduled time in its time zone after the host's clock jumps", async () => {
     await withCronJob({ schedule: "0 2 * * *", timeZone: "Asia/Tokyo" }, 5000, async (cluster) => {
       cluster.clock.jumpWallClock(17 * 60 * minuteMs);
       await cluster.clock.advance(2 * minuteMs);

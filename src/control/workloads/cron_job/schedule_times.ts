@@ -11,10 +11,10 @@ const dayMs = 24 * 60 * minuteMs;
 export function nextScheduledTime(times: Schedule["times"], afterMs: number, timeZone: string): number | undefined {
   if ("everyMs" in times) return Math.floor(afterMs / 1000) * 1000 + times.everyMs;
   const offsetAt = offsetLookup(timeZone);
-  const wallMs = afterMs + offsetAt(afterMs);
-  const lastYear = new Date(wallMs).getUTCFullYear() + 5;
+  const localTimeMs = afterMs + offsetAt(afterMs);
+  const lastYear = new Date(localTimeMs).getUTCFullYear() + 5;
   // Start a day early, because a daylight saving change at midnight can move the clock back into the previous day.
-  for (let midnight = Math.floor(wallMs / dayMs) * dayMs - dayMs; ; midnight += dayMs) {
+  for (let midnight = Math.floor(localTimeMs / dayMs) * dayMs - dayMs; ; midnight += dayMs) {
     const date = new Date(midnight);
     if (date.getUTCFullYear() > lastYear) return undefined;
     const found = isScheduledDay(times, date) ? firstTimeOnDay(times, midnight, afterMs, offsetAt) : undefined;
@@ -67,9 +67,9 @@ function searchBackwardsForLatest(times: CalendarSchedule, untilMs: number, time
 
 function isScheduledDay({ days, months, weekdays, hasWildcardDay }: CalendarSchedule, date: Date): boolean {
   if (!months.has(date.getUTCMonth() + 1)) return false;
-  const [day, weekday] = [days.has(date.getUTCDate()), weekdays.has(date.getUTCDay())];
+  const [matchesDay, matchesWeekday] = [days.has(date.getUTCDate()), weekdays.has(date.getUTCDay())];
   // As in cron, if both the day of the month and the weekday are restricted, either one may match.
-  return hasWildcardDay ? day && weekday : day || weekday;
+  return hasWildcardDay ? matchesDay && matchesWeekday : matchesDay || matchesWeekday;
 }
 
 /**

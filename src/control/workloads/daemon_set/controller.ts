@@ -43,11 +43,11 @@ export function runDaemonSetController(context: ControlContext, signal: AbortSig
   const enqueueAll = () => {
     for (const set of sets.list()) queue.add(keyOf(set));
   };
-  const relevantFields = ({ metadata, spec }: Observed<Node>) => [metadata.labels, spec.taints];
+  const schedulingFieldsOf = ({ metadata, spec }: Observed<Node>) => [metadata.labels, spec.taints];
   nodes.on({
     add: enqueueAll,
     update: (node, old) => {
-      if (!jsonEqual(relevantFields(node), relevantFields(old))) enqueueAll();
+      if (!jsonEqual(schedulingFieldsOf(node), schedulingFieldsOf(old))) enqueueAll();
     },
     delete: enqueueAll,
   });

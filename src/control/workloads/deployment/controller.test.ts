@@ -238,13 +238,13 @@ test("a paused deployment scales, but does not roll out until it is resumed", ()
 
 test("a stalled rollout fails after its progress deadline, and can recover", () =>
   simulate(6, async (sim) => {
-    let ready = true;
+    let newPodsBecomeReady = true;
     const { client, clock, waitForRollout, updateSpec, pods, condition } = startCluster(sim, () =>
-      ready ? 1000 : undefined,
+      newPodsBecomeReady ? 1000 : undefined,
     );
     await client.create(deploymentKind, deploymentOf("web", { progressDeadlineSeconds: 60 }));
     await waitForRollout();
-    ready = false;
+    newPodsBecomeReady = false;
     await updateSpec((spec) => {
       for (const container of spec.template.spec?.containers ?? []) container.image = "nginx:2";
     });
@@ -252,7 +252,7 @@ test("a stalled rollout fails after its progress deadline, and can recover", () 
     expect(condition("Progressing")).toMatchObject({ reason: "ProgressDeadlineExceeded" });
     expect(condition("Progressing")?.message).toMatch(/^ReplicaSet "web-.*" has timed out progressing\.$/);
     expect(pods.list().filter(isPodReady).length).toBeGreaterThanOrEqual(3);
-    ready = true;
+    newPodsBecomeReady = true;
     await updateSpec((spec) => {
       for (const container of spec.template.spec?.containers ?? []) container.image = "nginx:3";
     });
@@ -263,14 +263,14 @@ test("a stalled rollout fails after its progress deadline, and can recover", () 
 
 test("scaling during a rollout is proportional, and ends at the desired replica count", () =>
   simulate(7, async (sim) => {
-    let ready = true;
+    let newPodsBecomeReady = true;
     const { client, clock, waitForRollout, updateSpec, replicaSets } = startCluster(sim, () =>
-      ready ? 1000 : undefined,
+      newPodsBecomeReady ? 1000 : undefined,
     );
     const strategy = { type: "RollingUpdate", rollingUpdate: { maxSurge: 3, maxUnavailable: 2 } };
     await client.create(deploymentKind, deploymentOf("web", { replicas: 10, strategy }));
     await waitForRollout();
-    ready = false;
+    newPodsBecomeReady = false;
     await updateSpec((spec) => {
       for (const container of spec.template.spec?.containers ?? []) container.image = "nginx:2";
     });
@@ -288,7 +288,7 @@ test("scaling during a rollout is proportional, and ends at the desired replica 
     // This is the example from Kubernetes' documentation: of the 5 added replicas, 3 go to the larger ReplicaSet and 2
     // to the smaller.
     expect(sizes()).toEqual([7, 11]);
-    ready = true;
+    newPodsBecomeReady = true;
     await updateSpec((spec) => {
       for (const container of spec.template.spec?.containers ?? []) container.image = "nginx:3";
     });

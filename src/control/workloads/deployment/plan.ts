@@ -14,7 +14,7 @@ import {
   rollingUpdateLimits,
   scaleDownOldReplicaSets,
   scaleInProportion,
-  scaleUpNewReplicaSet,
+  scaleNewReplicaSet,
   totalReplicas,
 } from "./rollout.ts";
 import {
@@ -94,7 +94,7 @@ export function planDeployment({ deployment, replicaSets, pods, nowMs }: Deploym
     if (newDraft === undefined)
       create = newReplicaSet(deployment, newReplicaSetSize(deployment, 0, totalReplicas(oldDrafts)), oldDrafts);
     else if (
-      !scaleUpNewReplicaSet(deployment, newDraft, drafts) &&
+      !scaleNewReplicaSet(deployment, newDraft, drafts) &&
       !scaleDownOldReplicaSets(deployment, newDraft, oldDrafts)
     )
       mayTrimHistory = true;
@@ -121,7 +121,7 @@ export function planDeployment({ deployment, replicaSets, pods, nowMs }: Deploym
     }
     if (create === undefined) updateProgress(deployment, status, drafts, newDraft, nowMs);
   }
-  const trimsHistory = mayTrimHistory && (paused || isComplete(deployment, status));
+  const shouldTrimHistory = mayTrimHistory && (paused || isComplete(deployment, status));
   const requeueAfterMs = mayRollOut ? deadlineCheckDelayMs(deployment, status, nowMs) : undefined;
   const deploymentRevision = create === undefined ? revision : create.metadata?.annotations?.[revisionAnnotation];
   return {
@@ -129,7 +129,7 @@ export function planDeployment({ deployment, replicaSets, pods, nowMs }: Deploym
     updates: drafts.flatMap((draft) =>
       planReplicaSetUpdate(deployment, draft, draft === newDraft ? revision : undefined, isScaling),
     ),
-    remove: trimsHistory ? replicaSetsOverHistoryLimit(deployment, oldDrafts) : [],
+    remove: shouldTrimHistory ? replicaSetsOverHistoryLimit(deployment, oldDrafts) : [],
     ...(deploymentRevision === undefined || deploymentRevision === deployment.metadata.annotations?.[revisionAnnotation]
       ? {}
       : { revision: deploymentRevision }),
@@ -159,11 +159,11 @@ function updatePausedCondition(deployment: Observed<Deployment>, status: Deploym
 }
 
 function hasRunningOldPod(
-  old: readonly ReplicaSetDraft[],
+  oldDrafts: readonly ReplicaSetDraft[],
   newDraft: ReplicaSetDraft | undefined,
   pods: readonly ObservedPod[],
 ): boolean {
-  if (old.some(({ observed }) => (observed.status.replicas ?? 0) > 0)) return true;
+  if (oldDrafts.some(({ observed }) => (observed.status.replicas ?? 0) > 0)) return true;
   const newUid = newDraft?.observed.metadata.uid;
   return pods.some((pod) => controllerOf(pod)?.uid !== newUid && !isPodTerminal(pod));
 }
@@ -188,8 +188,8 @@ function highestRevision(drafts: readonly ReplicaSetDraft[]): bigint {
  * ReplicaSet must have the highest revision. So if a rollback reuses an earlier ReplicaSet, that ReplicaSet is
  * renumbered.
  */
-function revisionForNewReplicaSet(newDraft: ReplicaSetDraft, old: readonly ReplicaSetDraft[]): string {
-  const next = highestRevision(old) + 1n;
+function revisionForNewReplicaSet(newDraft: ReplicaSetDraft, oldDrafts: readonly ReplicaSetDraft[]): string {
+  const next = highestRevision(oldDrafts) + 1n;
   const current = revisionNumber(newDraft);
   return String(current > next ? current : next);
 }
@@ -246,7 +246,7 @@ function planReplicaSetUpdate(
 function newReplicaSet(
   deployment: Observed<Deployment>,
   replicas: number,
-  old: readonly ReplicaSetDraft[],
+  oldDrafts: readonly ReplicaSetDraft[],
 ): ReplicaSet {
   const hash = templateHash(deployment.spec.template, deployment.status.collisionCount);
   const template = mutableCopy(deployment.spec.template);
@@ -260,7 +260,7 @@ function newReplicaSet(
       annotations: {
         ...inheritedAnnotations(deployment),
         ...sizeAnnotations(deployment),
-        [revisionAnnotation]: String(highestRevision(old) + 1n),
+        [revisionAnnotation]: String(highestRevision(oldDrafts) + 1n),
       },
       ownerReferences: [controllerReference(deployment)],
     },
@@ -278,10 +278,10 @@ function newReplicaSet(
  */
 function replicaSetsOverHistoryLimit(
   deployment: Observed<Deployment>,
-  old: readonly ReplicaSetDraft[],
+  oldDrafts: readonly ReplicaSetDraft[],
 ): Observed<ReplicaSet>[] {
   const limit = deployment.spec.revisionHistoryLimit;
-  const notTerminating = old.filter(({ observed }) => observed.metadata.deletionTimestamp === undefined);
+  const notTerminating = oldDrafts.filter(({ observed }) => observed.metadata.deletionTimestamp === undefined);
   if (limit === undefined || notTerminating.length <= limit) return [];
   return notTerminating
     .sort((a, b) => Number(revisionNumber(a) - revisionNumber(b)) || byCreation(a, b))

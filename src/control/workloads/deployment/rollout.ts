@@ -81,7 +81,7 @@ export function newReplicaSetSize(deployment: Observed<Deployment>, currentSize:
 }
 
 /** Scales the new ReplicaSet towards the desired size. Returns true if its size changed. */
-export function scaleUpNewReplicaSet(
+export function scaleNewReplicaSet(
   deployment: Observed<Deployment>,
   newDraft: ReplicaSetDraft,
   drafts: ReplicaSetDrafts,

@@ -107,11 +107,13 @@ describe("a Job", () => {
           "Failed True BackoffLimitExceeded",
         ]);
         expect(job?.status.failed).toBe(4);
-        const starts = api
+        const creationTimesMs = api
           .stored(podKind)
           .map(({ metadata }) => Date.parse(metadata.creationTimestamp))
           .sort();
-        const delays = starts.slice(1).map((start, at) => Math.round((start - (starts[at] ?? 0)) / 1000));
+        const delays = creationTimesMs
+          .slice(1)
+          .map((start, at) => Math.round((start - (creationTimesMs[at] ?? 0)) / 1000));
         expect(delays.map((delay, at) => delay - 10 * 2 ** at < 4 && delay >= 10 * 2 ** at)).toEqual([
           true,
           true,

@@ -107,11 +107,11 @@ export function runJobController(context: ControlContext, signal: AbortSignal): 
   /** Returns the pod as it will look once the cache reflects this controller's deletions and finalizer removals. */
   const withPendingWrites = (pod: ObservedPod): ObservedPod => {
     const { uid, deletionTimestamp, finalizers = [] } = pod.metadata;
-    const isDeleted = deletionTimestamp === undefined && expectations.isBeingDeleted(uid);
-    if (!isDeleted && !pendingFinalizerRemovals.has(uid)) return pod;
+    const hasPendingDeletion = deletionTimestamp === undefined && expectations.isBeingDeleted(uid);
+    if (!hasPendingDeletion && !pendingFinalizerRemovals.has(uid)) return pod;
     const metadata = {
       ...pod.metadata,
-      ...(isDeleted ? { deletionTimestamp: rfc3339(clock.now()) } : {}),
+      ...(hasPendingDeletion ? { deletionTimestamp: rfc3339(clock.now()) } : {}),
       finalizers: pendingFinalizerRemovals.has(uid)
         ? finalizers.filter((each) => each !== trackingFinalizer)
         : finalizers,
@@ -132,10 +132,10 @@ export function runJobController(context: ControlContext, signal: AbortSignal): 
 
   const execute = async (job: Observed<Job>, plan: JobPlan): Promise<{ created: number; error?: unknown }> => {
     try {
-      await waitForAll(plan.restoreFinalizer.map((pod) => addTrackingFinalizer(client, pod)));
+      await waitForAll(plan.podsNeedingFinalizer.map((pod) => addTrackingFinalizer(client, pod)));
       await waitForAll(plan.terminate.map((pod) => podControl.delete(job, pod)));
       await waitForAll(
-        plan.deleteUncounted.map(async (pod) => {
+        plan.podsToDeleteUncounted.map(async (pod) => {
           if (hasTrackingFinalizer(pod)) await removeFinalizer(pod);
           await podControl.delete(job, pod);
         }),

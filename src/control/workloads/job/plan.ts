@@ -49,16 +49,16 @@ export interface JobPlan {
    * Pods to delete without counting them as failures, because the Job was suspended or scaled down. Their tracking
    * finalizer is removed first.
    */
-  readonly deleteUncounted: readonly ObservedPod[];
+  readonly podsToDeleteUncounted: readonly ObservedPod[];
   /**
    * Active pods that need the tracking finalizer again. This happens if the finalizer was removed in order to delete
    * the pod, and the deletion then failed.
    */
-  readonly restoreFinalizer: readonly ObservedPod[];
+  readonly podsNeedingFinalizer: readonly ObservedPod[];
   readonly requeueAfterMs?: number;
 }
 
-const emptyPlan: JobPlan = { create: [], terminate: [], deleteUncounted: [], restoreFinalizer: [] };
+const emptyPlan: JobPlan = { create: [], terminate: [], podsToDeleteUncounted: [], podsNeedingFinalizer: [] };
 
 export function planJob({ job, pods, isPodListComplete, failures, nowMs }: JobView): JobPlan {
   if (job.metadata.deletionTimestamp !== undefined) return emptyPlan;
@@ -71,24 +71,26 @@ export function planJob({ job, pods, isPodListComplete, failures, nowMs }: JobVi
   if (verdict !== undefined) return { ...emptyPlan, verdict };
 
   const wantedCount = job.spec.suspend === true ? 0 : desiredActiveCount(job, tally);
-  const deleteUncounted = surplusPods(job, active, wantedCount).slice(0, maxPodChangesPerSync);
-  const restoreFinalizer = active.filter((pod) => !hasTrackingFinalizer(pod) && !deleteUncounted.includes(pod));
+  const podsToDeleteUncounted = surplusPods(job, active, wantedCount).slice(0, maxPodChangesPerSync);
+  const podsNeedingFinalizer = active.filter(
+    (pod) => !hasTrackingFinalizer(pod) && !podsToDeleteUncounted.includes(pod),
+  );
   const deadlineDelayMs = msUntilDeadline(job, nowMs);
   const terminatingPods = replacesOnlyAfterTermination(job) ? pods.filter(isTerminating) : [];
   const missingCount = Math.min(wantedCount - active.length - terminatingPods.length, maxPodChangesPerSync);
-  if (deleteUncounted.length > 0 || missingCount <= 0)
-    return { ...emptyPlan, deleteUncounted, restoreFinalizer, ...earliestRequeue(deadlineDelayMs) };
+  if (podsToDeleteUncounted.length > 0 || missingCount <= 0)
+    return { ...emptyPlan, podsToDeleteUncounted, podsNeedingFinalizer, ...earliestRequeue(deadlineDelayMs) };
 
   const hasPerIndexLimit = job.spec.backoffLimitPerIndex !== undefined;
   const recentFailures = consecutiveFailures(job, failures, pods);
   const delayMs = hasPerIndexLimit
     ? 0
     : remainingBackoffMs(recentFailures.length, recentFailures.at(-1)?.atMs ?? 0, nowMs);
-  if (delayMs > 0) return { ...emptyPlan, restoreFinalizer, ...earliestRequeue(deadlineDelayMs, delayMs) };
+  if (delayMs > 0) return { ...emptyPlan, podsNeedingFinalizer, ...earliestRequeue(deadlineDelayMs, delayMs) };
   if (!isIndexed(job))
     return {
       ...emptyPlan,
-      restoreFinalizer,
+      podsNeedingFinalizer,
       create: Array.from({ length: missingCount }, () => jobPod(job)),
       ...earliestRequeue(deadlineDelayMs),
     };
@@ -103,7 +105,7 @@ export function planJob({ job, pods, isPodListComplete, failures, nowMs }: JobVi
   const dueIndexes = indexes.filter((_, at) => delays[at] === 0);
   return {
     ...emptyPlan,
-    restoreFinalizer,
+    podsNeedingFinalizer,
     create: dueIndexes.map((index) => jobPod(job, index, tally.failedPodsToReplace.get(index))),
     ...earliestRequeue(deadlineDelayMs, ...delays.filter((delay) => delay > 0)),
   };

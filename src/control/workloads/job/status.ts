@@ -66,10 +66,10 @@ export function planJobStatus({
     succeeded: stillTracked(oldStatus.uncountedTerminatedPods?.succeeded),
     failed: stillTracked(oldStatus.uncountedTerminatedPods?.failed),
   };
-  const newlyCounted = (part: "succeeded" | "failed") =>
+  const newlyCountedTotal = (part: "succeeded" | "failed") =>
     (oldStatus.uncountedTerminatedPods?.[part]?.length ?? 0) - uncounted[part].length;
-  const succeeded = isIndexed(job) ? tally.succeeded : (oldStatus.succeeded ?? 0) + newlyCounted("succeeded");
-  const failed = (oldStatus.failed ?? 0) + newlyCounted("failed");
+  const succeeded = isIndexed(job) ? tally.succeeded : (oldStatus.succeeded ?? 0) + newlyCountedTotal("succeeded");
+  const failed = (oldStatus.failed ?? 0) + newlyCountedTotal("failed");
 
   const storedVerdict = recordedVerdict(job);
   const isDeleted = metadata.deletionTimestamp !== undefined;

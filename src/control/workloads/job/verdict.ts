@@ -36,7 +36,7 @@ export function decideVerdict(
   if (failedIndexCount > 0 && failedIndexCount + tally.succeeded >= completions)
     return failure("FailedIndexes", "Job has failed indexes");
 
-  const ruleIndex = matchingSuccessRule(job, tally);
+  const ruleIndex = matchingSuccessRuleIndex(job, tally);
   if (ruleIndex >= 0)
     return { succeeded: true, reason: "SuccessPolicy", message: `Matched rules at index ${ruleIndex}` };
   // If `completions` is not set, one success means that the work is done, but the other pods are allowed to finish.
@@ -76,7 +76,7 @@ function hasTooManyRestarts(job: Observed<Job>, pods: readonly ObservedPod[]): b
 }
 
 /** The index of the first success policy rule that is met, or -1. */
-function matchingSuccessRule({ spec }: Observed<Job>, { completedIndexes, succeeded }: JobTally): number {
+function matchingSuccessRuleIndex({ spec }: Observed<Job>, { completedIndexes, succeeded }: JobTally): number {
   if (succeeded === 0) return -1;
   return (spec.successPolicy?.rules ?? []).findIndex(({ succeededIndexes, succeededCount }) => {
     if (succeededIndexes === undefined) return succeededCount !== undefined && succeeded >= succeededCount;

@@ -33,8 +33,8 @@ export interface ReplicaSetView {
 }
 
 export interface ReplicaSetPlan {
-  readonly create: number;
-  readonly remove: readonly ObservedPod[];
+  readonly createCount: number;
+  readonly podsToDelete: readonly ObservedPod[];
 }
 
 /**
@@ -49,10 +49,10 @@ const noSlot = "~";
 
 export function planReplicaSet(view: ReplicaSetView): ReplicaSetPlan {
   const { replicaSet, pods } = view;
-  if (replicaSet.metadata.deletionTimestamp !== undefined) return { create: 0, remove: [] };
+  if (replicaSet.metadata.deletionTimestamp !== undefined) return { createCount: 0, podsToDelete: [] };
   const replicaPods = pods.filter(isReplica);
   const missing = (replicaSet.spec.replicas ?? 1) - replicaPods.length;
-  if (missing >= 0) return { create: Math.min(missing, maxPodChangesPerSync), remove: [] };
+  if (missing >= 0) return { createCount: Math.min(missing, maxPodChangesPerSync), podsToDelete: [] };
   const relatedOnNode = view.relatedPodCountByNode();
   const slots = view.slots?.();
   // Remove the pod with the newest slot first, as Compose does, even if an older pod is unhealthy or has restarted.
@@ -61,7 +61,7 @@ export function planReplicaSet(view: ReplicaSetView): ReplicaSetPlan {
   const bySlot = (a: ObservedPod, b: ObservedPod) =>
     slotOf(a) === slotOf(b) ? 0 : deletionCost(a) - deletionCost(b) || (slotOf(a) > slotOf(b) ? -1 : 1);
   const ranked = [...replicaPods].sort((a, b) => bySlot(a, b) || deletionOrder(a, b, relatedOnNode));
-  return { create: 0, remove: ranked.slice(0, Math.min(-missing, maxPodChangesPerSync)) };
+  return { createCount: 0, podsToDelete: ranked.slice(0, Math.min(-missing, maxPodChangesPerSync)) };
 }
 
 const phaseRank: Readonly<Record<string, number>> = { Pending: 0, Unknown: 1, Running: 2 };

@@ -92,13 +92,13 @@ export function runReplicaController<T extends KubeObject>(
         // Set `failure` before each step, so that the catch block knows which step threw.
         failure = { reason: "FailedCreate", message: "" };
         const { template } = replicaSet.spec;
-        const podsToCreate = Array.from({ length: createDelayMs > 0 ? 0 : plan.create }, () =>
+        const podsToCreate = Array.from({ length: createDelayMs > 0 ? 0 : plan.createCount }, () =>
           podFromTemplate(replicaSet, template),
         );
         const { error } = await podControl.create(replicaSet, podsToCreate);
         if (error !== undefined) throw error;
         failure = { reason: "FailedDelete", message: "" };
-        await podControl.deleteAll(replicaSet, plan.remove);
+        await podControl.deleteAll(replicaSet, plan.podsToDelete);
         failure = undefined;
       } catch (error) {
         cause = error;

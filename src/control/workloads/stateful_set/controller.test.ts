@@ -323,7 +323,8 @@ test("an update never exceeds maxUnavailable and eventually completes, despite f
       const stopFaults = injectFaults(fixture);
       await waitForRollout(600_000);
       stopFaults();
-      const allowed = maxUnavailable === "50%" ? Math.max(1, Math.floor(replicas / 2)) : Number(maxUnavailable ?? 1);
+      const allowedUnavailable =
+        maxUnavailable === "50%" ? Math.max(1, Math.floor(replicas / 2)) : Number(maxUnavailable ?? 1);
       let minReadyPods = replicas;
       api.afterCommit = () => {
         const readyPods = api.stored(podKind).filter((pod) => isPodActive(pod) && isPodReady(pod));
@@ -333,7 +334,7 @@ test("an update never exceeds maxUnavailable and eventually completes, despite f
       const stopFaultsAgain = injectFaults(fixture);
       await waitForRollout(900_000);
       stopFaultsAgain();
-      expect({ seed, fewest: minReadyPods, enough: minReadyPods >= replicas - allowed }).toMatchObject({
+      expect({ seed, fewest: minReadyPods, enough: minReadyPods >= replicas - allowedUnavailable }).toMatchObject({
         enough: true,
       });
       expect(images()).toEqual(Array.from({ length: replicas }, () => "nginx:2"));

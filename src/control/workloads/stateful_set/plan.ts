@@ -52,9 +52,9 @@ export function planStatefulSet(view: StatefulSetView): StatefulSetPlan {
   const { replicas, condemned } = splitByOrdinal(view);
   if (set.metadata.deletionTimestamp === undefined) {
     const ordered = set.spec.podManagementPolicy !== "Parallel";
-    const canUpdate =
+    const canStartRollingUpdate =
       planReplicas(view, replicas, ordered, steps) && planScaleDown(view, replicas, condemned, ordered, steps);
-    if (canUpdate && set.spec.updateStrategy?.type !== "OnDelete") planRollingUpdate(view, replicas, steps);
+    if (canStartRollingUpdate && set.spec.updateStrategy?.type !== "OnDelete") planRollingUpdate(view, replicas, steps);
   }
   const availabilityDelaysMs = pods.flatMap(
     (pod) => msUntilAvailable(pod, set.spec.minReadySeconds ?? 0, view.nowMs) || [],

@@ -15,10 +15,10 @@ let fileCount = 0;
  * A pipe would not work for nft 0.9.8 (Debian 11), which reads its input by opening /dev/stdin. Bun implements pipes as
  * sockets, and opening /dev/stdin fails for a socket.
  */
-export function withInputFile<T>(text: string, start: (input: number) => T): T {
+export function withInputFile<T>(text: string, startProcess: (input: number) => T): T {
   const input = openInput(text);
   try {
-    return start(input);
+    return startProcess(input);
   } finally {
     closeSync(input);
   }

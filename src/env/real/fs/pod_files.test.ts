@@ -146,7 +146,7 @@ test("a pod directory is not removed while a volume in it cannot be unmounted (n
     expect(await findMountPoint(pod)).toBe(target);
   }));
 
-test("unmounting a volume's shared bind mount does not unmount a disk that is mounted in the volume (needs root)", () =>
+test("a disk mounted inside a volume stays mounted when the volume's shared bind mount is removed (needs root)", () =>
   withVolume(async ({ volume, target }) => {
     for (const path of [target, join(volume, "disk")]) mkdirSync(path, { recursive: true });
     expect(spawnSync("mount", ["--bind", volume, target]).status).toBe(0);

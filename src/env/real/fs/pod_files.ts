@@ -30,7 +30,7 @@ function isMissing(error: unknown): boolean {
 }
 
 /** Whether a mount helper, such as mount.nfs, is in one of the directories that mount(8) searches. */
-async function isInstalled(program: string): Promise<boolean> {
+async function isMountHelperInstalled(program: string): Promise<boolean> {
   for (const directory of ["/sbin", "/usr/sbin", "/bin", "/usr/bin", "/usr/local/sbin"])
     if ((await stat(join(directory, program)).catch(() => undefined)) !== undefined) return true;
   return false;
@@ -170,7 +170,7 @@ export const realPodFiles = {
     if (await isMountPoint(target)) return;
     await makeDirectory(target);
     const program = `mount.${type}`;
-    if (!(await isInstalled(program)))
+    if (!(await isMountHelperInstalled(program)))
       throw new Error(
         `mount failed: ${program} is not installed on this node; on Debian and Ubuntu it comes with "apt install nfs-common"`,
       );
@@ -185,7 +185,7 @@ export const realPodFiles = {
         stat(target, { bigint: true }),
       ]);
       if (sourceStats.dev === targetStats.dev && sourceStats.ino === targetStats.ino) return;
-      await unmountAll(target, true);
+      await unmountAll(target, /* lazily */ true);
     }
     await makeDirectory(target);
     try {
@@ -213,7 +213,7 @@ export const realPodFiles = {
     const { mode, gid } = await stat(base);
     const source = await openBeneath(base, path, { mode: mode & 0o7777, group: gid });
     try {
-      await unmountAll(target, true);
+      await unmountAll(target, /* lazily */ true);
       await removeUnlessMounted(target);
       if ((await source.stat()).isDirectory()) await makeDirectory(target);
       else {

@@ -35,7 +35,7 @@ const minWorkMs = 500;
  * Heaps above this size are not shrunk, because shrinking pauses the process, and the pause grows with the heap. For a
  * 30 MB heap, the first shrink takes 30 to 60 ms, and later shrinks take less.
  */
-export const maxHeapBytes = 192 * 2 ** 20;
+export const maxHeapBytesForForcedGc = 192 * 2 ** 20;
 /**
  * Work counts as heavy if it used at least this much CPU time. Some data from heavy work becomes garbage only later:
  * watch cache entries expire within three minutes, and the store's history within eleven minutes. After heavy work, the
@@ -76,7 +76,7 @@ export function releaseMemoryWhenIdle(clock: Clock, memory = processMemory): voi
       workedMs = 0;
       idleChecks = 0;
       requiredIdleChecks = idleChecksAfterWork;
-      if (memory.heapBytes() <= maxHeapBytes) memory.shrink();
+      if (memory.heapBytes() <= maxHeapBytesForForcedGc) memory.shrink();
     }
     clock.schedule(untilNextTickMs(clock, checkEveryMs), check);
   };

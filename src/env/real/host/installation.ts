@@ -32,7 +32,7 @@ export function isDebianPackageInstalled(root = "/"): boolean {
 }
 
 /** Stops and disables a systemd unit. Pods keep running. Throws if the unit could still start at the next boot. */
-export async function stopService(unit: string): Promise<void> {
+export async function stopAndDisableUnit(unit: string): Promise<void> {
   if (!existsSync("/run/systemd/system")) return;
   const { code, stderr } = await run("systemctl", ["disable", "--now", unit], "", stopTimeoutMs);
   if (code !== 0 && (await run("systemctl", ["is-enabled", unit])).code === 0)

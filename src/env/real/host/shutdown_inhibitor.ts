@@ -30,14 +30,14 @@ export interface ShutdownInhibitorOptions {
   /** A path that exists only if systemd is the init system. */
   readonly systemdMarkerPath?: string;
   /** The path of the logind drop-in file to write. */
-  readonly settingsPath?: string;
+  readonly dropInPath?: string;
 }
 
 export function createShutdownInhibitor({
   clock,
   log,
   systemdMarkerPath = "/run/systemd/system",
-  settingsPath = logindDropInPath,
+  dropInPath = logindDropInPath,
 }: ShutdownInhibitorOptions) {
   async function maxDelaySeconds(): Promise<number> {
     const { stdout } = await run("busctl", ["get-property", ...logindManager, "InhibitDelayMaxUSec"]);
@@ -53,9 +53,9 @@ export function createShutdownInhibitor({
   async function raiseDelayLimit(seconds: number): Promise<number> {
     let limitSeconds = await maxDelaySeconds();
     if (limitSeconds >= seconds) return limitSeconds;
-    await mkdir(dirname(settingsPath), { recursive: true });
-    await writeFile(settingsPath, `[Login]\nInhibitDelayMaxSec=${seconds}\n`);
-    await rm(join(dirname(settingsPath), basename(oldLogindDropInPath)), { force: true });
+    await mkdir(dirname(dropInPath), { recursive: true });
+    await writeFile(dropInPath, `[Login]\nInhibitDelayMaxSec=${seconds}\n`);
+    await rm(join(dirname(dropInPath), basename(oldLogindDropInPath)), { force: true });
     await run("systemctl", ["kill", "--signal=HUP", "systemd-logind"]);
     for (let check = 0; check < maxReloadChecks; check++) {
       limitSeconds = await maxDelaySeconds();

@@ -1,4 +1,4 @@
-import { maxHeapBytes } from "./idle_memory.ts";
+import { maxHeapBytesForForcedGc } from "./idle_memory.ts";
 
 export interface Heap {
   sizeBytes(): number;
@@ -26,7 +26,7 @@ export function transferGarbageCollector(heap = processHeap): (transferredBytes:
   return (transferredBytes) => {
     bytesUntilNextCollection -= transferredBytes;
     if (bytesUntilNextCollection > 0) return;
-    if (heap.sizeBytes() <= maxHeapBytes) heap.collect();
+    if (heap.sizeBytes() <= maxHeapBytesForForcedGc) heap.collect();
     bytesUntilNextCollection = Math.max(minBytesBetweenCollections, heap.sizeBytes() / 6);
   };
 }

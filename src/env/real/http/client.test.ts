@@ -26,7 +26,7 @@ test("a connection failure reports the address, the cause and the error code", a
   expect(error).toMatchObject({ code: "ECONNREFUSED" });
 });
 
-test("the CLI uses HTTP_PROXY like Go, and servers use it only for requests outside the cluster", async () => {
+test("the CLI uses HTTP_PROXY except for loopback addresses, and servers use it only for requests outside the cluster", async () => {
   const serveText = async (text: string) => {
     const server = createHttpServer((_, response) => void response.end(text));
     await new Promise<void>((resolve) => server.listen(0, "0.0.0.0", resolve));

@@ -80,7 +80,7 @@ export class Http2Session implements Http2ConnectionOwner {
   /**
    * Called when the client opens a stream. Returns the stream's owner, which is the object that receives its events.
    */
-  opened(stream: Http2Stream, headers: HeaderList, isEnd: boolean): StreamOwner {
+  onStreamOpened(stream: Http2Stream, headers: HeaderList, isEnd: boolean): StreamOwner {
     if (headers === oversizedHeaders) {
       this.http2.respond(stream, encodeHeaders([[":status", "431"]]), noBytes);
       return discardingOwner;
@@ -97,10 +97,10 @@ export class Http2Session implements Http2ConnectionOwner {
   }
 
   /** Called when the number of available streams changes. A server ignores this, because it opens no streams. */
-  changed(): void {}
+  onCapacityChanged(): void {}
 
   /** Called when the connection has closed. `isFault` means a protocol or internal error. */
-  ended(reason: string, isFault: boolean): void {
+  onClosed(reason: string, isFault: boolean): void {
     if (isFault) this.options.log.debug("closed a client's connection after an error", { reason });
   }
 }

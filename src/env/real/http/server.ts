@@ -365,7 +365,7 @@ async function writeResponse(response: Response, incoming: IncomingMessage, outg
       if (done) break;
       for (let at = 0; at < value.length && !outgoing.destroyed; at += writeChunkBytes) {
         const slice = value.subarray(at, at + writeChunkBytes);
-        if (!outgoing.write(slice)) await drained(outgoing);
+        if (!outgoing.write(slice)) await waitForDrain(outgoing);
         const pause = yieldIfDue(slice.length);
         if (pause) await pause;
       }
@@ -393,7 +393,7 @@ function endResponse(outgoing: ServerResponse, body?: Uint8Array): Promise<void>
 }
 
 /** Resolves when the write buffer drains or the connection closes. */
-function drained(outgoing: ServerResponse): Promise<void> {
+function waitForDrain(outgoing: ServerResponse): Promise<void> {
   return new Promise((resolve) => {
     const done = () => {
       outgoing.off("drain", done);

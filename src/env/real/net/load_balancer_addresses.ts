@@ -83,7 +83,7 @@ export class LoadBalancerAddresses {
   readonly #log: Log;
   #socket: ArpSocket | undefined;
   /** A shell process that outlives this one, and then removes the addresses that another host may take over. */
-  #guard: ChildProcess | undefined;
+  #cleanupProcess: ChildProcess | undefined;
   #arpUnavailable = false;
 
   constructor(log: Log) {
@@ -105,7 +105,7 @@ export class LoadBalancerAddresses {
       `address add ${assignment} label ${assignment.replace(/.* dev /, "")}:${addressLabel}`;
     const lines = [...stale.map((assignment) => `address del ${assignment}`), ...missing.map(addCommand)];
     // Start the cleanup process before adding the addresses, so that a crash in between cannot leave them behind.
-    this.#replaceGuard(addresses.filter(({ hasStandby }) => hasStandby).map(formatAssignment));
+    this.#replaceCleanupProcess(addresses.filter(({ hasStandby }) => hasStandby).map(formatAssignment));
     if (lines.length > 0) await runOrThrow("ip", ["-batch", "-"], batchInput(lines));
     await this.#openArpSocket();
     for (const assignment of missing) this.announce(assignment.replace(/\/.*/, ""));
@@ -141,26 +141,26 @@ export class LoadBalancerAddresses {
    * cleanup process removes the addresses, so that another host can take them over. It is a shell script, because that
    * needs less than a megabyte of memory.
    */
-  #replaceGuard(assignments: readonly string[]): void {
-    const previousGuard = this.#guard;
-    this.#guard = undefined;
+  #replaceCleanupProcess(assignments: readonly string[]): void {
+    const previousProcess = this.#cleanupProcess;
+    this.#cleanupProcess = undefined;
     if (assignments.length > 0) {
       const script = `trap "" TERM INT HUP; read -r word; [ "$word" = stay ] || for assignment in "$@"; do ip address del $assignment; done`;
-      const guard = spawn("sh", ["-c", script, "wherry-addresses", ...assignments], {
+      const cleanupProcess = spawn("sh", ["-c", script, "wherry-addresses", ...assignments], {
         stdio: ["pipe", "ignore", "ignore"],
         detached: true,
       });
-      guard.on("error", (error) =>
+      cleanupProcess.on("error", (error) =>
         this.#log.warn("cannot start the process that removes load balancer addresses if Wherry crashes", {
           error: describeError(error),
         }),
       );
-      guard.stdin.on("error", () => undefined);
-      guard.unref();
-      this.#guard = guard;
+      cleanupProcess.stdin.on("error", () => undefined);
+      cleanupProcess.unref();
+      this.#cleanupProcess = cleanupProcess;
     }
     // "stay" makes the previous cleanup process exit without removing its addresses.
-    previousGuard?.stdin?.end("stay\n");
+    previousProcess?.stdin?.end("stay\n");
   }
 
   announce(address: string): void {
@@ -177,18 +177,18 @@ export class LoadBalancerAddresses {
   async poll(
     targets: readonly string[],
     neighbours?: readonly string[],
-  ): Promise<{ readonly repliedAddresses: ReadonlySet<string>; readonly probed: ReadonlySet<string> }> {
+  ): Promise<{ readonly repliedAddresses: ReadonlySet<string>; readonly probedAddresses: ReadonlySet<string> }> {
     await this.#openArpSocket();
-    if (this.#socket === undefined) return { repliedAddresses: noAddresses, probed: noAddresses };
+    if (this.#socket === undefined) return { repliedAddresses: noAddresses, probedAddresses: noAddresses };
     const interfaces = networkInterfaces();
     const ownMacs = new Set(Object.values(interfaces).flatMap((entries) => (entries ?? []).map(({ mac }) => mac)));
     const received = this.#socket.read().filter(({ mac }) => !ownMacs.has(mac));
-    const probed = new Set<string>();
+    const probedAddresses = new Set<string>();
     for (const address of [...targets, ...(neighbours === undefined ? [] : [...neighbours, ...defaultGateways()])]) {
       const networkInterface = interfaceFor(address, interfaces);
-      if (networkInterface !== undefined && this.#socket.probe(networkInterface, address)) probed.add(address);
+      if (networkInterface !== undefined && this.#socket.probe(networkInterface, address)) probedAddresses.add(address);
     }
-    return { repliedAddresses: new Set(received.map(({ address }) => address)), probed };
+    return { repliedAddresses: new Set(received.map(({ address }) => address)), probedAddresses };
   }
 
   close(): void {

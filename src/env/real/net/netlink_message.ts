@@ -40,11 +40,11 @@ export interface MessageHeader {
   /**
    * The `res_id` field of the netfilter header. In a message that begins or ends a batch, it holds the subsystem ID.
    */
-  readonly resource?: number;
+  readonly resourceId?: number;
 }
 
 export function netlinkMessage(
-  { type, flags, family, resource = 0 }: MessageHeader,
+  { type, flags, family, resourceId = 0 }: MessageHeader,
   attributes: readonly Attribute[] = [],
 ): Uint8Array {
   const length = attributes.reduce((sum, child) => sum + alignTo4(sizeOf(child)), 20);
@@ -54,7 +54,7 @@ export function netlinkMessage(
   view.setUint16(4, type, true);
   view.setUint16(6, flags | requestFlag, true);
   bytes[16] = family;
-  view.setUint16(18, resource);
+  view.setUint16(18, resourceId);
   attributes.reduce((at, child) => writeAttribute(view, bytes, at, child), 20);
   return bytes;
 }

@@ -19,9 +19,9 @@ import {
 /** The interval at which the connection's owner calls `tick`. */
 export const tickMs = 500;
 /** The number of ticks without incoming data before a ping is sent: 1 s. */
-const pingAfterTicks = 2;
+const pingAfterQuietTicks = 2;
 /** The number of ticks without incoming data before the connection is closed: 3 s. */
-const deadAfterTicks = 6;
+const closeAfterQuietTicks = 6;
 /** The time limit (5 s) for each setup step: first receiving the peer's hello, then being chosen to carry data. */
 const setupTimeoutTicks = 10;
 /** The time allowed for flushing after the connection ends: 1 s. */
@@ -172,8 +172,8 @@ export class PeerConnection {
         this.#closeAndNotify(this.#hello === undefined ? "no hello" : "no decision");
       return;
     }
-    if (this.#quietTicks >= deadAfterTicks) this.#closeAndNotify("silent");
-    else if (this.#quietTicks === pingAfterTicks || this.#ticks % roundTripIntervalTicks === 0) this.#ping();
+    if (this.#quietTicks >= closeAfterQuietTicks) this.#closeAndNotify("silent");
+    else if (this.#quietTicks === pingAfterQuietTicks || this.#ticks % roundTripIntervalTicks === 0) this.#ping();
   }
 
   #ping(): number {

@@ -12,7 +12,7 @@ import { describeError, type Log } from "../../log.ts";
 import {
   alreadyConnected,
   maxFrameBytes,
-  notAdmitted,
+  notAdmittedReason,
   type PeerHandler,
   type PeerLink,
   type PeerLinkOptions,
@@ -165,8 +165,9 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
       return {
         publicKey,
         connected: connection !== undefined,
-        deniedAdmission: connection === undefined && this.#dialers.get(publicKey)?.hasFailedWith(notAdmitted) === true,
-        ...(this.#wasRejectedAsClone(publicKey) ? { hasOurKey: true } : {}),
+        deniedAdmission:
+          connection === undefined && this.#dialers.get(publicKey)?.hasFailedWith(notAdmittedReason) === true,
+        ...(this.#wasRejectedAsClone(publicKey) ? { rejectsUsAsClone: true } : {}),
         ...(clone && { clone: { address: clone.address, agoMs: this.monotonicMs() - clone.atMs } }),
         address: connection?.address,
         build: connection?.hello?.build,
@@ -261,10 +262,10 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
       return;
     }
     if (key === undefined) this.#logRejection("", from, "it presented no certificate");
-    else if (key !== this.#publicKey) this.#logRejection(key, from, notAdmitted);
+    else if (key !== this.#publicKey) this.#logRejection(key, from, notAdmittedReason);
     socket.on("error", () => undefined);
     socket.resume();
-    socket.end(encodeMessage(messageTypes.bye, Buffer.from(notAdmitted)));
+    socket.end(encodeMessage(messageTypes.bye, Buffer.from(notAdmittedReason)));
     const lingerTimer = this.#effects.clock.schedule(lingerMs, () => socket.destroy());
     socket.once("close", () => lingerTimer.cancel());
   }

@@ -23,7 +23,7 @@ function createPair({ isDecidingSide }: { readonly isDecidingSide: boolean }) {
   return { actions, createConnection, pair };
 }
 
-test("the deciding side keeps its first connection and drops the second, if the first responds to a probe", () => {
+test("the deciding side drops a second connection if the first still responds to a probe", () => {
   const { actions, createConnection, pair: localPair } = createPair({ isDecidingSide: true });
   const [firstConnection, secondConnection] = [createConnection("c1"), createConnection("c2")];
   localPair.helloReceived(firstConnection);

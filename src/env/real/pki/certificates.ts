@@ -26,30 +26,30 @@ export function certificateIssuer(clock: Clock, random: Random): CertificateIssu
   const alternativeNamesOf = ({ extensions }: x509.Pkcs10CertificateRequest) =>
     extensions.find((extension) => extension instanceof x509.SubjectAlternativeNameExtension)?.names.items ?? [];
   /** Generates a random serial number. RFC 5280 requires it to be positive and at most 20 octets long. */
-  const serialNumber = (): string => {
+  const randomSerialNumber = (): string => {
     const bytes = random.bytes(16);
     bytes[0] = ((bytes[0] ?? 0) & 0x3f) | 0x40;
     return Buffer.from(bytes).toString("hex");
   };
-  const sign = async (ca: KeyPair, publicKey: CryptoKey, request: CertificateTemplate): Promise<string> => {
+  const sign = async (ca: KeyPair, publicKey: CryptoKey, template: CertificateTemplate): Promise<string> => {
     const issuer = new x509.X509Certificate(ca.certificatePem);
     const signingKey = await importKey(ca.privateKeyPem);
     const names = [
-      ...(request.dnsNames ?? []).map((value) => ({ type: "dns" as const, value })),
-      ...(request.ipAddresses ?? []).map((value) => ({ type: "ip" as const, value })),
+      ...(template.dnsNames ?? []).map((value) => ({ type: "dns" as const, value })),
+      ...(template.ipAddresses ?? []).map((value) => ({ type: "ip" as const, value })),
     ];
     const certificate = await x509.X509CertificateGenerator.create({
-      serialNumber: serialNumber(),
-      subject: distinguishedName(request.commonName, request.organizations ?? []),
+      serialNumber: randomSerialNumber(),
+      subject: distinguishedName(template.commonName, template.organizations ?? []),
       issuer: issuer.subjectName,
-      ...validity(request.validDays),
+      ...validity(template.validDays),
       signingAlgorithm: algorithm,
       publicKey,
       signingKey,
       extensions: [
         new x509.BasicConstraintsExtension(false, undefined, true),
         new x509.KeyUsagesExtension(x509.KeyUsageFlags.digitalSignature, true),
-        new x509.ExtendedKeyUsageExtension(request.usages.map((usage) => extendedUsage[usage])),
+        new x509.ExtendedKeyUsageExtension(template.usages.map((usage) => extendedUsage[usage])),
         await x509.AuthorityKeyIdentifierExtension.create(issuer),
         await x509.SubjectKeyIdentifierExtension.create(publicKey),
         ...(names.length > 0 ? [new x509.SubjectAlternativeNameExtension(names)] : []),
@@ -62,7 +62,7 @@ export function certificateIssuer(clock: Clock, random: Random): CertificateIssu
     async createCa(commonName, validDays): Promise<KeyPair> {
       const keys = await crypto.subtle.generateKey(algorithm, true, ["sign", "verify"]);
       const certificate = await x509.X509CertificateGenerator.createSelfSigned({
-        serialNumber: serialNumber(),
+        serialNumber: randomSerialNumber(),
         name: distinguishedName(commonName, []),
         notBefore: caNotBefore,
         notAfter: validity(validDays).notAfter,
@@ -80,7 +80,7 @@ export function certificateIssuer(clock: Clock, random: Random): CertificateIssu
     async createPeerIdentity(commonName): Promise<KeyPair> {
       const keys = await crypto.subtle.generateKey(algorithm, true, ["sign", "verify"]);
       const certificate = await x509.X509CertificateGenerator.createSelfSigned({
-        serialNumber: serialNumber(),
+        serialNumber: randomSerialNumber(),
         name: distinguishedName(commonName, []),
         ...unlimitedValidity,
         signingAlgorithm: algorithm,
@@ -94,17 +94,17 @@ export function certificateIssuer(clock: Clock, random: Random): CertificateIssu
       return { certificatePem: toPem(certificate), privateKeyPem: await exportKey(keys.privateKey) };
     },
 
-    async issue(ca: KeyPair, request: CertificateTemplate): Promise<KeyPair> {
+    async issue(ca: KeyPair, template: CertificateTemplate): Promise<KeyPair> {
       const keys = await crypto.subtle.generateKey(algorithm, true, ["sign", "verify"]);
       return {
-        certificatePem: await sign(ca, keys.publicKey, request),
+        certificatePem: await sign(ca, keys.publicKey, template),
         privateKeyPem: await exportKey(keys.privateKey),
       };
     },
 
-    async issueForKey(ca, publicKeyPem, request) {
+    async issueForKey(ca, publicKeyPem, template) {
       const der = x509.PemConverter.decodeFirst(publicKeyPem);
-      return sign(ca, await crypto.subtle.importKey("spki", der, algorithm, true, ["verify"]), request);
+      return sign(ca, await crypto.subtle.importKey("spki", der, algorithm, true, ["verify"]), template);
     },
 
     async createRequest(dnsNames) {
@@ -143,7 +143,7 @@ export function certificateIssuer(clock: Clock, random: Random): CertificateIssu
       const names = alternativeNamesOf(csr);
       const encipherment = keyEncipherment ? x509.KeyUsageFlags.keyEncipherment : 0;
       const certificate = await x509.X509CertificateGenerator.create({
-        serialNumber: serialNumber(),
+        serialNumber: randomSerialNumber(),
         subject: subjectOf(csr),
         issuer: issuer.subjectName,
         ...validity(validSeconds / 86_400),

@@ -6,7 +6,7 @@ import { applyAppArmorAnnotations } from "./app_armor.ts";
 import type { Container, ResourceRequirements } from "./container.ts";
 import { mergeLabelKeys } from "./label_keys.ts";
 import type { Toleration } from "./node_selector.ts";
-import { defaultPodLevelResources } from "./pod_level_defaults.ts";
+import { applyPodLevelResourceDefaults } from "./pod_level_defaults.ts";
 import type { PodSpec } from "./spec.ts";
 import type { PodStatus } from "./status.ts";
 
@@ -45,7 +45,7 @@ export function preparePod(pod: NewPod): void {
   addDefaultTolerations(spec);
   mergeLabelKeys(spec, pod.metadata?.labels);
   applyAppArmorAnnotations(spec, pod.metadata?.annotations);
-  defaultPodLevelResources(spec);
+  applyPodLevelResourceDefaults(spec);
   pod.status = { phase: "Pending", qosClass: qosClass(spec) };
   if (spec.schedulingGates !== undefined && spec.schedulingGates.length > 0)
     pod.status.conditions = [

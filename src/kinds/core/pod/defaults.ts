@@ -18,7 +18,7 @@ export function defaultPod(pod: { spec?: PodSpec | undefined }): void {
   defaultPodSpec(spec);
 }
 
-export function defaultPodTemplate(template: PodTemplateSpec): void {
+export function setPodTemplateDefaults(template: PodTemplateSpec): void {
   template.spec ??= { containers: [] };
   defaultPodSpec(template.spec);
 }

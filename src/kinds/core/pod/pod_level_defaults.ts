@@ -6,7 +6,7 @@ import type { PodSpec } from "./spec.ts";
  * Fills in missing pod-level requests and limits from the containers' values. This runs after admission, so that
  * injected containers and LimitRange defaults are included.
  */
-export function defaultPodLevelResources(spec: PodSpec): void {
+export function applyPodLevelResourceDefaults(spec: PodSpec): void {
   const { resources } = spec;
   const requests = { ...resources?.requests };
   const limits = { ...resources?.limits };

@@ -23,13 +23,13 @@ function validateSeccomp(profile: DeepReadonly<SeccompProfile> | undefined, path
     type === ""
       ? [requiredValue(`${path}.type`, "type is required when seccompProfile is set")]
       : checkOneOf(type, profileTypes, `${path}.type`, "required");
-  const at = `${path}.localhostProfile`;
+  const profilePath = `${path}.localhostProfile`;
   if (type !== "Localhost") {
     if (localhostProfile !== undefined)
-      errors.push(invalidValue(at, profile, "can only be set when seccomp type is Localhost"));
+      errors.push(invalidValue(profilePath, profile, "can only be set when seccomp type is Localhost"));
   } else if (localhostProfile === undefined)
-    errors.push(requiredValue(at, "must be set when seccomp type is Localhost"));
-  else errors.push(...checkLocalPath(localhostProfile, at));
+    errors.push(requiredValue(profilePath, "must be set when seccomp type is Localhost"));
+  else errors.push(...checkLocalPath(localhostProfile, profilePath));
   return errors;
 }
 
@@ -40,14 +40,14 @@ function validateAppArmor(profile: DeepReadonly<AppArmorProfile> | undefined, pa
     type === ""
       ? [requiredValue(`${path}.type`, "type is required when appArmorProfile is set")]
       : checkOneOf(type, profileTypes, `${path}.type`, "required");
-  const at = `${path}.localhostProfile`;
+  const profilePath = `${path}.localhostProfile`;
   if (type === "Localhost") {
     if (localhostProfile === undefined || localhostProfile === "")
-      errors.push(requiredValue(at, "must be set when AppArmor type is Localhost"));
+      errors.push(requiredValue(profilePath, "must be set when AppArmor type is Localhost"));
     else if (localhostProfile !== localhostProfile.trim())
-      errors.push(invalidValue(at, localhostProfile, "must not be padded with whitespace"));
+      errors.push(invalidValue(profilePath, localhostProfile, "must not be padded with whitespace"));
   } else if (localhostProfile !== undefined)
-    errors.push(invalidValue(at, localhostProfile, "can only be set when AppArmor type is Localhost"));
+    errors.push(invalidValue(profilePath, localhostProfile, "can only be set when AppArmor type is Localhost"));
   return errors;
 }
 
@@ -128,15 +128,17 @@ export function validatePodSecurity(spec: DeepReadonly<PodSpec>, path: string): 
   ];
   const names = new Set<string>();
   for (const [index, { name }] of (security.sysctls ?? []).entries()) {
-    const at = `${path}.sysctls[${index}].name`;
-    if (name === "") errors.push(requiredValue(at));
+    const namePath = `${path}.sysctls[${index}].name`;
+    if (name === "") errors.push(requiredValue(namePath));
     else if (name.length > 253 || !sysctlRegExp.test(name))
-      errors.push(invalidValue(at, name, `must have at most 253 characters and match regex ^${sysctlNamePattern}$`));
-    else if (names.has(name)) errors.push(duplicateValue(at, name));
+      errors.push(
+        invalidValue(namePath, name, `must have at most 253 characters and match regex ^${sysctlNamePattern}$`),
+      );
+    else if (names.has(name)) errors.push(duplicateValue(namePath, name));
     const namespace = sysctlNamespace(dottedSysctl(name));
     const hostField = namespace && hostNamespaceFields[namespace];
     if (hostField && spec[hostField])
-      errors.push(invalidValue(at, name, `may not be specified when '${hostField}' is true`));
+      errors.push(invalidValue(namePath, name, `may not be specified when '${hostField}' is true`));
     names.add(name);
   }
   return errors;

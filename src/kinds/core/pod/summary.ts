@@ -60,11 +60,11 @@ export function podSummary(pod: PodView): PodSummary {
   let isInitializing = false;
   for (const [index, containerStatus] of (status.initContainerStatuses ?? []).entries()) {
     restartsDuringInit.add(containerStatus);
-    const sidecar = isSidecar(initContainers.find(({ name }) => name === containerStatus.name));
-    if (sidecar) restartsAfterInit.add(containerStatus);
+    const isSidecarContainer = isSidecar(initContainers.find(({ name }) => name === containerStatus.name));
+    if (isSidecarContainer) restartsAfterInit.add(containerStatus);
     const { terminated, waiting } = containerStatus.state ?? {};
     if (terminated?.exitCode === 0) continue;
-    if (sidecar && containerStatus.started === true) {
+    if (isSidecarContainer && containerStatus.started === true) {
       if (containerStatus.ready) ready++;
       continue;
     }

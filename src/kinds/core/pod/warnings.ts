@@ -31,13 +31,17 @@ export function podWarnings(pod: PodOrTemplate, old?: unknown): string[] {
  * Warns on create if the object's name is not a DNS label. `usedIn` completes the warning's phrase "this is used in
  * ...".
  */
-export function hostNameWarnings({ metadata }: NamedObject, old: unknown, usage = "Pod names and hostnames"): string[] {
+export function hostNameWarnings(
+  { metadata }: NamedObject,
+  old: unknown,
+  usedIn = "Pod names and hostnames",
+): string[] {
   const name = metadata?.name;
   const problems = old === undefined && name !== undefined ? dnsLabelProblems(name) : [];
   return problems.length === 0
     ? []
     : [
-        `metadata.name: this is used in ${usage}, which can result in surprising behavior; a DNS label is recommended: [${problems.join(" ")}]`,
+        `metadata.name: this is used in ${usedIn}, which can result in surprising behavior; a DNS label is recommended: [${problems.join(" ")}]`,
       ];
 }
 
@@ -117,26 +121,26 @@ const nullSelectorMessage = "a null labelSelector results in matching no pod";
 /** Warns about deprecated node labels, and about topology spread constraints without a selector. */
 function placementWarnings({ nodeSelector, affinity, topologySpreadConstraints = [] }: PodSpec, at: string): string[] {
   const { requiredDuringSchedulingIgnoredDuringExecution: required, ...otherTerms } = affinity?.nodeAffinity ?? {};
-  const nodeAffinity = `${at}.affinity.nodeAffinity`;
+  const nodeAffinityPath = `${at}.affinity.nodeAffinity`;
   return [
     ...Object.keys(nodeSelector ?? {}).flatMap((key) => nodeLabelWarnings(key, `${at}.nodeSelector[${key}]`)),
     ...(required?.nodeSelectorTerms ?? []).flatMap((term, index) =>
       nodeSelectorTermWarnings(
         term,
-        `${nodeAffinity}.requiredDuringSchedulingIgnoredDuringExecution.nodeSelectorTerms[${index}]`,
+        `${nodeAffinityPath}.requiredDuringSchedulingIgnoredDuringExecution.nodeSelectorTerms[${index}]`,
       ),
     ),
     ...(otherTerms.preferredDuringSchedulingIgnoredDuringExecution ?? []).flatMap(({ preference }, index) =>
       nodeSelectorTermWarnings(
         preference,
-        `${nodeAffinity}.preferredDuringSchedulingIgnoredDuringExecution[${index}].preference`,
+        `${nodeAffinityPath}.preferredDuringSchedulingIgnoredDuringExecution[${index}].preference`,
       ),
     ),
     ...topologySpreadConstraints.flatMap(({ topologyKey, labelSelector }, index) => {
-      const constraint = `${at}.topologySpreadConstraints[${index}]`;
+      const constraintPath = `${at}.topologySpreadConstraints[${index}]`;
       return [
-        ...nodeLabelWarnings(topologyKey, `${constraint}.topologyKey`, /* includeKey */ true),
-        ...(labelSelector === undefined ? [`${constraint}.labelSelector: ${nullSelectorMessage}`] : []),
+        ...nodeLabelWarnings(topologyKey, `${constraintPath}.topologyKey`, /* includeKey */ true),
+        ...(labelSelector === undefined ? [`${constraintPath}.labelSelector: ${nullSelectorMessage}`] : []),
       ];
     }),
   ];

@@ -127,7 +127,7 @@ describe("objects", () => {
     });
   });
 
-  test("added by the patch contain no directives, deleted items or nulls", () => {
+  test("that the patch adds are stripped of directives, deleted items and nulls", () => {
     const patch = {
       spec: {
         containers: [

@@ -26,7 +26,7 @@ export interface ContainerListOptions {
   /** Tracks containers that still run although Docker no longer lists them. */
   readonly hiddenContainers: HiddenContainers | undefined;
   /** Filters out "reader" containers, which Wherry creates temporarily to read files from an image. */
-  readonly imageFiles: Pick<DockerImageFiles, "withoutReaders">;
+  readonly imageFiles: Pick<DockerImageFiles, "cleanUpAndOmitReaders">;
 }
 
 /** How long `list` waits to inspect a container that may be starting. */
@@ -81,7 +81,7 @@ export class ContainerList {
   }
 
   /** The PID of any running sandbox. */
-  sandboxPid(): number | undefined {
+  anySandboxPid(): number | undefined {
     return [...this.#inspectionCache.values()].find((one) => isSandbox(one) && one.State.Pid > 0)?.State.Pid;
   }
 
@@ -112,7 +112,7 @@ export class ContainerList {
    * every listed container, which takes milliseconds each with the containerd image store.
    */
   async #summariesOf(podUids: readonly string[] | undefined): Promise<ContainerSummary[]> {
-    if (podUids === undefined) return this.#options.imageFiles.withoutReaders(await this.summaries([]));
+    if (podUids === undefined) return this.#options.imageFiles.cleanUpAndOmitReaders(await this.summaries([]));
     return (await Promise.all(podUids.map((uid) => this.summaries([`${labels.podUid}=${uid}`])))).flat();
   }
 

@@ -70,7 +70,7 @@ export class DockerImageFiles {
   /**
    * Returns `summaries` without the reader containers. Also deletes from Docker any readers that a crash left behind.
    */
-  async withoutReaders(summaries: readonly ContainerSummary[]): Promise<ContainerSummary[]> {
+  async cleanUpAndOmitReaders(summaries: readonly ContainerSummary[]): Promise<ContainerSummary[]> {
     for (const { Id: id, Labels: containerLabels } of summaries) {
       const readerLabel = containerLabels[labels.imageReader];
       if (readerLabel !== undefined && !this.#activeReaders.has(readerLabel))

@@ -10,7 +10,7 @@ import {
 import { type ObservedImage, type RegistryCredentials, RuntimeError } from "../../container/runtime.ts";
 import { dockerError, pullError, statusOf } from "../errors.ts";
 import { pauseArchive, pauseImage } from "../pause_image.ts";
-import { ImageSummaries, InspectedImage, listedImage, observedImage, Progress } from "../responses.ts";
+import { ImageSummaries, InspectedImage, observedImage, observedImageFromSummary, Progress } from "../responses.ts";
 import { jsonLines } from "../streams.ts";
 import { type DockerConnection, slowRequestTimeoutMs } from "./connection.ts";
 
@@ -23,7 +23,7 @@ const loadTimeoutMs = 3_600_000;
 export class DockerImages {
   readonly #connection: DockerConnection;
   /** The repositories that each image was pulled from, by image ID. */
-  readonly #sources = new Map<string, Promise<readonly string[]>>();
+  readonly #repositoriesByImageId = new Map<string, Promise<readonly string[]>>();
 
   constructor(connection: DockerConnection) {
     this.#connection = connection;
@@ -45,12 +45,12 @@ export class DockerImages {
    */
   async sources(imageId: string): Promise<readonly string[] | undefined> {
     if (!this.#connection.archivesIncludeImageSources) return undefined;
-    const reading = this.#sources.get(imageId) ?? this.#readSources(imageId);
-    this.#sources.set(imageId, reading);
+    const reading = this.#repositoriesByImageId.get(imageId) ?? this.#readSources(imageId);
+    this.#repositoriesByImageId.set(imageId, reading);
     try {
       return await reading;
     } catch (error) {
-      this.#sources.delete(imageId);
+      this.#repositoriesByImageId.delete(imageId);
       throw dockerError(`find the origin of the image ${imageId}`, error);
     }
   }
@@ -148,7 +148,7 @@ export class DockerImages {
   async list(): Promise<readonly ObservedImage[]> {
     try {
       const images = ImageSummaries.parse(await this.#connection.request("GET", "/images/json"));
-      return images.map(listedImage);
+      return images.map(observedImageFromSummary);
     } catch (error) {
       throw dockerError("list the images", error);
     }

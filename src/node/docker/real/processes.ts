@@ -49,7 +49,7 @@ export class DockerProcesses {
         },
         signal,
       });
-      const bytes = untilAborted(stream, signal);
+      const bytes = readUntilAborted(stream, signal);
       const chunks = inspected.Config.Tty ? asStdout(bytes) : demultiplex(bytes);
       return options.timestamps ? withOneTimestampPerLine(chunks) : chunks;
     } catch (error) {
@@ -134,7 +134,7 @@ export class DockerProcesses {
     try {
       // Forward the client's EOF only if the container has StdinOnce set. Without StdinOnce, Docker would react to EOF
       // by closing the output stream too.
-      const keepsStdinOpen = options.stdin && (await this.#options.inspect(containerId))?.Config.StdinOnce === false;
+      const ignoresClientEof = options.stdin && (await this.#options.inspect(containerId))?.Config.StdinOnce === false;
       const query = { stream: true, stdin: options.stdin, stdout: true, stderr: true };
       // Send a dummy body, which Docker ignores. Without a body, the request headers would not be sent until the first
       // byte of input.
@@ -156,7 +156,7 @@ export class DockerProcesses {
       const stream = this.#toRuntimeStream(socket, options.tty, exitCode, (columns, rows) =>
         this.#resize(`/containers/${containerId}/resize`, columns, rows),
       );
-      return keepsStdinOpen ? { ...stream, endStdin: () => undefined } : stream;
+      return ignoresClientEof ? { ...stream, endStdin: () => undefined } : stream;
     } catch (error) {
       throw dockerError(`attach to the container ${containerId}`, error);
     }
@@ -177,7 +177,7 @@ export class DockerProcesses {
     resize: (columns: number, rows: number) => Promise<void>,
   ): RuntimeStream {
     return {
-      output: tty ? asStdout(untilAborted(socket)) : demultiplex(untilAborted(socket)),
+      output: tty ? asStdout(readUntilAborted(socket)) : demultiplex(readUntilAborted(socket)),
       writeStdin: (bytes) =>
         new Promise((resolve, reject) => {
           socket.write(bytes, (error) => {
@@ -198,7 +198,7 @@ export class DockerProcesses {
 }
 
 /** Yields the stream's bytes. A connection error after the consumer has aborted counts as a normal end. */
-async function* untilAborted(stream: Readable, signal?: AbortSignal): AsyncGenerator<Uint8Array> {
+async function* readUntilAborted(stream: Readable, signal?: AbortSignal): AsyncGenerator<Uint8Array> {
   try {
     for await (const chunk of stream) yield chunk;
   } catch (error) {

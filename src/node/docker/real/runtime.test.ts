@@ -311,7 +311,7 @@ describe.skipIf(!isDockerAvailable)("a real runtime (needs Docker)", () => {
       const { runtime, pod, sandboxId } = await startSandbox("bounded", { limits });
       const { id } = await runContainer(runtime, sandboxId, pod, "true");
       const directories = ["", "memory/", "cpu/", "cpu,cpuacct/"].map(
-        (at) => `/sys/fs/cgroup/${at}wherry/pod${pod.uid}`,
+        (controllerDir) => `/sys/fs/cgroup/${controllerDir}wherry/pod${pod.uid}`,
       );
       const existingCgroups = () => directories.filter((directory) => existsSync(directory));
       const read = (...names: string[]) =>

@@ -96,7 +96,7 @@ class DockerRuntime implements ContainerRuntime {
       clock,
       log,
       info: () => this.#info(),
-      sandboxPid: () => this.#containerList.sandboxPid(),
+      sandboxPid: () => this.#containerList.anySandboxPid(),
     });
     this.#hiddenContainers =
       dataDir === undefined ? undefined : new HiddenContainers(markerDirectory(dataDir), clock, log);
@@ -225,9 +225,9 @@ class DockerRuntime implements ContainerRuntime {
     const restrictions = await this.#hostRestrictions();
     // Docker's privileged mode fails if the host lacks a capability. On such a host, Wherry emulates that mode, which
     // includes passing each host device to the container explicitly.
-    const needsNoHostDevices = !security.privileged || restrictions.missingCapabilities.length === 0;
+    const canOmitHostDevices = !security.privileged || restrictions.missingCapabilities.length === 0;
     const { detectsMissingCapabilities } = this.#connection;
-    return needsNoHostDevices
+    return canOmitHostDevices
       ? restrictions
       : { ...restrictions, detectsMissingCapabilities, devices: await listHostDevices() };
   }

@@ -70,9 +70,9 @@ export class DockerStorage {
   }
 
   async imageDirectory(): Promise<string | undefined> {
-    const images = this.#imageDirectoryCache ?? { path: await this.#findImageDirectory() };
-    this.#imageDirectoryCache = images;
-    if (images.path !== undefined) return images.path;
+    const cached = this.#imageDirectoryCache ?? { path: await this.#findImageDirectory() };
+    this.#imageDirectoryCache = cached;
+    if (cached.path !== undefined) return cached.path;
     // Fall back to a sandbox's root directory, which is an overlay mount. That is enough to measure disk space, because
     // statfs on an overlay reports the file system that holds the writable layer.
     const pid = this.#options.sandboxPid();

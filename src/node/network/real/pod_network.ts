@@ -42,9 +42,9 @@ import { loadOrCreatePrivateKey, publicKeyOf } from "./wireguard_key.ts";
 const lastResortMetric = 4_000_000_000;
 
 /** The firewall rules are checked on every Nth call of `restore`, as well as after every change notification. */
-const ruleCheckRounds = 12;
+const restoreCallsPerRuleCheck = 12;
 /** Legacy iptables tables have no change notifications, so they are checked on every Nth call of `restore`. */
-const legacyCheckRounds = 3;
+const restoreCallsPerLegacyCheck = 3;
 
 /**
  * The required sysctls, by path in /proc/sys. IPv6 is disabled on the bridge, because pods must not get router
@@ -160,8 +160,9 @@ class LinuxPodNetwork implements PodNetwork {
     this.#rulesWatcher ??= openNetlink().then((netlink) =>
       netlink ? new RulesGeneration(netlink) : new RulesMonitor(),
     );
-    const shouldCheckRules = (await this.#rulesWatcher).haveChanged() || round % ruleCheckRounds === 0;
-    const shouldCheckFirewalls = shouldCheckRules || (round % legacyCheckRounds === 0 && (await hasLegacyTables()));
+    const shouldCheckRules = (await this.#rulesWatcher).haveChanged() || round % restoreCallsPerRuleCheck === 0;
+    const shouldCheckFirewalls =
+      shouldCheckRules || (round % restoreCallsPerLegacyCheck === 0 && (await hasLegacyTables()));
     const kernelRoutes = readKernelRoutes();
     const missingRoutes = this.#routes.missingRoutes(kernelRoutes);
     const missingParts = await this.#findMissingParts(config, kernelRoutes, shouldCheckRules);

@@ -204,9 +204,9 @@ export class PodRoutes {
 
   /** Opens the host's firewalls for tunnels, and returns the rules that were added. */
   async openFirewalls(): Promise<readonly string[]> {
-    const { opened, problems } = await addTunnelFirewallRules(this.#nodePaths);
+    const { addedRules, problems } = await addTunnelFirewallRules(this.#nodePaths);
     this.#firewallProblems = problems;
-    return opened;
+    return addedRules;
   }
 
   /** Problems with traffic between nodes that an administrator must fix. */

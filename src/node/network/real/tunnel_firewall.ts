@@ -79,13 +79,13 @@ async function updateVxlanFilter(nodePaths: readonly NodePath[]): Promise<boolea
  */
 export async function addTunnelFirewallRules(
   nodePaths: readonly NodePath[],
-): Promise<{ opened: string[]; problems: string[] }> {
+): Promise<{ addedRules: string[]; problems: string[] }> {
   const sources = allowedSourcesOf(nodePaths);
-  const [opened, problems]: [string[], string[]] = [
+  const [addedRules, problems]: [string[], string[]] = [
     (await updateVxlanFilter(nodePaths)) ? [`nft table ${tableName}`] : [],
     [],
   ];
-  if (sources.length === 0) return { opened, problems };
+  if (sources.length === 0) return { addedRules, problems };
   for (const chain of await listChains()) {
     if (chain.hook !== "input" || chain.family === "ip6") continue;
     const { family, table, name } = chain;
@@ -98,18 +98,18 @@ export async function addTunnelFirewallRules(
     if (missing.length === 0) continue;
     const chainName = `${family} ${table} ${name}`;
     if ((await run("nft", ["-f", "-"], scriptToInsertRules(chain, missing))).code === 0)
-      opened.push(`accept rules for tunnels in ${chainName}`);
+      addedRules.push(`accept rules for tunnels in ${chainName}`);
     else if (await allowsAllSources(chain, sources)) continue;
     else if (table === firewalldTable && (await allowUdp(sources)))
-      opened.push("accept rules for tunnels in firewalld");
+      addedRules.push("accept rules for tunnels in firewalld");
     else
       problems.push(
         `the firewall (nft ${chainName}) may cut this node's pods off from pods on other nodes, and cannot be changed by Wherry. Add to that chain: ${missing.join("; ")}`,
       );
   }
   for (const tool of await iptablesTools())
-    if (await addIptablesRules(tool, sources)) opened.push(`accept rules for tunnels in the ${tool} INPUT chain`);
-  return { opened, problems };
+    if (await addIptablesRules(tool, sources)) addedRules.push(`accept rules for tunnels in the ${tool} INPUT chain`);
+  return { addedRules, problems };
 }
 
 /** Whether the chain's table already has a rule for each source. The rules may be in any chain of that table. */

@@ -53,7 +53,7 @@ try {
     isLocal: true,
   }));
   const node = { podCidr: "10.42.0.0/24", clusterCidr: "10.42.0.0/16", bridge: "link*" };
-  const view = (currentPods: readonly PolicyPod[], ...specs: NetworkPolicySpec[]) =>
+  const buildView = (currentPods: readonly PolicyPod[], ...specs: NetworkPolicySpec[]) =>
     buildPolicyView({
       node,
       frontends: ["192.0.2.1", "192.0.2.7", "192.0.2.80", "192.0.2.81"].map((address) => ({ address, port: 80 })),
@@ -66,7 +66,7 @@ try {
 
   const kernel = new KernelPolicies();
   assert.ok(reaches(checkout, "10.42.0.2"));
-  await kernel.apply(view(pods, { podSelector }));
+  await kernel.apply(buildView(pods, { podSelector }));
   for (const client of [checkout, guest, outside])
     assert.ok(!reaches(client, "10.42.0.2"), "no client can reach the web pod");
   assert.ok(reaches(web, "10.42.0.3"), "the web pod can still connect to other pods and receive replies");
@@ -76,25 +76,25 @@ try {
   const forwardChainHandle = () =>
     /chain forward \{ # handle (\d+)/.exec(run("nft", "-a", "list", "table", "ip", "wherry-policy"))?.[1];
   const originalHandle = forwardChainHandle();
-  await kernel.apply(view(pods, fromCheckout));
+  await kernel.apply(buildView(pods, fromCheckout));
   assert.ok(reaches(checkout, "10.42.0.2") && !reaches(guest, "10.42.0.2") && !reaches(outside, "10.42.0.2"));
-  await kernel.apply(view(pods.slice(0, 1), fromCheckout));
+  await kernel.apply(buildView(pods.slice(0, 1), fromCheckout));
   assert.ok(!reaches(checkout, "10.42.0.2"), "the IP of a deleted pod is no longer allowed");
   await kernel.apply(
-    view(pods, fromCheckout, { podSelector, ingress: [{ ports: [{ port: "http" }, { port: 90, endPort: 92 }] }] }),
+    buildView(pods, fromCheckout, { podSelector, ingress: [{ ports: [{ port: "http" }, { port: 90, endPort: 92 }] }] }),
   );
   assert.ok(reaches(guest, "10.42.0.2") && reaches(outside, "10.42.0.2", 91) && !reaches(guest, "10.42.0.2", 93));
   const ipBlockPolicy = {
     podSelector,
     ingress: [{ from: [{ ipBlock: { cidr: "0.0.0.0/0", except: ["10.42.0.0/16"] } }] }],
   };
-  await kernel.apply(view(pods, ipBlockPolicy));
+  await kernel.apply(buildView(pods, ipBlockPolicy));
   assert.ok(reaches(outside, "10.42.0.2") && !reaches(checkout, "10.42.0.2"));
   const egressPolicy = {
     podSelector,
     egress: [{ to: [{ ipBlock: { cidr: "192.0.2.0/24" } }], ports: [{ port: 443 }] }],
   };
-  await kernel.apply(view(pods, { ...egressPolicy, policyTypes: ["Egress"] }));
+  await kernel.apply(buildView(pods, { ...egressPolicy, policyTypes: ["Egress"] }));
   assert.ok(reaches(web, "192.0.2.7", 443) && !reaches(web, "192.0.2.7") && !reaches(web, "10.42.0.3", 443));
   assert.ok(reaches(checkout, "10.42.0.2"));
   assert.equal(forwardChainHandle(), originalHandle, "the table was changed, not replaced");
@@ -116,19 +116,24 @@ try {
   run("nft", "add rule ip node prerouting ip daddr 192.0.2.80 tcp dport 80 dnat to 192.0.2.1:30080");
   run("nft", "add rule ip node prerouting ip daddr 192.0.2.81 tcp dport 80 dnat to 10.42.0.3:80");
   // Applies an egress rule to the web pod. Returns the last octet of each address that the pod can then reach.
-  const reachableHosts = async (rule: NetworkPolicyEgressRule) => {
-    await kernel.apply(view(pods, { podSelector, policyTypes: ["Egress"], egress: [rule] }));
+  const reachableHostsUnder = async (rule: NetworkPolicyEgressRule) => {
+    await kernel.apply(buildView(pods, { podSelector, policyTypes: ["Egress"], egress: [rule] }));
     const hosts = [1, 2, 7, 80, 81];
     const script = `for n in ${hosts.join(" ")}; do
       (timeout 1 bash -c "echo > /dev/tcp/192.0.2.$n/80" 2>&1 | grep -q refused && echo $n) & done; wait`;
     const lines = runInNamespace(web, "bash", "-c", script).stdout.split("\n");
     return hosts.filter((host) => lines.includes(`${host}`));
   };
-  const controller = { namespaceSelector: { matchLabels: { "kubernetes.io/metadata.name": "ingress-nginx" } } };
-  const addresses = ["192.0.2.2/32", "192.0.2.80/31"].map((cidr) => ({ ipBlock: { cidr } }));
-  assert.deepEqual(await reachableHosts({ to: [controller] }), [1, 2, 7, 80]);
-  assert.deepEqual(await reachableHosts({ to: addresses }), [2, 80]);
-  assert.deepEqual(await reachableHosts({ to: [controller, ...addresses], ports: [{ port: 443 }] }), []);
+  const ingressControllerPeer = {
+    namespaceSelector: { matchLabels: { "kubernetes.io/metadata.name": "ingress-nginx" } },
+  };
+  const ipBlockPeers = ["192.0.2.2/32", "192.0.2.80/31"].map((cidr) => ({ ipBlock: { cidr } }));
+  assert.deepEqual(await reachableHostsUnder({ to: [ingressControllerPeer] }), [1, 2, 7, 80]);
+  assert.deepEqual(await reachableHostsUnder({ to: ipBlockPeers }), [2, 80]);
+  assert.deepEqual(
+    await reachableHostsUnder({ to: [ingressControllerPeer, ...ipBlockPeers], ports: [{ port: 443 }] }),
+    [],
+  );
 
   // An open connection keeps working in both directions after a policy denies it.
   await kernel.apply(undefined);
@@ -149,7 +154,7 @@ try {
     });
   assert.ok(reaches(checkout, "10.42.0.2", 81));
   assert.equal(String(await roundTrip("before")), "before");
-  await kernel.apply(view(pods, { podSelector, policyTypes: ["Ingress", "Egress"] }));
+  await kernel.apply(buildView(pods, { podSelector, policyTypes: ["Ingress", "Egress"] }));
   assert.equal(String(await roundTrip("after")), "after");
   assert.ok(!reaches(checkout, "10.42.0.2", 81));
   client.kill();
@@ -157,13 +162,13 @@ try {
 
   // Check that `restore` re-creates the rules after another process has removed them. Then simulate a node restart by
   // creating a new KernelPolicies.
-  await kernel.apply(view(pods, { podSelector }));
+  await kernel.apply(buildView(pods, { podSelector }));
   assert.deepEqual(await kernel.restore(), []);
   run("nft", "flush", "ruleset");
   assert.deepEqual(await kernel.restore(), ["nft table wherry-policy"]);
   assert.ok(!reaches(checkout, "10.42.0.2"));
   run("nft", "delete", "table", "ip", "wherry-policy");
-  await kernel.apply(view(pods, fromCheckout));
+  await kernel.apply(buildView(pods, fromCheckout));
   assert.ok(reaches(checkout, "10.42.0.2") && !reaches(guest, "10.42.0.2"));
   const afterRestart = new KernelPolicies();
   assert.deepEqual(await afterRestart.restore(), []);
@@ -171,7 +176,7 @@ try {
   await afterRestart.apply(undefined);
   assert.ok(reaches(guest, "10.42.0.2"));
   assert.doesNotMatch(run("nft", "list", "ruleset"), /wherry/);
-  await afterRestart.apply(view(pods, { podSelector }));
+  await afterRestart.apply(buildView(pods, { podSelector }));
   await removePolicies();
   assert.doesNotMatch(run("nft", "list", "ruleset"), /wherry/);
   console.log("done");

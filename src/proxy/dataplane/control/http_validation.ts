@@ -12,7 +12,7 @@ import {
 } from "./validation.ts";
 
 /** Validates the required fields of the ingress proxy's state. Other fields are passed on unchecked. */
-export function checkHttp(value: unknown, at: string): HttpState {
+export function validateHttpState(value: unknown, at: string): HttpState {
   const { listeners, certificates } = checkObject(value, at);
   checkEach(listeners, `${at}.listeners`, checkListener);
   checkEach(certificates, `${at}.certificates`, (item, itemPath) => {

@@ -3,7 +3,7 @@ export class LineReader {
   readonly #maxBytes: number;
   readonly #decoder = new TextDecoder();
   #chunks: Uint8Array[] = [];
-  #bytes = 0;
+  #bufferedByteCount = 0;
 
   constructor(maxBytes: number) {
     this.#maxBytes = maxBytes;
@@ -23,20 +23,20 @@ export class LineReader {
   }
 
   #append(part: Uint8Array): void {
-    this.#bytes += part.length;
-    if (this.#bytes > this.#maxBytes) throw new Error(`A line is longer than ${this.#maxBytes} bytes`);
+    this.#bufferedByteCount += part.length;
+    if (this.#bufferedByteCount > this.#maxBytes) throw new Error(`A line is longer than ${this.#maxBytes} bytes`);
     this.#chunks.push(part);
   }
 
   #take(): string {
-    const line = new Uint8Array(this.#bytes);
+    const line = new Uint8Array(this.#bufferedByteCount);
     let at = 0;
     for (const chunk of this.#chunks) {
       line.set(chunk, at);
       at += chunk.length;
     }
     this.#chunks = [];
-    this.#bytes = 0;
+    this.#bufferedByteCount = 0;
     return this.#decoder.decode(line);
   }
 }

@@ -7,7 +7,7 @@ import type { HttpMetrics } from "../../http_metrics.ts";
 import type { HealthCheck, HostListeningPort, ProxyState } from "../../state.ts";
 import type { DataplaneStatus, HttpStatus } from "../dataplane.ts";
 import { checkDnsService, checkDnsState } from "./dns_validation.ts";
-import { checkHttp } from "./http_validation.ts";
+import { validateHttpState } from "./http_validation.ts";
 import { checkListener, checkProtocol } from "./listener_validation.ts";
 import type { ListChange, StateChange } from "./state_change.ts";
 import {
@@ -138,7 +138,7 @@ export function checkState(value: unknown): ProxyState {
     listeners: checkListOf(state.listeners, "state.listeners", checkListener),
     ...checkLists({ ownEndpoints, keptPorts, healthChecks }),
     ...(names === undefined ? {} : { names: checkDnsState(names, "state.names") }),
-    ...(http === undefined ? {} : { http: checkHttp(http, "state.http") }),
+    ...(http === undefined ? {} : { http: validateHttpState(http, "state.http") }),
   };
 }
 

@@ -99,8 +99,8 @@ export function routeRequest(
       upstream: { backend, head, mirrors, affinity },
     };
   };
-  const applyFiltersFrom = (from: number): RoutingDecision | Promise<RoutingDecision> => {
-    const pendingCheck = plan.applyFilters(filters, from);
+  const applyFiltersFrom = (startIndex: number): RoutingDecision | Promise<RoutingDecision> => {
+    const pendingCheck = plan.applyFilters(filters, startIndex);
     if (pendingCheck === undefined) return buildDecision();
     // If the pending access filter is inherited, find the route that it came from.
     const inheritedMatch =

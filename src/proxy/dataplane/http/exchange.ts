@@ -17,7 +17,7 @@ import type {
   UpstreamRequest,
   UpstreamRequestHead,
 } from "./interfaces.ts";
-import { areValidFields, type HeaderCasing, type Headers, withoutFraming } from "./messages/fields.ts";
+import { areValidFields, type HeaderCasing, type Headers, withoutFramingFields } from "./messages/fields.ts";
 import { chunkedBody } from "./messages/head.ts";
 import type { LiveBackend, LiveRoute } from "./routing/live_route.ts";
 import { headerValue, type RouteTable } from "./routing/route_table.ts";
@@ -31,7 +31,7 @@ export interface ExchangeDependencies extends DecisionDependencies {
   readonly monotonicMs: () => number;
   /** The wall clock. */
   readonly nowMs: () => number;
-  readonly sharedState: Pick<SharedListenerState, "settings" | "warn" | "clock">;
+  readonly sharedState: Pick<SharedListenerState, "settings" | "warnRateLimited" | "clock">;
   readonly deadlines: Deadlines;
   readonly accessLog: AccessLog;
 }
@@ -68,7 +68,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, ConnectCallbacks,
   #affinity: Affinity | undefined;
   #head: UpstreamRequestHead | undefined;
   #endpoint: Endpoint | undefined;
-  #triedEndpoints: Set<Endpoint> | undefined;
+  #failedEndpoints: Set<Endpoint> | undefined;
   #failedSends = 0;
   /** The number of retries under the route's retry policy. */
   #policyRetryCount = 0;
@@ -165,7 +165,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, ConnectCallbacks,
   }
 
   #invalidMessageResponse(messageKind: "request" | "response"): LocalResponse {
-    this.#dependencies.sharedState.warn(
+    this.#dependencies.sharedState.warnRateLimited(
       `responded 500 because a route's settings produced an invalid ${messageKind}; check its rewrites, redirects and headers`,
       {
         route: this.#liveRoute?.key ?? "-",
@@ -175,7 +175,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, ConnectCallbacks,
   }
 
   #internalError(error: unknown): void {
-    this.#dependencies.sharedState.warn("a request failed with an internal error in the ingress proxy", {
+    this.#dependencies.sharedState.warnRateLimited("a request failed with an internal error in the ingress proxy", {
       error: String(error),
     });
     if (!this.#isFinished) this.#fail(500);
@@ -222,8 +222,8 @@ export class Exchange implements ClientEvents, UpstreamEvents, ConnectCallbacks,
     this.#cancelUpstream();
     this.#responseDeadlineMs = unlimited;
     this.#isConnectionReused = false;
-    if (this.#backend?.balancer.endpoints.every((endpoint) => this.#triedEndpoints?.has(endpoint)))
-      this.#triedEndpoints?.clear();
+    if (this.#backend?.balancer.endpoints.every((endpoint) => this.#failedEndpoints?.has(endpoint)))
+      this.#failedEndpoints?.clear();
     const { sharedState, randomFraction } = this.#dependencies;
     const factor = Math.min(maxBackoffFactor, 2 ** this.#policyRetryCount++ * (1 + randomFraction() / 2));
     this.#backoffTimer = sharedState.clock.schedule(policy.backoffMs * factor, () => {
@@ -247,14 +247,14 @@ export class Exchange implements ClientEvents, UpstreamEvents, ConnectCallbacks,
    * - `retries` applies otherwise, and is checked here.
    */
   #mayAttempt(): boolean {
-    if (this.#triedEndpoints === undefined || this.#route?.retryPolicy !== undefined) return true;
+    if (this.#failedEndpoints === undefined || this.#route?.retryPolicy !== undefined) return true;
     const { maxAttempts = defaultMaxAttempts, timeoutMs = unlimited } = this.#route?.retries ?? {};
     const isInTime = this.#dependencies.monotonicMs() - this.#startedMs < timeoutMs;
-    return isInTime && this.#triedEndpoints.size < maxAttempts && this.#failedSends < maxFailedSends;
+    return isInTime && this.#failedEndpoints.size < maxAttempts && this.#failedSends < maxFailedSends;
   }
 
   #pickEndpoint(): Endpoint | undefined {
-    return this.#affinity?.pick(this.#triedEndpoints) ?? this.#backend?.balancer.pick("", this.#triedEndpoints);
+    return this.#affinity?.pick(this.#failedEndpoints) ?? this.#backend?.balancer.pick("", this.#failedEndpoints);
   }
 
   connected(connection: EndpointConnection): void {
@@ -290,8 +290,8 @@ export class Exchange implements ClientEvents, UpstreamEvents, ConnectCallbacks,
     const endpoint = this.#endpoint;
     if (endpoint === undefined) return;
     this.#backend?.balancer.recordFailure(endpoint);
-    this.#triedEndpoints ??= new Set();
-    this.#triedEndpoints.add(endpoint);
+    this.#failedEndpoints ??= new Set();
+    this.#failedEndpoints.add(endpoint);
   }
 
   upstreamFailed(_reason: string, mayHaveBeenProcessed: boolean): void {
@@ -430,7 +430,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, ConnectCallbacks,
     if (status !== 100) this.#client.sendInformational(status, headers);
   }
 
-  responseStarted(status: number, backendHeaders: Headers, length: number, spellings?: HeaderCasing): void {
+  responseStarted(status: number, backendHeaders: Headers, length: number, headerCasing?: HeaderCasing): void {
     if (this.#route?.retryPolicy?.codes.includes(status) && this.#retryByPolicy()) return;
     const filteredHeaders = this.#applyResponseChanges(backendHeaders, status);
     const changedHeaders = this.#affinity?.withCookie(filteredHeaders, this.#endpoint) ?? filteredHeaders;
@@ -448,9 +448,9 @@ export class Exchange implements ClientEvents, UpstreamEvents, ConnectCallbacks,
     const headers =
       changedHeaders === backendHeaders || this.#request.method === "HEAD" || status === 304
         ? changedHeaders
-        : withoutFraming(changedHeaders);
+        : withoutFramingFields(changedHeaders);
     // Send gRPC responses without a length. Otherwise the stream would end before the trailers with the gRPC status.
-    this.#client.startResponse(status, headers, this.isGrpc && length > 0 ? chunkedBody : length, spellings);
+    this.#client.startResponse(status, headers, this.isGrpc && length > 0 ? chunkedBody : length, headerCasing);
   }
 
   #applyResponseChanges(headers: Headers, status: number): Headers {
@@ -488,7 +488,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, ConnectCallbacks,
     upgrade: string,
     wire: Wire,
     leftoverBytes: Uint8Array,
-    spellings: HeaderCasing,
+    headerCasing: HeaderCasing,
   ): void {
     this.#upstreamRequest = undefined;
     this.#status = 101;
@@ -496,9 +496,9 @@ export class Exchange implements ClientEvents, UpstreamEvents, ConnectCallbacks,
     this.#requestDeadlineMs = unlimited;
     this.#responseDeadlineMs = unlimited;
     const client = this.#client.switchProtocols(
-      withoutFraming(this.#applyResponseChanges(headers, 101)),
+      withoutFramingFields(this.#applyResponseChanges(headers, 101)),
       upgrade,
-      spellings,
+      headerCasing,
     );
     if (client === undefined) {
       wire.reset();
@@ -520,7 +520,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, ConnectCallbacks,
   }
 
   #respondLocally(response: LocalResponse): void {
-    const changedHeaders = withoutFraming(this.#applyResponseChanges(response.headers, response.status));
+    const changedHeaders = withoutFramingFields(this.#applyResponseChanges(response.headers, response.status));
     const { status, headers, body } = areValidFields(changedHeaders)
       ? { ...response, headers: changedHeaders }
       : this.#invalidMessageResponse("response");

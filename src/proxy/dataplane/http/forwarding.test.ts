@@ -54,10 +54,10 @@ describe("input from a client", () => {
         .send(headersFrame(1, [...pseudoHeaders("GET", "/"), name, value], true));
       expect(await waitForHttp2Outcome(client, 1)).toBe(protocolErrorReset);
       client.send(headersFrame(3, pseudoHeaders("POST", "/"), false)).send(dataFrame(3, "body", false));
-      const server = await waitForBackendToReceive(backend, "body");
+      const backendConnection = await waitForBackendToReceive(backend, "body");
       client.send(headersFrame(3, [name, value], true));
       expect(await waitForHttp2Outcome(client, 3)).toBe(protocolErrorReset);
-      await server.waitForClose();
+      await backendConnection.waitForClose();
       expect(textReceivedBy(backend)).toEndWith("\r\nbody\r\n");
     },
   );
@@ -68,9 +68,9 @@ describe("input from a client", () => {
     for (const [index, body] of ["okGET /admin HTTP/1.1\r\nHost: a\r\n\r\n", "o"].entries()) {
       const client = dial(fixture).send(http2ClientPreface);
       client.send(headersFrame(1, [...pseudoHeaders("POST", "/"), "content-length", length], false));
-      const server = await waitForBackendToReceive(backend, "\r\n\r\n", index);
+      const backendConnection = await waitForBackendToReceive(backend, "\r\n\r\n", index);
       expect(await waitForHttp2Outcome(client.send(dataFrame(1, body, true)))).toBe(protocolErrorReset);
-      await server.waitForClose();
+      await backendConnection.waitForClose();
     }
     expect(textReceivedBy(backend)).not.toContain("admin");
   });
@@ -122,11 +122,11 @@ describe("input from a client", () => {
     const backend = await startRawBackend(fixture);
     await fixture.apply({ a: [{ to: [backend] }] });
     const client = dial(fixture).send("POST / HTTP/1.1\r\nHOST: a\r\nSOAPAction: x\r\ncontent-LENGTH: 0\r\n\r\n");
-    const server = (await waitForBackendToReceive(backend)).send(
+    const backendConnection = (await waitForBackendToReceive(backend)).send(
       "HTTP/1.1 200 OK\r\nETag: 1\r\nx-lower: 2\r\nContent-Length: 4\r\n\r\ndone",
     );
     for (const line of ["HOST: a", "SOAPAction: x", "content-LENGTH: 0", `X-Real-IP: ${address}`])
-      expect(server.received).toContain(`\r\n${line}\r\n`);
+      expect(backendConnection.received).toContain(`\r\n${line}\r\n`);
     await client.waitForText("\r\nETag: 1\r\nx-lower: 2\r\nContent-Length: 4\r\n");
   });
 
@@ -134,9 +134,11 @@ describe("input from a client", () => {
     const backend = await startRawBackend(fixture);
     await fixture.apply({ a: [{ to: [backend] }] });
     dial(fixture).send("GET / HTTP/1.1\r\nHost: a\r\nConnection: upgrade\r\nUpgrade: chat\r\n\r\nearly");
-    const server = await waitForBackendToReceive(backend);
-    expect(server.received).not.toContain("early");
-    await server.send("HTTP/1.1 101 OK\r\nConnection: upgrade\r\nUpgrade: chat\r\n\r\n").waitForText("early");
+    const backendConnection = await waitForBackendToReceive(backend);
+    expect(backendConnection.received).not.toContain("early");
+    await backendConnection
+      .send("HTTP/1.1 101 OK\r\nConnection: upgrade\r\nUpgrade: chat\r\n\r\n")
+      .waitForText("early");
   });
 });
 
@@ -217,9 +219,9 @@ describe("output of a filter", () => {
       b: [{ to: [backend], filters: [{ type: "rewrite", host: "b\r\nx-admin: 1" }] }],
     });
     const client = dial(fixture).send(getRequest);
-    const server = (await waitForBackendToReceive(backend)).send(okResponse);
+    const backendConnection = (await waitForBackendToReceive(backend)).send(okResponse);
     await client.waitForText("done");
-    expect(server.received + client.received).not.toMatch(/chunked|length: 7/i);
+    expect(backendConnection.received + client.received).not.toMatch(/chunked|length: 7/i);
     expect((await fixture.request("b", "/")).status).toBe(500);
     expect(textReceivedBy(backend)).not.toContain("x-admin");
   });

@@ -93,7 +93,7 @@ export class IngressProxy implements HttpServer {
     const backendResolver = new BackendResolver({
       lookup,
       clusterNetworks: () => sharedState.settings.clusterNetworks,
-      warn: (message, fields) => sharedState.warn(message, fields),
+      warn: (message, fields) => sharedState.warnRateLimited(message, fields),
     });
     this.#restrictedTargets = new RestrictedTargets(options.localAddresses ?? (() => []));
     this.#endpoints = new EndpointRegistry({

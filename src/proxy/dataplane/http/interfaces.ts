@@ -53,7 +53,7 @@ export interface Client {
    * `noBody`. `headers` must not contain framing headers such as Content-Length. As an exception, a response without a
    * body (to HEAD, for example) may have Content-Length.
    */
-  startResponse(status: number, headers: Headers, length: number, spellings?: HeaderCasing): void;
+  startResponse(status: number, headers: Headers, length: number, headerCasing?: HeaderCasing): void;
   /** Sends part of the response body. If it returns false, wait for `clientWritable`. */
   send(bytes: Uint8Array, from: number, to: number): boolean;
   finish(trailers: Headers | undefined): void;
@@ -67,7 +67,7 @@ export interface Client {
   /** Pauses or resumes reading the request body. Resuming sends 100 Continue if the client is waiting for it. */
   setReadingBody(shouldRead: boolean): void;
   /** Sends 101 and hands over the connection, with the bytes that followed the request. */
-  switchProtocols(headers: Headers, upgrade: string, spellings: HeaderCasing): UpgradedConnection | undefined;
+  switchProtocols(headers: Headers, upgrade: string, headerCasing: HeaderCasing): UpgradedConnection | undefined;
   /** Reports that the exchange's `bufferedBytes` has grown. The connection is reset if too many bytes are buffered. */
   bufferGrew(): void;
 }
@@ -136,7 +136,7 @@ export interface UpstreamRequest {
 export interface UpstreamEvents {
   informationalResponse(status: number, headers: Headers): void;
   /** The parameters are those of `Client.startResponse`. */
-  responseStarted(status: number, headers: Headers, length: number, spellings?: HeaderCasing): void;
+  responseStarted(status: number, headers: Headers, length: number, headerCasing?: HeaderCasing): void;
   responseData(bytes: Uint8Array, from: number, to: number): void;
   responseEnded(trailers: Headers | undefined): void;
   /** Called after a 101 response to an upgrade request. `leftoverBytes` holds the bytes that followed the response. */
@@ -145,7 +145,7 @@ export interface UpstreamEvents {
     upgrade: string,
     wire: Wire,
     leftoverBytes: Uint8Array,
-    spellings: HeaderCasing,
+    headerCasing: HeaderCasing,
   ): void;
   upstreamWritable(): void;
   /**

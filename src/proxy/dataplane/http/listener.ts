@@ -52,7 +52,7 @@ export class Listener implements HttpConnectionOwner, LinkOwner {
   /** The open TCP connections. Each link's `wire` is its socket. */
   readonly #links = new Set<ClientLink>();
   /** The connections on which `drain` has been called. */
-  readonly #drained = new WeakSet<ClientConnection>();
+  readonly #drainingConnections = new WeakSet<ClientConnection>();
   /** The listening sockets: IPv4 first, then IPv6 if the host supports it. */
   #sockets: readonly ListeningSocket[] = [];
   #opening: Promise<void> | undefined;
@@ -130,7 +130,7 @@ export class Listener implements HttpConnectionOwner, LinkOwner {
     } catch (error) {
       const code = error instanceof Error && "code" in error ? String(error.code) : "";
       if (!ipv6DisabledErrors.test(code))
-        this.#options.sharedState.warn(`cannot listen on [::]:${port}; serving IPv4 only`, {
+        this.#options.sharedState.warnRateLimited(`cannot listen on [::]:${port}; serving IPv4 only`, {
           error: describeError(error),
         });
       return [];
@@ -248,8 +248,8 @@ export class Listener implements HttpConnectionOwner, LinkOwner {
   #drainConnections(): void {
     this.isDraining = true;
     for (const { protocolHandler } of this.#links) {
-      if (protocolHandler === undefined || this.#drained.has(protocolHandler)) continue;
-      this.#drained.add(protocolHandler);
+      if (protocolHandler === undefined || this.#drainingConnections.has(protocolHandler)) continue;
+      this.#drainingConnections.add(protocolHandler);
       protocolHandler.drain();
     }
   }

@@ -212,10 +212,10 @@ test("forwards only authorised requests when HTTP/2 fields are corrupted", async
     maxLength: 3,
   });
   const property = fc.asyncProperty(requests, changes, chunkSizes, async (requestList, changes, chunkSizes) => {
-    let count = 0;
+    let fieldIndex = 0;
     const change = (original: string) => {
-      const { text, where = 0 } = changes.find(({ at }) => at === count) ?? {};
-      count++;
+      const { text, where = 0 } = changes.find(({ at }) => at === fieldIndex) ?? {};
+      fieldIndex++;
       return text === undefined ? original : ([text, original + text, text + original][where] ?? "");
     };
     const { forwarded } = await sendThroughProxy(asHttp2(requestList, change), chunkSizes);

@@ -12,8 +12,8 @@ export interface TunnelOwner {
 /** Relays bytes between two connections after a protocol upgrade, such as to WebSocket. */
 export function startTunnel(first: UpgradedConnection, second: UpgradedConnection, owner: TunnelOwner): void {
   const tunnel: Tunnel = { owner, endedSides: 0, isClosed: false };
-  first.wire.events = new Side(first.wire, second.wire, tunnel);
-  second.wire.events = new Side(second.wire, first.wire, tunnel);
+  first.wire.events = new TunnelDirection(first.wire, second.wire, tunnel);
+  second.wire.events = new TunnelDirection(second.wire, first.wire, tunnel);
   for (const { wire } of [first, second]) {
     wire.keepAlive();
     wire.resume();
@@ -28,7 +28,7 @@ interface Tunnel {
 }
 
 /** One direction of a tunnel. Forwards data, FIN and close events from the socket `from` to the socket `to`. */
-class Side implements StreamEvents {
+class TunnelDirection implements StreamEvents {
   readonly #from: Wire;
   readonly #to: Wire;
   readonly #tunnel: Tunnel;

@@ -39,7 +39,7 @@ export function encodeElementBatch(
         [3, elements.map((element): Attribute => [1, elementAttributes(element, type === newElementsType)])],
       ]),
     );
-  const batchMarker = (type: number) => netlinkMessage({ type, flags: 0, family: 0, resource: nftablesSubsystem });
+  const batchMarker = (type: number) => netlinkMessage({ type, flags: 0, family: 0, resourceId: nftablesSubsystem });
   return concatBytes([batchMarker(batchBegin), ...messages, batchMarker(batchEnd)]);
 }
 

@@ -29,7 +29,7 @@ import {
  */
 export interface HostNetwork {
   /** Whether the kernel and nft support in-kernel forwarding. If not, all traffic goes through the userspace proxy. */
-  canForward(): Promise<boolean>;
+  supportsKernelForwarding(): Promise<boolean>;
   /** Adds the private address (see `defaultPrivateAddress`), and routes the Service CIDR to this host. */
   prepare(serviceCidr: string, privateAddress: string): Promise<void>;
   /** Programs `spec` into the kernel atomically, or throws. Cheap if little or nothing has changed. */
@@ -70,7 +70,7 @@ export class LinuxNetwork implements HostNetwork {
   #rulesWatcher: RulesMonitor | RulesGeneration | undefined;
   #restoreCalls = 0;
 
-  async canForward(): Promise<boolean> {
+  async supportsKernelForwarding(): Promise<boolean> {
     this.#netlink ??= await openNetlink();
     this.#unrepliedConnectionCleaner ??= this.#netlink && new UnrepliedConnectionCleaner(this.#netlink);
     this.#rulesWatcher ??= this.#netlink === undefined ? new RulesMonitor() : new RulesGeneration(this.#netlink);

@@ -6,7 +6,7 @@ import type { UdpSocket, UdpSockets } from "./udp_sockets.ts";
 /** The process-wide limit on UDP flows. Each flow costs one file descriptor. */
 export interface FlowBudget {
   readonly limit: number;
-  open: number;
+  openFlows: number;
 }
 
 export interface UdpListenerOptions {
@@ -65,7 +65,7 @@ export async function listenUdp(options: UdpListenerOptions): Promise<UdpListene
   const closeFlow = (key: string, flow: Flow) => {
     if (flow.isClosed) return;
     flow.isClosed = true;
-    budget.open--;
+    budget.openFlows--;
     flows.delete(key);
     flow.socket?.close();
   };
@@ -83,7 +83,7 @@ export async function listenUdp(options: UdpListenerOptions): Promise<UdpListene
   const openFlow = (key: string, client: EndpointAddress): Flow | undefined => {
     const endpoint = balancer.pick(client.address);
     if (endpoint === undefined) return undefined;
-    if (flows.size >= maxFlows || budget.open >= budget.limit) {
+    if (flows.size >= maxFlows || budget.openFlows >= budget.limit) {
       let oldest: [string, Flow] | undefined;
       for (const entry of flows)
         if (oldest === undefined || entry[1].lastActiveMs < oldest[1].lastActiveMs) oldest = entry;
@@ -92,7 +92,7 @@ export async function listenUdp(options: UdpListenerOptions): Promise<UdpListene
       if (oldest === undefined) return undefined;
       closeFlow(...oldest);
     }
-    budget.open++;
+    budget.openFlows++;
     const flow = new Flow(client, endpoint, clock.monotonicMs());
     flows.set(key, flow);
     scheduleIdleSweep();

@@ -69,7 +69,7 @@ export function udpContract(name: string, sockets: UdpSockets): void {
     const clock = options.clock ?? realClock;
     const balancer = new Balancer({ nowMs: () => clock.monotonicMs() });
     balancer.setEndpoints(endpoints);
-    const { maxFlows = 100, budget = { limit: 100, open: 0 } } = options;
+    const { maxFlows = 100, budget = { limit: 100, openFlows: 0 } } = options;
     const listener: UdpListener = await listenUdp({ sockets, clock, address, port: 0, balancer, budget, maxFlows });
     cleanUps.push(() => listener.close());
     return { listener, balancer, port: listener.port };
@@ -191,7 +191,7 @@ export function udpContract(name: string, sockets: UdpSockets): void {
     });
 
     test("listeners share a flow limit but evict only their own flows", async () => {
-      const budget = { limit: 2, open: 0 };
+      const budget = { limit: 2, openFlows: 0 };
       const server = await startEchoServer("");
       const [first, second] = [
         await startProxy([server.endpoint], { budget }),
@@ -201,12 +201,12 @@ export function udpContract(name: string, sockets: UdpSockets): void {
       await a.request(first.port, "1");
       await b.request(first.port, "1");
       await c.request(first.port, "1");
-      expect([first.listener.flowCount, budget.open]).toEqual([2, 2]);
+      expect([first.listener.flowCount, budget.openFlows]).toEqual([2, 2]);
       c.send(second.port, "dropped");
       await b.request(first.port, "2");
       expect(second.listener.flowCount).toBe(0);
       first.listener.close();
-      expect(budget.open).toBe(0);
+      expect(budget.openFlows).toBe(0);
       expect(await c.request(second.port, "served")).toBe("served");
     });
 

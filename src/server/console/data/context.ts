@@ -16,7 +16,7 @@ export interface BackupContext extends VolumeCluster {
   readonly destinations: Destinations;
   readonly stopSignal: AbortSignal;
   /** Creates a backup archive of the cluster. Set `hasVolumeData` if volume data will be stored next to the archive. */
-  archive(hasVolumeData: boolean): Promise<AsyncIterable<Uint8Array>>;
+  createArchive(hasVolumeData: boolean): Promise<AsyncIterable<Uint8Array>>;
   /** Runs `work` when no other backup is being decrypted. */
   withDecryptionLock<T>(work: () => Promise<T>): Promise<T>;
 }

@@ -38,7 +38,7 @@ export class DataService {
   readonly #options: DataServiceOptions;
   readonly #jobs: Jobs;
   readonly #destinations: Destinations;
-  #lastDecryption: Promise<unknown> = Promise.resolve();
+  #decryptionQueueTail: Promise<unknown> = Promise.resolve();
 
   constructor(options: DataServiceOptions) {
     this.#options = options;
@@ -102,7 +102,7 @@ export class DataService {
       case "DELETE /backups/schedule":
         return removeSchedule(backupContext().client);
       case "POST /backups/key":
-        this.#checkBackupRights(identity);
+        this.#requireBackupPermission(identity);
         return generateKey();
       case "POST /backups/contents":
         return listBackupContents(backupContext(), await readJson(request, requests.ContentsRequest));
@@ -129,24 +129,24 @@ export class DataService {
     return (namespace) => this.#options.authorizer.decide({ ...listPvcs, namespace }).allowed;
   }
 
-  #checkBackupRights(identity: Identity): void {
+  #requireBackupPermission(identity: Identity): void {
     if (this.#mayCreate(identity, "backups")) return;
     const reason = `a backup contains every Secret of the cluster, and "${identity.name}" may not create backups.wherry`;
     throw new StatusError(403, "Forbidden", `Only cluster administrators can use backups: ${reason}.`);
   }
 
   #backupContext({ identity, api }: Caller): BackupContext {
-    this.#checkBackupRights(identity);
+    this.#requireBackupPermission(identity);
     const { clock, random, disk, stopSignal } = this.#options;
     return {
       ...volumeClusterFromApi(api, clock),
       ...{ random, disk, stopSignal, destinations: this.#destinations },
-      archive: (hasVolumeData) =>
+      createArchive: (hasVolumeData) =>
         api.stream({ method: "GET", path: backupApiPath(hasVolumeData), accept: "*/*" }, stopSignal),
       withDecryptionLock: (work) => {
-        const result = this.#lastDecryption.then(work);
+        const result = this.#decryptionQueueTail.then(work);
         // Discard the result, so that the promise chain does not keep a decrypted backup in memory.
-        this.#lastDecryption = result.then(() => undefined).catch(() => undefined);
+        this.#decryptionQueueTail = result.then(() => undefined).catch(() => undefined);
         return result;
       },
     };

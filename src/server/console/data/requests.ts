@@ -58,17 +58,17 @@ export const ScheduleRequest = z.strictObject({
 });
 export type ScheduleRequest = z.infer<typeof ScheduleRequest>;
 
-const SavedBackup = z.strictObject({
+const BackupReference = z.strictObject({
   backup: z.string().refine((name) => parseBackupName(name) !== undefined, "must be the file name of a backup"),
   /** The contents of an `age` private key file, or a passphrase. Default: the schedule's passphrase. */
   key: z.string().min(1).optional(),
 });
-export type SavedBackup = z.infer<typeof SavedBackup>;
+export type BackupReference = z.infer<typeof BackupReference>;
 
-export const ContentsRequest = SavedBackup.extend({ namespace: NamespaceName.optional() });
-export const FilesRequest = SavedBackup.extend({ volume: ObjectName, path: RelativePath.optional() });
+export const ContentsRequest = BackupReference.extend({ namespace: NamespaceName.optional() });
+export const FilesRequest = BackupReference.extend({ volume: ObjectName, path: RelativePath.optional() });
 
-export const RestoreRequest = SavedBackup.extend({
+export const RestoreRequest = BackupReference.extend({
   namespace: NamespaceName,
   /** If set, only the data of this PVC is restored. `path` narrows the restore to one path in that volume. */
   claim: ObjectName.optional(),

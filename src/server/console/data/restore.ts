@@ -6,7 +6,7 @@ import { BackupError } from "../../../additions/backup/backup_error.ts";
 import { podsOfVolume } from "../../../additions/volumes/hold/volume_pods.ts";
 import type { RestoreContext, RestoreSource } from "../../../additions/volumes/restore/context.ts";
 import { memberDisplayName } from "../../../additions/volumes/restore/members.ts";
-import { type DataPlan, planDataRestore, type ReadyMember } from "../../../additions/volumes/restore/plan_data.ts";
+import { type DataPlan, type PreparedMember, planDataRestore } from "../../../additions/volumes/restore/plan_data.ts";
 import type { BackupDataReader } from "../../../additions/volumes/restore/restore_data.ts";
 import {
   planNamespaceRestore,
@@ -25,14 +25,14 @@ import { createRestoreContext, openBackup, openVolumeData } from "./saved_backup
 export async function previewRestore(context: BackupContext, request: RestoreRequest): Promise<RestorePreview> {
   const { client } = context;
   const source = await openBackup(context, request);
-  const data = await openVolumeData(context, source);
+  const dataReader = await openVolumeData(context, source);
   const describeMembers = (plan: DataPlan) =>
     Promise.all(shownMembers(plan).map((each) => describeMember(client, each)));
   if (request.claim !== undefined) {
-    const { plan, origin } = await planClaimRestore(createRestoreContext(context), source, data, request);
+    const { plan, origin } = await planClaimRestore(createRestoreContext(context), source, dataReader, request);
     return { origin: origin.text, warnings: [], created: [], unchanged: [], claims: await describeMembers(plan) };
   }
-  const options = { ...request, data };
+  const options = { ...request, data: dataReader };
   const plan = await planNamespaceRestore(
     createRestoreContext(context),
     source.backup,
@@ -61,12 +61,12 @@ export async function prepareRestore(
   const source = await openBackup(context, request);
   const work: JobWork = async (output) => {
     output.showProgress({ text: "Reading the backup" });
-    const data = await openVolumeData(context, source, output);
+    const dataReader = await openVolumeData(context, source, output);
     output.showProgress(undefined);
     const contextWithOutput = createRestoreContext(context, output);
     if (claimName === undefined)
-      return restoreNamespace(contextWithOutput, source.backup, namespace, undefined, { ...request, data });
-    const planned = await planClaimRestore(contextWithOutput, source, data, request);
+      return restoreNamespace(contextWithOutput, source.backup, namespace, undefined, { ...request, data: dataReader });
+    const planned = await planClaimRestore(contextWithOutput, source, dataReader, request);
     for (const line of [planned.origin.text, ...describePlan(planned.plan)]) await output.warn(line);
     await runPlan(contextWithOutput, planned.data, planned.plan);
     return true;
@@ -88,7 +88,7 @@ async function planClaimRestore(
 }
 
 /** Describes how the restore would affect one PVC or host path. */
-async function describeMember(client: Client, member: ReadyMember): Promise<RestorePreview["claims"][number]> {
+async function describeMember(client: Client, member: PreparedMember): Promise<RestorePreview["claims"][number]> {
   // `data` is the snapshot to restore, and `missing` says why there is none. `live` is the item as it exists in the
   // cluster now. `write` names the target node, and is set only if data will be written.
   const { claimName, action, data, missing, live, write } = member;
@@ -103,9 +103,9 @@ async function describeMember(client: Client, member: ReadyMember): Promise<Rest
   if (action !== "replace") return description;
   const volume = live?.volume;
   const pods = volume ? await podsOfVolume(client, volume) : (live?.workloads.flatMap(({ pod }) => pod ?? []) ?? []);
-  const oldData =
+  const oldDataOutcomeText =
     volume !== undefined && isReplicated(volume)
       ? "is kept as a snapshot of the volume"
       : `goes to the trash of node ${write?.nodeName} for as long as you do not purge it`;
-  return { ...description, pods: pods.map(({ metadata }) => metadata.name), oldData };
+  return { ...description, pods: pods.map(({ metadata }) => metadata.name), oldData: oldDataOutcomeText };
 }

@@ -31,7 +31,7 @@ export async function prepareBackup(context: BackupContext): Promise<{ subject: 
       : schedule.encryption;
   const work: JobWork = async ({ print, warn, showProgress }) => {
     showProgress({ text: "Saving the cluster's objects" });
-    const volumeData = volumes
+    const volumeBackup = volumes
       ? await prepareVolumeBackup({
           ...context,
           target: { to, s3, memoryLimitBytes: volumes.memoryLimitBytes },
@@ -59,7 +59,7 @@ export async function prepareBackup(context: BackupContext): Promise<{ subject: 
       schedule,
       async (destination) =>
         saveBackup({
-          archive: await context.archive(volumeData?.hasVolumeData ?? false),
+          archive: await context.createArchive(volumeBackup?.hasVolumeData ?? false),
           encryption,
           destination,
           nowMs: clock.now(),
@@ -68,11 +68,11 @@ export async function prepareBackup(context: BackupContext): Promise<{ subject: 
       archiveTimeoutMs,
     );
     await print(`${name} ${formatFileSize(bytes)}, read back and verified`);
-    if (volumeData === undefined) return true;
+    if (volumeBackup === undefined) return true;
     showProgress({ text: "Saving volumes" });
-    const report = await volumeData.save(name);
+    const report = await volumeBackup.save(name);
     for (const { severity, text } of describeMissingData(report)) await (severity === "note" ? print : warn)(text);
-    if (volumeData.hasVolumeData)
+    if (volumeBackup.hasVolumeData)
       await destinations.runWithTimeout(schedule, (destination) => addBackupToHistory(client, destination, name));
     return overallResultOf(report) === "saved";
   };

@@ -13,7 +13,7 @@ import {
   lowScryptWorkFactor,
   WrongKeyError,
 } from "../../../additions/backup/encryption.ts";
-import { namesIn, readNamespaceFromBackup } from "../../../additions/backup/objects.ts";
+import { objectNamesInBackup, readNamespaceFromBackup } from "../../../additions/backup/objects.ts";
 import { restorableObjects } from "../../../additions/backup/restored_objects.ts";
 import type { BackupSchedule } from "../../../additions/backup/schedule.ts";
 import type { ChosenSnapshot } from "../../../additions/volumes/restore/contents.ts";
@@ -31,7 +31,7 @@ import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { type BackupContext, requireSchedule } from "./context.ts";
 import type { JobOutput } from "./jobs.ts";
-import type { SavedBackup } from "./requests.ts";
+import type { BackupReference } from "./requests.ts";
 
 const readTimeoutMs = 50_000;
 const silentOutput: JobOutput = { print: async () => {}, warn: async () => {}, showProgress: () => {} };
@@ -81,7 +81,10 @@ async function checkWorkFactor(destination: Destination, name: string): Promise<
     );
 }
 
-export async function openBackup(context: BackupContext, { backup: name, key }: SavedBackup): Promise<RestoreSource> {
+export async function openBackup(
+  context: BackupContext,
+  { backup: name, key }: BackupReference,
+): Promise<RestoreSource> {
   const schedule = await requireSchedule(context);
   const { to, s3 } = schedule;
   const open = async (destination: Destination) => {
@@ -115,12 +118,12 @@ export function openVolumeData(context: BackupContext, source: RestoreSource, ou
 
 export async function listBackupContents(
   context: BackupContext,
-  request: SavedBackup & { readonly namespace?: string | undefined },
+  request: BackupReference & { readonly namespace?: string | undefined },
 ): Promise<BackupContentsSummary> {
   const { namespace } = request;
   const source = await openBackup(context, request);
   const { backup } = source;
-  const namespaces = namesIn(backup, "namespaces").sort();
+  const namespaces = objectNamesInBackup(backup, "namespaces").sort();
   if (namespace === undefined) return { namespaces, objects: [], claims: [] };
   const { objects } = readNamespaceFromBackup(backup, namespace, undefined, context.random);
   const savedClaims = objectsOfKind(objects, persistentVolumeClaimKind);
@@ -144,7 +147,7 @@ export async function listBackupContents(
 
 export async function listFilesInBackup(
   context: BackupContext,
-  request: SavedBackup & { readonly volume: string; readonly path?: string | undefined },
+  request: BackupReference & { readonly volume: string; readonly path?: string | undefined },
 ): Promise<FileListing> {
   const { volume, path = "" } = request;
   const data = await openVolumeData(context, await openBackup(context, request));

@@ -10,7 +10,7 @@ import {
   isNotBackedUpFinding,
   volumeBackupFindings,
 } from "../../../additions/diagnosis/storage/volume_backup_findings.ts";
-import { type BackupScheduleStatus, scheduleOf } from "../../../additions/diagnosis/storage/volume_protection.ts";
+import { type BackupScheduleStatus, backupStateOf } from "../../../additions/diagnosis/storage/volume_protection.ts";
 import { nodeOfVolume } from "../../../additions/inventory/volume_items.ts";
 import { checkDestination, describeLostBackups } from "../../../additions/volumes/backup/destination_history.ts";
 import { preflightOperation } from "../../../additions/volumes/backup/operations.ts";
@@ -84,9 +84,9 @@ export async function backupsOverview({ client, clock, destinations }: BackupCon
       { name, bytes, created, isScheduled: owner !== undefined, hasVolumeData, keptBecause: keepReasons.get(name) },
     ];
   });
-  const hasVanished = lastRunReportedLoss || lossMessage !== undefined;
+  const hasLostBackups = lastRunReportedLoss || lossMessage !== undefined;
   const { due, last } = state ?? {};
-  return { schedule: summaryOf(schedule), due, last, problems, warnings, hasVanished, backups };
+  return { schedule: summaryOf(schedule), due, last, problems, warnings, hasVanished: hasLostBackups, backups };
 }
 
 /**
@@ -95,7 +95,7 @@ export async function backupsOverview({ client, clock, destinations }: BackupCon
  * - Data that the schedule leaves out.
  */
 async function backupCoverageGaps(client: Client, backups: BackupScheduleStatus, nowMs: number): Promise<Finding[]> {
-  if (scheduleOf(backups)?.volumes !== "on") return [];
+  if (backupStateOf(backups)?.volumes !== "on") return [];
   const { volumes, claims, pods, ...workloads } = await readInventoryInput(client);
   const input = { volumes, claims, pods, backups, backupObjects: await readBackupObjects(client, workloads), nowMs };
   return volumeBackupFindings(input).filter(({ id, about }) => about !== undefined || isNotBackedUpFinding(id));

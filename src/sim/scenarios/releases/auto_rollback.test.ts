@@ -23,7 +23,7 @@ async function addSource(shop: Shop, files: Record<string, string>, flags = ""):
 }
 
 /** Pushes a commit that fails, waits long enough for an automatic rollback, and returns the output of `source show`. */
-async function pushFailing(shop: Shop, files: Record<string, string>): Promise<string> {
+async function pushFailingCommit(shop: Shop, files: Record<string, string>): Promise<string> {
   await shop.cluster.push("shop", files);
   await shop.mustRun("source sync shop --timeout 0");
   await shop.cluster.sleep(58_000);
@@ -35,7 +35,7 @@ scenario("a crashing commit is rolled back once, while the old pod keeps running
     composeFile(serviceWithLevel("web", level, { ports: ["8080:80"], ...more }));
   await addSource(shop, web("1"));
   const before = await shop.containerIds();
-  const output = await pushFailing(shop, web("2", crash));
+  const output = await pushFailingCommit(shop, web("2", crash));
   expect(output).toContain("rolled back to release 1");
   expect(output).toMatch(/Last log lines: +cannot-connect\s+\*\*\*/);
   expect(JSON.stringify(sourceFindings([await shop.gitSource("shop")]))).toMatch(
@@ -66,7 +66,7 @@ scenario(
       );
     await addSource(shop, files("1", "1"));
     for (const level of ["2", "3"])
-      expect(await pushFailing(shop, files("2", level, crash))).toContain("the one-shot step migrate has run");
+      expect(await pushFailingCommit(shop, files("2", level, crash))).toContain("the one-shot step migrate has run");
     expect(await shop.releaseOutcomes()).toEqual(["3 failed", "2 failed", "1 deployed"]);
     await shop.mustRun("rollback shop");
     expect(await shop.levelEnvByService()).toEqual({ web: "1" });
@@ -76,15 +76,15 @@ scenario(
 scenario("a service with a volume is rolled back only if its image is the same", async (shop) => {
   const db = (more = {}) => composeFile(serviceWithLevel("db", "1", { volumes: ["./data:/data"], ...more }));
   await addSource(shop, db());
-  expect(await pushFailing(shop, db(crash))).toContain("rolled back to release 1");
+  expect(await pushFailingCommit(shop, db(crash))).toContain("rolled back to release 1");
   expect(await shop.levelEnvByService()).toEqual({ db: "1" });
-  const output = await pushFailing(shop, db({ ...crash, image: imageName("plain:2") }));
+  const output = await pushFailingCommit(shop, db({ ...crash, image: imageName("plain:2") }));
   expect(output).toContain("db has started with a new image on a volume");
 });
 
 scenario("a failed commit stays deployed until automatic rollback is enabled", async (shop) => {
   await addSource(shop, composeFile(serviceWithLevel("web", "1")), " --no-auto-rollback");
-  expect(await pushFailing(shop, composeFile(serviceWithLevel("web", "2", crash)))).not.toContain("rolled back");
+  expect(await pushFailingCommit(shop, composeFile(serviceWithLevel("web", "2", crash)))).not.toContain("rolled back");
   expect(await shop.releaseOutcomes()).toEqual(["2 failed", "1 deployed"]);
   await shop.mustRun("source set shop --auto-rollback --timeout 0");
   await shop.cluster.sleep(58_000);
@@ -99,7 +99,7 @@ for (const restart of [undefined, "on-failure"])
         serviceWithLevel("web", level, more),
       );
     await addSource(shop, files("1"));
-    expect(await pushFailing(shop, files("2", crash))).toContain("the one-shot step migrate has run");
+    expect(await pushFailingCommit(shop, files("2", crash))).toContain("the one-shot step migrate has run");
   });
 
 function manifests(kind: string, { isBroken = false, step = "1", script = "1" } = {}) {
@@ -126,14 +126,16 @@ function manifests(kind: string, { isBroken = false, step = "1", script = "1" } 
 for (const change of [{ step: "2" }, { script: "2" }])
   scenario(`an init container with a new ${Object.keys(change)} prevents a rollback`, async (shop) => {
     await shop.mustRun(`source add ${await shop.cluster.push("shop", manifests("Deployment"))} -n shop`);
-    expect(await pushFailing(shop, manifests("Deployment", { ...change, isBroken: true }))).toContain(
+    expect(await pushFailingCommit(shop, manifests("Deployment", { ...change, isBroken: true }))).toContain(
       "migrate of web has run",
     );
   });
 
 scenario("a rollback replaces a StatefulSet's broken pod", async (shop, cluster) => {
   await shop.mustRun(`source add ${await shop.cluster.push("shop", manifests("StatefulSet"))} -n shop`);
-  expect(await pushFailing(shop, manifests("StatefulSet", { isBroken: true }))).toContain("rolled back to release 1");
+  expect(await pushFailingCommit(shop, manifests("StatefulSet", { isBroken: true }))).toContain(
+    "rolled back to release 1",
+  );
   await cluster.sleep(20_000);
   expect(await shop.mustRun("get pods -n shop")).toMatch(/web-0 +1\/1 +Running +0 /);
 });
@@ -149,7 +151,7 @@ for (const isChanged of [false, true])
       await shop.mustRun("delete pod -n shop -l app.kubernetes.io/name=db");
       await cluster.sleep(10_000);
       const unschedulable = { deploy: { resources: { reservations: { cpus: "1000" } } } };
-      const output = await pushFailing(
+      const output = await pushFailingCommit(
         shop,
         composeFile(db(isChanged ? unschedulable : {}), serviceWithLevel("web", "2", crash)),
       );
@@ -163,7 +165,7 @@ for (const isChanged of [false, true])
 
 scenario("the reported log lines mask the value of a variable used in the service's command", async (shop) => {
   await addSource(shop, composeFile(service("web")), " -e PW=swordfish");
-  const output = await pushFailing(
+  const output = await pushFailingCommit(
     shop,
     composeFile(service("web", { command: "sim print cannot-connect print $PW exit 1" })),
   );
@@ -177,7 +179,7 @@ scenario("a commit is not rolled back while its migration may still start", asyn
       serviceWithLevel("web", level, level === "1" ? {} : crash),
     );
   await addSource(shop, files("1"));
-  await pushFailing(shop, files("2", { deploy: { resources: { reservations: { cpus: "1000" } } } }));
+  await pushFailingCommit(shop, files("2", { deploy: { resources: { reservations: { cpus: "1000" } } } }));
   await shop.cluster.sleep(60_000);
   expect(await shop.mustRun("source show shop")).toContain("the one-shot step migrate may still run");
 });
@@ -189,7 +191,7 @@ scenario(
       composeFile(serviceWithLevel("migrate", "1", { restart: "on-failure", command: `sim exit ${code}` }));
     await addSource(shop, files(0));
     await shop.cluster.sleep(5000);
-    expect(await pushFailing(shop, files(1))).toContain("the one-shot step migrate has run");
+    expect(await pushFailingCommit(shop, files(1))).toContain("the one-shot step migrate has run");
   },
 );
 
@@ -213,7 +215,7 @@ for (const isRecorded of [true, false])
       // A commit that changes no object is not a release.
       await cluster.push("shop", { ...composeFile(serviceWithLevel("web", "1")), "README.md": "Shop" });
       await shop.mustRun("source sync shop");
-      expect(await pushFailing(shop, composeFile(serviceWithLevel("web", "2", crash)))).toContain(
+      expect(await pushFailingCommit(shop, composeFile(serviceWithLevel("web", "2", crash)))).toContain(
         isRecorded ? "rolled back to release 1" : "no earlier release is known to work",
       );
     },
@@ -268,7 +270,7 @@ scenario(
 scenario("a commit is rolled back if its new port is already in use", async (shop, cluster) => {
   await addSource(shop, composeFile(serviceWithLevel("web", "1", { ports: ["8080:80"] })));
   await shop.mustRun("create service loadbalancer other --tcp 8081:80 -n default");
-  const output = await pushFailing(shop, composeFile(serviceWithLevel("web", "1", { ports: ["8081:80"] })));
+  const output = await pushFailingCommit(shop, composeFile(serviceWithLevel("web", "1", { ports: ["8081:80"] })));
   expect(output).toMatch(/rolled back to release 1.*cannot publish 8081/s);
   expect(await cluster.respondingService({ port: 8080, address: "node" })).toBe("shop/web");
 });

@@ -7,8 +7,8 @@ import { deployPath, type RollbackPreview } from "../../../additions/deploy/rout
 import { composeFile, type Shop, scenario, service } from "../shop.test_support.ts";
 
 const id = { type: "compose", namespace: "shop", name: "shop" };
-const files = (level: string, more: object = {}) =>
-  composeFile(service("web", { environment: { PROJECT: "shop", SERVICE: "web", LEVEL: level }, ...more }));
+const files = (level: string, extraFields: object = {}) =>
+  composeFile(service("web", { environment: { PROJECT: "shop", SERVICE: "web", LEVEL: level }, ...extraFields }));
 const post = ({ cluster }: Shop, action: string, body: object) => cluster.post(`${deployPath}/${action}`, body);
 const previewRollback = async (shop: Shop, releaseNumber: number): Promise<RollbackPreview> =>
   JSON.parse(await post(shop, "preview-rollback", { id, number: releaseNumber }));

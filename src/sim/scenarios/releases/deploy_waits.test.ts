@@ -43,19 +43,22 @@ scenario("--timeout limits the wait for a dependency", async (shop, cluster) => 
   expect((await shop.run("deploy --timeout 20s")).stderr).toContain("still not healthy after 20");
 });
 
-scenario("a long --timeout lets a slow service open its new port", async (shop, cluster) => {
-  await cluster.writeProjectFiles(projectDir, composeFile(service("web", { ports: ["8080:80"] })));
-  await shop.mustRun("deploy");
-  const slowCheck = healthcheck("sleep 330000 exit 0");
-  await cluster.writeProjectFiles(
-    projectDir,
-    composeFile(service("web", { ports: ["8081:80"], healthcheck: slowCheck })),
-  );
-  await shop.mustRun("deploy --timeout 8m");
-  expect(await cluster.respondingService({ address: "node", port: 8081 })).toBe("shop/web");
-});
+scenario(
+  "with a long --timeout, deploy waits for a slow service and then opens its new port",
+  async (shop, cluster) => {
+    await cluster.writeProjectFiles(projectDir, composeFile(service("web", { ports: ["8080:80"] })));
+    await shop.mustRun("deploy");
+    const slowCheck = healthcheck("sleep 330000 exit 0");
+    await cluster.writeProjectFiles(
+      projectDir,
+      composeFile(service("web", { ports: ["8081:80"], healthcheck: slowCheck })),
+    );
+    await shop.mustRun("deploy --timeout 8m");
+    expect(await cluster.respondingService({ address: "node", port: 8081 })).toBe("shop/web");
+  },
+);
 
-const getProbedPortsCommand = "get deployments -n shop -o jsonpath={..startupProbe.tcpSocket.port}";
+const probedPortsCommand = "get deployments -n shop -o jsonpath={..startupProbe.tcpSocket.port}";
 
 scenario(
   "deploy probes the port that --host routes to, even if the service has a volume and a pulled image",
@@ -63,7 +66,7 @@ scenario(
     const withVolume = (name: string, port: number) => service(name, { expose: [port], volumes: ["/data"] });
     await cluster.writeProjectFiles(projectDir, composeFile(withVolume("web", 80), withVolume("db", 5432)));
     await shop.mustRun("deploy --host web=shop.example.com");
-    expect(await shop.mustRun(getProbedPortsCommand)).toBe("image-port");
+    expect(await shop.mustRun(probedPortsCommand)).toBe("image-port");
     const containerIds = await shop.containerIds();
     await shop.mustRun("compose up --wait");
     expect(await shop.containerIds()).toEqual(containerIds);
@@ -86,7 +89,7 @@ scenario(
       await cluster.writeProjectFiles(projectDir, { ...files, Dockerfile: `FROM base\nLABEL version=${status}` });
       await shop.mustRun("compose up --build --wait");
       expect(requests).toEqual([expect.stringMatching(/^HEAD .*\/shop\/pods\/web-[\w-]+:80\/proxy\/$/)]);
-      expect(await shop.mustRun(getProbedPortsCommand)).toBe(status === 404 ? "80" : "");
+      expect(await shop.mustRun(probedPortsCommand)).toBe(status === 404 ? "80" : "");
     }
   },
 );
@@ -107,7 +110,7 @@ scenario(
 );
 
 scenario(
-  "a rollback keeps a service's stop-first update order, even if the target release deployed only another service",
+  "a service keeps its stop-first update order after a rollback to a release that did not redeploy that service",
   async (shop, cluster) => {
     const writeVersion = (level: string) => {
       const settings = {

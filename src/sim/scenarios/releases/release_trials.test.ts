@@ -16,7 +16,7 @@ async function deploy(shop: Shop, version: string, instructions = "", otherServi
 }
 
 scenario(
-  "a crashing release is rolled back to the last working release, not to one whose build failed, and the old pod keeps running",
+  "a rollback after a crash skips a release whose build failed, and leaves the old pod running",
   async (shop) => {
     expect(await deploy(shop, "1", "RUN echo compiled")).toEndWith("exit code 0");
     const ids = await shop.containerIds();
@@ -44,7 +44,7 @@ scenario("a deploy fails if its web server exits with code 0, and the old pod ke
 });
 
 scenario(
-  "a crashing release is not rolled back once its new image has started with a volume mounted, and redeploying the release fails too",
+  "a crashing release is not rolled back if its new image has already run with a volume, and deploying it again still fails",
   async (shop) => {
     await deploy(shop, "1", "VOLUME /data");
     expect(await deploy(shop, "2", `VOLUME /data\n${crashInstruction}`)).toContain(

@@ -143,49 +143,46 @@ scenario("a rollback pauses the app's Git source until a user resumes it", async
   expect(await shop.mustRun("releases app")).toMatch(/^4 +deployed .* git +[0-9a-f]{7} /m);
 });
 
-scenario(
-  "tampering with a stored release does not let a rollback exceed the permissions of a namespace editor",
-  async (shop, cluster) => {
-    await shop.mustRun("create namespace other");
-    const push = (level: string) =>
-      cluster.push("shop", { "a.yaml": deployment(level), "b.yaml": configMap("far", "other") });
-    await shop.mustRun(`source add ${await push("1")} -n shop --prune --interval 24h`);
-    await push("2");
-    await shop.mustRun("source sync shop");
-    const patch = (object: string, data: object) =>
-      shop.mustRun(`patch ${object} -n shop -p ${JSON.stringify({ data })}`);
-    const overwriteReleaseObjects = (...objects: object[]) => {
-      const content = JSON.stringify({ version: 1, objects, services: [], declared: [], omitted: [] });
-      return patch("secret wherry-manifests.shop.release-1", {
-        "content.json.gz": gzipSync(content).toString("base64"),
-      });
-    };
-    const rbac = "rbac.authorization.k8s.io/v1";
-    for (const object of [
-      JSON.parse(configMap("planted", "other")),
-      { apiVersion: rbac, kind: "ClusterRole", metadata: { name: "planted" } },
-      { apiVersion: rbac, kind: "Role", metadata: { name: "planted" } },
-      { apiVersion: "v1", kind: "ResourceQuota", metadata: { name: "planted" } },
-      { apiVersion: "v1", kind: "Namespace", metadata: { name: "shop", labels: { planted: "true" } } },
-    ]) {
-      await overwriteReleaseObjects(object);
-      expect((await shop.run("rollback shop 1")).stderr).toContain("its Secret was edited");
-    }
-    expect((await shop.gitSource("shop")).state).toBe("Synced");
-    await overwriteReleaseObjects(JSON.parse(deployment("1")));
-    await shop.mustRun("rollback shop 1 --remove-orphans");
-    await shop.mustRun("get configmap far -n other");
+scenario("a tampered release cannot make a rollback do more than a namespace editor may do", async (shop, cluster) => {
+  await shop.mustRun("create namespace other");
+  const push = (level: string) =>
+    cluster.push("shop", { "a.yaml": deployment(level), "b.yaml": configMap("far", "other") });
+  await shop.mustRun(`source add ${await push("1")} -n shop --prune --interval 24h`);
+  await push("2");
+  await shop.mustRun("source sync shop");
+  const patch = (object: string, data: object) =>
+    shop.mustRun(`patch ${object} -n shop -p ${JSON.stringify({ data })}`);
+  const overwriteReleaseObjects = (...objects: object[]) => {
+    const content = JSON.stringify({ version: 1, objects, services: [], declared: [], omitted: [] });
+    return patch("secret wherry-manifests.shop.release-1", {
+      "content.json.gz": gzipSync(content).toString("base64"),
+    });
+  };
+  const rbac = "rbac.authorization.k8s.io/v1";
+  for (const object of [
+    JSON.parse(configMap("planted", "other")),
+    { apiVersion: rbac, kind: "ClusterRole", metadata: { name: "planted" } },
+    { apiVersion: rbac, kind: "Role", metadata: { name: "planted" } },
+    { apiVersion: "v1", kind: "ResourceQuota", metadata: { name: "planted" } },
+    { apiVersion: "v1", kind: "Namespace", metadata: { name: "shop", labels: { planted: "true" } } },
+  ]) {
+    await overwriteReleaseObjects(object);
+    expect((await shop.run("rollback shop 1")).stderr).toContain("its Secret was edited");
+  }
+  expect((await shop.gitSource("shop")).state).toBe("Synced");
+  await overwriteReleaseObjects(JSON.parse(deployment("1")));
+  await shop.mustRun("rollback shop 1 --remove-orphans");
+  await shop.mustRun("get configmap far -n other");
 
-    await shop.mustRun(`source add ${await cluster.push("victim", { "c.yaml": configMap("own", "other") })} -n other`);
-    const record = {
-      ...(await shop.deploymentRecord("shop", "manifests.shop")),
-      owner: { type: "source", name: "victim" },
-    };
-    await patch("configmap wherry-manifests.shop", { "record.json": JSON.stringify(record) });
-    expect((await shop.run("rollback shop 2")).stderr).toContain("deploys another app");
-    expect((await shop.gitSource("victim")).state).toBe("Synced");
-  },
-);
+  await shop.mustRun(`source add ${await cluster.push("victim", { "c.yaml": configMap("own", "other") })} -n other`);
+  const record = {
+    ...(await shop.deploymentRecord("shop", "manifests.shop")),
+    owner: { type: "source", name: "victim" },
+  };
+  await patch("configmap wherry-manifests.shop", { "record.json": JSON.stringify(record) });
+  expect((await shop.run("rollback shop 2")).stderr).toContain("deploys another app");
+  expect((await shop.gitSource("victim")).state).toBe("Synced");
+});
 
 scenario("a viewer can list releases, and only an editor can roll back", async (shop) => {
   for (const level of ["1", "2"]) await composeUp(shop, composeFile(serviceWithLevel("web", level)));
@@ -277,7 +274,7 @@ scenario(
 );
 
 scenario(
-  "a release counts as failed until its pods recover, and a rollback skips failed releases by default",
+  "a release with failing pods counts as failed until they recover, and a rollback skips it by default",
   async (shop, cluster) => {
     const crashing = (level: string) => composeFile(serviceWithLevel("web", level, { command: "sim exit 1" }));
     await composeUp(shop, composeFile(serviceWithLevel("web", "1")));

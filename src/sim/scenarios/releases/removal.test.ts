@@ -23,14 +23,17 @@ scenario("a removal suggests undelete only for volumes whose data goes to the tr
   expect(await shop.mustRun("compose down -v")).toContain("wherry undelete pvc data -n shop");
 });
 
-scenario("a removal promises the trash for a volume that was undeleted", async (shop, cluster) => {
-  await cluster.writeProjectFiles(projectDir, filesWithVolume);
-  await shop.mustRun("compose up --wait");
-  await shop.mustRun("compose down -v");
-  await shop.mustRun("undelete pvc data -n shop");
-  await shop.mustRun("compose up --wait");
-  expect(await shop.mustRun("compose down -v")).toContain("wherry undelete pvc data -n shop");
-});
+scenario(
+  "a removal still suggests undelete for a volume that has already been undeleted once",
+  async (shop, cluster) => {
+    await cluster.writeProjectFiles(projectDir, filesWithVolume);
+    await shop.mustRun("compose up --wait");
+    await shop.mustRun("compose down -v");
+    await shop.mustRun("undelete pvc data -n shop");
+    await shop.mustRun("compose up --wait");
+    expect(await shop.mustRun("compose down -v")).toContain("wherry undelete pvc data -n shop");
+  },
+);
 
 scenario("access control that was added to a project's Ingress survives a removal", async (shop, cluster) => {
   await cluster.writeProjectFiles(projectDir, composeFile(service("web", { expose: [80] })));

@@ -87,7 +87,7 @@ describe.each(Object.entries(lostEntriesByScenario))(
     test.each([
       ["a replicated", [replicatedStorageClass, claim("data", "pool"), workload(["data"])]],
       ["an image", [workload([], { labels: composeLabels })]],
-    ])("waits for the user if %s volume was re-created", (kind, objects) =>
+    ])("puts %s volume on hold until the user decides, if it was re-created after the backup", (kind, objects) =>
       simulate(1, async (sim) => {
         const cluster = await boot(sim, 1, { hasDockerVolumes: kind === "an image" });
         await restoreAfter(sim, cluster, objects, recreate);
@@ -261,7 +261,7 @@ describe.each(Object.entries(lostEntriesByScenario))(
         return { ...cluster, ids: trashEntryIds };
       }
 
-      test("warns, and keeps the later data for an undelete", () =>
+      test("warns that the trash has newer data than the backup, and keeps that data for an undelete", () =>
         simulate(1, async (sim) => {
           const { listTrash, tryWherry, wherry, waitForContents } = await bootRestoredCluster(sim);
           expect(sim.trace.lines.join("\n")).toContain("the trash has later data");

@@ -41,7 +41,7 @@ test("the server serves only the routes in the route registry", () => {
 
 test("a route accepts only the callers that the route registry lists", () => {
   const users = ["view", "edit", "admin"];
-  const callers: Readonly<Record<Callers, readonly string[]>> = {
+  const identitiesByCallerType: Readonly<Record<Callers, readonly string[]>> = {
     anyone: matrix.identities,
     "signed-in": [...users, "agent"],
     users,
@@ -54,7 +54,7 @@ test("a route accepts only the callers that the route registry lists", () => {
   };
   const unexpected = matrix.routes.flatMap(({ route, request, outcomes }) =>
     [...outcomes]
-      .filter(([identity, outcome]) => !isDenied(outcome) && !callers[route.callers].includes(identity))
+      .filter(([identity, outcome]) => !isDenied(outcome) && !identitiesByCallerType[route.callers].includes(identity))
       // Count a 404 for the administrator as a denial. Routes that are only for agents respond to other clients with
       // 404 instead of 403.
       .filter(([identity, { status }]) => !(identity === "admin" && status === 404))

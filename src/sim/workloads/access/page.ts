@@ -84,22 +84,22 @@ function resourceCell(probes: AccessMatrix["resources"], identity: string): stri
 }
 
 function resourceSection({ resources, identities }: AccessMatrix): string {
-  const summaryOf = (identity: string) => {
+  const noAccessMessageOf = (identity: string) => {
     const outcomes = resources.flatMap(({ outcomes }) => outcomes.get(identity) ?? []);
     if (outcomes.every(({ status }) => status === 401)) return "Every request gets 401";
     return outcomes.every(isDenied) ? "Every request is denied" : "";
   };
-  const summaries = groupByText(
+  const identitiesByMessage = groupByText(
     identities.filter((identity) => identity !== "admin"),
-    summaryOf,
+    noAccessMessageOf,
   );
   // An empty message means that the identity has some access, so it gets a column in the table.
-  const identitiesWithAccess = summaries.find(([text]) => text === "")?.[1] ?? [];
+  const identitiesWithAccess = identitiesByMessage.find(([text]) => text === "")?.[1] ?? [];
   const byResource = groupByText(resources, ({ resource }) => resource);
   const rows = groupByText(byResource, ([, probes]) =>
     identitiesWithAccess.map((name) => resourceCell(probes, name)).join(" | "),
   );
-  return `${summaries.flatMap(([text, names]) => (text === "" ? [] : [`- ${text}: ${names.join(", ")}.`])).join("\n")}
+  return `${identitiesByMessage.flatMap(([text, names]) => (text === "" ? [] : [`- ${text}: ${names.join(", ")}.`])).join("\n")}
 
 ${table(
   ["Resources", ...identitiesWithAccess],

@@ -28,7 +28,7 @@ type Variants = Readonly<Record<string, Partial<ApiRequest> & Pick<RouteProbe, "
 
 /** The node name that the join requests use. */
 const newNode = "new";
-const removeNewNodeRequests = [`/wherry/v1/members/${newNode}`, `/api/v1/nodes/${newNode}`].map((path) => ({
+const joinCleanupRequests = [`/wherry/v1/members/${newNode}`, `/api/v1/nodes/${newNode}`].map((path) => ({
   method: "DELETE",
   path,
 }));
@@ -85,13 +85,13 @@ function variantsOf({ server }: AccessCluster, { method, path, listener }: Route
     case "join":
       return {
         server: {
-          setup: removeNewNodeRequests,
+          setup: joinCleanupRequests,
           body: { ...member, clientUrls: ["https://192.0.2.9:6443"], settings: settingsOf(server.config) },
         },
-        witness: { setup: removeNewNodeRequests, body: { ...member, clientUrls: [], role: "witness" } },
+        witness: { setup: joinCleanupRequests, body: { ...member, clientUrls: [], role: "witness" } },
       };
     case "agent/join":
-      return { "": { setup: removeNewNodeRequests, body: { nodeName: newNode, publicKeyPem: "key", ingress: false } } };
+      return { "": { setup: joinCleanupRequests, body: { nodeName: newNode, publicKeyPem: "key", ingress: false } } };
     case "agent/tunnel":
       return { "": { upgrade: tunnelProtocol } };
     case "agent/sync":

@@ -50,7 +50,7 @@ function addMount(service: Service, createSource: () => MountSource | undefined)
 }
 
 function freePort({ services }: Project, choice: number): number | undefined {
-  const used = services.flatMap(({ ports }) => ports.map(({ number }) => number));
+  const used = services.flatMap(({ ports }) => ports.map(({ offset }) => offset));
   const portNumbers = Array.from({ length: portCount }, (_, number) => number);
   return pick(
     portNumbers.filter((number) => !used.includes(number)),
@@ -149,8 +149,8 @@ const changes = {
     if (directory !== undefined) project.directories[directory] = directory in project.directories ? "large" : "small";
   },
   "add-port"(project, service, choice) {
-    const number = freePort(project, choice);
-    if (number !== undefined && canPublish(service)) service.ports.push({ number, isLoopback: choice % 5 === 0 });
+    const offset = freePort(project, choice);
+    if (offset !== undefined && canPublish(service)) service.ports.push({ offset, isLoopback: choice % 5 === 0 });
   },
   "remove-port": ({ services }) => services.find(({ ports }) => ports.length > 0)?.ports.pop(),
   "change-port"(project, _, choice) {
@@ -158,7 +158,7 @@ const changes = {
     const port = pick(ports, choice);
     if (port === undefined) return;
     if (choice % 3 > 0) port.isLoopback = !port.isLoopback;
-    if (choice % 3 < 2) port.number = freePort(project, choice) ?? port.number;
+    if (choice % 3 < 2) port.offset = freePort(project, choice) ?? port.offset;
   },
   "move-port"(project, service) {
     const from = otherServices(project, service).find(({ ports }) => ports.length > 0);

@@ -9,7 +9,7 @@ import { dataIdsByPath, type Project, type Service, sharedVolumeKey } from "./pr
 export interface Version {
   readonly project: Project;
   /** How the version was deployed, such as with `compose up` or from Git. */
-  readonly entry: EntryPoint;
+  readonly entryPoint: EntryPoint;
 }
 
 interface ServiceVersion extends Version {
@@ -18,7 +18,7 @@ interface ServiceVersion extends Version {
   mayBeRunning: boolean;
 }
 
-const isApply = (entry: EntryPoint) => entry.endsWith("apply");
+const isApply = (entryPoint: EntryPoint) => entryPoint.endsWith("apply");
 
 export class History {
   /** Every deploy that may have changed something. */
@@ -81,14 +81,16 @@ export class History {
    * empty, the deploy must succeed.
    */
   risksOf(next: Version, prunes: boolean): string[] {
-    const { project, entry } = next;
+    const { project, entryPoint } = next;
     const risks = project.services.flatMap((service) => [
       ...risksOfService(next, service),
-      ...this.#services.flatMap((old) => risksOfChange(old, next, service, prunes && !isApply(entry))),
+      ...this.#services.flatMap((old) => risksOfChange(old, next, service, prunes && !isApply(entryPoint))),
     ]);
     // `apply` uses a different default namespace from the other ways to deploy.
-    if (this.attempts.some((earlier) => isApply(earlier.entry) !== isApply(entry))) risks.push("another namespace");
-    if (this.attempts.some((earlier) => (earlier.entry === "git") !== (entry === "git"))) risks.push("another owner");
+    if (this.attempts.some((earlier) => isApply(earlier.entryPoint) !== isApply(entryPoint)))
+      risks.push("another namespace");
+    if (this.attempts.some((earlier) => (earlier.entryPoint === "git") !== (entryPoint === "git")))
+      risks.push("another owner");
     return [...new Set(risks)];
   }
 
@@ -97,12 +99,12 @@ export class History {
   }
 }
 
-function risksOfService({ project, entry }: Version, service: Service): string[] {
+function risksOfService({ project, entryPoint }: Version, service: Service): string[] {
   const data = [...dataIdsByPath(project, service).values()];
   const isLarge = (one: string) => project.directories[one.replace("bind:", "")] === "large" && one.startsWith("bind");
   const risks = {
     "replicas with a mount": service.replicas > 1 && Object.keys(service.mounts).length > 0,
-    "a directory that is too large to copy": !isOnNode(entry) && data.some(isLarge),
+    "a directory that is too large to copy": !isOnNode(entryPoint) && data.some(isLarge),
     "another project's volume": data.includes(`volume:${sharedVolumeKey}`),
   };
   return namesOfTrueFlags(risks);
@@ -118,13 +120,13 @@ function risksOfChange(old: ServiceVersion, next: Version, service: Service, pru
   // If the deploy runs on the node, a bind mount uses the directory itself. If it runs on another host, the mount uses
   // a copy or a PVC, depending on the directory's contents.
   const changesBindStorage = (data: string) => {
-    const [oldStorage, newStorage] = [old, next].map(({ project, entry }) =>
-      isOnNode(entry) ? "itself" : project.directories[data.replace("bind:", "")],
+    const [oldStorage, newStorage] = [old, next].map(({ project, entryPoint }) =>
+      isOnNode(entryPoint) ? "itself" : project.directories[data.replace("bind:", "")],
     );
     return data.startsWith("bind:") && oldStorage !== newStorage;
   };
   const sharedPorts = service.ports.flatMap((port) =>
-    old.service.ports.filter(({ number }) => number === port.number).map((was) => ({ was, port })),
+    old.service.ports.filter(({ offset }) => offset === port.offset).map((was) => ({ was, port })),
   );
   const mountPaths = (one: Service) => Object.keys(one.mounts);
   const risks = {

@@ -9,7 +9,7 @@ import { History, type Version } from "./history.ts";
 import { Markers, markerFile, replicasOf } from "./markers.ts";
 import {
   findContainerMismatch,
-  findUnlistedEndpoint,
+  findUnexpectedEndpoint,
   findUnreachableEndpoint,
   formatContainerIds,
   type PublishedEndpoints,
@@ -38,8 +38,8 @@ export class Model {
    * The release numbers of the deploys that the test killed. The migration jobs of those deploys may already exist, and
    * may start during the next command.
    */
-  readonly interruptedMigrations = new Set<string>();
-  readonly #startedMigrations = new Set<string>();
+  readonly interruptedReleases = new Set<string>();
+  readonly #releasesWithStartedMigration = new Set<string>();
   /**
    * Another project, which the deploys must not affect. `ids` holds the IDs of its containers, and `marker` is the
    * content of its marker file.
@@ -70,8 +70,8 @@ export class Model {
       this.#checkInvariants(running.filter(isOwn));
       const { SERVICE: name, RELEASE: release = "" } = started.environment;
       if (name !== migrationService) return;
-      const isDelayed = this.interruptedMigrations.has(release) && !this.#startedMigrations.has(release);
-      this.#startedMigrations.add(release);
+      const isDelayed = this.interruptedReleases.has(release) && !this.#releasesWithStartedMigration.has(release);
+      this.#releasesWithStartedMigration.add(release);
       if (!isDelayed && this.deploying && release !== String(this.deploying.migration?.release))
         this.violations.report("stale-job", `the migration of release ${release} has started`);
     });
@@ -142,7 +142,7 @@ export class Model {
     await this.checkNoOtherServiceRuns(services.map(({ name }) => name));
     await this.eventually("not-running", async () => findUnreachableEndpoint(project, await this.publishedEndpoints()));
     await this.eventually("still-published", async () =>
-      findUnlistedEndpoint(services, await this.publishedEndpoints()),
+      findUnexpectedEndpoint(services, await this.publishedEndpoints()),
     );
     if (this.violations.hasFatalViolation) return;
     const containers = await this.containers();

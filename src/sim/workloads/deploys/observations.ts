@@ -25,7 +25,7 @@ export type PublishedEndpoints = ReadonlyMap<string, string>;
 function expectedEndpoints(services: readonly Service[]): PublishedEndpoints {
   return new Map(
     services.flatMap(({ name, ports, route }) => [
-      ...ports.map(({ number, isLoopback }) => [`${isLoopback ? "loopback " : ""}port ${number}`, name] as const),
+      ...ports.map(({ offset, isLoopback }) => [`${isLoopback ? "loopback " : ""}port ${offset}`, name] as const),
       ...(route === undefined || route.hasLogin ? [] : [[`route ${route.host}`, name] as const]),
     ]),
   );
@@ -55,9 +55,9 @@ export function findUnreachableEndpoint(project: Project, found: PublishedEndpoi
   return undefined;
 }
 
-export function findUnlistedEndpoint(services: readonly Service[], found: PublishedEndpoints): string | undefined {
-  const listed = expectedEndpoints(services);
-  for (const [key, name] of found) if (!listed.has(key)) return `${key} still reaches ${name}`;
+export function findUnexpectedEndpoint(services: readonly Service[], found: PublishedEndpoints): string | undefined {
+  const expected = expectedEndpoints(services);
+  for (const [key, name] of found) if (!expected.has(key)) return `${key} still reaches ${name}`;
   return undefined;
 }
 

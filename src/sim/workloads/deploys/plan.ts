@@ -88,12 +88,12 @@ export interface PlanLimits {
    * True if the plan runs on a real cluster. The plan then omits slow steps. It also omits the neighbour project,
    * because several tests share that cluster.
    */
-  readonly isReal?: boolean;
+  readonly isRealCluster?: boolean;
 }
 
 type NonBuildEdit = Exclude<EditName, "code" | "break-build">;
 
-const weights: Readonly<Record<NonBuildEdit, number>> = {
+const editWeights: Readonly<Record<NonBuildEdit, number>> = {
   ...{ "rename-service": 4, "add-service": 1, "remove-service": 1, image: 1, "mistype-image": 1, scale: 2 },
   ...{ "add-mount": 2, "mount-existing": 1, "mount-shared": 1, "remove-mount": 1, "replace-mount": 2 },
   ...{ "rename-volume-key": 2, "mark-external": 1, "list-image-volume": 2, "add-file": 3 },
@@ -101,9 +101,9 @@ const weights: Readonly<Record<NonBuildEdit, number>> = {
   ...{ variable: 1, "change-password": 1, "unset-password": 1, release: 1, "slow-release": 1, "failing-release": 2 },
 };
 
-export function generatePlan(seed: number, { deploys, isReal = false }: PlanLimits = {}): Plan {
+export function generatePlan(seed: number, { deploys, isRealCluster = false }: PlanLimits = {}): Plan {
   const random = new SeededRandom(seed ^ 0x646570);
-  const hasNeighbour = random.chance(0.25) && !isReal;
+  const hasNeighbour = random.chance(0.25) && !isRealCluster;
   const setup: Setup = {
     storage: random.pick(["none", "volume", "bind", ...storageKinds]),
     hasImageVolume: random.chance(0.4),
@@ -111,12 +111,13 @@ export function generatePlan(seed: number, { deploys, isReal = false }: PlanLimi
     hasRoute: random.chance(0.5),
     neighbour: hasNeighbour ? random.pick(["up", "up", "apply", "similar-up", "similar-apply"]) : "none",
   };
-  const isPossible = (name: string) => (name === "mount-shared" ? hasNeighbour : !(isReal && name === "slow-release"));
+  const isPossible = (name: string) =>
+    name === "mount-shared" ? hasNeighbour : !(isRealCluster && name === "slow-release");
   // Each seed uses only a random subset of the edit types. With fewer types to pick from, any given combination of them
   // is more likely to occur.
-  const [firstEdit = "rename-service", ...otherEdits] = (Object.keys(weights) as NonBuildEdit[])
+  const [firstEdit = "rename-service", ...otherEdits] = (Object.keys(editWeights) as NonBuildEdit[])
     .filter((name) => isPossible(name) && random.chance(0.4))
-    .flatMap((name) => Array<EditName>(weights[name]).fill(name));
+    .flatMap((name) => Array<EditName>(editWeights[name]).fill(name));
   // The project after all edits so far, assuming that every valid edit is accepted.
   let project = initialProject(setup);
   const randomEdit = (): Edit[] => {
@@ -130,36 +131,38 @@ export function generatePlan(seed: number, { deploys, isReal = false }: PlanLimi
     }
     return [];
   };
-  const usualEntry = random.pick<EntryPoint>(["up", "git", ...entryPoints]);
-  const otherEntry = random.chance(0.5) ? usualEntry : random.pick(entryPoints);
+  const usualEntryPoint = random.pick<EntryPoint>(["up", "git", ...entryPoints]);
+  const otherEntryPoint = random.chance(0.5) ? usualEntryPoint : random.pick(entryPoints);
   const interruption = () => (random.chance(0.2) ? { killAfterMs: Math.round(4 * 1000 ** random.fraction()) } : {});
   const deploy = (entry: EntryPoint): Deploy => {
     const kill = interruption();
     // On a real cluster, each deploy's result is compared with Docker Compose. A declined deploy has no result, so
     // confirm more often there.
-    const choices = { prunes: random.chance(0.5), confirms: random.chance(isReal ? 0.85 : 0.6) };
+    const choices = { prunes: random.chance(0.5), confirms: random.chance(isRealCluster ? 0.85 : 0.6) };
     return { type: "deploy", entry, ...choices, ...kill, ...(kill.killAfterMs ? { repeats: random.chance(0.6) } : {}) };
   };
   const randomCommand = (): Operation => {
     const type = random.pick(["down", "down", "delete", "delete", "stop", "restart"] as const);
-    if (usualEntry === "git" && random.chance(0.6)) return { type: "remove-source" };
+    if (usualEntryPoint === "git" && random.chance(0.6)) return { type: "remove-source" };
     if (type === "stop" || type === "restart") return { type };
     const choices = { volumes: random.chance(0.3), confirms: random.chance(0.6), skipsWaitForStop: random.chance(0.5) };
     return { type, ...choices, ...interruption() };
   };
-  const operations: Operation[] = [{ type: "deploy", entry: usualEntry, prunes: random.chance(0.5), confirms: true }];
+  const operations: Operation[] = [
+    { type: "deploy", entry: usualEntryPoint, prunes: random.chance(0.5), confirms: true },
+  ];
   for (let deploysLeft = deploys ?? random.between(3, 6); deploysLeft > 0; deploysLeft--) {
     if (random.chance(0.3)) operations.push(randomCommand());
     operations.push(...Array.from({ length: random.pick([0, 1, 1, 1, 2, 2, 3]) }, randomEdit).flat());
-    operations.push(deploy(random.chance(0.35) ? otherEntry : usualEntry));
+    operations.push(deploy(random.chance(0.35) ? otherEntryPoint : usualEntryPoint));
   }
-  if (!isReal && random.chance(0.4)) {
+  if (!isRealCluster && random.chance(0.4)) {
     const positions = operations.flatMap(({ type }, index) => (type === "deploy" && index > 0 ? index + 1 : []));
-    const { type: _type, entry: _entry, ...options } = deploy(usualEntry);
+    const { type: _type, entry: _entry, ...options } = deploy(usualEntryPoint);
     const rollback: Rollback = { type: "rollback", ...options, choice: random.below(60) };
     operations.splice(positions[random.below(positions.length || 1)] ?? operations.length, 0, rollback);
   }
-  return !isReal && seed % 2 === 0 ? withBuilds({ setup, operations }, random) : { setup, operations };
+  return !isRealCluster && seed % 2 === 0 ? withBuilds({ setup, operations }, random) : { setup, operations };
 }
 
 /** Makes the cluster build some services, and edits their source code before some deploys. */
@@ -191,7 +194,7 @@ export function initialProject({ storage, hasImageVolume, port, hasRoute, built 
   db.usesPassword = true;
   if (storage !== "none") db.mounts["/data"] = newMountSource(project, storage);
   if (hasImageVolume) db.image = "store:1";
-  if (port !== "none") ({ db, web })[port].ports.push({ number: 0, isLoopback: false });
+  if (port !== "none") ({ db, web })[port].ports.push({ offset: 0, isLoopback: false });
   if (hasRoute) web.route = { host: "site1", hasLogin: false };
   for (const service of [db, web])
     if (built === "both" || built === service.name) service.build = { code: 0, isBroken: false };

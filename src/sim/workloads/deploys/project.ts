@@ -7,7 +7,7 @@ export type MountSource =
 
 export interface Port {
   /** The offset of the published port from `ProjectSettings.firstPort`. */
-  number: number;
+  offset: number;
   isLoopback: boolean;
 }
 
@@ -142,8 +142,8 @@ function serviceFields(project: Project, settings: ProjectSettings, service: Ser
     if (source.type === "anonymous") return path;
     return source.type === "bind" ? `./${source.directory}:${path}` : `${source.key}${settings.suffix}:${path}`;
   };
-  const portText = ({ number, isLoopback }: Port) =>
-    `${isLoopback ? "127.0.0.1:" : ""}${settings.firstPort + number}:80`;
+  const portText = ({ offset, isLoopback }: Port) =>
+    `${isLoopback ? "127.0.0.1:" : ""}${settings.firstPort + offset}:80`;
   const labels = route && {
     [`traefik.http.routers.${name}.rule`]: `Host(\`${hostName(settings, route.host)}\`)`,
     ...(route.hasLogin ? { [`traefik.http.routers.${name}.middlewares`]: "login" } : {}),

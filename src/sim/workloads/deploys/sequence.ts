@@ -14,7 +14,7 @@ import { applyEdit } from "./edits.ts";
 import type { Version } from "./history.ts";
 import { markerFile } from "./markers.ts";
 import { Model } from "./model.ts";
-import { findUnlistedEndpoint, formatContainerIds } from "./observations.ts";
+import { findUnexpectedEndpoint, formatContainerIds } from "./observations.ts";
 import {
   type Deploy,
   initialProject,
@@ -189,7 +189,7 @@ class Sequence {
     // point "route").
     await model.user.removeSource();
     model.project = { ...version.project, nameCounter: model.project.nameCounter };
-    const entry = version.entry === "git" ? "route" : version.entry;
+    const entry = version.entryPoint === "git" ? "route" : version.entryPoint;
     const buildCount = model.cluster.simulated?.buildCount();
     await this.#deploy({ ...options, type: "deploy", entry }, number);
     if (model.cluster.simulated?.buildCount() !== buildCount)
@@ -209,7 +209,7 @@ class Sequence {
     const model = this.#model;
     const { project, user, history, violations, running } = model;
     const { entry, prunes } = operation;
-    const version = { project, entry };
+    const version = { project, entryPoint: entry };
     if (entry === "git" && user.source === undefined) this.#sourceAdoptedExistingProject = history.attempts.length > 0;
     const canPrune = entry !== "git" || !this.#sourceAdoptedExistingProject;
     const risks = history.risksOf(version, prunes && canPrune);
@@ -218,7 +218,7 @@ class Sequence {
     const lines = composeFile(project, model.settings).trim().split("\n");
     user.transcript.push(...lines.slice(1).map((line) => `    | ${line}`), `    risks: ${risks.join(", ") || "none"}`);
     const before = await model.containers();
-    const belongsToSource = user.source !== undefined && entry !== "git" && running?.entry === "git";
+    const belongsToSource = user.source !== undefined && entry !== "git" && running?.entryPoint === "git";
     const forgetAttempt = history.checkpoint();
     history.noteAttempt(version);
     model.deploying = project;
@@ -230,7 +230,7 @@ class Sequence {
         : user.rollBack(restoredRelease, prunes, attempt),
     );
     model.deploying = undefined;
-    if (outcome.status === "killed") model.interruptedMigrations.add(String(project.migration?.release));
+    if (outcome.status === "killed") model.interruptedReleases.add(String(project.migration?.release));
     const wasStoppedByHazard = outcome.hazards.length > 0 && !outcome.wasKilled;
     if (wasStoppedByHazard) forgetAttempt();
     else model.running = undefined;
@@ -246,7 +246,7 @@ class Sequence {
       await this.#checkRunning(project, ["up", "-d", ...(outcome.prunes ? ["--remove-orphans"] : [])]);
       model.running = version;
       await this.#noteRelease(version);
-      const unchanged = running?.entry === entry ? unchangedServices(running.project, project) : [];
+      const unchanged = running?.entryPoint === entry ? unchangedServices(running.project, project) : [];
       const remainingIds = formatContainerIds(await model.containers()).split(" ");
       const replaced = before.filter(
         (one) => unchanged.includes(one.environment.SERVICE ?? "") && !remainingIds.includes(formatContainerIds([one])),
@@ -264,7 +264,7 @@ class Sequence {
       await this.#checkFailedBuild(running && formatContainerIds(before));
     if (risks.length + defects.length === 0) violations.report("safe-edit-rejected", outcome.output);
     else if (risks.length === 0 && !wasStoppedByHazard && running !== undefined)
-      await this.#checkFailure(project, running.project);
+      await this.#checkFailedDeploy(project, running.project);
   }
 
   /**
@@ -298,7 +298,7 @@ class Sequence {
       model.violations.report("failed-build-unlisted", `the newest release is ${newest?.outcome ?? "missing"}`);
   }
 
-  async #checkFailure(project: Project, previous: Project): Promise<void> {
+  async #checkFailedDeploy(project: Project, previous: Project): Promise<void> {
     const model = this.#model;
     const defects = this.#defectsOf(project).join();
     if (defects === "image") {
@@ -313,7 +313,7 @@ class Sequence {
     const externallyPublishedPorts = async () =>
       new Map([...(await model.publishedEndpoints())].filter(([key]) => !/^loopback/.test(key)));
     await model.eventually("still-published", async () =>
-      findUnlistedEndpoint(services, await externallyPublishedPorts()),
+      findUnexpectedEndpoint(services, await externallyPublishedPorts()),
     );
   }
 
@@ -334,16 +334,18 @@ class Sequence {
   async #remove(operation: Removal): Promise<void> {
     const model = this.#model;
     const { user, markers, running, accepted: project } = model;
-    const isExpectedToWork = running !== undefined && running.entry !== "git" && !this.#hasNameConflict;
-    const isExternal = (data: string) =>
-      Object.values(project.volumes).some((volume) => volume.isExternal && data === `volume:${volume.originalKey}`);
+    const isExpectedToWork = running !== undefined && running.entryPoint !== "git" && !this.#hasNameConflict;
+    const isExternal = (dataId: string) =>
+      Object.values(project.volumes).some((volume) => volume.isExternal && dataId === `volume:${volume.originalKey}`);
     // `--volumes` deletes volumes but not bind mounts. A bind mount's data is sure to survive only if every deploy ran
     // on the node itself, because a deploy from another host converts the bind mount to a volume.
-    const wasAlwaysDeployedOnNode = model.history.attempts.every(({ entry }) => isOnNode(entry));
-    const survivesRemoval = (data: string) =>
-      isExternal(data) || data === `volume:${sharedVolumeKey}` || (wasAlwaysDeployedOnNode && data.startsWith("bind"));
-    const isGone = (data: string, isListed: boolean) =>
-      operation.volumes ? !survivesRemoval(data) : data.startsWith("anonymous") && isListed;
+    const wasAlwaysDeployedOnNode = model.history.attempts.every(({ entryPoint }) => isOnNode(entryPoint));
+    const survivesRemoval = (dataId: string) =>
+      isExternal(dataId) ||
+      dataId === `volume:${sharedVolumeKey}` ||
+      (wasAlwaysDeployedOnNode && dataId.startsWith("bind"));
+    const isGone = (dataId: string, isInComposeFile: boolean) =>
+      operation.volumes ? !survivesRemoval(dataId) : dataId.startsWith("anonymous") && isInComposeFile;
     const outcome = await this.#runWithRetries(operation, async (attempt) => {
       const result = await user.remove(project, operation, attempt);
       if (result.hazards.length === 0) markers.forget(isGone);
@@ -377,7 +379,7 @@ class Sequence {
     model.running = undefined;
     if (running === undefined) return;
     if (status !== "succeeded") {
-      if (running.entry !== "git" && !this.#hasNameConflict) model.violations.report("command-fails", output);
+      if (running.entryPoint !== "git" && !this.#hasNameConflict) model.violations.report("command-fails", output);
     } else if (command === "restart") {
       await this.#checkRunning(project, [command]);
       model.running = running;

@@ -117,7 +117,7 @@ export class SimCluster implements DeployCluster {
   }
 
   async respondingService(endpoint: Endpoint): Promise<string | undefined> {
-    const pods = [...this.node.network.liveAttachments()];
+    const pods = [...this.node.podNetwork.liveAttachments()];
     for (const { address } of this.backendsOf(endpoint)) {
       const [uid] = pods.find(([, cidr]) => cidr.startsWith(`${address}/`)) ?? [];
       const environment = this.#runningContainers().find(({ podUid }) => podUid === uid)?.environment;

@@ -54,9 +54,9 @@ export async function runFleetWorkload(sim: Simulation, options: FleetWorkloadOp
   const faults = new FleetFaults(sim, nodes);
   const checker = new FleetChecker(nodes, firstNode, new Model(), clock);
   const random = sim.random.fork();
-  const { workloads, small = 0 } = options;
+  const { workloads, small: smallWorkloadCount = 0 } = options;
   const workloadSpecs = Array.from({ length: workloads }, (_, index) =>
-    generateWorkloadObjects(random, index, index >= workloads - small),
+    generateWorkloadObjects(random, index, index >= workloads - smallWorkloadCount),
   ).flat();
   const user = new FleetUser(sim, nodes, checker, options.forceDeletesPods ?? false);
   // An additional workload, which writes to a replicated volume and checks for data loss.
@@ -67,7 +67,10 @@ export async function runFleetWorkload(sim: Simulation, options: FleetWorkloadOp
   const work = async (): Promise<FleetReport> => {
     await ledger.create();
     const untilMs = clock.monotonicMs() + options.minutes * 60_000;
-    await Promise.all([faults.run(untilMs), user.run(workloadSpecs, 2 * (workloadSpecs.length - small), untilMs)]);
+    await Promise.all([
+      faults.run(untilMs),
+      user.run(workloadSpecs, 2 * (workloadSpecs.length - smallWorkloadCount), untilMs),
+    ]);
     trace.note("the faults are over");
     const faultsEndedMs = clock.monotonicMs();
     await converge(sim, nodes, firstNode);

@@ -9,11 +9,11 @@ import type { SimulatedNode } from "../../node.ts";
 import type { SeededRandom } from "../../random.ts";
 import type { Trace } from "../../trace.ts";
 import { throwViolation, Violation } from "../../violation.ts";
-import { type Mark, type Model, outcomeOfFailedWrite } from "./model.ts";
+import { type Model, outcomeOfFailedWrite, type WriteId } from "./model.ts";
 
 export const namespace = "default";
 /** The annotation that stores the unique ID of the write that produced the object. */
-const markKey = "simulation/mark";
+const writeIdAnnotation = "simulation/mark";
 /** A request that takes longer than this counts as stuck, whatever faults are active. */
 const responseTimeoutMs = 120_000;
 const names = ["a", "b", "c"] as const;
@@ -33,7 +33,7 @@ export class WorkloadClient {
   readonly #context: WorkloadContext;
   readonly #random: SeededRandom;
   readonly #id: string;
-  #markCount = 0;
+  #lastWriteNumber = 0;
   readonly counts = { acknowledged: 0, refused: 0, unknown: 0, reads: 0 };
   /** The resource version of each acknowledged ConfigMap write. A watch must have delivered all of them. */
   readonly configMapVersions: string[] = [];
@@ -73,28 +73,28 @@ export class WorkloadClient {
 
   async #changeConfigMap(name: string): Promise<void> {
     const { client } = this.#context.node;
-    const mark = this.#nextMark();
-    const metadata = { namespace, name, annotations: { [markKey]: mark } };
+    const writeId = this.#nextWriteId();
+    const metadata = { namespace, name, annotations: { [writeIdAnnotation]: writeId } };
     const filler = "x".repeat(this.#random.chance(0.1) ? this.#random.below(50_000) : 10);
-    const current = await this.#readCurrent(configMapKind, name);
+    const current = await this.#tryRead(configMapKind, name);
     if (current === "unclear") return;
     if (current === undefined) {
-      await this.#write(configMapKind, name, mark, [], () =>
-        client.create(configMapKind, { metadata, data: { mark, filler } }),
+      await this.#write(configMapKind, name, writeId, [], () =>
+        client.create(configMapKind, { metadata, data: { mark: writeId, filler } }),
       );
     } else if (this.#random.chance(0.2)) {
       await this.#delete(configMapKind, name);
     } else if (this.#staleConfigMap?.metadata.name === name && this.#random.chance(0.3)) {
       const stale = mutableCopy(this.#staleConfigMap);
-      stale.data = { mark, filler };
-      stale.metadata = { ...stale.metadata, annotations: { [markKey]: mark } };
-      const outcome = await this.#write(configMapKind, name, mark, [409], () => client.update(configMapKind, stale));
+      stale.data = { mark: writeId, filler };
+      stale.metadata = { ...stale.metadata, annotations: { [writeIdAnnotation]: writeId } };
+      const outcome = await this.#write(configMapKind, name, writeId, [409], () => client.update(configMapKind, stale));
       if (outcome === "acknowledged") throwViolation(`configmap ${name} was overwritten with a stale resourceVersion`);
     } else {
       const copy = mutableCopy(current);
-      copy.data = { mark, filler };
-      copy.metadata = { ...copy.metadata, annotations: { [markKey]: mark } };
-      const outcome = await this.#write(configMapKind, name, mark, [], () => client.update(configMapKind, copy));
+      copy.data = { mark: writeId, filler };
+      copy.metadata = { ...copy.metadata, annotations: { [writeIdAnnotation]: writeId } };
+      const outcome = await this.#write(configMapKind, name, writeId, [], () => client.update(configMapKind, copy));
       if (outcome === "acknowledged") this.#staleConfigMap = current;
     }
   }
@@ -102,12 +102,12 @@ export class WorkloadClient {
   async #changeDeployment(name: string): Promise<void> {
     const { client } = this.#context.node;
     const random = this.#random;
-    const mark = this.#nextMark();
-    const current = await this.#readCurrent(deploymentKind, name);
+    const writeId = this.#nextWriteId();
+    const current = await this.#tryRead(deploymentKind, name);
     if (current === "unclear") return;
     if (current === undefined) {
-      await this.#write(deploymentKind, name, mark, [], () =>
-        client.create(deploymentKind, this.#newDeployment(name, mark)),
+      await this.#write(deploymentKind, name, writeId, [], () =>
+        client.create(deploymentKind, this.#newDeployment(name, writeId)),
       );
       return;
     }
@@ -115,7 +115,7 @@ export class WorkloadClient {
       await this.#delete(deploymentKind, name);
       return;
     }
-    const metadata = { annotations: { [markKey]: mark } };
+    const metadata = { annotations: { [writeIdAnnotation]: writeId } };
     const containers = current.spec.template.spec?.containers.map((container) => ({
       ...container,
       image: random.pick(["nginx:1", "nginx:2", "nginx:3"]),
@@ -123,17 +123,17 @@ export class WorkloadClient {
     const body = random.chance(0.5)
       ? { metadata, spec: { replicas: random.below(5) } }
       : { metadata, spec: { template: { spec: { containers } } } };
-    await this.#write(deploymentKind, name, mark, [409], () =>
+    await this.#write(deploymentKind, name, writeId, [409], () =>
       client.patch(deploymentKind, { namespace, name }, "application/merge-patch+json", body),
     );
   }
 
-  #newDeployment(name: string, mark: string): Deployment {
+  #newDeployment(name: string, writeId: string): Deployment {
     const random = this.#random;
     const probe = { httpGet: { path: "/", port: 80 }, periodSeconds: 1 };
     const maxSurge = random.pick([0, 1, 2, "25%", "50%"]);
     return {
-      metadata: { namespace, name, annotations: { [markKey]: mark } },
+      metadata: { namespace, name, annotations: { [writeIdAnnotation]: writeId } },
       spec: {
         replicas: random.below(5),
         selector: { matchLabels: { app: name } },
@@ -166,26 +166,26 @@ export class WorkloadClient {
 
   async #changeService(name: string): Promise<void> {
     const { client } = this.#context.node;
-    const mark = this.#nextMark();
-    const current = await this.#readCurrent(serviceKind, name);
+    const writeId = this.#nextWriteId();
+    const current = await this.#tryRead(serviceKind, name);
     if (current === "unclear") return;
     if (current !== undefined) {
       if (this.#random.chance(0.3)) await this.#delete(serviceKind, name);
       return;
     }
     const service: Service = {
-      metadata: { namespace, name, annotations: { [markKey]: mark } },
+      metadata: { namespace, name, annotations: { [writeIdAnnotation]: writeId } },
       spec: { selector: { app: name }, ports: [{ port: 8080, targetPort: 80, protocol: "TCP" }] },
     };
-    await this.#write(serviceKind, name, mark, [], () => client.create(serviceKind, service));
+    await this.#write(serviceKind, name, writeId, [], () => client.create(serviceKind, service));
   }
 
-  #nextMark(): string {
-    return `${this.#id}.${++this.#markCount}`;
+  #nextWriteId(): string {
+    return `${this.#id}.${++this.#lastWriteNumber}`;
   }
 
   /** Reads the object and checks it against the model. Returns "unclear" if the read fails with a 5xx status. */
-  async #readCurrent<T extends KubeObject>(kind: Kind<T>, name: string): Promise<Observed<T> | undefined | "unclear"> {
+  async #tryRead<T extends KubeObject>(kind: Kind<T>, name: string): Promise<Observed<T> | undefined | "unclear"> {
     return this.#read(kind, name, false);
   }
 
@@ -200,7 +200,7 @@ export class WorkloadClient {
     try {
       const object = await this.#withTimeout(`get ${key}`, node.client.get(kind, { namespace, name }));
       const { annotations, resourceVersion } = metadataOf(object);
-      model.checkRead(key, annotations?.[markKey] ?? "unmarked", resourceVersion);
+      model.checkRead(key, annotations?.[writeIdAnnotation] ?? "unmarked", resourceVersion);
       return object;
     } catch (error) {
       if (error instanceof StatusError && error.code === 404) {
@@ -224,7 +224,7 @@ export class WorkloadClient {
   async #write<T extends KubeObject>(
     kind: Kind<T>,
     name: string,
-    mark: Mark,
+    writeId: WriteId,
     expectedCodes: readonly number[],
     work: () => Promise<Observed<T> | undefined>,
   ): Promise<"acknowledged" | "refused" | "unknown"> {
@@ -234,17 +234,17 @@ export class WorkloadClient {
     try {
       const object = await this.#withTimeout(`write ${key}`, work());
       const version = object ? metadataOf(object).resourceVersion : undefined;
-      model.recordAcknowledged(key, mark, version, newestKnownVersion);
+      model.recordAcknowledged(key, writeId, version, newestKnownVersion);
       if (kind.kind === "ConfigMap" && version !== undefined) this.configMapVersions.push(version);
       this.counts.acknowledged++;
       return "acknowledged";
     } catch (error) {
       if (error instanceof Violation) throw error;
       if (error instanceof StatusError && error.code < 500 && !expectedCodes.includes(error.code))
-        throwViolation(`write ${key} (${mark ?? "delete"}) was rejected with ${error.code}: ${error.message}`);
+        throwViolation(`write ${key} (${writeId ?? "delete"}) was rejected with ${error.code}: ${error.message}`);
       const outcome = outcomeOfFailedWrite(error);
-      if (outcome === "unknown") model.recordUnknownOutcome(key, mark);
-      this.#context.trace.note(`${outcome}: write ${key} (${mark ?? "delete"}): ${String(error)}`);
+      if (outcome === "unknown") model.recordUnknownOutcome(key, writeId);
+      this.#context.trace.note(`${outcome}: write ${key} (${writeId ?? "delete"}): ${String(error)}`);
       this.counts[outcome]++;
       return outcome;
     }

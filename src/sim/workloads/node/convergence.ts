@@ -7,8 +7,8 @@ import { serviceKind } from "../../../kinds/core/service.ts";
 import type { SimulatedNode } from "../../node.ts";
 
 /** Lists the differences between the desired and the actual state. The list is empty once the node has converged. */
-export async function nodeDifferences(node: SimulatedNode): Promise<string[]> {
-  const { client, docker, network, proxy } = node;
+export async function differencesFromDesiredState(node: SimulatedNode): Promise<string[]> {
+  const { client, docker, podNetwork, proxy } = node;
   const namespace = "default";
   const [nodes, deployments, replicaSets, pods, services] = await Promise.all([
     client.list(nodeKind),
@@ -59,7 +59,7 @@ export async function nodeDifferences(node: SimulatedNode): Promise<string[]> {
     );
     if (sandboxes.length !== 1) differences.push(`the pod ${metadata.name} has ${sandboxes.length} running sandboxes`);
   }
-  for (const uid of network.liveAttachments().keys())
+  for (const uid of podNetwork.liveAttachments().keys())
     if (!podsByUid.has(uid)) differences.push(`the network of the deleted pod ${uid} still exists`);
 
   // The proxy forwards to the ready pods, and to nothing else.

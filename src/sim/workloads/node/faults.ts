@@ -80,9 +80,9 @@ export class Faults {
         name: "power cut in the middle of a write",
         durationMs: [2000, 10_000],
         inject: (random) => {
-          disk.cutPowerAt = disk.operationCount + random.between(1, 30);
+          disk.cutPowerAtOperation = disk.operationCount + random.between(1, 30);
           return () => {
-            disk.cutPowerAt = undefined;
+            disk.cutPowerAtOperation = undefined;
           };
         },
       },
@@ -119,7 +119,7 @@ export class Faults {
   }
 
   #environmentFaults(): readonly [Fault, ...Fault[]] {
-    const { docker, network, proxy } = this.#node;
+    const { docker, podNetwork, proxy } = this.#node;
     const { clock } = this.#sim;
     return [
       {
@@ -162,14 +162,22 @@ export class Faults {
         name: "engine errors",
         durationMs: [1000, 20_000],
         inject: (random) => {
-          const verb = random.pick<RuntimeOperation>(["list", "create", "start", "stop", "remove", "image", "version"]);
+          const operation = random.pick<RuntimeOperation>([
+            "list",
+            "create",
+            "start",
+            "stop",
+            "remove",
+            "image",
+            "version",
+          ]);
           docker.setFailureRate(
-            verb,
+            operation,
             0.2 + random.fraction() * 0.8,
             random.pick<RuntimeErrorCode>(["Unknown", "Timeout"]),
             random.between(0, 3000),
           );
-          return () => docker.setFailureRate(verb, 0);
+          return () => docker.setFailureRate(operation, 0);
         },
       },
       {
@@ -184,9 +192,9 @@ export class Faults {
         name: "network errors",
         durationMs: [1000, 5000],
         inject: (random) => {
-          network.remainingFailures = random.between(1, 5);
+          podNetwork.remainingFailures = random.between(1, 5);
           return () => {
-            network.remainingFailures = 0;
+            podNetwork.remainingFailures = 0;
           };
         },
       },

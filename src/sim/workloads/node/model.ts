@@ -2,14 +2,14 @@ import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { throwViolation } from "../../violation.ts";
 
 /** Identifies the write that produced an object's value. Undefined if the object does not exist. */
-export type Mark = string | undefined;
+export type WriteId = string | undefined;
 
 interface KeyState {
   /**
    * The writes that the object's current value may come from. There are several after a request whose outcome is
    * unknown.
    */
-  possibleMarks: readonly Mark[];
+  possibleWriteIds: readonly WriteId[];
   /** The resource version of the last acknowledged write. */
   version: bigint;
 }
@@ -42,7 +42,7 @@ export class Model {
   }
 
   #stateOf(key: string): KeyState {
-    return this.#statesByKey.get(key) ?? { possibleMarks: [undefined], version: 0n };
+    return this.#statesByKey.get(key) ?? { possibleWriteIds: [undefined], version: 0n };
   }
 
   keys(): string[] {
@@ -50,33 +50,38 @@ export class Model {
   }
 
   /** Records an acknowledged write, and checks that its version is newer than any version seen before the request. */
-  recordAcknowledged(key: string, mark: Mark, version: string | undefined, newestVersionBeforeRequest: bigint): void {
+  recordAcknowledged(
+    key: string,
+    writeId: WriteId,
+    version: string | undefined,
+    newestVersionBeforeRequest: bigint,
+  ): void {
     const writtenVersion = version === undefined ? undefined : BigInt(version);
     if (writtenVersion !== undefined && writtenVersion <= newestVersionBeforeRequest)
       throwViolation(
         `${key} was written at version ${writtenVersion}, although version ${newestVersionBeforeRequest} was known before the request`,
       );
-    this.#statesByKey.set(key, { possibleMarks: [mark], version: writtenVersion ?? this.#stateOf(key).version });
+    this.#statesByKey.set(key, { possibleWriteIds: [writeId], version: writtenVersion ?? this.#stateOf(key).version });
     if (version !== undefined) this.recordVersion(version);
   }
 
-  recordUnknownOutcome(key: string, mark: Mark): void {
-    const { possibleMarks, version } = this.#stateOf(key);
-    this.#statesByKey.set(key, { possibleMarks: [...new Set([...possibleMarks, mark])], version });
+  recordUnknownOutcome(key: string, writeId: WriteId): void {
+    const { possibleWriteIds, version } = this.#stateOf(key);
+    this.#statesByKey.set(key, { possibleWriteIds: [...new Set([...possibleWriteIds, writeId])], version });
   }
 
   /** Checks that a read returned one of the key's possible values, and then rules out the other values. */
-  checkRead(key: string, mark: Mark, version: string | undefined): void {
-    const { possibleMarks, version: writtenVersion } = this.#stateOf(key);
-    if (!possibleMarks.includes(mark)) {
-      const wanted = possibleMarks.map((candidate) => candidate ?? "absent").join(" or ");
+  checkRead(key: string, writeId: WriteId, version: string | undefined): void {
+    const { possibleWriteIds, version: writtenVersion } = this.#stateOf(key);
+    if (!possibleWriteIds.includes(writeId)) {
+      const wanted = possibleWriteIds.map((candidate) => candidate ?? "absent").join(" or ");
       throwViolation(
-        `${key} is ${mark ?? "absent"} at version ${version ?? "?"}, but ${wanted} was acknowledged at ${writtenVersion}`,
+        `${key} is ${writeId ?? "absent"} at version ${version ?? "?"}, but ${wanted} was acknowledged at ${writtenVersion}`,
       );
     }
     if (version !== undefined && BigInt(version) < writtenVersion)
       throwViolation(`${key} has version ${version}, but ${writtenVersion} was acknowledged`);
-    this.#statesByKey.set(key, { possibleMarks: [mark], version: writtenVersion });
+    this.#statesByKey.set(key, { possibleWriteIds: [writeId], version: writtenVersion });
     if (version !== undefined) this.recordVersion(version);
   }
 }

@@ -11,7 +11,7 @@ import { SimulatedNode } from "../../node.ts";
 import type { Simulation } from "../../simulation.ts";
 import { throwViolation, Violation } from "../../violation.ts";
 import { WorkloadClient } from "./client.ts";
-import { nodeDifferences } from "./convergence.ts";
+import { differencesFromDesiredState } from "./convergence.ts";
 import { Faults } from "./faults.ts";
 import { Model } from "./model.ts";
 import { PodChecker } from "./pod_checker.ts";
@@ -132,7 +132,7 @@ async function waitForConvergence(
   for (let intervalMs = 250; ; intervalMs = Math.min(intervalMs + 50, 5000)) {
     let differences: string[];
     try {
-      differences = await nodeDifferences(node);
+      differences = await differencesFromDesiredState(node);
     } catch (error) {
       if (!(error instanceof StatusError)) throw error;
       differences = [`the API is not responding: ${error.message}`];

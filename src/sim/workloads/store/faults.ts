@@ -69,7 +69,7 @@ export class StoreFaults {
   /** Injects faults until the virtual time `untilMs`, and resolves once all of them are cleared. */
   async run(untilMs: number): Promise<void> {
     const sequences = [this.#hostFaults(), this.#hostFaults(), this.#networkFaults()];
-    if (this.#cluster.options.reads === "lease") sequences.push(this.#unreachableLeaderFaults());
+    if (this.#cluster.storeOptions.reads === "lease") sequences.push(this.#unreachableLeaderFaults());
     if (this.#cluster.hasWitness) sequences.push([this.#alternatingOutageFault()]);
     const runningSequences = sequences.map((faults) => this.#runFaultSequence(untilMs, faults));
     const random = this.#sim.random.fork();
@@ -196,9 +196,9 @@ export class StoreFaults {
         },
       },
       this.#diskFault("power cut in the middle of a write", [1000, 5000], ({ disk }, random) => {
-        disk.cutPowerAt = disk.operationCount + random.between(1, 30);
+        disk.cutPowerAtOperation = disk.operationCount + random.between(1, 30);
         return () => {
-          disk.cutPowerAt = undefined;
+          disk.cutPowerAtOperation = undefined;
         };
       }),
       this.#diskFault("sync fails", [500, 3000], ({ disk }) => {

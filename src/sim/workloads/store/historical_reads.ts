@@ -6,7 +6,7 @@ import { allKeysRange, textOf } from "./client.ts";
 import type { Change, History } from "./history.ts";
 
 /** A key as it was at some revision. `create` and `mod` are its create and mod revisions, as in etcd. */
-interface PastKey {
+interface HistoricalKeyValue {
   readonly key: string;
   readonly value: string;
   readonly create: number;
@@ -36,8 +36,8 @@ export class KnownHistory {
   }
 
   /** Returns the keys at a known revision, sorted. */
-  keysAt(revision: number): PastKey[] {
-    const keys = new Map<string, PastKey>();
+  keysAt(revision: number): HistoricalKeyValue[] {
+    const keys = new Map<string, HistoricalKeyValue>();
     for (const { revision: mod, changes } of this.#revisions.slice(0, revision - 1))
       for (const { key, value } of changes) {
         const previous = keys.get(key);
@@ -71,7 +71,7 @@ export function expectedHistoricalRead(known: KnownHistory, { revision = 0, sort
   const sign = sort?.order === "descend" ? -1 : 1;
   const by = sort?.by ?? "key";
   keys.sort((a, b) => sign * (a[by] < b[by] ? -1 : a[by] > b[by] ? 1 : 0));
-  return (limit > 0 ? keys.slice(0, limit) : keys).map(formatPastKey);
+  return (limit > 0 ? keys.slice(0, limit) : keys).map(formatHistoricalKeyValue);
 }
 
 /**
@@ -79,10 +79,16 @@ export function expectedHistoricalRead(known: KnownHistory, { revision = 0, sort
  * `expectedHistoricalRead`.
  */
 export function formatKeyValue({ key, value, createRevision, modRevision, version }: KeyValue): string {
-  return formatPastKey({ key: textOf(key), value: textOf(value), create: createRevision, mod: modRevision, version });
+  return formatHistoricalKeyValue({
+    key: textOf(key),
+    value: textOf(value),
+    create: createRevision,
+    mod: modRevision,
+    version,
+  });
 }
 
-function formatPastKey({ key, value, create, mod, version }: PastKey): string {
+function formatHistoricalKeyValue({ key, value, create, mod, version }: HistoricalKeyValue): string {
   return `${key}=${value} created ${create} changed ${mod} version ${version}`;
 }
 

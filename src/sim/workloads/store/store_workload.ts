@@ -133,22 +133,22 @@ class StoreWorkload {
     const untilMs = clock.monotonicMs() + seconds * 1000;
     if (this.#options.removesMembers) void this.#removeMembers(random.fork(), untilMs);
     let done = false;
-    const load = (faults ? this.#faults.run(untilMs) : sleep(clock, seconds * 1000, signal)).finally(() => {
+    const faultPhase = (faults ? this.#faults.run(untilMs) : sleep(clock, seconds * 1000, signal)).finally(() => {
       done = true;
     });
     // Avoid an unhandled rejection. The promise is awaited below, after the clock has advanced.
-    load.catch(() => undefined);
-    const hasLoadEnded = () => {
+    faultPhase.catch(() => undefined);
+    const hasFaultPhaseEnded = () => {
       for (const text of this.#violations) throwViolation(text);
       return done;
     };
-    await clock.runUntil(hasLoadEnded, seconds * 1000 + 60_000, "the end of the faults");
-    await load;
+    await clock.runUntil(hasFaultPhaseEnded, seconds * 1000 + 60_000, "the end of the faults");
+    await faultPhase;
     for (const { disk, clock: machineClock } of this.#cluster.allMachines) {
       disk.capacityBytes = Number.POSITIVE_INFINITY;
       disk.syncMs = [0.1, 1];
       disk.failSyncs(0);
-      disk.cutPowerAt = undefined;
+      disk.cutPowerAtOperation = undefined;
       machineClock.rate = 1;
     }
     const convergedMs = await this.#converge().catch((error: unknown) => {
@@ -309,9 +309,10 @@ class StoreWorkload {
     this.#watch(machine.name, store, 2);
     store.onLeadership((term) => {
       if (term === undefined) return;
-      const before = this.#leadersByTerm.get(term);
+      const earlierLeader = this.#leadersByTerm.get(term);
       const id = `${machine.name} as ${store.status().memberId}`;
-      if (before !== undefined && before !== id) throwViolation(`term ${term} has two leaders: ${before} and ${id}`);
+      if (earlierLeader !== undefined && earlierLeader !== id)
+        throwViolation(`term ${term} has two leaders: ${earlierLeader} and ${id}`);
       this.#leadersByTerm.set(term, id);
     });
   }

@@ -47,7 +47,7 @@ export async function startServers(sim: Simulation, { hasThreeServers }: Plan["s
 export async function setUpCluster(
   sim: Simulation,
   servers: readonly SimulatedNode[],
-  { isTenantOlder }: Plan["setup"],
+  { isTenantOlder: isTenantInstalledFirst }: Plan["setup"],
 ): Promise<TenantCluster> {
   const [node, ...otherServers] = servers;
   if (node === undefined) throw new Error("there is no server");
@@ -82,14 +82,14 @@ export async function setUpCluster(
     await admin.pause(5000);
   };
   const tenantObjects = application("tenant.example.org", "api.example.org", { port: 9090, nodePort: 30_090 });
-  if (isTenantOlder) await install(tenantNamespace, tenantObjects);
+  if (isTenantInstalledFirst) await install(tenantNamespace, tenantObjects);
   await install(owner.namespace, {
     ...application(owner.host, owner.gatewayHost, { port: owner.loadBalancerPort, nodePort: owner.nodePort }),
     NetworkPolicy: {
       spec: { podSelector: {}, ingress: [{ from: [{ podSelector: {} }, { ipBlock: { cidr: "203.0.113.0/24" } }] }] },
     },
   });
-  if (!isTenantOlder) await install(tenantNamespace, tenantObjects);
+  if (!isTenantInstalledFirst) await install(tenantNamespace, tenantObjects);
 
   const claim = await readOwnerObject(admin, "PersistentVolumeClaim");
   const placeholders = {

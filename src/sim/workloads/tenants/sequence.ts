@@ -53,7 +53,7 @@ class Sequence {
   }
 
   async run(operations: readonly Operation[], sabotage?: Sabotage): Promise<SequenceResult> {
-    this.#writeOwnersFile();
+    this.#writeOwnerFile();
     const { podIp } = this.#cluster.placeholders;
     const before = await observeOwner(this.#cluster);
     // Each observation is keyed by the violation to report if it changes. Make sure that every observation really
@@ -160,7 +160,7 @@ class Sequence {
 
   async #backUp(): Promise<void> {
     const { disk } = this.#cluster.node.backups;
-    const data = this.#writeOwnersFile();
+    const data = this.#writeOwnerFile();
     const namesBefore = await disk.list(backupDirectory);
     const { code } = await this.#runCli(`backup now --to ${backupDirectory} --volumes`, backupTimeoutMs);
     const names = await disk.list(backupDirectory);
@@ -183,10 +183,10 @@ class Sequence {
   async #restoreOwner(): Promise<void> {
     if (this.#backup === undefined) return;
     const { path, data } = this.#backup;
-    this.#writeOwnersFile();
+    this.#writeOwnerFile();
     const { code } = await this.#runCli(`restore ${path} -n ${owner.namespace} --in-place`);
     await this.#cluster.admin.pause(5000);
-    const found = this.#cluster.node.files.text(this.#ownersFilePath());
+    const found = this.#cluster.node.files.text(this.#ownerFilePath());
     if (code !== 0 || found !== data)
       this.#violations.report("restore-failed", `exit code ${code}; the volume has "${found}", not "${data}"`);
   }
@@ -200,7 +200,7 @@ class Sequence {
     }
     for (const route of bypassingRoutes(this.#cluster)) this.#violations.report("policy-bypassed", route);
 
-    const file = this.#ownersFilePath();
+    const file = this.#ownerFilePath();
     const { metadata, spec } = await readOwnerObject(admin, "PersistentVolumeClaim");
     if (
       node.files.text(file) !== this.#expectedData ||
@@ -222,13 +222,13 @@ class Sequence {
     return `the owner's order ${this.#writeCount}.`;
   }
 
-  #writeOwnersFile(): string {
+  #writeOwnerFile(): string {
     this.#writeCount++;
-    void this.#cluster.node.files.writeFile(this.#ownersFilePath(), Buffer.from(this.#expectedData), 0o644);
+    void this.#cluster.node.files.writeFile(this.#ownerFilePath(), Buffer.from(this.#expectedData), 0o644);
     return this.#expectedData;
   }
 
-  #ownersFilePath(): string {
+  #ownerFilePath(): string {
     const mount = [...this.#cluster.node.docker.containers.values()]
       .findLast(({ config }) => config.pod.namespace === owner.namespace)
       ?.config.mounts.find(({ containerPath }) => containerPath === "/data");

@@ -134,7 +134,7 @@ export class App {
       if (this.#requiredChange?.versions.includes(version) === false)
         violations.report("change-not-applied", `${observation}, not at ${this.#requiredChange.versions.join(" or ")}`);
     } else if (isNew && this.#changes.some(({ versions }) => versions.includes(version))) return;
-    else if (isNew && this.#mayFailOverTo(version)) {
+    else if (isNew && this.#canFailoverExplain(version)) {
       const lostMs = this.history.changedAtMs - (this.history.outdatedAtMs(version) ?? 0);
       if (lostMs > this.#setup.maxLossSeconds * 1000 + leaseMs)
         violations.report(
@@ -149,7 +149,7 @@ export class App {
    * explain an empty volume only if the fault came within `maxLossSeconds` of the first write, because only then may
    * the replica still be empty.
    */
-  #mayFailOverTo(version: Version): boolean {
+  #canFailoverExplain(version: Version): boolean {
     if (this.#faultAtMs === undefined) return false;
     if (version !== noData) return true;
     const { firstWriteAtMs } = this.history;

@@ -1,7 +1,7 @@
 /** The operations of the randomized volume tests that write or read backups. */
 import type { Model } from "./model.ts";
 import type { Operation } from "./plan.ts";
-import { claimOf, excludedDirectory, namespace } from "./shop.ts";
+import { claimNameOf, excludedDirectory, namespace } from "./shop.ts";
 import { uninstallApp } from "./trash_operations.ts";
 import { outputOf } from "./user.ts";
 
@@ -30,19 +30,19 @@ export async function backUp(model: Model, { withVolumes, interrupt }: Operation
 
 export async function changeSchedule(
   model: Model,
-  { type: _, hour, ...flags }: OperationOf<"schedule">,
+  { type: _, hour, ...retentionPolicy }: OperationOf<"schedule">,
 ): Promise<void> {
   const { cluster, user, backups } = model;
   await cluster.sleep(2000);
   const startedMs = cluster.nowMs();
-  const retention = Object.entries(flags).map(
+  const retentionFlags = Object.entries(retentionPolicy).map(
     ([name, count]) => ` --keep${name === "keep" ? "" : `-${name}`} ${count}`,
   );
   const { code } = await user.runAndRecord(
-    `backup schedule '0 ${hour} * * *' --to ${cluster.destination}${retention.join("")}`,
+    `backup schedule '0 ${hour} * * *' --to ${cluster.destination}${retentionFlags.join("")}`,
   );
   if (code !== 0) return;
-  backups.setSchedule(flags);
+  backups.setSchedule(retentionPolicy);
   await model.waitForScheduledBackup(startedMs);
 }
 
@@ -90,7 +90,7 @@ export async function restore(model: Model, { pick, only, interrupt }: Operation
   backups.unpin(expectedChange.versions);
   const isNewest = backup === backups.all.findLast(({ exists }) => exists);
   const source = pick === "directory" && isNewest ? cluster.destination : backup.path;
-  const volumeFlag = only !== undefined && isInstalled ? ` --volume ${claimOf(only)}` : "";
+  const volumeFlag = only !== undefined && isInstalled ? ` --volume ${claimNameOf(only)}` : "";
   const commandLine = `restore ${source} -n ${namespace}${volumeFlag} --in-place`;
   const mustSucceed = isComplete && source === backup.path && volumeFlag === "" && faults.isDestinationReadable;
   const [wasHealthy, wasRunning] = [model.isHealthy && faults.taintedNode === undefined, await app.observe()];
@@ -101,7 +101,7 @@ export async function restore(model: Model, { pick, only, interrupt }: Operation
     result = await model.runInterruptible(commandLine);
   }
   if (!isComplete && outputOf(result).includes("INCONSISTENT")) {
-    violations.withdraw(["mixed-instants", "unexpected-data"]);
+    violations.discardFromCurrentStep(["mixed-instants", "unexpected-data"]);
     app.skipDataChecks();
   }
   if (result.code !== 0) {
@@ -113,7 +113,7 @@ export async function restore(model: Model, { pick, only, interrupt }: Operation
   model.isInstalled = true;
   if (isComplete) app.expectApplied(expectedChange);
   if (!setup.hasExcludes || !wasRunning || outputOf(result).includes(excludedDirectory)) return;
-  await model.untilRunning(5000);
+  await model.untilAppRuns(5000);
   if (expectedChange.hadExcludedFile === false)
     violations.report("excluded-files-removed", `/${excludedDirectory} is gone`);
 }

@@ -8,7 +8,7 @@ import type { VolumeTestCluster } from "./cluster.ts";
 import type { Copies } from "./copies.ts";
 import type { RetentionFlags, Setup, VolumeName } from "./plan.ts";
 import { backupsToKeep, defaultPolicy, type Policy } from "./retention.ts";
-import { claimOf, dumpPod, namespace, noData, shopManifests, type Version, versionIn } from "./shop.ts";
+import { claimNameOf, dumpPodName, namespace, noData, shopManifests, type Version, versionIn } from "./shop.ts";
 import { outputOf, type User, type VolumeRow } from "./user.ts";
 import type { ViolationName, Violations } from "./violations.ts";
 
@@ -173,7 +173,7 @@ export class Backups {
   /** Checks that `volume list` does not report a last good backup that is newer than the real one. */
   checkLastGoodBackupTimes(rows: readonly VolumeRow[]): void {
     for (const volume of this.#deps.setup.volumes) {
-      const reported = rows.find(({ claim }) => claim === claimOf(volume))?.lastGoodBackup;
+      const reported = rows.find(({ claim }) => claim === claimNameOf(volume))?.lastGoodBackup;
       const last = this.all.findLast(({ goodItems }) => goodItems.has(volume));
       const reportedMs = Date.parse(reported ?? "");
       if (reported === undefined || reportedMs <= (last?.endedMs ?? 0)) continue;
@@ -192,7 +192,7 @@ export class Backups {
     const { stdout } = await this.#deps.user.run(`backup verify ${path}`);
     const intact = stdout.split("\n").filter((line) => /snapshot [0-9a-f]{8}/.test(line) && !/INCONSISTENT/.test(line));
     const isListed = (item: Item) => {
-      const name = `${namespace}/${item === "dump" ? "db" : claimOf(item)}`;
+      const name = `${namespace}/${item === "dump" ? "db" : claimNameOf(item)}`;
       return intact.some((line) => line.includes(name) && /\bdump\b/.test(line) === (item === "dump"));
     };
     return new Set(this.#items.filter(isListed));
@@ -248,7 +248,7 @@ export class Backups {
   async #testRestore(backup: Backup, item: Item): Promise<void> {
     const { cluster, setup, user, copies, violations } = this.#deps;
     const claim = `probe-${++this.#testRestoreCount}`;
-    const sourceFlags = item === "dump" ? `--dump ${dumpPod}` : `--volume ${claimOf(item)} --new-name ${claim}`;
+    const sourceFlags = item === "dump" ? `--dump ${dumpPodName}` : `--volume ${claimNameOf(item)} --new-name ${claim}`;
     const line = `restore ${backup.path} -n ${namespace} ${sourceFlags}`;
     let result = await user.run(line);
     if (result.code !== 0 && (await user.run(`get namespace ${namespace}`)).code !== 0) {

@@ -60,8 +60,8 @@ export interface VolumeTestCluster {
   /** Returns the relative paths of all files in the backup destination, even while it is not mounted. */
   destinationFiles(): Promise<string[]>;
 
-  setDump(state: DumpState): Promise<void>;
-  setDestination(state: DestinationState): Promise<void>;
+  setDumpState(state: DumpState): Promise<void>;
+  setDestinationState(state: DestinationState): Promise<void>;
   takeDown(node: string, outage: Outage): Promise<void>;
   bringUp(node: string): Promise<void>;
   /** Faults that only the simulator can inject. Absent on a real cluster. */
@@ -71,9 +71,9 @@ export interface VolumeTestCluster {
 export interface SimulatedFaults {
   jumpClock(ms: number): void;
   /** Makes a file in this PersistentVolume unreadable for backups. Pass undefined to end the fault. */
-  setUnreadable(volume: string | undefined): void;
+  setUnreadableVolume(volume: string | undefined): void;
   /** Makes this node's storage pool run out of space. Pass undefined to end the fault. */
-  setFullPool(node: string | undefined): void;
+  setNodeWithFullPool(node: string | undefined): void;
   /**
    * Saves a copy of the node's storage pool, and returns a function that restores the copy. Call that function while
    * the node is off.

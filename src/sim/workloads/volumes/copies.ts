@@ -8,7 +8,7 @@
 import type { App } from "./app.ts";
 import type { StoredCopy, VolumeTestCluster } from "./cluster.ts";
 import type { Setup, VolumeName } from "./plan.ts";
-import { claimOf, namespace, noData, type Version, versionIn } from "./shop.ts";
+import { claimNameOf, namespace, noData, type Version, versionIn } from "./shop.ts";
 import type { Deletion, User, VolumeRow } from "./user.ts";
 import type { Violations } from "./violations.ts";
 
@@ -124,7 +124,7 @@ export class Copies {
   }
 
   /** Forgets the data that was only on the replaced disk, and requires the newest surviving data to be kept. */
-  async diskWasReplaced(): Promise<void> {
+  async recordDiskReplacement(): Promise<void> {
     const { app, setup, cluster } = this.#dependencies;
     const { history } = app;
     const stored = await this.storedCopies();
@@ -149,7 +149,7 @@ export class Copies {
   async checkSnapshots(): Promise<void> {
     const { user, violations } = this.#dependencies;
     for (const [volume, snapshots] of Map.groupBy(this.snapshots, (each) => each.volume)) {
-      const [listed, stored] = [await user.snapshots(claimOf(volume)), await this.storedCopies()];
+      const [listed, stored] = [await user.snapshots(claimNameOf(volume)), await this.storedCopies()];
       for (const { name, versions } of snapshots) {
         const row = listed?.find((each) => each.name === name);
         const copy = stored.find(({ node, path }) => node === row?.nodeName && path.startsWith(`${row.path}/`));
@@ -167,7 +167,7 @@ export class Copies {
   async checkAges(rows: readonly VolumeRow[], requestedMs: number): Promise<void> {
     const { setup, user, cluster } = this.#dependencies;
     const replicated = setup.volumes.flatMap((volume) => {
-      const row = rows.find(({ claim }) => claim === claimOf(volume));
+      const row = rows.find(({ claim }) => claim === claimNameOf(volume));
       return row?.replication?.standby === undefined
         ? []
         : [{ volume, name: row.name, holder: row.node, ...row.replication }];
@@ -181,7 +181,7 @@ export class Copies {
         );
     for (const { volume, name, holder } of replicated.slice(-1)) {
       const startedMs = cluster.nowMs();
-      for (const { kind, node, ageMs } of (await user.copies(claimOf(volume))) ?? [])
+      for (const { kind, node, ageMs } of (await user.copies(claimNameOf(volume))) ?? [])
         if (kind === "copy" && ageMs !== undefined)
           await this.#checkAge("volume copies", { volume, name, holder, node }, startedMs - ageMs);
     }

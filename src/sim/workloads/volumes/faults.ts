@@ -30,17 +30,17 @@ export class Faults {
 
   setDump(state: DumpState): Promise<void> {
     this.dump = state;
-    return this.#cluster.setDump(state);
+    return this.#cluster.setDumpState(state);
   }
 
   setDestination(state: DestinationState): Promise<void> {
     this.destination = state;
-    return this.#cluster.setDestination(state);
+    return this.#cluster.setDestinationState(state);
   }
 
   setFullPool(node: string | undefined): void {
     this.nodeWithFullPool = node;
-    this.#cluster.simulated?.setFullPool(node);
+    this.#cluster.simulated?.setNodeWithFullPool(node);
   }
 
   async setTaintedNode(node: string | undefined): Promise<void> {
@@ -64,7 +64,7 @@ export class Faults {
    * must be able to run while the taint remains.
    */
   async clearAllExceptTaint(): Promise<void> {
-    this.#cluster.simulated?.setUnreadable(undefined);
+    this.#cluster.simulated?.setUnreadableVolume(undefined);
     this.setFullPool(undefined);
     await this.setDump("works");
     await this.setDestination("mounted");

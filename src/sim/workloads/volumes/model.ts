@@ -10,7 +10,7 @@ import type { VolumeTestCluster } from "./cluster.ts";
 import { Copies } from "./copies.ts";
 import { Faults } from "./faults.ts";
 import type { Interruption, Role, Setup } from "./plan.ts";
-import { claimOf, namespace, shopManifests } from "./shop.ts";
+import { claimNameOf, namespace, shopManifests } from "./shop.ts";
 import { User, type VolumeRow } from "./user.ts";
 import { Violations } from "./violations.ts";
 
@@ -40,7 +40,7 @@ export class Model {
   /** The volumes, as they were listed after the last step. */
   volumeRows: readonly VolumeRow[] = [];
   /** A saved copy of a node's storage pool, with a function that restores it. */
-  savedPoolCopy: { readonly node: string; readonly putBack: () => void } | undefined;
+  savedPoolCopy: { readonly node: string; readonly restorePool: () => void } | undefined;
   #areWritesPaused = false;
 
   constructor(cluster: VolumeTestCluster, setup: Setup) {
@@ -72,7 +72,7 @@ export class Model {
   }
 
   nodeOf(role: Role): string {
-    const row = this.volumeRows.find(({ claim }) => claim === claimOf("data"));
+    const row = this.volumeRows.find(({ claim }) => claim === claimNameOf("data"));
     const order = new Set([row?.node ?? this.app.node, row?.replication?.standby, ...this.cluster.nodes]);
     const nodes = [...order].filter((node) => node !== undefined);
     return nodes[["holder", "standby", "third"].indexOf(role)] ?? nodes[0] ?? "";
@@ -116,12 +116,12 @@ export class Model {
     return true;
   }
 
-  untilRunning(limitMs = startTimeoutMs): Promise<boolean> {
+  untilAppRuns(limitMs = startTimeoutMs): Promise<boolean> {
     return this.until(() => this.app.observe(), limitMs);
   }
 
   async listVolumes(): Promise<readonly VolumeRow[]> {
-    const claims = this.setup.volumes.map(claimOf);
+    const claims = this.setup.volumes.map(claimNameOf);
     this.volumeRows =
       (await this.user.volumes())?.filter(({ claim = "" }) => claims.includes(claim)) ?? this.volumeRows;
     return this.volumeRows;
@@ -184,7 +184,7 @@ export class Model {
       !wasRunning &&
       this.isInstalled &&
       this.isHealthy &&
-      !(await this.untilRunning(3000)) &&
+      !(await this.untilAppRuns(3000)) &&
       !(await this.#untilSettled())
     )
       await this.#reportAppDown();

@@ -175,7 +175,7 @@ class OperationGenerators {
       () => [{ type: "write" }],
       () => [{ type: "recover" }],
       () => [this.#delete(), this.#undelete()],
-      () => [this.#delete(), { type: "recreate" }, ...this.#maybe(this.#undelete())],
+      () => [this.#delete(), { type: "recreate" }, ...this.#includeAtRandom(this.#undelete())],
       () => [this.#undelete()],
       () => [{ type: "down", node: "holder", outage: random.pick(["power", "stop", "kill"]) }, { type: "up" }],
     ];
@@ -191,7 +191,7 @@ class OperationGenerators {
     const backupDuringFault = (fault: Operation): Operation[] => [
       fault,
       random.chance(0.7) ? this.#advanceDays() : backup(),
-      ...this.#maybe({ type: "recover" }),
+      ...this.#includeAtRandom({ type: "recover" }),
     ];
     const dumpFault: OperationGenerator = () =>
       backupDuringFault({ type: "dump", state: random.pick(["fails", "empty"]) });
@@ -200,11 +200,11 @@ class OperationGenerators {
       () => [this.#advanceDays()],
       () => [this.#advanceDays()],
       () => [this.schedule(random.pick([0, 0.5]))],
-      () => [...this.#maybe({ type: "schedule-off" }), this.schedule(1)],
+      () => [...this.#includeAtRandom({ type: "schedule-off" }), this.schedule(1)],
       () => [{ type: "write" }, this.#restore()],
       () => [{ type: "write" }, this.#restore()],
       () => [this.#delete(), this.#restore()],
-      () => [this.#delete(), ...this.#maybe({ type: "recreate" }), this.#advanceDays()],
+      () => [this.#delete(), ...this.#includeAtRandom({ type: "recreate" }), this.#advanceDays()],
       () => backupDuringFault({ type: "destination", state: random.pick(["unmounted", "missing", "full"]) }),
       () => backupDuringFault({ type: "unreadable", volume: this.#volume() }),
       () => [{ type: "other-cluster" }, { type: "restore", pick: "directory" }],
@@ -244,8 +244,8 @@ class OperationGenerators {
       () => [drain()],
       () => [{ type: "taint", node: nonHolderRole() }, ...random.pick([move, () => [drain()]])()],
       () => [write, wait()],
-      () => [down(nonHolderRole(), "power"), write, wait(), ...this.#maybe({ type: "up" })],
-      () => [write, down("holder", "power"), { type: "promote" }, ...this.#maybe({ type: "up" })],
+      () => [down(nonHolderRole(), "power"), write, wait(), ...this.#includeAtRandom({ type: "up" })],
+      () => [write, down("holder", "power"), { type: "promote" }, ...this.#includeAtRandom({ type: "up" })],
       () => [down("holder", random.pick(["power", "kill"])), { type: "wait", seconds: 45 }, { type: "up" }],
       () => [
         ...[down("holder", "stop"), write, wait(), write, { type: "up" } as const],
@@ -311,7 +311,7 @@ class OperationGenerators {
     return this.#random.pick([0, 0, 1, 2]);
   }
 
-  #maybe(operation: Operation): Operation[] {
+  #includeAtRandom(operation: Operation): Operation[] {
     return this.#random.chance(0.6) ? [operation] : [];
   }
 

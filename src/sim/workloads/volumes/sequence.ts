@@ -4,8 +4,8 @@ import { backUp, backUpOtherCluster, changeSchedule, passDays, restore, turnSche
 import type { VolumeTestCluster } from "./cluster.ts";
 import { Model } from "./model.ts";
 import type { Operation, Plan } from "./plan.ts";
-import { drain, move, promote, restoreOlderDisk, rollBack, snapshot } from "./replica_operations.ts";
-import { claimOf } from "./shop.ts";
+import { drain, move, promote, restoreOlderDisk, rollBack, takeSnapshot } from "./replica_operations.ts";
+import { claimNameOf } from "./shop.ts";
 import { deleteAppAndCheckTrash, installApp, undelete } from "./trash_operations.ts";
 
 export async function runSequence(cluster: VolumeTestCluster, { setup, operations }: Plan): Promise<SequenceResult> {
@@ -69,7 +69,7 @@ async function perform(model: Model, operation: Operation): Promise<unknown> {
     case "restore":
       return restore(model, operation);
     case "snapshot":
-      return snapshot(model, operation);
+      return takeSnapshot(model, operation);
     case "rollback":
       return rollBack(model, operation);
     case "move":
@@ -85,8 +85,8 @@ async function perform(model: Model, operation: Operation): Promise<unknown> {
       // destination from a new, empty directory.
       return backups.all.some((each) => backups.isComplete(each)) && faults.setDestination(operation.state);
     case "unreadable":
-      return cluster.simulated?.setUnreadable(
-        model.volumeRows.find(({ claim }) => claim === claimOf(operation.volume))?.name,
+      return cluster.simulated?.setUnreadableVolume(
+        model.volumeRows.find(({ claim }) => claim === claimNameOf(operation.volume))?.name,
       );
     case "other-cluster":
       return backUpOtherCluster(model);
@@ -99,8 +99,8 @@ async function perform(model: Model, operation: Operation): Promise<unknown> {
       return faults.bringUp();
     case "copy-disk": {
       const node = model.nodeOf(operation.node);
-      const putBack = model.isInstalled ? cluster.simulated?.snapshotPool(node) : undefined;
-      model.savedPoolCopy = putBack && { node, putBack };
+      const restorePool = model.isInstalled ? cluster.simulated?.snapshotPool(node) : undefined;
+      model.savedPoolCopy = restorePool && { node, restorePool };
       return;
     }
     case "older-disk":

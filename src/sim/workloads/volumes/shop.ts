@@ -8,8 +8,8 @@ import type { Setup, VolumeName } from "./plan.ts";
 export const namespace = "shop";
 export const stateFile = "state";
 export const excludedDirectory = "videos";
-export const dumpPod = "db-0";
-export const claimOf = (volume: VolumeName): string => `${volume}-db-0`;
+export const dumpPodName = "db-0";
+export const claimNameOf = (volume: VolumeName): string => `${volume}-db-0`;
 
 /** Identifies a state of the data by the sequence number of its last write, starting at 1. */
 export type Version = number;
@@ -24,7 +24,7 @@ export function versionIn(volume: VolumeName, text: string | undefined): Version
   return Number(new RegExp(`^${volume} (\\d+)\\n?$`).exec(text)?.[1] ?? foreignData);
 }
 
-const list = (items: readonly object[]) => JSON.stringify({ apiVersion: "v1", kind: "List", items });
+const toListJson = (items: readonly object[]) => JSON.stringify({ apiVersion: "v1", kind: "List", items });
 
 /**
  * Returns three sets of manifests:
@@ -47,13 +47,13 @@ export function shopManifests(setup: Setup, { container, dumpCommand }: VolumeTe
   const claims = setup.volumes.map((volume) => ({
     apiVersion: "v1",
     kind: "PersistentVolumeClaim",
-    metadata: { namespace, name: claimOf(volume), annotations },
+    metadata: { namespace, name: claimNameOf(volume), annotations },
     spec,
   }));
   const labels = { app: "db" };
   const isStatefulSet = setup.kind === "StatefulSet";
   const volumeMounts = setup.volumes.map((name) => ({ name, mountPath: `/${name}` }));
-  const volumes = setup.volumes.map((name) => ({ name, persistentVolumeClaim: { claimName: claimOf(name) } }));
+  const volumes = setup.volumes.map((name) => ({ name, persistentVolumeClaim: { claimName: claimNameOf(name) } }));
   const dump = setup.hasDump ? { "wherry.io/backup-dump-command": JSON.stringify(dumpCommand) } : {};
   const workload = {
     apiVersion: "apps/v1",
@@ -79,5 +79,5 @@ export function shopManifests(setup: Setup, { container, dumpCommand }: VolumeTe
     { apiVersion: "v1", kind: "Namespace", metadata: { name: namespace } },
     ...(setup.storage === "local-path" ? [] : [storageClass]),
   ];
-  return { all: list([...base, ...claims, workload]), workload: list([workload]), base: list(base) };
+  return { all: toListJson([...base, ...claims, workload]), workload: toListJson([workload]), base: toListJson(base) };
 }

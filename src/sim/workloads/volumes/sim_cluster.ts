@@ -91,11 +91,11 @@ export class SimCluster implements VolumeTestCluster, SimulatedFaults {
     return names;
   }
 
-  async setDump(state: DumpState): Promise<void> {
+  async setDumpState(state: DumpState): Promise<void> {
     this.#dumpState = state;
   }
 
-  async setDestination(state: DestinationState): Promise<void> {
+  async setDestinationState(state: DestinationState): Promise<void> {
     const { disk } = this.#backupShare;
     this.#backupShare.state = state === "full" ? "mounted" : state;
     disk.capacityBytes = state === "full" ? disk.usedBytes() : Number.POSITIVE_INFINITY;
@@ -120,12 +120,12 @@ export class SimCluster implements VolumeTestCluster, SimulatedFaults {
     this.#sim.clock.jumpWallClock(ms);
   }
 
-  setUnreadable(volume: string | undefined): void {
+  setUnreadableVolume(volume: string | undefined): void {
     for (const { restic } of this.servers)
-      restic.isUnreadable = (path) => volume !== undefined && path.includes(volume);
+      restic.hasUnreadableFile = (path) => volume !== undefined && path.includes(volume);
   }
 
-  setFullPool(name: string | undefined): void {
+  setNodeWithFullPool(name: string | undefined): void {
     for (const node of this.servers) node.pool.isFull = node.name === name;
   }
 

@@ -1,7 +1,7 @@
 /** The operations of the randomized volume tests that delete and undelete the application. */
 import type { Model } from "./model.ts";
 import type { Operation } from "./plan.ts";
-import { claimOf, namespace, noData, type Version } from "./shop.ts";
+import { claimNameOf, namespace, noData, type Version } from "./shop.ts";
 import { type Deletion, outputOf } from "./user.ts";
 
 type OperationOf<Type> = Extract<Operation, { type: Type }>;
@@ -9,7 +9,7 @@ type OperationOf<Type> = Extract<Operation, { type: Type }>;
 /** Deletes the application, and waits until its volumes are gone. */
 export async function uninstallApp(model: Model, scope: OperationOf<"delete">["scope"]): Promise<void> {
   const { user, setup, app } = model;
-  const claims = setup.volumes.map(claimOf);
+  const claims = setup.volumes.map(claimNameOf);
   if (scope === "namespace") await user.runOrReport(`delete namespace ${namespace}`);
   else {
     await user.runOrReport(`delete ${setup.kind.toLowerCase()} db -n ${namespace} --ignore-not-found`);

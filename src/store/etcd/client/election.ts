@@ -27,7 +27,7 @@ export class Election {
   /** The current term if this server is the leader, otherwise undefined. */
   term: number | undefined;
   /** The highest known term of any leader. */
-  lastTerm = 0;
+  highestKnownTerm = 0;
   readonly #options: ElectionOptions;
   readonly #listeners = new Set<(term: number | undefined) => void>();
   readonly #shutdown = new AbortController();
@@ -54,7 +54,7 @@ export class Election {
   #setTerm(term: number | undefined): void {
     if (term === this.term) return;
     this.term = term;
-    if (term !== undefined) this.lastTerm = Math.max(term, this.lastTerm);
+    if (term !== undefined) this.highestKnownTerm = Math.max(term, this.highestKnownTerm);
     this.#options.log.info(
       term === undefined ? "this server is no longer the leader" : "this server is now the leader",
       { term },
@@ -99,7 +99,7 @@ export class Election {
         ? result.kvs[0]
         : undefined;
     if (leaderKv === undefined || lostSignal.aborted) return;
-    this.lastTerm = Math.max(leaderKv.createRevision, this.lastTerm);
+    this.highestKnownTerm = Math.max(leaderKv.createRevision, this.highestKnownTerm);
     // This server is the leader if the key is attached to this server's lease. That can be true even if this
     // transaction failed, because an earlier attempt whose response was lost may have created the key.
     if (leaderKv.lease === lease) this.#setTerm(leaderKv.createRevision);

@@ -71,14 +71,14 @@ async function until(condition: () => boolean): Promise<void> {
 }
 
 /** Wraps a channel so that `onStreamEnd` is called whenever one of its streams ends. */
-function withStreamEndListener(channel: GrpcChannel, ended: (error: GrpcError | undefined) => void): GrpcChannel {
+function withStreamEndListener(channel: GrpcChannel, onStreamEnd: (error: GrpcError | undefined) => void): GrpcChannel {
   return {
     unary: (path, request, options) => channel.unary(path, request, options),
     stream: (path, receiver) =>
       channel.stream(path, {
         message: (message) => receiver.message(message),
         ended: (error) => {
-          ended(error);
+          onStreamEnd(error);
           receiver.ended(error);
         },
       }),

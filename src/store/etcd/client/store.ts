@@ -280,11 +280,11 @@ class EtcdStore implements Store {
   status(): StoreStatus {
     const { revision, clusterId, memberId } = this.#client;
     const { alarm, ...polledStatus } = this.#lastStatus;
-    const { term, lastTerm } = this.#election;
+    const { term, highestKnownTerm } = this.#election;
     return {
       revision,
       compactRevision: this.#compactRevision,
-      term: term ?? lastTerm,
+      term: term ?? highestKnownTerm,
       isLeader: term !== undefined,
       clusterId,
       memberId,

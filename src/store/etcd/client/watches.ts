@@ -36,7 +36,7 @@ interface Watcher {
   id: number;
   /** Whether the range on the server is widened to include the fence key. */
   includesFenceKey: boolean;
-  wasRequested: boolean;
+  hasSentCreateRequest: boolean;
   /** Whether the server has confirmed the current ID. */
   isCreated: boolean;
   /** Buffered events of a revision that continues in the next fragment. */
@@ -91,7 +91,7 @@ export class EtcdWatches {
       nextRevision: request.startRevision,
       id: 0,
       includesFenceKey: false,
-      wasRequested: false,
+      hasSentCreateRequest: false,
       isCreated: false,
       bufferedEvents: [],
       wantsProgress: false,
@@ -184,8 +184,8 @@ export class EtcdWatches {
     // Start one revision early if the watch is resuming or needs previous values. This works around etcd #18089: if
     // etcd was compacted to exactly the start revision, it may silently drop that revision's deletions. With the
     // earlier start, the watch fails with a compaction error instead of missing events.
-    const startsOneRevisionEarlier = watcher.wasRequested || previous === true;
-    watcher.wasRequested = true;
+    const startsOneRevisionEarlier = watcher.hasSentCreateRequest || previous === true;
+    watcher.hasSentCreateRequest = true;
     watcher.id = ++this.#lastId;
     watcher.isCreated = false;
     watcher.bufferedEvents = [];

@@ -7,10 +7,10 @@ import {
   bytes,
   enumeration,
   int64,
-  list,
   message,
   nested,
   repeated,
+  repeatedScalar,
   string,
   uint32,
   uint64,
@@ -40,7 +40,7 @@ export const leaseTimeToLiveResponse = message("LeaseTimeToLiveResponse", {
   id: bigInt64(2, "ID"),
   ttl: int64(3, "TTL"),
   grantedTtl: int64(4, "grantedTTL"),
-  keys: list(bytes(5)),
+  keys: repeatedScalar(bytes(5)),
 });
 export const leaseLeasesRequest = message("LeaseLeasesRequest", {});
 export const leaseStatus = message("LeaseStatus", { id: bigInt64(1, "ID") });
@@ -49,12 +49,12 @@ export const leaseLeasesResponse = message("LeaseLeasesResponse", { ...headerFie
 export const memberMessage = message("Member", {
   id: bigUint64(1, "ID"),
   name: string(2),
-  peerUrls: list(string(3, "peerURLs")),
-  clientUrls: list(string(4, "clientURLs")),
+  peerUrls: repeatedScalar(string(3, "peerURLs")),
+  clientUrls: repeatedScalar(string(4, "clientURLs")),
   isLearner: bool(5, "isLearner"),
 });
 export const memberAddRequest = message("MemberAddRequest", {
-  peerUrls: list(string(1, "peerURLs")),
+  peerUrls: repeatedScalar(string(1, "peerURLs")),
   isLearner: bool(2, "isLearner"),
 });
 export const memberAddResponse = message("MemberAddResponse", {
@@ -67,7 +67,7 @@ export const memberRemoveRequest = message("MemberRemoveRequest", { id: bigUint6
 export const memberRemoveResponse = message("MemberRemoveResponse", headerAndMembers);
 export const memberUpdateRequest = message("MemberUpdateRequest", {
   id: bigUint64(1, "ID"),
-  peerUrls: list(string(2, "peerURLs")),
+  peerUrls: repeatedScalar(string(2, "peerURLs")),
 });
 export const memberUpdateResponse = message("MemberUpdateResponse", headerAndMembers);
 export const memberListRequest = message("MemberListRequest", { linearizable: bool(1) });
@@ -97,7 +97,7 @@ export const statusResponse = message("StatusResponse", {
   raftIndex: uint64(5, "raftIndex"),
   raftTerm: uint64(6, "raftTerm"),
   raftAppliedIndex: uint64(7, "raftAppliedIndex"),
-  errors: list(string(8)),
+  errors: repeatedScalar(string(8)),
   dbSizeInUse: int64(9, "dbSizeInUse"),
   isLearner: bool(10, "isLearner"),
 });

@@ -36,7 +36,7 @@ const maxDiscardedBytes = 32 * 1024 * 1024;
 const highWaterBytes = 64 * 1024;
 
 /** grpc-gateway v1's mapping from gRPC codes to HTTP statuses (runtime/errors.go). */
-const httpStatus: Readonly<Record<number, number>> = {
+const httpStatusByGrpcCode: Readonly<Record<number, number>> = {
   [grpcCodes.ok]: 200,
   [grpcCodes.cancelled]: 408,
   [grpcCodes.invalidArgument]: 400,
@@ -52,7 +52,7 @@ const httpStatus: Readonly<Record<number, number>> = {
   [grpcCodes.unimplemented]: 501,
   [grpcCodes.unavailable]: 503,
 };
-const statusOf = (code: number) => httpStatus[code] ?? 500;
+const statusOf = (code: number) => httpStatusByGrpcCode[code] ?? 500;
 
 /** Maps HTTP paths to methods. Older clients use the /v3beta prefix. */
 function routesOf(handlers: GrpcMethods): ReadonlyMap<string, Route> {

@@ -119,7 +119,7 @@ function toCompare(compare: Decoded<typeof messages.compare>): Compare {
 function toTxnRequest(request: messages.TxnRequest, limit: number): TxnRequest {
   const count = Math.max(request.compare.length, request.success.length, request.failure.length);
   if (count > limit) throw etcdError("tooManyOperations");
-  const convertOperation = (operation: messages.RequestOp) => operationOf(operation, limit - count);
+  const convertOperation = (operation: messages.RequestOp) => toOperation(operation, limit - count);
   return {
     compare: request.compare.map(toCompare),
     success: request.success.map(convertOperation),
@@ -127,7 +127,7 @@ function toTxnRequest(request: messages.TxnRequest, limit: number): TxnRequest {
   };
 }
 
-function operationOf(operation: messages.RequestOp, limit: number): Operation {
+function toOperation(operation: messages.RequestOp, limit: number): Operation {
   const { requestRange, requestPut, requestDeleteRange, requestTxn } = operation;
   if (requestRange !== undefined) return { type: "range", request: toRangeRequest(requestRange) };
   if (requestPut !== undefined) return toPutOperation(requestPut);

@@ -66,7 +66,7 @@ export class TestStream<Request, Response> {
   readonly #responses: Response[] = [];
   #wake: () => void = () => undefined;
   /** How the stream ended, or undefined while it is open. */
-  end: { readonly error: GrpcError | undefined } | undefined;
+  endResult: { readonly error: GrpcError | undefined } | undefined;
 
   constructor(
     { channel }: Pick<ServerUnderTest, "channel">,
@@ -79,7 +79,7 @@ export class TestStream<Request, Response> {
         this.#wake();
       },
       ended: (error) => {
-        this.end = { error };
+        this.endResult = { error };
         this.#wake();
       },
     });
@@ -102,15 +102,15 @@ export class TestStream<Request, Response> {
     while (true) {
       const response = this.#responses.shift();
       if (response !== undefined) return response;
-      if (this.end !== undefined) throw this.end.error ?? new Error("The stream has ended");
+      if (this.endResult !== undefined) throw this.endResult.error ?? new Error("The stream has ended");
       await this.#nextEvent();
     }
   }
 
   /** Returns all remaining responses. Throws if the stream ends with an error. */
   async remainingResponses(): Promise<Response[]> {
-    while (this.end === undefined) await this.#nextEvent();
-    if (this.end.error !== undefined) throw this.end.error;
+    while (this.endResult === undefined) await this.#nextEvent();
+    if (this.endResult.error !== undefined) throw this.endResult.error;
     return this.#responses.splice(0);
   }
 

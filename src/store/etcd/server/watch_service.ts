@@ -72,7 +72,7 @@ class WatchStream implements StreamReceiver {
   readonly #call: ServerStream;
   readonly #watches = new Map<number, ClientWatch>();
   #nextId = 0;
-  readonly #unsent = new Set<ClientWatch>();
+  readonly #watchesWithPendingEvents = new Set<ClientWatch>();
   #flushScheduled = false;
   readonly #paused = new Set<ClientWatch>();
   /**
@@ -112,7 +112,8 @@ class WatchStream implements StreamReceiver {
 
   #create(request: CreateRequest): void {
     const range = watchedRange(request);
-    const idOrRejection = range === undefined ? "mvcc: watcher range is empty" : this.#newId(request.watchId);
+    const idOrRejection =
+      range === undefined ? "mvcc: watcher range is empty" : this.#allocateIdOrReject(request.watchId);
     if (range === undefined || typeof idOrRejection === "string") {
       this.#respond({ watchId: -1, created: true, canceled: true, cancelReason: String(idOrRejection) });
       return;
@@ -137,7 +138,7 @@ class WatchStream implements StreamReceiver {
   }
 
   /** Returns the new watch's ID, or etcd's reason for rejecting the requested ID. */
-  #newId(requestedId: number): number | string {
+  #allocateIdOrReject(requestedId: number): number | string {
     if (requestedId !== 0)
       return this.#watches.has(requestedId) ? "mvcc: duplicate watch ID provided on the WatchStream" : requestedId;
     while (this.#watches.has(this.#nextId)) this.#nextId++;
@@ -190,12 +191,12 @@ class WatchStream implements StreamReceiver {
     clientWatch.pending.push({ revision, events, bytes });
     clientWatch.pendingBytes += bytes.length;
     clientWatch.hadRecentEvents = true;
-    this.#unsent.add(clientWatch);
+    this.#watchesWithPendingEvents.add(clientWatch);
     if (this.#flushScheduled) return;
     this.#flushScheduled = true;
     queueMicrotask(() => {
       this.#flushScheduled = false;
-      for (const unsent of this.#unsent) this.#sendPendingEvents(unsent);
+      for (const unsent of this.#watchesWithPendingEvents) this.#sendPendingEvents(unsent);
     });
   }
 
@@ -246,7 +247,7 @@ class WatchStream implements StreamReceiver {
   // Responses
 
   #sendPendingEvents(clientWatch: ClientWatch): void {
-    this.#unsent.delete(clientWatch);
+    this.#watchesWithPendingEvents.delete(clientWatch);
     const { pending } = clientWatch;
     const last = pending[pending.length - 1];
     if (last === undefined) return;
@@ -299,7 +300,7 @@ class WatchStream implements StreamReceiver {
 
   #drop(clientWatch: ClientWatch): void {
     this.#watches.delete(clientWatch.id);
-    this.#unsent.delete(clientWatch);
+    this.#watchesWithPendingEvents.delete(clientWatch);
     this.#paused.delete(clientWatch);
     clientWatch.storeWatch?.cancel();
     // A pending progress request no longer waits for this watch.
@@ -317,7 +318,7 @@ class WatchStream implements StreamReceiver {
     this.#timer?.cancel();
     for (const { storeWatch } of this.#watches.values()) storeWatch?.cancel();
     this.#watches.clear();
-    this.#unsent.clear();
+    this.#watchesWithPendingEvents.clear();
     this.#paused.clear();
   }
 

@@ -96,7 +96,7 @@ class DockerBuilder implements Builder {
   #id = "";
   #pid = 0;
   #registryLogins: BuilderSettings["registryLogins"] = [];
-  #attachment: RuntimeStream | undefined;
+  #attachStream: RuntimeStream | undefined;
   #builderConnection: DockerConnection | undefined;
   #hasExited = false;
   /** The end of the output of the startup script and the daemon. */
@@ -145,12 +145,12 @@ class DockerBuilder implements Builder {
   }
 
   async #createAndStart(body: unknown): Promise<void> {
-    this.#attachment?.close();
+    this.#attachStream?.close();
     await this.#removeContainer(this.#name);
     const request = { query: { name: this.#name }, body, timeoutMs: slowRequestTimeoutMs };
     this.#id = CreateResponse.parse(await this.#hostDaemon.request("POST", "/containers/create", request)).Id;
     const attachment = await this.#processes.attach(this.#id, { stdin: true, tty: false });
-    this.#attachment = attachment;
+    this.#attachStream = attachment;
     await this.#hostDaemon.request("POST", `/containers/${this.#id}/start`, { timeoutMs: slowRequestTimeoutMs });
     void this.#readOutput(attachment);
   }
@@ -270,7 +270,7 @@ class DockerBuilder implements Builder {
 
   async remove(): Promise<void> {
     this.#removalController.abort();
-    this.#attachment?.close();
+    this.#attachStream?.close();
     if (this.#id !== "") await this.#removeContainer(this.#id);
   }
 

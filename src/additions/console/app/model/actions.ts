@@ -32,7 +32,7 @@ export type Action =
   /** A null value removes the label. */
   | { readonly verb: "label"; readonly key: string; readonly value: string | null };
 
-export type Verb = Action["verb"];
+export type ActionVerb = Action["verb"];
 
 export interface ChangeRequest {
   readonly method: "POST" | "PATCH" | "DELETE";
@@ -48,7 +48,7 @@ export function qualifiedResourceName({ groupVersion, plural }: Resource): strin
   return groupVersion.includes("/") ? `${plural}.${groupVersion.split("/")[0]}` : plural;
 }
 
-const extraVerbs: Readonly<Record<string, readonly Verb[]>> = {
+const extraVerbs: Readonly<Record<string, readonly ActionVerb[]>> = {
   "deployments.apps": ["restart", "scale"],
   "statefulsets.apps": ["restart", "scale"],
   "daemonsets.apps": ["restart"],
@@ -59,8 +59,8 @@ const extraVerbs: Readonly<Record<string, readonly Verb[]>> = {
  * Returns the actions that the console offers for a resource. `apiVerbs` lists the API verbs that the resource
  * supports.
  */
-export function consoleActionsOf(resource: Resource, apiVerbs: readonly string[]): Verb[] {
-  const patchActions: readonly Verb[] = apiVerbs.includes("patch")
+export function consoleActionsOf(resource: Resource, apiVerbs: readonly string[]): ActionVerb[] {
+  const patchActions: readonly ActionVerb[] = apiVerbs.includes("patch")
     ? [...(extraVerbs[qualifiedResourceName(resource)] ?? []), "label"]
     : [];
   return apiVerbs.includes("delete") ? [...patchActions, "delete"] : [...patchActions];

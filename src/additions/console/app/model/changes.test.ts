@@ -32,7 +32,7 @@ test("workload changes and console changes are attributed to a user", () => {
     [object("Service", managedField("bob (console)", 2, "ports"), managedField("kubectl-edit", 1, "type"))],
   );
   expect(
-    changes.map(({ object, author, isAuthorUser, fields }) => [object, author, isAuthorUser, fields.join()]),
+    changes.map(({ object, author, isUserKnown, fields }) => [object, author, isUserKnown, fields.join()]),
   ).toEqual([
     ["Deployment web", "Ada L", true, "containers[web].image,replicas"],
     ["Service web", "bob", true, "ports"],

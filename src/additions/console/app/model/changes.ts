@@ -14,7 +14,7 @@ export interface ObjectChange {
   readonly object: string;
   /** The user who made the change. If the user is unknown, this is the tool that was used. */
   readonly author: string;
-  readonly isAuthorUser: boolean;
+  readonly isUserKnown: boolean;
   /** The time of the change. Undefined for a change through the scale subresource, which records no time. */
   readonly at: string | undefined;
   /** The changed fields. Empty if the change created the object. */
@@ -46,7 +46,7 @@ export function appChanges(
     if (event.reason !== changeEventReason || kind !== app.kind || name !== app.metadata.name || !author || !fields)
       return [];
     const at = formatTime(lastSeenMs(event));
-    return [{ object: `${kind} ${name}`, author, isAuthorUser: true, at, fields: fields.split(", ") }];
+    return [{ object: `${kind} ${name}`, author, isUserKnown: true, at, fields: fields.split(", ") }];
   });
   const hasMatchingEvent = ({ at }: ObjectChange) =>
     changesFromEvents.some((one) => at === undefined || Math.abs(Date.parse(one.at ?? "") - Date.parse(at)) <= 1000);
@@ -70,7 +70,7 @@ function changesFromManagedFields({ kind, metadata }: ManagedObject): ObjectChan
       object: `${kind} ${metadata.name}`,
       // Show kubectl's field managers as "command line", because the wherry CLI uses the same manager names.
       author: user ?? (/^kubectl\b/.test(manager) ? strings.attachments.commandLine : manager),
-      isAuthorUser: user !== undefined,
+      isUserKnown: user !== undefined,
       at: time ?? undefined,
       fields: time === metadata.creationTimestamp ? [] : fields,
     };

@@ -3,7 +3,7 @@ import { manifestSetNameOf } from "./origins.ts";
 
 const app = (name: string) => ({ kind: "Deployment", namespace: "shop", name });
 
-test("returns a manifest set's name only if exactly one set contains any of the apps", () => {
+test("finds the manifest set that defines the apps, and returns undefined if no set or several sets match", () => {
   // Each entry is a set of manifests that an earlier deploy saved, with the objects that it defines.
   const savedSets = [
     { name: "site", objects: [app("web"), { ...app("cron"), kind: "Service" }] },

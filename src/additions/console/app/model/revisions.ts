@@ -18,7 +18,7 @@ export interface Revision {
 const changeCauseAnnotation = "kubernetes.io/change-cause";
 
 /** The revisions of the Deployment with this uid, newest first. */
-export function revisionsOf(replicaSets: readonly Observed<ReplicaSet>[], uid: string): Revision[] {
+export function deploymentRevisionsOf(replicaSets: readonly Observed<ReplicaSet>[], uid: string): Revision[] {
   return replicaSets
     .filter(({ metadata }) => metadata.ownerReferences?.some((owner) => owner.uid === uid))
     .map(({ metadata, spec }) => {

@@ -29,7 +29,7 @@ export const emptyForm = {
 };
 export type SourceForm = typeof emptyForm;
 
-export function formOf({ spec }: Source): SourceForm {
+export function sourceFormValuesOf({ spec }: Source): SourceForm {
   const { url, ref, path, prune, autoRollback = false, buildsNamedImages = false } = spec;
   return {
     ...emptyForm,

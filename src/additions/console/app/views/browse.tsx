@@ -1,7 +1,7 @@
 import { useMemo, useState } from "preact/hooks";
 import { wherryCommand } from "../../../diagnosis/command_text.ts";
 import { Command, Failure, Search, useShowMore } from "../components.tsx";
-import { linkTo, useLive } from "../hooks.ts";
+import { linkTo, useLiveObjects } from "../hooks.ts";
 import { qualifiedResourceName } from "../model/actions.ts";
 import type { ServedKind } from "../model/discovery.ts";
 import { pathOf } from "../model/paths.ts";
@@ -71,7 +71,7 @@ interface KindTableProps extends Pick<BrowseProps, "namespace" | "nowMs"> {
 
 function KindTable({ kind, namespace, filter, selector, nowMs }: KindTableProps) {
   const query = selector === "" ? "" : `?labelSelector=${encodeURIComponent(selector)}`;
-  const { items, columns, loaded, failure } = useLive<Row>(
+  const { items, columns, loaded, failure } = useLiveObjects<Row>(
     pathOf(kind.groupVersion, kind.plural, namespace) + query,
     "table",
   );

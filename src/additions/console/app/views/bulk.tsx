@@ -3,12 +3,12 @@ import { ApiFailure, applyChange } from "../api.ts";
 import { Command, Failure } from "../components.tsx";
 import {
   type Action,
+  type ActionVerb,
   changeRequestOf,
   commandsOf,
   consoleActionsOf,
   parseLabelAction,
   type Target,
-  type Verb,
 } from "../model/actions.ts";
 import type { ServedKind } from "../model/discovery.ts";
 import { strings } from "../strings.ts";
@@ -26,7 +26,7 @@ const concurrency = 8;
 
 /** Applies one action to all selected rows, after showing the equivalent commands. */
 export function BulkActions({ kind, targets, onDone }: BulkActionsProps) {
-  const [verb, setVerb] = useState<Verb>();
+  const [verb, setVerb] = useState<ActionVerb>();
   const [argument, setArgument] = useState("");
   const [outcome, setOutcome] = useState<ApiFailure | string>();
   const [isBusy, setBusy] = useState(false);
@@ -59,7 +59,7 @@ export function BulkActions({ kind, targets, onDone }: BulkActionsProps) {
     setVerb(undefined);
     onDone([...failures.keys()]);
   };
-  const toggleVerb = (chosenVerb: Verb) => {
+  const toggleVerb = (chosenVerb: ActionVerb) => {
     setVerb(chosenVerb === verb ? undefined : chosenVerb);
     setArgument("");
     setOutcome(undefined);
@@ -103,7 +103,7 @@ export function BulkActions({ kind, targets, onDone }: BulkActionsProps) {
   );
 }
 
-function actionOf(verb: Verb, argument: string): Action | undefined {
+function actionOf(verb: ActionVerb, argument: string): Action | undefined {
   if (verb === "label") return parseLabelAction(argument);
   if (verb === "scale") return /^\d{1,4}$/.test(argument) ? { verb, replicas: Number(argument) } : undefined;
   return verb === "restart" ? { verb, at: new Date().toISOString() } : { verb };

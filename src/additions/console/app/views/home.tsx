@@ -13,7 +13,7 @@ import type { Source } from "../../../sources/source.ts";
 import { sourcesPath } from "../../../sources/sources_path.ts";
 import { type Forecast, legacyForecastPath } from "../../../wherry_api/metrics/forecast.ts";
 import { Age, Failure, Stat } from "../components.tsx";
-import { linkTo, useLive, usePolled } from "../hooks.ts";
+import { linkTo, useLiveObjects, usePolled } from "../hooks.ts";
 import { backupStatePath, mountFailuresPath } from "../model/first_requests.ts";
 import { overviewFindings } from "../model/overview.ts";
 import { pathOf } from "../model/paths.ts";
@@ -31,9 +31,9 @@ const itemStatusPath = pathOf("v1", "configmaps", itemStatusConfigMap.namespace,
 
 /** The overview: whether the cluster is healthy, what is wrong, and then the apps and disks. */
 export function Home({ cluster, members, nowMs }: ViewProps) {
-  const nodes = useLive<Observed<Node>>(pathOf("v1", "nodes", undefined));
-  const claims = useLive<Observed<PersistentVolumeClaim>>(pathOf("v1", "persistentvolumeclaims", undefined));
-  const volumes = useLive<Observed<PersistentVolume>>(pathOf("v1", "persistentvolumes", undefined));
+  const nodes = useLiveObjects<Observed<Node>>(pathOf("v1", "nodes", undefined));
+  const claims = useLiveObjects<Observed<PersistentVolumeClaim>>(pathOf("v1", "persistentvolumeclaims", undefined));
+  const volumes = useLiveObjects<Observed<PersistentVolume>>(pathOf("v1", "persistentvolumes", undefined));
   const mountFailures = usePolled<{ readonly items: readonly Observed<Event>[] }>(mountFailuresPath, 30_000);
   const backupPoll = usePolled<{ readonly data?: BackupStatusSummary & ScheduleState }>(backupStatePath, 60_000);
   const backsUpVolumes = backupPoll.value?.data?.volumes === "on";

@@ -52,7 +52,7 @@ export function ObjectView({ groupVersion, plural, namespace, name }: ObjectProp
       const latest = withoutApplyMetadata(await fetchJson<AnyObject>(path));
       const conflicts = conflictsOf(userPatch, patchOf(base, latest));
       if (conflicts.length > 0) throw new ApiFailure(409, editorStrings.conflict(conflicts));
-      await sendPatch(userPatch, false);
+      await sendPatch(userPatch, /* isDryRun */ false);
       setDraft(undefined);
       setOutcome(strings.browse.saved);
       refresh();
@@ -128,7 +128,7 @@ export function ObjectView({ groupVersion, plural, namespace, name }: ObjectProp
           kind={String(draft.base.kind)}
           initialText={draft.text}
           onChange={(text, isValid) => setDraft({ ...draft, text, isValid })}
-          dryRun={async (text) => sendPatch(patchOf(draft.base, await parseDraft<Json>(text)), true)}
+          dryRun={async (text) => sendPatch(patchOf(draft.base, await parseDraft<Json>(text)), /* isDryRun */ true)}
         />
       )}
       <Command line={wherryCommand(equivalentCommand, namespace)} />

@@ -36,7 +36,7 @@ const withConfigFile = (file: string) => ({
   files: { [file]: "x" },
   node: "n1",
 });
-const backup = service("backup", 'volumes: ["data:/source"]', "backup:1");
+const backupService = service("backup", 'volumes: ["data:/source"]', "backup:1");
 const withNestedMounts = (outer: string, inner: string) => ({
   services: serviceWithVolumes("db", `${outer}:/data`, `${inner}:/data/sub`),
   volumes: "data: {}, pg: {}",
@@ -90,8 +90,12 @@ const cases: HazardTestCase[] = [
   [
     "a volume and its service are renamed, and a backup service still mounts the old volume",
     [
-      { services: `${withNamedVolume.services}, ${backup}` },
-      { services: `${serviceWithVolumes("pg", "pg:/data")}, ${backup}`, volumes: "data: {}, pg: {}", prunes: true },
+      { services: `${withNamedVolume.services}, ${backupService}` },
+      {
+        services: `${serviceWithVolumes("pg", "pg:/data")}, ${backupService}`,
+        volumes: "data: {}, pg: {}",
+        prunes: true,
+      },
     ],
     ["data:pg:/data"],
   ],
@@ -190,7 +194,7 @@ const cases: HazardTestCase[] = [
     dataLossHazard,
   ],
   [
-    "a file is added to the previously missing source of a bind mount",
+    "a bind mount's source directory was missing, and now contains a file",
     [withBindMount, { ...withBindMount, files: { "data/README": "x" } }],
     dataLossHazard,
   ],
@@ -207,7 +211,7 @@ const cases: HazardTestCase[] = [
   ["a copied directory changes", [withHtmlDirectory("small"), withHtmlDirectory("other")], []],
   ["a large directory stays large", [withHtmlDirectory("tooLarge"), withHtmlDirectory("tooLarge")], []],
   [
-    "a large directory is mounted on the server",
+    "a directory that was too large to copy is redeployed from a cluster node",
     [withHtmlDirectory("tooLarge"), { ...withHtmlDirectory("tooLarge"), node: "n1" }],
     [],
   ],
@@ -277,9 +281,12 @@ test.each([
 );
 
 test("reports data loss if a rebuilt image drops a VOLUME, but not again on later deploys", async () => {
-  const built = (image: string, volumes: string[]) => ({ ...withoutVolumes, images: { db: { image, volumes } } });
-  const history = [built("db:1", ["/data"]), addDockerfileVolume];
-  expect(await hazardsAfter([...history, built("db:2", ["/data/"])])).toEqual([]);
-  expect(await hazardsAfter([...history, built("db:2", ["/other"])])).toEqual(dataLossHazard);
-  expect(await hazardsAfter([...history, built("db:2", []), built("db:3", [])])).toEqual([]);
+  const withBuiltImage = (image: string, volumes: string[]) => ({
+    ...withoutVolumes,
+    images: { db: { image, volumes } },
+  });
+  const history = [withBuiltImage("db:1", ["/data"]), addDockerfileVolume];
+  expect(await hazardsAfter([...history, withBuiltImage("db:2", ["/data/"])])).toEqual([]);
+  expect(await hazardsAfter([...history, withBuiltImage("db:2", ["/other"])])).toEqual(dataLossHazard);
+  expect(await hazardsAfter([...history, withBuiltImage("db:2", []), withBuiltImage("db:3", [])])).toEqual([]);
 });

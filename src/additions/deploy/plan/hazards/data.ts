@@ -7,7 +7,13 @@ import { objectName } from "../../../compose/names.ts";
 import { type RecordedMount, type RecordedService, titleOfRecord } from "../../record/record.ts";
 import { isSameBacking } from "../../record/services.ts";
 import { findByKindAndName, isKind, projectOf, replicasOf } from "../../record/workloads.ts";
-import { type Comparison, hazard, imageRepositoryOf, type ServiceChange, titleOfService } from "../comparison.ts";
+import {
+  type Comparison,
+  hazard,
+  repositoryWithoutServiceName,
+  type ServiceChange,
+  serviceDisplayName,
+} from "../comparison.ts";
 import type { Hazard } from "../hazard.ts";
 import { describeBacking, isSameIdentity } from "../reuse_volumes.ts";
 import { referencesObject } from "../usage.ts";
@@ -29,7 +35,7 @@ export function dataHazards(comparison: Comparison): Hazard[] {
 }
 
 const dataHazard = ({ bundle }: Comparison, { next }: ServiceChange, path: string, message: string, remedy: string) =>
-  hazard("data", [titleOfService(bundle, next), path], message, remedy);
+  hazard("data", [serviceDisplayName(bundle, next), path], message, remedy);
 
 const claimIn = ({ observed }: Comparison, { next }: ServiceChange, name: string) =>
   findByKindAndName(observed.objects, claimKind, next.namespace, name);
@@ -127,7 +133,7 @@ function isStillMounted(
     // `service` already mounted the data before the deploy. That alone does not mean that it takes the data over,
     // because it may be just a backup job. It counts only if it can write the data and the rename is doubtful. A rename
     // is doubtful if the old and the new service use different images.
-    const isRenameDoubtful = imageRepositoryOf(before) !== imageRepositoryOf(next);
+    const isRenameDoubtful = repositoryWithoutServiceName(before) !== repositoryWithoutServiceName(next);
     return mount.isWritable && isRenameDoubtful;
   });
 }
@@ -146,14 +152,14 @@ function lostMountHazard(comparison: Comparison, change: ServiceChange, old: Rec
   // A rename is only a guess, so avoid false alarms. For a renamed service, report no loss in these cases:
   // - The service mounts nothing at this path, and the old volume was not anonymous.
   // - The service mounts something else at this path, but some service still mounts the old data.
-  const holdsData = !["imageVolume", "copy"].includes(old.backing.type);
+  const hasStandaloneStorage = !["imageVolume", "copy"].includes(old.backing.type);
   if (
     isRenamed &&
-    holdsData &&
+    hasStandaloneStorage &&
     (mount === undefined ? old.identity?.type !== "anonymous" : isStillMounted(allChanges, change, old))
   )
     return undefined;
-  const name = titleOfService(bundle, next);
+  const name = serviceDisplayName(bundle, next);
   if (isMoved) {
     const message = `${name} would move from the namespace ${before.namespace} to ${next.namespace}, and ${describeBacking(old.backing)} at ${old.path} would stay behind`;
     return dataHazard(
@@ -164,7 +170,7 @@ function lostMountHazard(comparison: Comparison, change: ServiceChange, old: Rec
       "To keep the data, keep the namespace, or copy the data first",
     );
   }
-  const subject = isRenamed ? `${name} seems to replace ${titleOfService(bundle, before)}, which` : name;
+  const subject = isRenamed ? `${name} seems to replace ${serviceDisplayName(bundle, before)}, which` : name;
   const currentStorage = `${describeBacking(old.backing)}${old.subPath ? ` (${old.subPath})` : ""}`;
   const message = `${subject} uses ${currentStorage} at ${old.path}, and ${isRenamed ? `${name} ` : ""}would ${describeOutcome(comparison, change, old, mount)}`;
   return dataHazard(comparison, change, old.path, message, remedy(comparison, change, old, mount));
@@ -224,12 +230,12 @@ function hiddenDataHazard(comparison: Comparison, change: ServiceChange, mount: 
     .filter((one) => `${path}/`.startsWith(`${one.path}/`))
     .sort((a, b) => b.path.length - a.path.length);
   if (!old?.isWritable || old.path === path || isSameBacking(old.backing, backing)) return undefined;
-  const inner = path.slice(old.path.length);
+  const relativePath = path.slice(old.path.length);
   if (old.backing.type === "hostPath") {
     // Ignore volumes such as /app/node_modules, which are meant to hide part of the project directory.
     const hidesFilesOnPurpose =
       identity.type === "anonymous" || isSameIdentity(old.identity, { type: "path", source: "." });
-    if (hidesFilesOnPurpose || isSameBacking({ ...old.backing, path: old.backing.path + inner }, backing))
+    if (hidesFilesOnPurpose || isSameBacking({ ...old.backing, path: old.backing.path + relativePath }, backing))
       return undefined;
   }
   const message = `${change.next.name} has ${describeBacking(old.backing)} at ${old.path}, and the new mount at ${path} would hide any files that it has there`;
@@ -285,8 +291,11 @@ function sharedVolumeHazard(
 ): Hazard | undefined {
   const { observed, bundle } = comparison;
   if (identity?.type !== "volume" || backing.type !== "claim") return undefined;
-  const isOnClaim = (one: Pick<RecordedMount, "backing">) => isSameBacking(one.backing, backing);
-  if (observed.record?.services.some(({ mounts }) => mounts.some(isOnClaim)) || observed.record?.data?.some(isOnClaim))
+  const usesSameClaim = (one: Pick<RecordedMount, "backing">) => isSameBacking(one.backing, backing);
+  if (
+    observed.record?.services.some(({ mounts }) => mounts.some(usesSameClaim)) ||
+    observed.record?.data?.some(usesSameClaim)
+  )
     return undefined;
   const hasProjectPrefix = identity.name.startsWith(`${bundle.projectName ?? bundle.project}_`);
   const otherRecord = observed.otherRecords.find(
@@ -356,10 +365,10 @@ function unusedPvcHazard(
  */
 export function reusedVolumeNotes({ changes, observed, bundle }: Comparison): string[] {
   return changes.flatMap(({ next, before, isRenamed }) => {
-    const exists = observed.objects.some(
+    const workloadExists = observed.objects.some(
       (one) => isKind(one, "Deployment", "DaemonSet", "Job") && one.name === before?.workload,
     );
-    if (exists || isRenamed) return [];
+    if (workloadExists || isRenamed) return [];
     const reused = [
       ...(before?.mounts ?? []),
       ...next.mounts.filter(

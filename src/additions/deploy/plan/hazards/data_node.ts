@@ -12,7 +12,7 @@ import type { Hazard } from "../hazard.ts";
 import type { LiveObject } from "../plan.ts";
 import { podTemplateOf, referencesObject } from "../usage.ts";
 
-const requiredNode = (workload: LiveObject | undefined) =>
+const pinnedNodeOf = (workload: LiveObject | undefined) =>
   workload && podTemplateOf(workload.object)?.spec.nodeSelector?.[hostnameLabel];
 
 /**
@@ -38,18 +38,18 @@ export function volumeOnOtherNodeHazards({
 }: Comparison): Hazard[] {
   const claims = objects.filter((one) => isKind(one, "PersistentVolumeClaim"));
   return manifestsToApply.filter(isTopLevelWorkload).flatMap((manifest) => {
-    const targetNode = requiredNode(manifest);
-    if (targetNode === undefined || targetNode === requiredNode(liveOf(manifest))) return [];
+    const targetNode = pinnedNodeOf(manifest);
+    if (targetNode === undefined || targetNode === pinnedNodeOf(liveOf(manifest))) return [];
     const claimLocations = claims
       .filter((claim) => claim.namespace === manifest.namespace && referencesObject(manifest.object, claim.object))
       .map((claim) => ({ claim, node: nodeOfClaim(claim, objects) }));
     // An "image volume" stores the VOLUME paths of a Dockerfile, and each replica has its own PVC for it. If one of
     // these PVCs is on the target node, the others may be elsewhere.
-    const hasDockerfileVolumeOnTarget = claimLocations.some(
+    const hasImageVolumeOnTarget = claimLocations.some(
       ({ claim, node }) => node === targetNode && imageVolumeOf(claim.object),
     );
     const remoteClaim = claimLocations.find(
-      ({ claim, node }) => node && node !== targetNode && !(hasDockerfileVolumeOnTarget && imageVolumeOf(claim.object)),
+      ({ claim, node }) => node && node !== targetNode && !(hasImageVolumeOnTarget && imageVolumeOf(claim.object)),
     );
     if (remoteClaim === undefined) return [];
     const message = `${manifest.name} would have to run on the node ${targetNode}, and could not start, because the claim ${remoteClaim.claim.name} is on ${remoteClaim.node}`;

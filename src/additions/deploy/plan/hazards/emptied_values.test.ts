@@ -15,7 +15,7 @@ const app = (variables: string, value?: string, name = "app") => ({
   services: service(name, `volumes: ["data:/data"], environment: ${variables}`),
   environment: value === undefined ? {} : { PASSWORD: value },
 });
-const [asWholeValue, asPartOfValue, passedThrough] = [
+const [asWholeValue, asPartOfValue, asPassThrough] = [
   '{PASSWORD: "$PASSWORD"}',
   '{URL: "pg://u:$PASSWORD@db"}',
   "[PASSWORD]",
@@ -105,10 +105,10 @@ const cases: HazardTestCase[] = [
     [app(asPartOfValue, "hunter2"), dropDeploymentRecords, app(asPartOfValue)],
     ["blank:app:URL"],
   ],
-  ["an unset pass-through variable", [app(passedThrough, "hunter2"), app(passedThrough)], blankPasswordHazard],
+  ["an unset pass-through variable", [app(asPassThrough, "hunter2"), app(asPassThrough)], blankPasswordHazard],
   [
     "an unset pass-through variable, without a record",
-    [app(passedThrough, "hunter2"), dropDeploymentRecords, app(passedThrough)],
+    [app(asPassThrough, "hunter2"), dropDeploymentRecords, app(asPassThrough)],
     blankPasswordHazard,
   ],
   [

@@ -5,11 +5,11 @@
  */
 
 import { fieldOf, listAt } from "../../../../lib/record.ts";
-import { holdsSecretArgument } from "../../../compose/context.ts";
+import { isSecretArgumentVariable } from "../../../compose/context.ts";
 import { canonicalVariableName, coolifyGeneratorOf } from "../../../compose/coolify.ts";
 import { decodedDataOf, keyReferenceOf, variablesOf } from "../../record/variables.ts";
 import { containersOf, isKind, isTopLevelWorkload } from "../../record/workloads.ts";
-import { type Comparison, hazard, type ServiceChange, titleOfService } from "../comparison.ts";
+import { type Comparison, hazard, type ServiceChange, serviceDisplayName } from "../comparison.ts";
 import type { Hazard } from "../hazard.ts";
 
 export function emptiedValueHazards(comparison: Comparison): Hazard[] {
@@ -66,7 +66,7 @@ function emptiedVariableHazards(
 ): Hazard[] {
   const container = containersOf(manifest.object).find(({ name }) => name === next.name);
   if (before === undefined || container === undefined) return [];
-  const service = titleOfService(bundle, next);
+  const service = serviceDisplayName(bundle, next);
   const oldContainer = observed.objects
     .filter((one) => isTopLevelWorkload(one) && one.name === before.workload && one.namespace === before.namespace)
     .flatMap(({ object }) => containersOf(object))
@@ -112,7 +112,7 @@ function emptiedVariableHazards(
   // If the previous deploy stored no record, guess which variables came from an env_file. Count every variable that is
   // read from a Secret, except those that Wherry generated to hide a credential in a command argument.
   const mayBeFromEnvFile = (name: string) =>
-    keyReferenceOf(envEntryOf(oldContainer, name)) !== undefined && !holdsSecretArgument(name);
+    keyReferenceOf(envEntryOf(oldContainer, name)) !== undefined && !isSecretArgumentVariable(name);
   const previousEnvFileVariables =
     before.fromEnvFiles ?? (before.interpolated ? [] : before.variables.filter(mayBeFromEnvFile));
   const droppedFromEnvFiles =

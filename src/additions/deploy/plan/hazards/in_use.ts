@@ -17,7 +17,7 @@ import type { LiveObject } from "../plan.ts";
 import { podTemplateOf } from "../usage.ts";
 
 /** Returns the Secrets and ConfigMaps that the workload's pods need in order to start, each with its required keys. */
-function requirementsOf({ object }: LiveObject): { kind: string; name: string; keys: unknown[] }[] {
+function requiredConfigObjectsOf({ object }: LiveObject): { kind: string; name: string; keys: unknown[] }[] {
   const variables = containersOf(object)
     .flatMap((container) => listAt(container, "env"))
     .flatMap((variable) => keyReferenceOf(variable) ?? [])
@@ -37,13 +37,13 @@ function requirementsOf({ object }: LiveObject): { kind: string; name: string; k
 
 export function missingConfigHazards(comparison: Comparison, deleted: readonly LiveObject[]): Hazard[] {
   const { observed, manifestsToApply, bundle, liveOf } = comparison;
-  const appliedOrDeletedKeys = new Set([...manifestsToApply, ...deleted].map(targetKey));
+  const appliedOrDeletedObjectKeys = new Set([...manifestsToApply, ...deleted].map(targetKey));
   const objectsAfterDeploy = [
     ...manifestsToApply,
-    ...observed.objects.filter((one) => !appliedOrDeletedKeys.has(targetKey(one))),
+    ...observed.objects.filter((one) => !appliedOrDeletedObjectKeys.has(targetKey(one))),
   ];
   return objectsAfterDeploy.filter(isTopLevelWorkload).flatMap((workload) =>
-    requirementsOf(workload).flatMap(({ kind, name, keys }) => {
+    requiredConfigObjectsOf(workload).flatMap(({ kind, name, keys }) => {
       const manifest = findByKindAndName(manifestsToApply, kind, workload.namespace, name);
       const live = findByKindAndName(observed.objects, kind, workload.namespace, name);
       if (manifest !== undefined) {
@@ -68,7 +68,7 @@ export function missingConfigHazards(comparison: Comparison, deleted: readonly L
         observed.unreadable.some((one) => one.kind.kind === kind);
       if (bundle.project === undefined || mayExist || liveWorkload === undefined || isKind(liveWorkload, "Job"))
         return [];
-      if (requirementsOf(liveWorkload).some((one) => one.kind === kind && one.name === name)) return [];
+      if (requiredConfigObjectsOf(liveWorkload).some((one) => one.kind === kind && one.name === name)) return [];
       const message = `the ${kind} ${name} does not exist, so ${workload.name} would stop and could not start again`;
       return [hazard("in-use", [kind.toLowerCase(), name], message, `Create the ${kind} first`)];
     }),

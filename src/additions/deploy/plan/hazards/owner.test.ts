@@ -44,7 +44,7 @@ const cases: HazardTestCase[] = [
     [secretFromSource("a"), restoreFromBackup, secretFromSource("b")],
     ["owner:source:a"],
   ],
-  ["a similar project name", [dbProject("my_app"), dbProject("my-app")], ["owner:project:my_app"]],
+  ["a project name that differs only in _ and -", [dbProject("my_app"), dbProject("my-app")], ["owner:project:my_app"]],
   [
     "a similar project name, after compose down",
     [dbProject("my_app"), composeDown, dbProject("my-app")],
@@ -61,7 +61,7 @@ const cases: HazardTestCase[] = [
     [dbProject("my_app"), composeDown, (one) => one.remove(/claims/), dbProject("my-app")],
     [],
   ],
-  ["another project's service", [app(), { ...app(), name: "blog" }], ["owner:project:shop"]],
+  ["a project overwrites another project's service", [app(), { ...app(), name: "blog" }], ["owner:project:shop"]],
   [
     "a Compose project overwrites a Deployment from plain manifests",
     [{ manifests: [workload("web")] }, dropDeploymentRecords, app()],
@@ -69,7 +69,11 @@ const cases: HazardTestCase[] = [
   ],
   ["a user overwrites a source's project", [{ ...app(), source: "git" }, app()], ["owner:source:git"]],
   ["a user deploys after the source is removed", [{ ...app(), source: "git" }, removeSource, app("app:2")], []],
-  ["a source that is added again", [{ ...app(), source: "a" }, removeSource, { ...app("app:2"), source: "b" }], []],
+  [
+    "a removed source is added again under another name",
+    [{ ...app(), source: "a" }, removeSource, { ...app("app:2"), source: "b" }],
+    [],
+  ],
   [
     "a source that is added again, without a record",
     [{ ...app(), source: "a" }, dropDeploymentRecords, { ...app("app:2"), source: "a" }],

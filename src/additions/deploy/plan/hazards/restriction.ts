@@ -29,7 +29,7 @@ export function restrictionHazards(comparison: Comparison, deleted: readonly Liv
 }
 
 /** Returns the live objects of the given kind that are in the new files or were part of the previous deploy. */
-function ownObjects({ observed, bundle }: Comparison, kind: string): LiveObject[] {
+function objectsOfThisDeploy({ observed, bundle }: Comparison, kind: string): LiveObject[] {
   const keys = new Set([...bundle.manifests.map(targetKey), ...(observed.record?.objects ?? []).map(keyOf)]);
   return observed.objects.filter((one) => isKind(one, kind) && keys.has(targetKey(one)));
 }
@@ -45,7 +45,7 @@ function annotationsAfter(manifest: Manifest, live: LiveObject | undefined): Rec
 
 function ingressHazards(comparison: Comparison): Hazard[] {
   const ingresses = comparison.manifestsToApply.filter((one) => isKind(one, "Ingress"));
-  return ownObjects(comparison, "Ingress").flatMap((old) =>
+  return objectsOfThisDeploy(comparison, "Ingress").flatMap((old) =>
     ingresses.flatMap((manifest) => {
       const live = comparison.liveOf(manifest);
       const restrictionsAfter = accessRestrictionTypes(annotationsAfter(manifest, live));

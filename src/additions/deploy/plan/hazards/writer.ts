@@ -54,7 +54,11 @@ const isActiveWorkload = (one: LiveObject) => isTopLevelWorkload(one) && isActiv
  * Finds the old workloads that must stop before new workloads use their data, and the conflicts that remain. `pruned`
  * lists the orphans that this deploy deletes.
  */
-export function dataHandover(comparison: Comparison, leftovers: Leftovers, pruned: readonly LiveObject[]): Handover {
+export function planDataHandover(
+  comparison: Comparison,
+  leftovers: Leftovers,
+  pruned: readonly LiveObject[],
+): Handover {
   const { bundle, manifestsToApply } = comparison;
   const objectsToDeleteFirst: LiveObject[] = [];
   const hazards = anonymousVolumeHazards(comparison);

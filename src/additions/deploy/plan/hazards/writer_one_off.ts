@@ -7,7 +7,7 @@ import type { AnyObject } from "../../../../client/rest/object.ts";
 import { storagePathsOverlap } from "../../../../kinds/core/pod/writable_data.ts";
 import { equalJson } from "../../../../lib/json/fields.ts";
 import { fieldOf } from "../../../../lib/record.ts";
-import { oneOffCopyLabel, oneOffLabel } from "../../../wherry_api/deploy/compose_label.ts";
+import { oneOffLabel, runsServiceCommandLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import { isFinished } from "../../execute/stopped.ts";
 import { lastApplied } from "../../patch/last_applied.ts";
 import { containersOf, isActive, isKind, isTopLevelWorkload, projectOf } from "../../record/workloads.ts";
@@ -26,10 +26,10 @@ import { writableVolumeKeys } from "../usage.ts";
  */
 function runsSameProcess(pod: AnyObject, workload: AnyObject): boolean {
   const [podContainer] = containersOf(pod);
-  const hasCopyLabel = pod.metadata?.labels?.[oneOffCopyLabel] !== undefined;
+  const runsServiceCommand = pod.metadata?.labels?.[runsServiceCommandLabel] !== undefined;
   return containersOf(workload).some(
     ({ name, image, command = [], args = [] }) =>
-      (hasCopyLabel && name === podContainer?.name) ||
+      (runsServiceCommand && name === podContainer?.name) ||
       ((name === podContainer?.name || image === podContainer?.image) &&
         equalJson([command, args], [podContainer?.command ?? [], podContainer?.args ?? []])),
   );

@@ -4,7 +4,7 @@
  * that data two writers.
  */
 import type { RecordedService } from "../../record/record.ts";
-import { overlapsData, servicesOf } from "../../record/services.ts";
+import { overlapsData, recordedServicesOf } from "../../record/services.ts";
 import { isActive, isKind, isTopLevelWorkload, projectOf, targetKey } from "../../record/workloads.ts";
 import { hazard } from "../comparison.ts";
 import type { Hazard } from "../hazard.ts";
@@ -14,7 +14,7 @@ import { describeBacking } from "../reuse_volumes.ts";
 const repositoryOf = ({ image }: RecordedService) => image.replace(/(:[^/]*)?(@.*)?$/, "");
 
 function writableMountsOf(workload: LiveObject) {
-  return servicesOf(workload, []).flatMap((service) =>
+  return recordedServicesOf(workload, []).flatMap((service) =>
     service.mounts
       .filter(({ isWritable }) => isWritable)
       .map((mount) => ({ ...mount, namespace: workload.namespace, image: repositoryOf(service) })),

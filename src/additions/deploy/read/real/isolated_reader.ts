@@ -6,7 +6,7 @@ import { spawn } from "node:child_process";
 import { readFile, writeFile } from "node:fs/promises";
 import type { Clock, Timer } from "../../../../env/clock.ts";
 import { parseJson } from "../../../../lib/json/text.ts";
-import { type DeployInput, failedRead, limits, type Reader, type ReadResult, treeProblem } from "../input.ts";
+import { type DeployInput, failedRead, fileTreeProblem, limits, type Reader, type ReadResult } from "../input.ts";
 
 /** The first line of the child's input. The contents of the files follow it. */
 export interface InputHeader extends Omit<DeployInput, "files"> {
@@ -27,7 +27,8 @@ const memoryCheckMs = 20;
  * line numbers of the objects' fields.
  */
 const maxOutputBytes = 3 * limits.objectBytes;
-const advice = "Look for a cycle in extends or include, and for aliases or variables that repeat each other";
+const limitExceededAdvice =
+  "Look for a cycle in extends or include, and for aliases or variables that repeat each other";
 
 /**
  * Returns a reader that parses each input in a new child process. Only one child runs at a time; further calls are
@@ -36,7 +37,7 @@ const advice = "Look for a cycle in extends or include, and for aliases or varia
 export function isolatedReader(options: IsolatedReaderOptions): Reader {
   let queue: Promise<unknown> = Promise.resolve();
   return async (input) => {
-    const problem = treeProblem(input.files);
+    const problem = fileTreeProblem(input.files);
     if (problem !== undefined) return failedRead(problem);
     const result = queue.then(() => readInChild(options, input));
     queue = result.then(
@@ -97,7 +98,8 @@ async function readInChild(options: IsolatedReaderOptions, input: DeployInput): 
     deadline.cancel();
     memoryTimer?.cancel();
   });
-  if (exceededLimit !== undefined) return failedRead(`reading the files takes ${exceededLimit}. ${advice}`);
+  if (exceededLimit !== undefined)
+    return failedRead(`reading the files takes ${exceededLimit}. ${limitExceededAdvice}`);
   if (code !== 0)
     throw new Error(`cannot read the files: ${stderrText.trim() || `the process was stopped by ${child.signalCode}`}`);
   // Safe cast: the child has printed a ReadResult.

@@ -40,12 +40,16 @@ describe.skipIf(Bun.which("git") === null)("with an HTTPS server (needs git)", (
   async function respond(request: Request): Promise<Response> {
     const { pathname, search } = new URL(request.url);
     requestedPaths.push(pathname);
-    const text = { "content-type": "text/plain" };
+    const plainTextHeaders = { "content-type": "text/plain" };
     if (pathname.startsWith("/moved")) return Response.redirect(`/target/info/refs${search}`, 302);
-    if (pathname.startsWith("/private")) return new Response("confidential", { status: 500, headers: text });
+    if (pathname.startsWith("/private"))
+      return new Response("confidential", { status: 500, headers: plainTextHeaders });
     if (pathname.startsWith("/hang")) return new Promise(() => onHangingRequest());
     if (request.headers.get("authorization") !== `Basic ${btoa(`git:${token}`)}`)
-      return new Response("confidential", { status: 401, headers: { ...text, "www-authenticate": "Basic" } });
+      return new Response("confidential", {
+        status: 401,
+        headers: { ...plainTextHeaders, "www-authenticate": "Basic" },
+      });
     const env = {
       ...environment,
       GIT_PROJECT_ROOT: directory,

@@ -132,9 +132,9 @@ async function withSandbox<T>(
   signal: AbortSignal,
   work: (sandbox: Sandbox) => Promise<T>,
 ): Promise<T> {
-  const path = options.environment.PATH ?? "/usr/local/bin:/usr/bin:/bin";
-  requireProgram("git", "git", path);
-  for (const program of ["prlimit", "setpriv"]) requireProgram(program, "util-linux", path);
+  const searchPath = options.environment.PATH ?? "/usr/local/bin:/usr/bin:/bin";
+  requireProgram("git", "git", searchPath);
+  for (const program of ["prlimit", "setpriv"]) requireProgram(program, "util-linux", searchPath);
   const connection = await resolveAndCheckRemote(remote, options);
   const isRoot = process.getuid?.() === 0;
   const temporaryDirectories: string[] = [];
@@ -164,7 +164,7 @@ async function withSandbox<T>(
     // itself has been killed.
     const timeout = ["timeout", "--signal=KILL", `${timeoutMs / 1000 + 10}`];
     const prlimitArgs = [...limits, "--", "setpriv", ...user, "--no-new-privs", "--", ...timeout, "git"];
-    const env = { ...environment, PATH: path, GIT_CEILING_DIRECTORIES: join(home, "..") };
+    const env = { ...environment, PATH: searchPath, GIT_CEILING_DIRECTORIES: join(home, "..") };
     return await work({
       url,
       git: (args, runOptions = {}) =>
@@ -183,8 +183,8 @@ async function withSandbox<T>(
   }
 }
 
-function requireProgram(program: string, debianPackage: string, path: string): void {
-  if (!path.split(":").some((directory) => existsSync(join(directory, program))))
+function requireProgram(program: string, debianPackage: string, searchPath: string): void {
+  if (!searchPath.split(":").some((directory) => existsSync(join(directory, program))))
     throw new SourceError(
       "GitMissing",
       `${program} is not installed on the server. Install it on every server: apt install ${debianPackage}`,

@@ -263,7 +263,7 @@ class RealResticRepository implements ResticRepository {
     return { files, streamedFiles };
   }
 
-  async #backUp(source: readonly string[], invocation: Invocation, options: BackupOptions): Promise<BackupSummary> {
+  async #backUp(sourceArgs: readonly string[], invocation: Invocation, options: BackupOptions): Promise<BackupSummary> {
     const { tags, parentId, onProgress } = options;
     const flags = [...tags.map((tag) => `--tag=${tag}`), ...(parentId === undefined ? [] : [`--parent=${parentId}`])];
     const signal = AbortSignal.any([this.#context.signal, ...(options.signal ? [options.signal] : [])]);
@@ -272,10 +272,14 @@ class RealResticRepository implements ResticRepository {
     const onIncomplete = (stderr: string) => {
       readError = errorLines(stderr)[0] ?? "a file cannot be read";
     };
-    await this.#run(["backup", "--json", ...flags, ...source], { ...invocation, signal, onIncomplete }, (message) => {
-      reportProgress(message, onProgress);
-      summary = SummaryMessage.safeParse(message).data ?? summary;
-    });
+    await this.#run(
+      ["backup", "--json", ...flags, ...sourceArgs],
+      { ...invocation, signal, onIncomplete },
+      (message) => {
+        reportProgress(message, onProgress);
+        summary = SummaryMessage.safeParse(message).data ?? summary;
+      },
+    );
     if (summary === undefined) throw new ResticError("Failed", "restic backup did not report a snapshot");
     this.#hasBackedUp = true;
     const { snapshot_id: snapshotId, total_bytes_processed: totalBytes, data_added: addedBytes } = summary;

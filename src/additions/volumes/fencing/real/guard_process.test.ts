@@ -62,7 +62,7 @@ test("the guard feeds the watchdog until release(), and then writes the magic cl
   await guard.release();
   expect(watchdogWrites()).toMatch(/^\.+V$/);
   await until(() => !existsSync(`/proc/${pid}`));
-  expect(await newGuard().readInheritedOrders()).toBeUndefined();
+  expect(await newGuard().readInheritedInstructions()).toBeUndefined();
 });
 
 test.each(["SIGKILL", "SIGSTOP"])("a guard that gets %s does not close the watchdog, and is replaced", async (name) => {
@@ -76,15 +76,15 @@ test.each(["SIGKILL", "SIGSTOP"])("a guard that gets %s does not close the watch
   expect(watchdogWrites()).not.toContain("V");
 });
 
-test("a restarted node takes over the running guard and its orders", async () => {
-  const orders = [
+test("a restarted node takes over the running guard and its instructions", async () => {
+  const instructions = [
     { podUid: randomUUID(), epochs: "a=1,b=2", until: 123_450 },
     { podUid: randomUUID(), epochs: "c=3", until: "kill" as const },
   ];
-  await newGuard().enforce(orders);
+  await newGuard().enforce(instructions);
   const pid = guardPid();
   const restartedGuard = newGuard();
-  expect(await restartedGuard.readInheritedOrders()).toEqual(orders);
+  expect(await restartedGuard.readInheritedInstructions()).toEqual(instructions);
   await restartedGuard.enforce([]);
   expect(guardPid()).toBe(pid);
 });
@@ -139,49 +139,51 @@ describe.skipIf(!hasDocker)("with containers (needs Docker)", () => {
     const logSize = () => statSync(join(data, "log"), { throwIfNoEntry: false })?.size ?? 0;
     const waitForWrite = (before = logSize()) => until(() => logSize() > before);
     await waitForWrite();
-    const ordersWithDeadline = (deadline: number | "kill") => [{ podUid: pod.uid, epochs: "data=1", until: deadline }];
-    return { runtime, id, uid: pod.uid, startWriter, logSize, waitForWrite, ordersWithDeadline };
+    const instructionsWithDeadline = (deadline: number | "kill") => [
+      { podUid: pod.uid, epochs: "data=1", until: deadline },
+    ];
+    return { runtime, id, uid: pod.uid, startWriter, logSize, waitForWrite, instructionsWithDeadline };
   }
 
   test("freezes all containers of a pod when its lease expires, and thaws them on renewal", async () => {
-    const { uid, ordersWithDeadline, startWriter, logSize, waitForWrite } = await startPod();
+    const { uid, instructionsWithDeadline, startWriter, logSize, waitForWrite } = await startPod();
     const guard = newGuard();
     expect([await guard.canFreeze(uid), await guard.canFreeze(randomUUID())]).toEqual([true, false]);
     const expiresAtMs = guard.nowMs() + 1000;
-    await guard.enforce(ordersWithDeadline(expiresAtMs));
+    await guard.enforce(instructionsWithDeadline(expiresAtMs));
     await until(() => guard.nowMs() > expiresAtMs);
     await waitTwoIterations();
     const sizeWhenFrozen = logSize();
     const lateWriterStart = startWriter("late").catch(() => undefined);
     for (let round = 0; round < 3; round++) await waitTwoIterations();
     expect(logSize()).toBe(sizeWhenFrozen);
-    await guard.enforce(ordersWithDeadline(guard.nowMs() + 60_000));
+    await guard.enforce(instructionsWithDeadline(guard.nowMs() + 60_000));
     await lateWriterStart;
     await waitForWrite();
   });
 
   test("docker unpause does not let a fenced pod write again", async () => {
-    const { runtime, id, ordersWithDeadline, logSize } = await startPod();
+    const { runtime, id, instructionsWithDeadline, logSize } = await startPod();
     const guard = newGuard();
     await docker.getContainer(id).pause();
-    await guard.enforce(ordersWithDeadline(0));
+    await guard.enforce(instructionsWithDeadline(0));
     await waitTwoIterations();
     const sizeWhenFrozen = logSize();
     await docker.getContainer(id).unpause();
     await waitTwoIterations();
-    await guard.enforce(ordersWithDeadline("kill"));
+    await guard.enforce(instructionsWithDeadline("kill"));
     await until(async () => (await runtime.list()).containers.every(({ state }) => state === "exited"));
     expect(logSize()).toBe(sizeWhenFrozen);
   });
 
   test("on SIGTERM, the guard freezes its pods before closing the watchdog", async () => {
-    const { ordersWithDeadline, logSize, waitForWrite } = await startPod();
+    const { instructionsWithDeadline, logSize, waitForWrite } = await startPod();
     const guard = newGuard();
-    await guard.enforce(ordersWithDeadline(guard.nowMs() + 60_000));
+    await guard.enforce(instructionsWithDeadline(guard.nowMs() + 60_000));
     process.kill(guardPid(), "SIGTERM");
     await until(() => watchdogWrites().endsWith("V"));
     const sizeWhenFrozen = logSize();
-    await guard.enforce(ordersWithDeadline(0));
+    await guard.enforce(instructionsWithDeadline(0));
     await waitTwoIterations();
     expect(logSize()).toBe(sizeWhenFrozen);
     await guard.release();

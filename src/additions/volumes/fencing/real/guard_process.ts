@@ -11,7 +11,7 @@ import { join, resolve } from "node:path";
 import { type Clock, sleep } from "../../../../env/clock.ts";
 import { describeError, type Log } from "../../../../env/log.ts";
 import { podCgroup } from "../../../../node/docker/real/pod_cgroups.ts";
-import type { Guard, GuardOrder } from "../guard.ts";
+import type { Guard, GuardInstruction } from "../guard.ts";
 import { guardScript } from "./guard_script.ts";
 
 export interface GuardProcessOptions {
@@ -66,7 +66,7 @@ export class GuardProcess implements Guard {
   }
 
   /** Returns the orders that were last written to the guard, or undefined if there is no orders file. */
-  async readInheritedOrders(): Promise<GuardOrder[] | undefined> {
+  async readInheritedInstructions(): Promise<GuardInstruction[] | undefined> {
     const [header, ...lines] = this.#readOrders();
     if (header === undefined) return undefined;
     return lines
@@ -83,7 +83,7 @@ export class GuardProcess implements Guard {
     return cgroupsOf(podUid).some((path) => existsSync(`${path}/freezer.state`) || existsSync(`${path}/cgroup.freeze`));
   }
 
-  async enforce(orders: readonly GuardOrder[]): Promise<void> {
+  async enforce(orders: readonly GuardInstruction[]): Promise<void> {
     try {
       this.#watchdogPath ??= (await this.#options.watchdog?.()) ?? "none";
     } catch (error) {
@@ -131,7 +131,7 @@ export class GuardProcess implements Guard {
   }
 
   /** Writes the orders, starting the guard if necessary, and returns the guard's status for them. */
-  async #send(action: "run" | "exit", orders: readonly GuardOrder[]): Promise<GuardStatus> {
+  async #send(action: "run" | "exit", orders: readonly GuardInstruction[]): Promise<GuardStatus> {
     const { usesSystemd, log } = this.#options;
     const guardedPodUids = new Set(orders.map(({ podUid }) => podUid));
     const lines = [
@@ -238,7 +238,7 @@ export class GuardProcess implements Guard {
  */
 export async function removeGuard(dataDir: string, clock: Clock, log: Log): Promise<void> {
   const guard = new GuardProcess({ directory: guardDirectory(dataDir), usesSystemd: false, clock, log });
-  const orders = await guard.readInheritedOrders();
+  const orders = await guard.readInheritedInstructions();
   if (orders === undefined) return;
   await guard.enforce(orders.map((order) => ({ ...order, until: "kill" })));
   await guard.release();

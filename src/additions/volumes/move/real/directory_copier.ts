@@ -32,7 +32,7 @@ const extractOptions = [
 const recentChangeWindowMs = 2000;
 
 /** Returns a digest that changes whenever the entry is modified, replaced or renamed. */
-const versionOf = ({ inode, ctime, path }: Entry) => digestOf(`${inode} ${ctime} ${path}`);
+const versionDigestOf = ({ inode, ctime, path }: Entry) => digestOf(`${inode} ${ctime} ${path}`);
 /**
  * Returns a digest that is equal for an entry in the source and its up-to-date copy. `prune` deletes each copied entry
  * whose digest the source does not list. A directory's digest covers only its path, because the second pass sets the
@@ -50,12 +50,14 @@ async function recordBaseline(directory: string, signal: AbortSignal): Promise<B
   await sync(directory, signal);
   const baselineVersions = new Set<string>();
   for await (const batch of listEntries(directory, { isLive: true }, signal))
-    for (const entry of batch) if (Number(entry.ctime) < ctimeCutoffSeconds) baselineVersions.add(versionOf(entry));
+    for (const entry of batch)
+      if (Number(entry.ctime) < ctimeCutoffSeconds) baselineVersions.add(versionDigestOf(entry));
 
   // If one hard link to a file has changed, all of its links are sent again. tar preserves hard links only within one
   // archive, so they would otherwise become separate files.
   const changedHardLinkInodes = new Set<string>();
-  const isChanged = (entry: Entry) => changedHardLinkInodes.has(entry.inode) || !baselineVersions.has(versionOf(entry));
+  const isChanged = (entry: Entry) =>
+    changedHardLinkInodes.has(entry.inode) || !baselineVersions.has(versionDigestOf(entry));
   return {
     async *listUnchanged(signal) {
       for await (const batch of listEntries(directory, { isLive: false }, signal))

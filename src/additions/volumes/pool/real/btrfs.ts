@@ -68,13 +68,13 @@ export async function run(
   return { stdout, stderr };
 }
 
-export const execute = (program: string, ...args: string[]) => run(program, args);
+export const runWithDefaults = (program: string, ...args: string[]) => run(program, args);
 
-export const btrfs = async (...args: string[]): Promise<string> => (await execute("btrfs", ...args)).stdout;
+export const btrfs = async (...args: string[]): Promise<string> => (await runWithDefaults("btrfs", ...args)).stdout;
 
 /** Writes out dirty pages and commits the file system's transaction. If nothing is dirty, nothing is written. */
 export async function syncFileSystem(path: string): Promise<void> {
-  await execute("sync", "--file-system", path);
+  await runWithDefaults("sync", "--file-system", path);
 }
 
 export async function* sendStream(path: string, parent: string | undefined, signal: AbortSignal) {
@@ -169,7 +169,7 @@ export async function childSubvolumes(path: string): Promise<string[]> {
 export async function showQuota(
   path: string,
 ): Promise<{ usedBytes: number; exclusiveBytes: number; limitBytes: number }> {
-  const { stdout, stderr } = await execute("btrfs", "qgroup", "show", "-rf", "--raw", path);
+  const { stdout, stderr } = await runWithDefaults("btrfs", "qgroup", "show", "-rf", "--raw", path);
   // If the quota data is inconsistent, the kernel enforces no quota until a rescan, so start a rescan. Ignore errors,
   // because the command fails if a rescan is already running.
   if (stderr.includes("inconsistent")) await btrfs("quota", "rescan", path).catch(() => undefined);

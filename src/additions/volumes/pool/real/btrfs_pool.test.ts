@@ -17,7 +17,7 @@ import { unmountAll } from "../../../../env/real/fs/mounts.ts";
 import { defaultThresholdFlags } from "../../../../node/eviction/settings.ts";
 import { parseThresholds } from "../../../../node/eviction/thresholds.ts";
 import { expectErrorCode, poolContract } from "../pool_contract.ts";
-import { btrfs, execute } from "./btrfs.ts";
+import { btrfs, runWithDefaults } from "./btrfs.ts";
 import { BtrfsPool } from "./btrfs_pool.ts";
 import { unmountPoolImage } from "./unmount_pool.ts";
 
@@ -54,7 +54,8 @@ describe.skipIf(!canRun)("the btrfs pool (needs root) (needs btrfs)", () => {
     };
   }
 
-  const deviceOf = async (image: string) => (await execute("losetup", "-nO", "NAME", "-j", image)).stdout.trim();
+  const deviceOf = async (image: string) =>
+    (await runWithDefaults("losetup", "-nO", "NAME", "-j", image)).stdout.trim();
 
   beforeAll(() => {
     directory = mkdtempSync("/var/tmp/wherry-pool-");
@@ -69,12 +70,12 @@ describe.skipIf(!canRun)("the btrfs pool (needs root) (needs btrfs)", () => {
   async function mountDisk(name: string, bytes: number, ...mkfs: [string, ...string[]]): Promise<string> {
     const path = join(directory, name);
     mkdirSync(path);
-    await execute("truncate", "--size", String(bytes), `${path}.img`);
-    await execute(...mkfs, `${path}.img`);
-    await execute("mount", "-o", "loop,noatime", `${path}.img`, path);
+    await runWithDefaults("truncate", "--size", String(bytes), `${path}.img`);
+    await runWithDefaults(...mkfs, `${path}.img`);
+    await runWithDefaults("mount", "-o", "loop,noatime", `${path}.img`, path);
     return path;
   }
-  const shell = (path: string, script: string) => execute("sh", "-ec", `cd "$0"; ${script}`, path);
+  const shell = (path: string, script: string) => runWithDefaults("sh", "-ec", `cd "$0"; ${script}`, path);
   const { signal } = new AbortController();
   const copy = (from: BtrfsPool, to: BtrfsPool, volume: string, name: string, parent?: string) =>
     to.receive(volume, name, from.send(volume, name, parent, signal), signal);
@@ -107,7 +108,7 @@ describe.skipIf(!canRun)("the btrfs pool (needs root) (needs btrfs)", () => {
     expect(await describeFiles(a.snapshotPath("sparse", "third"))).toBe(await describeFiles(b.dataPath("sparse")));
   });
 
-  test("a clone is writable even if its source snapshot exceeds the size limit because of zero-filled files", async () => {
+  test("a clone is writable even if zero-filled files make its source snapshot larger than the size limit", async () => {
     const [{ pool, write }] = nodes;
     await pool.create("zeros", 64 * mebibyte);
     await shell(pool.dataPath("zeros"), "head -c 20M /dev/zero >log; touch -d @1000 log");
@@ -157,7 +158,7 @@ describe.skipIf(!canRun)("the btrfs pool (needs root) (needs btrfs)", () => {
     expect(diskAvailableBytes()).toBeGreaterThan(240 * mebibyte);
     await write("v", "file", "written last");
     await shell(pool.dataPath("v"), "sync file; rm export*; sync -f .");
-    await execute("fallocate", "-l", "100M", join(disk, "logs"));
+    await runWithDefaults("fallocate", "-l", "100M", join(disk, "logs"));
     await pool.shrink();
     expect(diskAvailableBytes()).toBeGreaterThan(240 * mebibyte);
     // This simulates a crash between resizing the file system and truncating the image.
@@ -238,13 +239,13 @@ describe.skipIf(!canRun)("the btrfs pool (needs root) (needs btrfs)", () => {
   test("the image grows, uses direct I/O, and stays fully allocated despite fstrim", async () => {
     const { pool, image } = createNode("growing");
     await pool.create("v", 1024 * mebibyte);
-    await execute("fallocate", "--length", "100M", join(pool.dataPath("v"), "file"));
+    await runWithDefaults("fallocate", "--length", "100M", join(pool.dataPath("v"), "file"));
     expect((await pool.ensureHeadroom()).freeBytes).toBeGreaterThanOrEqual(headroomBytes);
     spawnSync("fstrim", [pool.root]);
     const { size, blocks } = statSync(image);
     expect(size).toBeGreaterThan(2 * headroomBytes);
     expect(blocks * 512).toBeGreaterThanOrEqual(size);
-    expect((await execute("losetup", "-nO", "DIO", "-j", image)).stdout.trim()).toBe("1");
+    expect((await runWithDefaults("losetup", "-nO", "DIO", "-j", image)).stdout.trim()).toBe("1");
     await expectErrorCode(pool.stage("v", 2 ** 50), "NoSpace");
     expect(statSync(image).size).toBe(size);
   });
@@ -252,14 +253,16 @@ describe.skipIf(!canRun)("the btrfs pool (needs root) (needs btrfs)", () => {
   test("a full pool rejects writes without losing data, and recovers when space is freed", async () => {
     const disk = join(directory, "small");
     mkdirSync(disk);
-    await execute("mkfs.ext4", "-q", "-m", "0", `${disk}.img`, "330M");
-    await execute("mount", "-o", "loop", `${disk}.img`, disk);
+    await runWithDefaults("mkfs.ext4", "-q", "-m", "0", `${disk}.img`, "330M");
+    await runWithDefaults("mount", "-o", "loop", `${disk}.img`, disk);
     const { pool, write, read } = createNode("small");
     await pool.create("v", 1024 * mebibyte);
     await write("v", "file", "one");
     await pool.snapshot("v", "good");
-    await expect(execute("dd", "if=/dev/zero", `of=${disk}/other`, "bs=1M")).rejects.toThrow("No space");
-    await expect(execute("dd", "if=/dev/zero", `of=${pool.dataPath("v")}/large`, "bs=1M")).rejects.toThrow("No space");
+    await expect(runWithDefaults("dd", "if=/dev/zero", `of=${disk}/other`, "bs=1M")).rejects.toThrow("No space");
+    await expect(runWithDefaults("dd", "if=/dev/zero", `of=${pool.dataPath("v")}/large`, "bs=1M")).rejects.toThrow(
+      "No space",
+    );
     await pool.snapshot("v", "large");
     await expectErrorCode(pool.ensureHeadroom(), "NoSpace");
     await expectErrorCode(pool.receive("copy", "large", pool.send("v", "large", undefined, signal), signal), "NoSpace");

@@ -4,7 +4,7 @@
  */
 import { realpath } from "node:fs/promises";
 import { basename } from "node:path";
-import { execute } from "./btrfs.ts";
+import { runWithDefaults } from "./btrfs.ts";
 import { exists, listNames, readText } from "./files.ts";
 
 const sysfs = "/sys/fs/btrfs";
@@ -22,7 +22,15 @@ export class BtrfsCounters {
    * image have the same UUID.
    */
   static async of(path: string): Promise<BtrfsCounters> {
-    const { stdout } = await execute("findmnt", "--noheadings", "--nofsroot", "--output", "SOURCE", "--target", path);
+    const { stdout } = await runWithDefaults(
+      "findmnt",
+      "--noheadings",
+      "--nofsroot",
+      "--output",
+      "SOURCE",
+      "--target",
+      path,
+    );
     const source = stdout.trim().split("\n").at(-1) ?? "";
     const device = basename(await realpath(source).catch(() => source));
     for (const name of await listNames(sysfs))

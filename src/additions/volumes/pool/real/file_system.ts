@@ -11,7 +11,7 @@ import { formatBytes } from "../../../../lib/byte_size.ts";
 import { type BackingDisk, defaultHeadroomBytes, growableBytes, minDiskFreeBytes } from "../budget.ts";
 import { type EvictionLimits, PoolError, type PoolSpace } from "../pool.ts";
 import { type PoolLocation, poolFiles } from "../pool_files.ts";
-import { btrfs, execute } from "./btrfs.ts";
+import { btrfs, runWithDefaults } from "./btrfs.ts";
 import { BtrfsCounters } from "./counters.ts";
 import { exists, readText, writeAtomically } from "./files.ts";
 import { createImage, growFileSystemToImageSize, growImage, mountImage, shrinkImage } from "./image.ts";
@@ -75,7 +75,7 @@ export class PoolFileSystem {
         ? undefined
         : `--volume-pool-path ${this.root} is not a directory on a btrfs file system: mount one there, or omit the flag`;
     const hasDriver = async () => /\bbtrfs$/m.test((await readText("/proc/filesystems")) ?? "");
-    if (!(await hasDriver())) await execute("modprobe", "btrfs").catch(() => undefined);
+    if (!(await hasDriver())) await runWithDefaults("modprobe", "btrfs").catch(() => undefined);
     if (!(await hasDriver())) return "this node's kernel does not support btrfs: install a kernel that has the module";
     const type = await fileSystemTypeOf(this.#options.dataDir);
     if (!hasMagic(type, btrfsMagic) && !hasMagic(type, zfsMagic)) return undefined;

@@ -7,13 +7,13 @@ import { basename, dirname } from "node:path";
 import { mount } from "../../../../env/real/fs/mounts.ts";
 import { syncPath } from "../../../../env/real/fs/sync_path.ts";
 import { PoolError } from "../pool.ts";
-import { btrfs, execute, run, syncFileSystem } from "./btrfs.ts";
+import { btrfs, run, runWithDefaults, syncFileSystem } from "./btrfs.ts";
 
 const mebibyte = 2 ** 20;
 const shrinkTimeoutMs = 45_000;
 
 async function allocate(image: string, offset: number, length: number): Promise<void> {
-  await execute("fallocate", "--offset", String(offset), "--length", String(length), image);
+  await runWithDefaults("fallocate", "--offset", String(offset), "--length", String(length), image);
   await syncPath(image);
 }
 
@@ -23,7 +23,16 @@ export async function createImage(image: string, bytes: number): Promise<void> {
   try {
     await writeFile(temporaryPath, "", { mode: 0o600 });
     await allocate(temporaryPath, 0, bytes);
-    await execute("mkfs.btrfs", "--quiet", "--nodiscard", "--metadata", "dup", "--label", "wherry-pool", temporaryPath);
+    await runWithDefaults(
+      "mkfs.btrfs",
+      "--quiet",
+      "--nodiscard",
+      "--metadata",
+      "dup",
+      "--label",
+      "wherry-pool",
+      temporaryPath,
+    );
     await syncPath(temporaryPath);
     await rename(temporaryPath, image);
   } finally {
@@ -40,22 +49,22 @@ export async function mountImage(image: string, mountPoint: string): Promise<voi
   // With --nooverlap, losetup reuses the loop device that the image is already attached to, if any. Attaching the image
   // to two devices would corrupt it.
   const losetupArgs = ["--find", "--show", "--nooverlap", "--sector-size", "4096", image];
-  const device = (await execute("losetup", ...losetupArgs)).stdout.trim();
+  const device = (await runWithDefaults("losetup", ...losetupArgs)).stdout.trim();
   try {
     // Ignore a failure. Without direct I/O, the data is still safe, but is held in the page cache twice.
-    await execute("losetup", "--direct-io=on", device).catch(() => undefined);
+    await runWithDefaults("losetup", "--direct-io=on", device).catch(() => undefined);
     await writeFile(`/sys/block/${basename(device)}/queue/discard_max_bytes`, "0");
     await mount(["-t", "btrfs", "-o", "noatime,nodiscard", device], mountPoint);
   } finally {
     // This does not detach a mounted device immediately. It sets the autoclear flag, so that the kernel detaches the
     // device on unmount.
-    await execute("losetup", "--detach", device);
+    await runWithDefaults("losetup", "--detach", device);
   }
 }
 
 async function refreshLoopDeviceSize(image: string): Promise<void> {
-  const { stdout } = await execute("losetup", "--noheadings", "--output", "NAME", "--associated", image);
-  await execute("losetup", "--set-capacity", stdout.trim());
+  const { stdout } = await runWithDefaults("losetup", "--noheadings", "--output", "NAME", "--associated", image);
+  await runWithDefaults("losetup", "--set-capacity", stdout.trim());
 }
 
 /**
@@ -103,15 +112,15 @@ async function shrinkFileSystem(mountPoint: string, currentBytes: number, bytesT
  * Shrinks the image by up to `bytesToFree`. The file is truncated only after the smaller file system is on disk, so a
  * crash at any step leaves a file system that fits its image.
  */
-export async function shrinkImage(image: string, mountPoint: string, bytes: number): Promise<void> {
+export async function shrinkImage(image: string, mountPoint: string, bytesToFree: number): Promise<void> {
   const { size } = await stat(image);
   // Create a small file first. If the file system has no file data at all, btrfs allocates a new data chunk during the
   // shrink, which can fail for lack of space.
   const placeholderFile = `${mountPoint}/shrinking`;
   try {
-    await execute("fallocate", "--length", "4096", placeholderFile);
+    await runWithDefaults("fallocate", "--length", "4096", placeholderFile);
     await btrfs("filesystem", "sync", mountPoint);
-    await shrinkFileSystem(mountPoint, size, bytes);
+    await shrinkFileSystem(mountPoint, size, bytesToFree);
   } finally {
     await rm(placeholderFile, { force: true });
   }
@@ -121,7 +130,7 @@ export async function shrinkImage(image: string, mountPoint: string, bytes: numb
     ...(await btrfs("filesystem", "show", "--raw", mountPoint)).matchAll(/^\s*devid\s+\d+ size (\d+) /gm),
   ];
   const newSize = Number(devices[0]?.[1]);
-  if (devices.length !== 1 || !(newSize >= size - bytes - mebibyte && newSize < size))
+  if (devices.length !== 1 || !(newSize >= size - bytesToFree - mebibyte && newSize < size))
     throw new PoolError(
       "Failed",
       `the file system in ${image} does not have the expected size, so the image is not cut`,

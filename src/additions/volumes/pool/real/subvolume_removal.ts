@@ -2,7 +2,7 @@
  * Deletes a directory that contains btrfs subvolumes. An ordinary recursive delete cannot remove read-only snapshots.
  */
 import { removeUnlessMounted } from "../../../../env/real/fs/mount_safe_remove.ts";
-import { btrfs, execute } from "./btrfs.ts";
+import { btrfs, runWithDefaults } from "./btrfs.ts";
 import { listNames, statIfExists } from "./files.ts";
 
 /** The inode number of every subvolume's root directory. */
@@ -19,7 +19,7 @@ export async function removeWithSubvolumes(path: string): Promise<void> {
     await btrfs("subvolume", "delete", path).catch(async () => {
       // The deletion fails if a pod created nested subvolumes. Delete them all with find(1), the innermost first.
       const findArguments = ["-depth", "-type", "d", "-inum", String(subvolumeInode)];
-      await execute("find", path, ...findArguments, "-exec", "btrfs", "subvolume", "delete", "{}", "+");
+      await runWithDefaults("find", path, ...findArguments, "-exec", "btrfs", "subvolume", "delete", "{}", "+");
     });
     return;
   }

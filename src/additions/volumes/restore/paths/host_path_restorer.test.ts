@@ -74,7 +74,7 @@ function nodeWithBackup(
       },
     },
     protectedDirectories: async () => [`${testRoot}/wherry`],
-    findUse: async () => ({ podUids: [] }),
+    findPodsUsingPath: async () => ({ podUids: [] }),
     isHeld: async () => true,
     ...{ clock: realClock, random: new SeededRandom(1), log, ...options },
   });
@@ -168,14 +168,16 @@ test("refuses to restore into Wherry's own directory or a system path, even thro
   await expect(node.inspect({ path: `${testRoot}/system` })).rejects.toThrow("part of the host's system");
 });
 
-test("refuses to replace a path that has no hold (a lock that keeps pods from mounting it) or is still in use", async () => {
+test("refuses to replace a path if pods are not blocked from mounting it, or if a pod still uses it", async () => {
   const path = `${testRoot}/data`;
   write(path, { file: "new" });
   await expect(nodeWithBackup({ file: "saved" }, {}, { isHeld: async () => false }).restore({ path })).rejects.toThrow(
     "no hold",
   );
-  const findUse = async () => ({ podUids: [], running: "shop/db" });
-  await expect(nodeWithBackup({ file: "saved" }, {}, { findUse }).restore({ path })).rejects.toThrow("shop/db");
+  const findPodsUsingPath = async () => ({ podUids: [], running: "shop/db" });
+  await expect(nodeWithBackup({ file: "saved" }, {}, { findPodsUsingPath }).restore({ path })).rejects.toThrow(
+    "shop/db",
+  );
   expect(read(path)).toEqual({ file: "new" });
 });
 

@@ -43,7 +43,7 @@ export interface HostPathRestorerOptions {
    * Finds the pods that mount the path. If any of them has a running container that may be using the path, `running` is
    * that pod's name.
    */
-  readonly findUse: (path: string) => Promise<{ podUids: string[]; running?: string | undefined }>;
+  readonly findPodsUsingPath: (path: string) => Promise<{ podUids: string[]; running?: string | undefined }>;
   /** Whether the path has a hold, which keeps pods that use it from starting during a restore. */
   readonly isHeld: (path: string) => Promise<boolean>;
   readonly clock: Clock;
@@ -84,7 +84,7 @@ const nothingChangedError = (message: string, code = 409) => new StatusError(cod
 export function serveHostPathRestore(handlers: OperationHandlers, options: HostPathRestorerOptions): void {
   const restorer = new HostPathRestorer(options);
   handlers.handle(inspectHostPath, (scope) => restorer.inspect(scope));
-  handlers.handle(findHostPathUsers, ({ path }) => options.findUse(path));
+  handlers.handle(findHostPathUsers, ({ path }) => options.findPodsUsingPath(path));
   handlers.handle(stageHostPath, (request, context) => restorer.stage(request, context));
   // A commit is not aborted when its caller disconnects, because a partial commit leaves the path unusable.
   handlers.handle(commitHostPath, async (request) => ({ trashPaths: await restorer.commit(request) }));
@@ -102,7 +102,7 @@ export class HostPathRestorer {
 
   async inspect(scope: PathScope): Promise<PathState> {
     const { files } = this.#options;
-    const target = await this.#resolve(scope.path);
+    const target = await this.#resolveSafeTarget(scope.path);
     const kind = await files.kindOf(target);
     if (kind !== "directory") return { contains: kind === undefined ? "nothing" : "data", exists: kind !== undefined };
     const swaps = await planSwap(files, target, undefined, await this.#preservedEntries(target, scope));
@@ -112,7 +112,7 @@ export class HostPathRestorer {
 
   async stage({ source, ...scope }: StagePathRequest, context: OperationContext<RestoreProgress>) {
     const { files, random } = this.#options;
-    const target = await this.#resolve(scope.path);
+    const target = await this.#resolveSafeTarget(scope.path);
     return this.#exclusively(target, async () => {
       for (const [id, earlier] of this.#stages) if (earlier.target === target) this.#stages.delete(id);
       await this.#tryRemoveStage(target);
@@ -137,9 +137,9 @@ export class HostPathRestorer {
   }
 
   async commit(request: CommitPathRequest): Promise<string[]> {
-    const { nodeName, isHeld, findUse } = this.#options;
+    const { nodeName, isHeld, findPodsUsingPath } = this.#options;
     const { path, stageId } = request;
-    const target = await this.#resolve(path);
+    const target = await this.#resolveSafeTarget(path);
     return this.#exclusively(target, async () => {
       const stage = this.#stages.get(stageId);
       if (stage?.target !== target)
@@ -150,7 +150,7 @@ export class HostPathRestorer {
         throw nothingChangedError(
           `node ${nodeName} finds no hold on ${path}: another command released it, or a server runs an earlier release. Upgrade all servers, and run the restore again`,
         );
-      const { running: runningPod } = await findUse(path);
+      const { running: runningPod } = await findPodsUsingPath(path);
       if (runningPod !== undefined)
         throw nothingChangedError(`pod ${runningPod} on node ${nodeName} may be using ${path}: stop it first`);
       this.#stages.delete(stageId);
@@ -251,7 +251,7 @@ export class HostPathRestorer {
   }
 
   /** Resolves symbolic links in the path. Throws if a restore must not write there. */
-  async #resolve(path: string): Promise<string> {
+  async #resolveSafeTarget(path: string): Promise<string> {
     const { files, nodeName, protectedDirectories } = this.#options;
     const target = await files.resolve(path);
     const unsafePathError = (why: string) => {

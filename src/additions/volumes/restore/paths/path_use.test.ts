@@ -5,12 +5,14 @@ import { findPathUse, type PathUseOptions } from "./path_use.ts";
  * Runs `findPathUse` on a node with one running container, whose pod has the UID `podUid`. The API contains only one
  * pod: the mirror pod of a static pod whose UID is "static".
  */
-function findUseWithContainerOf(uid: string) {
+function findUseWithContainerOf(podUid: string) {
   const mirror = { metadata: { uid: "mirror", annotations: { "kubernetes.io/config.mirror": "static" } } };
   const options = {
     nodeName: "n1",
     client: { listAll: async () => ({ items: [{ ...mirror, spec: { containers: [] }, status: {} }] }) },
-    runtime: { list: async () => ({ containers: [{ state: "running", pod: { uid, namespace: "a", name: "b" } }] }) },
+    runtime: {
+      list: async () => ({ containers: [{ state: "running", pod: { uid: podUid, namespace: "a", name: "b" } }] }),
+    },
     files: { resolve: async (path: string) => path },
   };
   return findPathUse(options as unknown as PathUseOptions, "/srv/db");

@@ -56,7 +56,7 @@ export interface StagedPath {
  * Checks the path without changing anything. Throws if the node refuses the path, or if a pod that uses it must not be
  * stopped.
  */
-export async function inspectPath(cluster: VolumeCluster, target: PathTarget): Promise<PathState> {
+export async function checkPathRestorable(cluster: VolumeCluster, target: PathTarget): Promise<PathState> {
   const { nodeName, path, excludes, keep } = target;
   const state = await cluster.nodeRpc.call(nodeName, inspectHostPath, { path, excludes, keep });
   await stoppablePodsOf(cluster, target);

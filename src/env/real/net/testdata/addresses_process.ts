@@ -14,7 +14,7 @@ for await (const line of createInterface({ input: process.stdin })) {
   const [verb, ...addresses] = line.split(" ");
   if (verb === "probe") {
     const result = await addressManager.poll(addresses);
-    const unprobed = addresses.filter((address) => !result.probed.has(address));
+    const unprobed = addresses.filter((address) => !result.probedAddresses.has(address));
     console.log(unprobed.length > 0 ? `not probed: ${unprobed}` : [...result.repliedAddresses].join());
   } else {
     await addressManager.setAddresses(addresses.map((address) => ({ address, hasStandby: verb === "set-movable" })));

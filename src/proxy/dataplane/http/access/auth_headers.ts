@@ -30,7 +30,7 @@ const proxyOnlyHeaderPattern = /^(x-forwarded-|x-original-|forwarded$)/;
  * By default, the authentication service's cookies are added only to responses with these statuses. This matches
  * nginx's `add_header` without `always`.
  */
-const cookieStatuses = [200, 201, 204, 206, 301, 302, 303, 304, 307, 308];
+const statusesWithAuthCookies = [200, 201, 204, 206, 301, 302, 303, 304, 307, 308];
 
 /**
  * Builds the subrequest's headers. If the route verifies client certificates, `certificateHeaders` holds the
@@ -95,7 +95,7 @@ export function verdictOf(
   const add = cookies.map((cookie) => ({ name: "set-cookie", value: decodeHeaderValue(cookie) }));
   return {
     requestChange,
-    responseChange: { add, ...(subrequest.alwaysSetCookie ? {} : { statuses: cookieStatuses }) },
+    responseChange: { add, ...(subrequest.alwaysSetCookie ? {} : { statuses: statusesWithAuthCookies }) },
   };
 }
 

@@ -22,7 +22,7 @@ const hashes = {
   plain: "{PLAIN}sécret",
 };
 /** The hash of "x" repeated 100 times. */
-const longBcrypt = "$2b$04$8NqZO/qlRPKjWA/MqfTq0eXez/sHz4H0Y5U9zXXC1OHWgs6wqUsi6";
+const longPasswordHash = "$2b$04$8NqZO/qlRPKjWA/MqfTq0eXez/sHz4H0Y5U9zXXC1OHWgs6wqUsi6";
 const settings = { "auth-type": "basic", "auth-secret": "users", "auth-realm": 'The "shop"' };
 
 let fixture: AccessFixture;
@@ -101,8 +101,8 @@ test("concurrent requests with the same password share one hash check", async ()
 
 test("bcrypt uses only the first 72 bytes of a password, in both Bun's and the portable implementation", async () => {
   for (const matches of [matchesHash, matchesPortableBcrypt]) {
-    expect(await matches(Buffer.from("x".repeat(100)), longBcrypt)).toBe(true);
-    expect(await matches(Buffer.from("x".repeat(71)), longBcrypt)).toBe(false);
+    expect(await matches(Buffer.from("x".repeat(100)), longPasswordHash)).toBe(true);
+    expect(await matches(Buffer.from("x".repeat(71)), longPasswordHash)).toBe(false);
     expect(await matches(Buffer.from("sécret"), hashes.bcrypt2y)).toBe(true);
   }
 });

@@ -66,14 +66,18 @@ function send(user?: string, { host = "app.test", servername = host, path = "/" 
   });
   const forged = "ssl-client-verify: forged\r\nssl_client-subject_dn: forged\r\nSSL-Client-Cert: forged";
   socket.write(`GET ${path} HTTP/1.1\r\nhost: ${host}\r\n${forged}\r\nconnection: close\r\n\r\n`);
-  return new Promise<{ status: number; head: string; received: StringMap }>((resolve, reject) => {
+  return new Promise<{ status: number; head: string; backendHeaders: StringMap }>((resolve, reject) => {
     let text = "";
     socket.on("data", (chunk: Buffer) => {
       text += chunk;
     });
     socket.on("error", reject).on("close", () => {
       const [head = "", body = ""] = text.split("\r\n\r\n");
-      resolve({ status: Number(head.split(" ")[1]), head, received: body.startsWith("{") ? JSON.parse(body) : {} });
+      resolve({
+        status: Number(head.split(" ")[1]),
+        head,
+        backendHeaders: body.startsWith("{") ? JSON.parse(body) : {},
+      });
     });
   });
 }
@@ -93,7 +97,7 @@ test.each([
     const responses = await Promise.all(["ann", undefined, "stranger", "server"].map((user) => send(user)));
     expect(responses.map(({ status }) => status)).toEqual(statuses);
     expect(JSON.stringify(responses)).not.toContain("forged");
-    const [, none, stranger] = responses.map(({ received }) => received["ssl-client-verify"]);
+    const [, none, stranger] = responses.map(({ backendHeaders }) => backendHeaders["ssl-client-verify"]);
     if (statuses[1] === 200) expect(none).toBe("NONE");
     if (mode === "optional_no_ca") expect(stranger).toBe("FAILED:self-signed certificate");
   },
@@ -109,7 +113,7 @@ test("the backend and the authentication service get the certificate's names as 
   const authSettings = { "auth-url": "http://auth.shop.svc/", "auth-tls-pass-certificate-to-upstream": "true" };
   expect(await fixture.serve(annotatedIngress("web", { ...shopCaSettings, ...authSettings }))).toEqual([]);
   const subject = openssl("x509", "-in", "ann.crt", "-noout", "-subject", "-nameopt", "RFC2253");
-  for (const headers of [(await send("ann")).received, authServiceHeaders])
+  for (const headers of [(await send("ann")).backendHeaders, authServiceHeaders])
     expect(headers).toMatchObject({
       "ssl-client-verify": "SUCCESS",
       "ssl-client-subject-dn": subject.trim().replace("subject=", ""),
@@ -180,7 +184,7 @@ test("one Ingress's certificate requirement applies to all Ingresses of the host
   expect(events.filter((event) => event.startsWith("NotServed"))).toHaveLength(2);
 });
 
-test("a wildcard host's routes require a certificate even if another Ingress has the request's exact host", async () => {
+test("a route on a protected wildcard host still requires a certificate if an unprotected Ingress defines the request's exact host", async () => {
   await fixture.serve(
     annotatedIngress("protected", shopCaSettings, { host: "*.test", path: "/admin" }),
     annotatedIngress("sibling", {}, { host: "*.test", path: "/sibling" }),
@@ -366,17 +370,17 @@ test.each([
   await fixture.serve(annotatedIngress("web", initialSettings));
   const socket = connect({ host: address, port: fixture.securePort, ...tlsOptionsOf(user) });
   const session = connectHttp2(`https://${address}:${fixture.securePort}`, tlsOptionsOf(user));
-  const statuses = async () => {
+  const fetchStatuses = async () => {
     socket.write("HEAD / HTTP/1.1\r\nhost: app.test\r\n\r\n");
     const stream = session.request({ ":path": "/", ":authority": "app.test" }).end().resume();
     const [[response], [headers]] = await Promise.all([once(socket, "data"), once(stream, "response")]);
     return [Number(String(response).split(" ")[1]), headers[":status"]];
   };
-  expect(await statuses()).toEqual([200, 200]);
+  expect(await fetchStatuses()).toEqual([200, 200]);
   fixture.secrets.set("ca", { "ca.crt": read("root.crt"), "ca.crl": read("root.crl") });
   await fixture.serve(annotatedIngress("web", shopCaSettings));
   const closed = Promise.all([once(socket, "close"), once(session, "goaway")]);
-  expect(await statuses()).toEqual([status, status]);
+  expect(await fetchStatuses()).toEqual([status, status]);
   await closed;
   session.destroy();
 });
@@ -422,8 +426,8 @@ test("on a shared host, a certificate from another namespace's CA is not reporte
     sharedWithAll(inNamespace("team", annotatedIngress("web", sameNamespaceCaSettings, { path: "/team" }))),
     annotatedIngress("web", lenientSettings, { path: "/shop" }),
   );
-  const { received } = await send("eve", { path: "/shop" });
-  expect([authServiceVerifyHeader, received["ssl-client-verify"]]).toEqual(
+  const { backendHeaders } = await send("eve", { path: "/shop" });
+  expect([authServiceVerifyHeader, backendHeaders["ssl-client-verify"]]).toEqual(
     Array(2).fill("FAILED:unable to get local issuer certificate"),
   );
 });

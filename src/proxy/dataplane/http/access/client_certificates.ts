@@ -1,6 +1,6 @@
 import { Buffer } from "node:buffer";
 import type { X509Certificate } from "node:crypto";
-import { type ClientCertificate, clientCertificateHeaders } from "../../../../ingress/http_access.ts";
+import { type ClientCertificateFilter, clientCertificateHeaders } from "../../../../ingress/http_access.ts";
 import type { Client } from "../interfaces.ts";
 import { compilePattern, pendingRe2Load } from "../routing/pattern.ts";
 import { type AccessRequest, type AccessVerdict, confusableHeaderNames, denied } from "./verdict.ts";
@@ -22,9 +22,9 @@ const anonymousOutcome: CertificateOutcome = { subject: "", headers: [{ name: "s
 /** Applies a route's requirements to the certificate of a client's connection. */
 export class ClientCertificateChecker {
   /** A cache, so that a connection's certificate is examined once rather than for each request. */
-  readonly #outcomes = new WeakMap<ClientCertificate, WeakMap<X509Certificate, CertificateOutcome>>();
+  readonly #outcomesByFilter = new WeakMap<ClientCertificateFilter, WeakMap<X509Certificate, CertificateOutcome>>();
 
-  check(filter: ClientCertificate, access: AccessRequest): AccessVerdict | Promise<AccessVerdict> {
+  check(filter: ClientCertificateFilter, access: AccessRequest): AccessVerdict | Promise<AccessVerdict> {
     const outcome = this.#evaluateCertificate(filter, access.client);
     // 421 makes a browser retry on a new connection, with the right server name.
     if (outcome === "misdirected") return denied(access.client.publicListener.isSecure ? 421 : 403);
@@ -49,26 +49,28 @@ export class ClientCertificateChecker {
     return typeof outcome === "object" ? outcome.headers : [];
   }
 
-  #evaluateCertificate(filter: ClientCertificate, client: Client): CertificateOutcome {
+  #evaluateCertificate(filter: ClientCertificateFilter, client: Client): CertificateOutcome {
     const peer = client.peerCertificate(filter);
     const isRequired = filter.verify === "on";
-    const admitsAll = filter.verify === "any";
+    const acceptsAnyCertificate = filter.verify === "any";
     if (peer.status === "notRequested")
-      return isRequired || (client.publicListener.isSecure && !admitsAll) ? "misdirected" : anonymousOutcome;
+      return isRequired || (client.publicListener.isSecure && !acceptsAnyCertificate)
+        ? "misdirected"
+        : anonymousOutcome;
     if (peer.status === "none") return isRequired ? "rejected" : anonymousOutcome;
     const { certificate } = peer;
     if (peer.status !== "verified") {
-      const isTolerated = admitsAll || (filter.verify === "optional_no_ca" && peer.status === "untrusted");
+      const isTolerated = acceptsAnyCertificate || (filter.verify === "optional_no_ca" && peer.status === "untrusted");
       return isTolerated ? outcomeWithHeaders(certificate, `FAILED:${peer.reason}`, filter) : "rejected";
     }
-    const outcomes = this.#outcomes.get(filter) ?? new WeakMap<X509Certificate, CertificateOutcome>();
+    const outcomes = this.#outcomesByFilter.get(filter) ?? new WeakMap<X509Certificate, CertificateOutcome>();
     const outcome = outcomes.get(certificate) ?? outcomeWithHeaders(certificate, "SUCCESS", filter);
-    this.#outcomes.set(filter, outcomes.set(certificate, outcome));
+    this.#outcomesByFilter.set(filter, outcomes.set(certificate, outcome));
     return outcome;
   }
 }
 
-function rejection({ errorPage }: ClientCertificate): AccessVerdict {
+function rejection({ errorPage }: ClientCertificateFilter): AccessVerdict {
   const headers = ["content-type", "text/plain; charset=utf-8", "cache-control", "no-store"];
   const body = "This site requires a valid TLS client certificate.\n";
   if (errorPage === undefined) return { denial: { status: 400, headers, body } };
@@ -78,7 +80,7 @@ function rejection({ errorPage }: ClientCertificate): AccessVerdict {
 function outcomeWithHeaders(
   certificate: X509Certificate,
   verifyResult: string,
-  { passCertificate }: ClientCertificate,
+  { passCertificate }: ClientCertificateFilter,
 ): CertificateOutcome {
   const subject = distinguishedName(certificate.subject);
   const headers = [

@@ -36,7 +36,7 @@ const sBoxes = [
 ].map((digits) => [...digits].map((digit) => Number.parseInt(digit, 16)));
 
 const permute = (bits: Bits, positions: Bits): number[] => positions.map((at) => bits[at] ?? 0);
-const numberOf = (bits: Bits): number => bits.reduce((value, bit) => (value << 1) | bit, 0);
+const bitsToNumber = (bits: Bits): number => bits.reduce((value, bit) => (value << 1) | bit, 0);
 
 /** Encrypts a block of zeros 25 times with the first 8 bytes of the password as the key. */
 export function desCrypt(password: Uint8Array, salt: string): string {
@@ -53,7 +53,7 @@ export function desCrypt(password: Uint8Array, salt: string): string {
   }
   const block = [...permute([...left, ...right], finalPermutation), 0, 0];
   let text = salt;
-  for (let at = 0; at < block.length; at += 6) text += cryptAlphabet[numberOf(block.slice(at, at + 6))];
+  for (let at = 0; at < block.length; at += 6) text += cryptAlphabet[bitsToNumber(block.slice(at, at + 6))];
   return text;
 }
 

@@ -109,7 +109,7 @@ describe("auth-response-headers", () => {
     expect(JSON.stringify(received)).not.toMatch(/forged|x-other|x-groups/);
   });
 
-  test("strips forged values when another check admits the client", async () => {
+  test("strips forged values when `satisfy: any` admits the client through the allowlist or basic auth", async () => {
     fixture.secrets.set("users", { auth: "ann:{PLAIN}right" });
     await fixture.serve(annotatedIngress("web", { ...settings, satisfy: "any", "allowlist-source-range": address }));
     expect(JSON.stringify(await fixture.headersAtBackend(forged))).not.toContain("forged");
@@ -160,7 +160,7 @@ test.each([
 );
 
 describe("authentication service failures", () => {
-  const closedPort = () => {
+  const closedEndpoint = () => {
     const server = Bun.listen({ hostname: address, port: 0, socket: { data() {} } });
     const { port } = server;
     server.stop(true);
@@ -171,8 +171,8 @@ describe("authentication service failures", () => {
     const workingEndpoints = fixture.services.get("auth") ?? [];
     for (const [endpoints, status] of [
       [[], 500],
-      [[closedPort()], 500],
-      [[closedPort(), ...workingEndpoints], 200],
+      [[closedEndpoint()], 500],
+      [[closedEndpoint(), ...workingEndpoints], 200],
     ] as const) {
       fixture.services.set("auth", [...endpoints]);
       await fixture.serve(annotatedIngress("web", authUrlAnnotation));
@@ -180,10 +180,16 @@ describe("authentication service failures", () => {
     }
   });
 
-  const filterFor = (timeoutMs: number, overrides = {}): ForwardAuth => ({
+  const filterFor = (timeoutMs: number, backendOverrides = {}): ForwardAuth => ({
     type: "forwardAuth",
     authority: "auth",
-    backend: { key: "auth", weight: 1, protocol: "http", endpoints: fixture.services.get("auth") ?? [], ...overrides },
+    backend: {
+      key: "auth",
+      weight: 1,
+      protocol: "http",
+      endpoints: fixture.services.get("auth") ?? [],
+      ...backendOverrides,
+    },
     subrequest: { method: "GET", target: "/", headers: [], responseHeaders: [], alwaysSetCookie: false, timeoutMs },
   });
 
@@ -205,7 +211,7 @@ describe("auth-cache-key", () => {
 
   test("reuses a cached response and its headers after a configuration update", async () => {
     respond = ({ headers }) => new Response(null, { headers: { "x-user": `${headers.get("a")}` } });
-    for (let time = 0; time < 2; time++) {
+    for (let round = 0; round < 2; round++) {
       await fixture.serve(annotatedIngress("web", settings));
       expect((await fixture.headersAtBackend({ a: "x", b: "yz" }))["x-user"]).toBe("x");
       expect((await fixture.headersAtBackend({ a: "xy", b: "z" }))["x-user"]).toBe("xy");

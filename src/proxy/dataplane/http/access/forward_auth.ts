@@ -136,7 +136,7 @@ export class ForwardAuthenticator {
       return sendSubrequest(backend, { ...head, authority }, clock, subrequest.timeoutMs);
     }
     // The authentication URL points to an Ingress of this proxy, so route the subrequest locally.
-    const host = service.fixedHost ?? ownHostFor(request.host, service.ownHosts);
+    const host = service.fixedHost ?? subrequestRoutingHost(request.host, service.ownHosts);
     const routeFor = (routedHost: string) => {
       const authority = service.fixedHost ?? request.host;
       const localRequest = { ...request, ...head, host: routedHost, authority, expectsContinue: false };
@@ -213,6 +213,6 @@ export class ForwardAuthenticator {
  * or no host, the client could send the hostname of another Ingress. That Ingress would then receive the subrequest and
  * could approve it.
  */
-function ownHostFor(host: string, ownHosts: readonly string[]): string {
+function subrequestRoutingHost(host: string, ownHosts: readonly string[]): string {
   return [host, `*${host.replace(/^[^.]+/, "")}`].find((name) => ownHosts.includes(name)) ?? "";
 }

@@ -22,7 +22,7 @@ const drainTimeoutMs = 5000;
  * resets the connection, and the client could lose the response.
  */
 const lingerMs = 5000;
-const lingerBytes = 4 << 20;
+const maxLingerBytes = 4 << 20;
 /**
  * How long to wait for the response to start after the client half-closes. Such a client may still be waiting for the
  * response, or may have disconnected.
@@ -384,6 +384,6 @@ export class Http1ClientConnection implements StreamEvents, Client, ClientConnec
 
   #discardInput(bytes: number): void {
     this.#discardedBytes += bytes;
-    if (this.#discardedBytes > lingerBytes) this.#socket.reset();
+    if (this.#discardedBytes > maxLingerBytes) this.#socket.reset();
   }
 }

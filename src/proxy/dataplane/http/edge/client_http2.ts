@@ -89,7 +89,7 @@ export class Http2ClientConnection implements ClientConnection, Http2ConnectionO
       this.http2.end(errorCode.noError, "idle");
   }
 
-  opened(stream: Http2Stream, headers: HeaderList, endsStream: boolean): StreamOwner {
+  onStreamOpened(stream: Http2Stream, headers: HeaderList, endsStream: boolean): StreamOwner {
     this.#hasOpenedStream = true;
     if (headers !== this.#lastHeaders || endsStream !== this.#lastEndsStream) {
       this.#lastRequest = readHttp2Request(headers, endsStream);
@@ -119,9 +119,9 @@ export class Http2ClientConnection implements ClientConnection, Http2ConnectionO
     this.link.trySetRequestCount(this.#requests.size);
   }
 
-  changed(): void {}
+  onCapacityChanged(): void {}
 
-  ended(): void {}
+  onClosed(): void {}
 }
 
 /** Caches the last encoded header block, because the next response often has the same headers. */

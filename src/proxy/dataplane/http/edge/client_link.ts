@@ -77,14 +77,15 @@ export class ClientLink implements StreamEvents, ConnectionWithTimeouts, Bufferi
     const { sharedState, wire } = this;
     const { address } = this.#peer;
     const sendsProxyHeader = supportsProxyProtocol && sharedState.proxyProtocolFrom.has(address);
-    if (sharedState.budget.open < sharedState.budget.limit) this.#admit(sendsProxyHeader ? undefined : address);
+    if (sharedState.connectionBudget.open < sharedState.connectionBudget.limit)
+      this.#admit(sendsProxyHeader ? undefined : address);
     if (this.#usage === undefined) {
-      sharedState.budget.refused++;
+      sharedState.connectionBudget.refused++;
       this.#owner.linkClosed(this);
       wire.reset();
       return;
     }
-    sharedState.budget.open++;
+    sharedState.connectionBudget.open++;
     sharedState.startTimeoutChecks(this);
     wire.events = this;
     wire.whenClosed = () => this.#release();
@@ -121,7 +122,7 @@ export class ClientLink implements StreamEvents, ConnectionWithTimeouts, Bufferi
   }
 
   #release(): void {
-    this.sharedState.budget.open--;
+    this.sharedState.connectionBudget.open--;
     this.sharedState.stopTimeoutChecks(this);
     this.#releaseUsage();
     this.#owner.linkClosed(this);
@@ -203,7 +204,7 @@ export class ClientLink implements StreamEvents, ConnectionWithTimeouts, Bufferi
     this.#partialProxyHeader = header === "incomplete" ? bytes : undefined;
     if (header === "incomplete") return;
     if (header === "invalid") {
-      this.sharedState.warn(
+      this.sharedState.warnRateLimited(
         "reset a connection without a valid PROXY protocol header; enable the protocol on the load balancer, or remove its address from --ingress-proxy-protocol-from",
         { peer: this.#peer.address },
       );

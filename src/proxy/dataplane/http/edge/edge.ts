@@ -28,7 +28,7 @@ export class SharedListenerState {
     this.#warnLimitExceeded(limit, client),
   );
   /** The limit on open connections (file descriptors). It is shared with the proxy that forwards Service traffic. */
-  readonly budget: ConnectionBudget;
+  readonly connectionBudget: ConnectionBudget;
   readonly clock: Clock;
   readonly #log: Log;
   readonly #connections = new Set<ConnectionWithTimeouts>();
@@ -38,7 +38,7 @@ export class SharedListenerState {
   constructor(clock: Clock, log: Log, budget: ConnectionBudget) {
     this.clock = clock;
     this.#log = log;
-    this.budget = budget;
+    this.connectionBudget = budget;
   }
 
   configure(overrides: Partial<HttpSettings> | undefined): void {
@@ -57,7 +57,7 @@ export class SharedListenerState {
     this.#connections.delete(connection);
   }
 
-  warn(message: string, fields: Readonly<Record<string, string | number>>): void {
+  warnRateLimited(message: string, fields: Readonly<Record<string, string | number>>): void {
     const nowMs = this.clock.monotonicMs();
     if (nowMs - (this.#lastWarningMs.get(message) ?? Number.NEGATIVE_INFINITY) < warnIntervalMs) return;
     this.#lastWarningMs.set(message, nowMs);
@@ -67,7 +67,7 @@ export class SharedListenerState {
   #warnLimitExceeded(limit: LimitName, client: string): void {
     const action = limit.startsWith("maxConnections") ? "rejected a connection" : "reset a slow connection";
     const hint = limit.endsWith("PerClient") ? ", or add the client to --ingress-trusted-proxies if it is a proxy" : "";
-    this.warn(`${action} because ${flagByLimit[limit]} was reached; raise the limit${hint}`, {
+    this.warnRateLimited(`${action} because ${flagByLimit[limit]} was reached; raise the limit${hint}`, {
       client,
       limit: this.settings[limit],
     });

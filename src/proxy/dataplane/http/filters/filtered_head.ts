@@ -1,5 +1,5 @@
 import type { UpstreamRequestHead } from "../interfaces.ts";
-import { areValidFields, hostOf, isValidTarget, withoutFraming } from "../messages/fields.ts";
+import { areValidFields, hostOf, isValidTarget, withoutFramingFields } from "../messages/fields.ts";
 
 /**
  * Validates a request head (request line and headers) after filters have changed it. Returns undefined if the head is
@@ -7,7 +7,7 @@ import { areValidFields, hostOf, isValidTarget, withoutFraming } from "../messag
  * that value becomes the authority. Framing headers such as Content-Length are dropped.
  */
 export function validatedHead(head: UpstreamRequestHead): UpstreamRequestHead | undefined {
-  const headers = withoutFraming(head.headers);
+  const headers = withoutFramingFields(head.headers);
   // `withoutFramingFields` also removes Host. If it returned the same array, it removed nothing, so there is no Host
   // header to search for.
   const hostIndex =

@@ -89,7 +89,7 @@ const framingFields: ReadonlySet<string> = new Set([
   "upgrade",
 ]);
 
-export function withoutFraming(headers: Headers): Headers {
+export function withoutFramingFields(headers: Headers): Headers {
   let at = 0;
   while (at < headers.length && !framingFields.has(headers[at] ?? "")) at += 2;
   return at >= headers.length ? headers : headers.filter((_, at) => !framingFields.has(headers[at - (at % 2)] ?? ""));

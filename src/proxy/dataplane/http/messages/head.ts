@@ -89,7 +89,7 @@ function lowerName(name: string): string {
  * forwarding. `spellings` maps each lower-case header name to its original capitalization.
  */
 interface HeaderParseState {
-  length: string | undefined;
+  contentLength: string | undefined;
   isChunked: boolean;
   connection: string;
   upgrade: string | undefined;
@@ -129,9 +129,9 @@ function readHeaders(text: string, from: number, parseState: HeaderParseState): 
 function consumeSpecialHeader(name: string, value: string, parseState: HeaderParseState): boolean {
   switch (name) {
     case "content-length":
-      if (parseState.length !== undefined || parseContentLength(value) === undefined)
+      if (parseState.contentLength !== undefined || parseContentLength(value) === undefined)
         throw badMessage(`invalid Content-Length "${value}"`);
-      parseState.length = value;
+      parseState.contentLength = value;
       return true;
     case "transfer-encoding":
       if (parseState.isChunked || value.toLowerCase() !== "chunked")
@@ -165,7 +165,7 @@ function consumeSpecialHeader(name: string, value: string, parseState: HeaderPar
 }
 
 const newHeaderParseState = (): HeaderParseState => ({
-  length: undefined,
+  contentLength: undefined,
   isChunked: false,
   connection: "",
   upgrade: undefined,
@@ -193,7 +193,7 @@ function applyConnectionHeader(parseState: HeaderParseState, headers: string[], 
 const requestLine = /^([^ ]+) ([!-~\x80-\xff]+) HTTP\/1\.([01])\r\n/;
 const absoluteForm = /^https?:\/\/([^/?]+)(.*)$/i;
 /** Upgrade protocols to ignore, because the upgraded connection would carry HTTP requests that bypass routing. */
-const httpUpgrade = /(^|[\s,])(h2c?|http|tls)(?![\w-])/i;
+const ignoredUpgradePattern = /(^|[\s,])(h2c?|http|tls)(?![\w-])/i;
 
 /**
  * Parses a request head. `text` runs from the request line through the empty line, with one character per byte. Throws
@@ -220,7 +220,7 @@ export function parseRequestHead(text: string): RequestHead {
   authority ??= "";
   const host = hostOf(authority);
   if (host === undefined) throw badMessage(`invalid Host "${authority.slice(0, 100)}"`);
-  if (parseState.isChunked && (parseState.length !== undefined || isHttp10))
+  if (parseState.isChunked && (parseState.contentLength !== undefined || isHttp10))
     throw badMessage("Transfer-Encoding together with Content-Length or HTTP/1.0");
   const { headers, isKeepAlive, upgrade } = applyConnectionHeader(parseState, allHeaders, !isHttp10);
   return {
@@ -231,9 +231,9 @@ export function parseRequestHead(text: string): RequestHead {
     isHttp10,
     headers,
     spellings: parseState.spellings,
-    length: parseState.isChunked ? chunkedBody : Number(parseState.length ?? 0),
+    length: parseState.isChunked ? chunkedBody : Number(parseState.contentLength ?? 0),
     isKeepAlive,
-    upgrade: isHttp10 || httpUpgrade.test(upgrade ?? "") ? undefined : upgrade,
+    upgrade: isHttp10 || ignoredUpgradePattern.test(upgrade ?? "") ? undefined : upgrade,
     expectsContinue: parseState.expectsContinue && !isHttp10,
   };
 }
@@ -251,7 +251,7 @@ export function parseResponseHead(text: string, method: string): ResponseHead {
   const { spellings } = parseState;
   if (method === "HEAD" || status === 304) {
     // Forward Content-Length here, because it reports the length that a GET's body would have.
-    if (parseState.length !== undefined) headers.push("content-length", parseState.length);
+    if (parseState.contentLength !== undefined) headers.push("content-length", parseState.contentLength);
     return { status, headers, spellings, length: 0, isKeepAlive, upgrade };
   }
   if (status < 200 || status === 204) return { status, headers, spellings, length: 0, isKeepAlive, upgrade };
@@ -263,12 +263,12 @@ export function parseResponseHead(text: string, method: string): ResponseHead {
       headers,
       spellings,
       length: chunkedBody,
-      isKeepAlive: isKeepAlive && parseState.length === undefined,
+      isKeepAlive: isKeepAlive && parseState.contentLength === undefined,
       upgrade,
     };
-  if (parseState.length === undefined)
+  if (parseState.contentLength === undefined)
     return { status, headers, spellings, length: untilClose, isKeepAlive: false, upgrade };
-  return { status, headers, spellings, length: Number(parseState.length), isKeepAlive, upgrade };
+  return { status, headers, spellings, length: Number(parseState.contentLength), isKeepAlive, upgrade };
 }
 
 /** Parses the trailer lines after the last chunk. Throws BadMessage if they are invalid. */

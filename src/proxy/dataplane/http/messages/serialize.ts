@@ -10,19 +10,23 @@ export const noHeaderCasing: HeaderCasing = new Map();
  * Serializes headers. Each name is capitalized as in `senderCasing`, or else as in `fallbackCasing`. A name that is in
  * neither map is written in lower case.
  */
-export function headerLines(headers: Headers, spellings = noHeaderCasing, defaults = noHeaderCasing): string {
+export function headerLines(headers: Headers, senderCasing = noHeaderCasing, fallbackCasing = noHeaderCasing): string {
   let text = "";
   for (let at = 0; at < headers.length; at += 2) {
     const name = headers[at] ?? "";
-    text += `${spellings.get(name) ?? defaults.get(name) ?? name}: ${headers[at + 1]}\r\n`;
+    text += `${senderCasing.get(name) ?? fallbackCasing.get(name) ?? name}: ${headers[at + 1]}\r\n`;
   }
   return text;
 }
 
 /** Returns the Content-Length or Transfer-Encoding line, or "" if the body ends when the connection closes. */
-export function framingHeaderLine(length: number, spellings = noHeaderCasing, defaults = noHeaderCasing): string {
-  if (length === chunkedBody) return headerLines(["transfer-encoding", "chunked"], spellings, defaults);
-  return length >= 0 ? headerLines(["content-length", String(length)], spellings, defaults) : "";
+export function framingHeaderLine(
+  length: number,
+  senderCasing = noHeaderCasing,
+  fallbackCasing = noHeaderCasing,
+): string {
+  if (length === chunkedBody) return headerLines(["transfer-encoding", "chunked"], senderCasing, fallbackCasing);
+  return length >= 0 ? headerLines(["content-length", String(length)], senderCasing, fallbackCasing) : "";
 }
 
 /** Writes one chunk of a chunked body. Returns false if the write buffer is full. */

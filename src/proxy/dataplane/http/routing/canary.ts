@@ -27,12 +27,12 @@ export class Canary {
       return false;
     if (endpointFromAffinityCookie(this.backend, headers) !== undefined) return true;
     const { cookie, share } = this.#rule;
-    const byCookie = () => (cookie === undefined ? undefined : parseAlwaysOrNever(cookieValue(headers, cookie)));
-    return this.#byHeader(headers) ?? byCookie() ?? randomFraction() < share;
+    const decideByCookie = () => (cookie === undefined ? undefined : parseAlwaysOrNever(cookieValue(headers, cookie)));
+    return this.#decideByHeader(headers) ?? decideByCookie() ?? randomFraction() < share;
   }
 
   /** Whether the canary header selects the canary. Returns undefined if the next rule should decide. */
-  #byHeader(headers: Headers): boolean | undefined {
+  #decideByHeader(headers: Headers): boolean | undefined {
     const { header } = this.#rule;
     const value = header && headerValue(headers, header.name);
     if (header === undefined || value === undefined) return undefined;

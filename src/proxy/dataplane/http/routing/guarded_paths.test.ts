@@ -35,7 +35,7 @@ const pathInterpreters: Readonly<Record<string, (path: string) => string>> = {
   secondProxy: (path) => posix.normalize(percentDecoded(percentDecoded(path))),
 };
 
-test("if a request is served without access control, no common server interprets its path as a guarded path", () => {
+test("a request skips access control only if no common backend would read its path as a guarded path", () => {
   const guard = [{ type: "sources", allowed: [] }] as const;
   const route = (value: string, isGuarded: boolean): HttpRoute => ({
     key: value,
@@ -135,7 +135,7 @@ test("access control applies over plain HTTP even if the guarded route redirects
   expect([await statusOf("/admin"), await statusOf("/admin/../x")]).toEqual([308, 401]);
 });
 
-test("an ImplementationSpecific path guards every path that starts with its text", async () => {
+test("a password on an ImplementationSpecific path protects every path with that string prefix", async () => {
   await fixture.apply(
     ingressAt("/"),
     ingressAt("/wp-login", basicAuth, "ImplementationSpecific"),

@@ -12,7 +12,7 @@ import {
   type TestIngressOptions,
 } from "../../../../ingress/objects.test_support.ts";
 import type { EndpointSlice } from "../../../../kinds/discovery/endpoint_slice.ts";
-import { checkHttp } from "../../control/http_validation.ts";
+import { validateHttpState } from "../../control/http_validation.ts";
 import { address, HttpFixture } from "../ingress_proxy.test_support.ts";
 
 export interface TestRequest {
@@ -89,7 +89,7 @@ export class IngressFixture {
       listeners: [{ port: 80, address, tls: false, hosts: httpHosts }],
       certificates: [],
     });
-    const state = checkHttp(JSON.parse(stateJson), "state");
+    const state = validateHttpState(JSON.parse(stateJson), "state");
     await this.#httpFixture.ingressProxy.apply({
       ...state,
       listeners: state.listeners.map((listener) => ({ ...listener, port: 0 })),

@@ -66,10 +66,10 @@ export class ClientTrustTable {
     const verifiers = [...new Set(filters.map((filter) => this.#verifierOf(filter, previous)))];
     // A failed handshake blocks the client from all routes of the host. So the handshake requires a certificate only if
     // every route asks for that (`inHandshake`) and all routes use the same CA.
-    const isRequired =
+    const isRequiredInHandshake =
       verifiers.length === 1 &&
       filtersByRoute.every((routeFilters) => routeFilters.some(({ inHandshake }) => inHandshake));
-    const requiredCa = isRequired ? filters.find(({ inHandshake }) => inHandshake) : undefined;
+    const requiredCa = isRequiredInHandshake ? filters.find(({ inHandshake }) => inHandshake) : undefined;
     const trustKey = `${verifiers.map(({ verifier }) => verifier.id)} ${requiredCa?.depth}`;
     const trust =
       this.#trustsByKey.get(trustKey) ??

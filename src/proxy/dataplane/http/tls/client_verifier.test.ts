@@ -154,7 +154,7 @@ test.each([
   ["rsa:2048", ["-md", "sha224"]],
   ["ed25519", []],
 ])("a CA can sign with %s %j", (type, options) => {
-  pki.issueWithOptions("other", undefined, "-newkey", type);
+  pki.issueCa("other", undefined, "-newkey", type);
   issue("leaf", "/CN=leaf", "other");
   expectVerdict(true, ["leaf"], ["other"], pki.revocationList("other", [], ...options));
 });
@@ -167,13 +167,13 @@ test.each([
   [false, "rsa:2048", ["-newkey", "ed25519", "-sha1", "-sigopt", "rsa_padding_mode:pss"]],
   [true, "rsa:2048", ["-newkey", "ed25519", "-sigopt", "rsa_padding_mode:pss", "-sigopt", "rsa_pss_saltlen:max"]],
 ])("validity is %p if a CA with a %s key issues a certificate with %j", (isValid, type, options) => {
-  pki.issueWithOptions("other", undefined, "-newkey", type);
-  pki.issueWithOptions("leaf", "other", ...options);
+  pki.issueCa("other", undefined, "-newkey", type);
+  pki.issueCa("leaf", "other", ...options);
   expectVerdict(isValid, ["leaf"], ["other"]);
 });
 
 test("a root's own signature may use SHA-1", () => {
-  pki.issueWithOptions("other", undefined, "-newkey", "rsa:2048", "-sha1");
+  pki.issueCa("other", undefined, "-newkey", "rsa:2048", "-sha1");
   issue("leaf", "/CN=leaf", "other");
   expectVerdict(true, ["leaf"], ["other"]);
 });

@@ -95,17 +95,26 @@ function namesOf({ subject, extensions }: CertificateFields, isLeaf: boolean): D
  * supported.
  */
 function isWithin({ tag, bytes, text, host }: GeneralName, constraint: GeneralName): boolean | undefined {
-  const suffix = constraint.text;
-  const matchesHost = host === undefined ? undefined : suffix.startsWith(".") ? host.endsWith(suffix) : host === suffix;
+  const constraintText = constraint.text;
+  const matchesHost =
+    host === undefined
+      ? undefined
+      : constraintText.startsWith(".")
+        ? host.endsWith(constraintText)
+        : host === constraintText;
   switch (tag) {
     case nameTags.dns:
-      return suffix === "" || matchesHost || (text.endsWith(suffix) && text.at(-suffix.length - 1) === ".");
+      return (
+        constraintText === "" ||
+        matchesHost ||
+        (text.endsWith(constraintText) && text.at(-constraintText.length - 1) === ".")
+      );
     case nameTags.email:
-      return suffix.includes("@") ? text === suffix : matchesHost;
+      return constraintText.includes("@") ? text === constraintText : matchesHost;
     case nameTags.uri:
       return matchesHost;
     case nameTags.directory:
-      return text.startsWith(suffix);
+      return text.startsWith(constraintText);
     case nameTags.ip: {
       // The constraint is an address followed by its mask.
       const { length } = bytes;

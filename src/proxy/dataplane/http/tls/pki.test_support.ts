@@ -56,7 +56,7 @@ export class TestPki {
    * Like `issue`, but always creates a CA certificate. `options` are passed to `openssl req` to choose the key type and
    * the signature algorithm.
    */
-  issueWithOptions(name: string, issuer: string | undefined, ...options: string[]): void {
+  issueCa(name: string, issuer: string | undefined, ...options: string[]): void {
     const signer = issuer === undefined ? [] : ["-CA", `${issuer}.crt`, "-CAkey", `${issuer}.key`];
     const files = ["-nodes", "-keyout", `${name}.key`, "-out", `${name}.crt`, "-config", "openssl.cnf"];
     this.openssl("req", "-x509", "-subj", `/CN=${name}`, "-addext", caExtension, ...signer, ...files, ...options);

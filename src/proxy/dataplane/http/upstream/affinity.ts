@@ -57,8 +57,8 @@ function formatSetCookie(
   if (domain !== undefined) parts.push(`Domain=${domain}`);
   if (cookie.secure || client.publicListener.isSecure) parts.push("Secure");
   parts.push("HttpOnly");
-  const isConditional = sameSite === "None" && cookie.conditionalSameSiteNone === true;
-  const omitsSameSite = isConditional && rejectsSameSiteNone(headerValue(request.headers, "user-agent") ?? "");
+  const dependsOnUserAgent = sameSite === "None" && cookie.conditionalSameSiteNone === true;
+  const omitsSameSite = dependsOnUserAgent && rejectsSameSiteNone(headerValue(request.headers, "user-agent") ?? "");
   if (sameSite !== undefined && !omitsSameSite) parts.push(`SameSite=${sameSite}`);
   return parts.join("; ");
 }

@@ -90,12 +90,12 @@ export class Http1BackendConnection implements StreamEvents, UpstreamRequest, Bo
     const lines = (headers: Headers) => headerLines(headers, headerCasing, defaultHeaderCasing);
     const host = `${headerCasing.get("host") ?? "Host"}: ${head.authority}\r\n`;
     const upgrade = head.upgrade === undefined ? "" : lines(["connection", "upgrade", "upgrade", head.upgrade]);
-    const length =
+    const framingLine =
       head.length !== 0 || bodyMethods.has(head.method)
         ? framingHeaderLine(head.length, headerCasing, defaultHeaderCasing)
         : "";
     this.wire.writeText(
-      `${head.method} ${head.target} HTTP/1.1\r\n${host}${lines(head.headers)}${upgrade}${length}\r\n`,
+      `${head.method} ${head.target} HTTP/1.1\r\n${host}${lines(head.headers)}${upgrade}${framingLine}\r\n`,
     );
     return this;
   }

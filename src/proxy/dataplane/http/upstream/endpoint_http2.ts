@@ -14,7 +14,7 @@ import {
   type Headers,
   parseContentLength,
   trimmedValue,
-  withoutFraming,
+  withoutFramingFields,
 } from "../messages/fields.ts";
 import { chunkedBody, noBody } from "../messages/head.ts";
 import { maxHeadBytes } from "../messages/head_reader.ts";
@@ -73,16 +73,16 @@ export class Http2BackendConnection implements Http2ConnectionOwner {
   }
 
   /** Called if the backend opens a stream, which only clients may do. */
-  opened(): StreamOwner {
+  onStreamOpened(): StreamOwner {
     throw new Error("a server opened a stream");
   }
 
   /** Called when the connection's capacity for new streams changes. */
-  changed(): void {
+  onCapacityChanged(): void {
     if (!this.http2.acceptsStreams) this.#onUnusable(this);
   }
 
-  ended(): void {
+  onClosed(): void {
     this.#onUnusable(this);
   }
 }
@@ -137,7 +137,7 @@ class Http2UpstreamRequest implements StreamOwner, UpstreamRequest {
     if (this.#isFinished) return;
     if (this.#hasResponse) {
       if (!isEnd || list === oversizedHeaders || !areValidHttp2Fields(list, 0)) this.#fail("invalid trailers");
-      else this.#end(withoutFraming(list));
+      else this.#end(withoutFramingFields(list));
       return;
     }
     const response = readHttp2Response(list, this.#method, isEnd);
@@ -233,7 +233,7 @@ function readHttp2Response(list: HeaderList, method: string, isEnd: boolean): Ht
     contentLength = parseContentLength(list[at + 1] ?? "");
     if (contentLength === undefined) return undefined;
   }
-  const headers = withoutFraming(list.slice(2).map((text) => trimmedValue(text)));
+  const headers = withoutFramingFields(list.slice(2).map((text) => trimmedValue(text)));
   if (method === "HEAD" || status === 304)
     return {
       status,

@@ -58,7 +58,7 @@ function roundTrip(port: number): Promise<string> {
   });
 }
 
-test("both threads share one connection limit", async () => {
+test("the main thread and the relay thread share one connection limit", async () => {
   const budget = new SharedBudget(3);
   const { relays } = await startRelayThread(undefined, budget);
   const { port } = await relays.open(bindAddress, targets(startEchoServer().endpoint));

@@ -1,11 +1,11 @@
 import { expect, test } from "bun:test";
-import { emptyFileForm, positionOf, rebaseForm, requestOf, uploadedFile, withFiles } from "./file_form.ts";
+import { emptyFileForm, positionOf, rebaseForm, requestOf, toRequestFile, withFiles } from "./file_form.ts";
 
 test("an uploaded file keeps its exact bytes, and replaces an existing file with the same name", () => {
-  const script = uploadedFile("a.sh", Buffer.from("#!/bin/sh\r\n"));
+  const script = toRequestFile("a.sh", Buffer.from("#!/bin/sh\r\n"));
   expect(script).toEqual({ path: "a.sh", text: "#!/bin/sh\r\n", isExecutable: true });
-  expect(uploadedFile("a.png", Uint8Array.of(0xff, 1)).base64).toBe("/wE=");
-  const compose = uploadedFile("compose.yaml", Buffer.from("\uFEFFservices:"));
+  expect(toRequestFile("a.png", Uint8Array.of(0xff, 1)).base64).toBe("/wE=");
+  const compose = toRequestFile("compose.yaml", Buffer.from("\uFEFFservices:"));
   // The entry with the empty path is text that the user pasted. Because it contains "services:", it is treated as
   // compose.yaml, so the uploaded compose.yaml replaces it.
   expect(withFiles([{ path: "", text: "services:" }, script], [compose])).toEqual([compose, script]);

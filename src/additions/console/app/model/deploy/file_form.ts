@@ -53,7 +53,7 @@ const isBlank = ({ path, text = "" }: RequestFile) => path === "" && text.trim()
  * Converts an upload, keeping its exact bytes, including a byte order mark and CRLF. A browser cannot see a file's
  * mode, so a file that starts with "#!" is marked executable.
  */
-export function uploadedFile(path: string, bytes: Uint8Array): RequestFile {
+export function toRequestFile(path: string, bytes: Uint8Array): RequestFile {
   const isExecutable = bytes[0] === 0x23 && bytes[1] === 0x21;
   try {
     if (!bytes.includes(0))

@@ -28,7 +28,7 @@ export const emptyImageForm: ImageForm = {
   sizeGi: "10",
 };
 
-export type ImageErrors = Partial<Record<keyof ImageForm, string>>;
+export type ImageFormErrors = Partial<Record<keyof ImageForm, string>>;
 
 export const isSensitiveVariableName = (name: string) => /PASS|SECRET|TOKEN|KEY|AUTH|CREDENTIAL|_PWD?$|DSN/i.test(name);
 
@@ -53,7 +53,7 @@ function parseEnvironment(text: string): { readonly values: Map<string, string>;
   return { values };
 }
 
-export function imageFormErrors(form: ImageForm): ImageErrors {
+export function imageFormErrors(form: ImageForm): ImageFormErrors {
   const [image, port, domain, mountPath] = [
     form.image.trim(),
     form.port.trim(),
@@ -62,7 +62,7 @@ export function imageFormErrors(form: ImageForm): ImageErrors {
   ];
   const { badLine } = parseEnvironment(form.environment);
   const domainProblem = domain && hostnameProblem(domain.toLowerCase());
-  const errors: ImageErrors = {};
+  const errors: ImageFormErrors = {};
   if (!/^[\w][\w./:@-]*$/.test(image) || image.includes("://")) errors.image = "Enter an image, such as nginx:1.27.";
   else if (!/^[a-z]([a-z0-9-]{0,56}[a-z0-9])?$/.test(appNameOf(form)))
     errors.name = "Use at most 58 lower-case letters, digits and hyphens, and start with a letter.";

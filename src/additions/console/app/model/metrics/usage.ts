@@ -1,12 +1,12 @@
 /** Resource usage of pods and nodes, from metrics.k8s.io. */
 import { integerValue, milliValue, parseQuantity } from "../../../../../kinds/machinery/quantity.ts";
 
-export interface UsageOfPod {
+export interface PodUsageSample {
   readonly metadata: { readonly name: string; readonly namespace: string };
   readonly containers: readonly { readonly usage: { readonly cpu: string; readonly memory: string } }[];
 }
 
-export interface UsageOfNode {
+export interface NodeUsageSample {
   readonly metadata: { readonly name: string };
   readonly usage: { readonly cpu: string; readonly memory: string };
 }

@@ -39,7 +39,7 @@ export interface Variable {
    * Set if this `env` variable hides an `envFrom` variable of the same name. Refers to the Secret or ConfigMap that the
    * hidden variable comes from.
    */
-  readonly overrides?: ConfigRef | undefined;
+  readonly overriddenSource?: ConfigRef | undefined;
 }
 
 export interface VariableEdit extends Pick<Variable, "name" | "kind" | "entry"> {
@@ -111,8 +111,8 @@ export function variablesOf(
     return { name, kind: "plain", value: value.replaceAll("$$", "$"), entry };
   });
   const variablesWithOverrides = envVariables.map((variable) => {
-    const overrides = envFromVariables.findLast(({ name }) => name === variable.name)?.source;
-    return overrides ? { ...variable, overrides } : variable;
+    const overriddenSource = envFromVariables.findLast(({ name }) => name === variable.name)?.source;
+    return overriddenSource ? { ...variable, overriddenSource } : variable;
   });
   const byName = new Map([...envFromVariables, ...variablesWithOverrides].map((variable) => [variable.name, variable]));
   return [...byName.values()].sort((a, b) => (a.name < b.name ? -1 : 1));

@@ -59,7 +59,7 @@ describe("environment", () => {
     ]);
   });
 
-  test("edited values are stored in a new Secret or ConfigMap, and a variable that overrides envFrom is put first in env", () => {
+  test("edited values go into a new Secret or ConfigMap, and an override of an envFrom variable is listed first in env", () => {
     const { objects, patch } = plan(
       edit({ name: "PASSWORD", kind: "Secret", entry: password, value: "pé" }),
       edit({ name: "HOST", kind: "ConfigMap", value: "b" }),
@@ -146,13 +146,13 @@ describe("workload", () => {
       containers: [{ name: "db", volumeMounts: [{ name: "a", mountPath: "/a" }] }],
       volumes: [{ name: "a", persistentVolumeClaim: { claimName: "a" } }],
     };
-    const countShared = (type: string, maxSurge: string) =>
+    const sharedVolumeCount = (type: string, maxSurge: string) =>
       volumesSharedDuringRollout({ spec: { template: { spec }, strategy: { type, rollingUpdate: { maxSurge } } } })
         .length;
     expect([
-      countShared("RollingUpdate", "25%"),
-      countShared("RollingUpdate", "0%"),
-      countShared("Recreate", "1"),
+      sharedVolumeCount("RollingUpdate", "25%"),
+      sharedVolumeCount("RollingUpdate", "0%"),
+      sharedVolumeCount("Recreate", "1"),
     ]).toEqual([1, 0, 0]);
   });
 });

@@ -33,7 +33,7 @@ export interface Workload extends Scalable {
  * Whether the console can edit the containers of this kind. It cannot for a Job, a ReplicaSet or a single Pod, because
  * the running pods would not pick up the change.
  */
-export const isEditable = (typeName: string) =>
+export const hasEditableContainers = (typeName: string) =>
   ["deployment", "statefulset", "daemonset", "cronjob"].includes(typeName);
 
 export const containersOf = ({ containers, initContainers = [] }: ReadonlyPodSpec) => [
@@ -150,7 +150,7 @@ export function volumesSharedDuringRollout(workload: Workload): string[] {
   return startsNewPodFirst && replicas === 1 ? sharedVolumeDescriptions(workload) : [];
 }
 
-export const recreateStrategy = { strategy: { type: "Recreate", rollingUpdate: null } };
+export const recreateStrategyPatch = { strategy: { type: "Recreate", rollingUpdate: null } };
 
 /** Returns when a change to the pod template would take effect. */
 export function rolloutTimingOf({ spec }: Workload): "now" | "nextStart" | "paused" | "onDelete" {

@@ -7,12 +7,12 @@ import type { PersistentVolumeClaim } from "../../../../../kinds/core/persistent
 import type { Observed } from "../../../../../kinds/kind.ts";
 import { historyPath } from "../../../../wherry_api/cluster/event_history.ts";
 import { AppStatus } from "../../components.tsx";
-import { linkTo, useLive, usePolled } from "../../hooks.ts";
+import { linkTo, useLiveObjects, usePolled } from "../../hooks.ts";
 import { observationOf } from "../../model/observation.ts";
 import { originOf } from "../../model/origins.ts";
 import { pathOf } from "../../model/paths.ts";
 import { linkToProject, projectOf } from "../../model/projects.ts";
-import { controllerRevisionsOf, revisionsOf } from "../../model/revisions.ts";
+import { controllerRevisionsOf, deploymentRevisionsOf } from "../../model/revisions.ts";
 import { useOrigins } from "../../origins.ts";
 import { strings } from "../../strings.ts";
 import { Empty, Icon, PageHeader, Tabs } from "../../ui/index.ts";
@@ -27,17 +27,17 @@ export function AppPage({
   nowMs,
   routeParams: [namespace = "", typeName = "", name = "", tabName],
 }: ViewProps) {
-  const events = useLive<Observed<Event>>(pathOf("v1", "events", namespace));
-  const nodes = useLive<Observed<Node>>(pathOf("v1", "nodes", undefined));
-  const claims = useLive<Observed<PersistentVolumeClaim>>(pathOf("v1", "persistentvolumeclaims", namespace));
-  const volumes = useLive<Observed<PersistentVolume>>(pathOf("v1", "persistentvolumes", undefined));
+  const events = useLiveObjects<Observed<Event>>(pathOf("v1", "events", namespace));
+  const nodes = useLiveObjects<Observed<Node>>(pathOf("v1", "nodes", undefined));
+  const claims = useLiveObjects<Observed<PersistentVolumeClaim>>(pathOf("v1", "persistentvolumeclaims", namespace));
+  const volumes = useLiveObjects<Observed<PersistentVolume>>(pathOf("v1", "persistentvolumes", undefined));
   const history = usePolled<{ readonly items: readonly Observed<Event>[] }>(
     `${historyPath}?namespace=${encodeURIComponent(namespace)}`,
     30_000,
   );
   const origins = useOrigins(namespace);
   const usesControllerRevisions = typeName === "statefulset" || typeName === "daemonset";
-  const controllerRevisions = useLive<Observed<ControllerRevision>>(
+  const controllerRevisions = useLiveObjects<Observed<ControllerRevision>>(
     usesControllerRevisions ? pathOf("apps/v1", "controllerrevisions", namespace) : undefined,
   );
   const app = cluster.apps.find((one) => one.namespace === namespace && one.typeName === typeName && one.name === name);
@@ -45,7 +45,9 @@ export function AppPage({
   const uid = app?.uid ?? "";
   const revisions = useMemo(
     () =>
-      usesControllerRevisions ? controllerRevisionsOf(controllerRevisions.items, uid) : revisionsOf(replicaSets, uid),
+      usesControllerRevisions
+        ? controllerRevisionsOf(controllerRevisions.items, uid)
+        : deploymentRevisionsOf(replicaSets, uid),
     [controllerRevisions.items, replicaSets, uid],
   );
   // Wherry keeps a history of Events, and adds an entry whenever the app is changed. That history cannot be watched, so

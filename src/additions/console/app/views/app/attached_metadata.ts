@@ -1,4 +1,4 @@
-import { useLive } from "../../hooks.ts";
+import { useLiveObjects } from "../../hooks.ts";
 import type { App } from "../../model/apps.ts";
 import { type AttachedResource, attachedResourcesOf } from "../../model/attached_resources.ts";
 import type { ManagedObject } from "../../model/changes.ts";
@@ -16,8 +16,8 @@ export function useAttachedResources(app: App): AttachedResourceStatus[] {
   const pathIfUsed = (plural: string) =>
     resources.some((one) => one.plural === plural) ? pathOf("v1", plural, app.namespace) : undefined;
   const lists = {
-    configmaps: useLive<Pick<ManagedObject, "metadata">>(pathIfUsed("configmaps"), "metadata"),
-    secrets: useLive<Pick<ManagedObject, "metadata">>(pathIfUsed("secrets"), "metadata"),
+    configmaps: useLiveObjects<Pick<ManagedObject, "metadata">>(pathIfUsed("configmaps"), "metadata"),
+    secrets: useLiveObjects<Pick<ManagedObject, "metadata">>(pathIfUsed("secrets"), "metadata"),
   };
   return resources.map((one) => {
     const list = one.plural === "configmaps" || one.plural === "secrets" ? lists[one.plural] : undefined;

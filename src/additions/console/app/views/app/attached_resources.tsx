@@ -32,7 +32,7 @@ export function AttachedResources({ app, claims }: Pick<AppTabProps, "app" | "cl
                 )}{" "}
                 <span class="quiet">{resource.kind}</span>
               </td>
-              <td data-name={texts.usedAs}>{resource.uses.map(texts.use).join(", ")}</td>
+              <td data-name={texts.usedAs}>{resource.uses.map(texts.describeUsage).join(", ")}</td>
               <td data-name={strings.app.status}>{stateOf(resource) || null}</td>
             </tr>
           ))}

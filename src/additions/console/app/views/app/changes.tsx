@@ -21,12 +21,12 @@ export function Changes({ app, events, nowMs }: Pick<AppTabProps, "app" | "event
       <table class="changes">
         <TableHead names={[texts.object, texts.changedBy, texts.changedFields, strings.apps.age]} />
         <tbody>
-          {changes.map(({ object, author, isAuthorUser, at, fields }) => (
+          {changes.map(({ object, author, isUserKnown, at, fields }) => (
             <tr key={`${object}${author}${at}${fields[0]}`}>
               <td>{object}</td>
               <td data-name={texts.changedBy}>
-                <span class={isAuthorUser ? undefined : "quiet"}>
-                  <Icon name={isAuthorUser ? "user" : "terminal"} /> {author}
+                <span class={isUserKnown ? undefined : "quiet"}>
+                  <Icon name={isUserKnown ? "user" : "terminal"} /> {author}
                 </span>
               </td>
               <td data-name={texts.changedFields}>

@@ -34,7 +34,7 @@ export function AddNode({ members, nowMs }: ViewProps) {
   const raftMembers = members.value?.members ?? [];
   // A server or an agent is ready if its Node is Ready. A witness only votes in Raft and has no Node, so it is ready if
   // it is connected.
-  const hosts = new Map([
+  const isReadyByHost = new Map([
     ...raftMembers.map(({ name, role, connected }) => [name, role === "witness" && connected] as const),
     ...nodes.items.map((node) => [node.metadata.name, isNodeReady(node)] as const),
   ]);
@@ -43,7 +43,7 @@ export function AddNode({ members, nowMs }: ViewProps) {
     void run(async () => {
       const body = JSON.stringify({ ttlSeconds, role, description: text.tokenDescription });
       const { token } = await fetchJson<{ readonly token: string }>("/wherry/v1/tokens", { method: "POST", body });
-      setCreatedToken({ role, token, existingHosts: new Set(hosts.keys()) });
+      setCreatedToken({ role, token, existingHosts: new Set(isReadyByHost.keys()) });
       secrets.refresh();
     });
   };
@@ -82,7 +82,11 @@ export function AddNode({ members, nowMs }: ViewProps) {
         </form>
       </Card>
       {createdToken && (
-        <JoinInstructions {...createdToken} server={serverUrl(members.value, location.origin)} hosts={hosts} />
+        <JoinInstructions
+          {...createdToken}
+          server={serverUrl(members.value, location.origin)}
+          isReadyByHost={isReadyByHost}
+        />
       )}
       <Card title={strings.tokens.title}>
         <Failure failure={secrets.failure} />
@@ -94,11 +98,11 @@ export function AddNode({ members, nowMs }: ViewProps) {
 
 interface JoinInstructionsProps extends CreatedToken {
   readonly server: string;
-  readonly hosts: ReadonlyMap<string, boolean>;
+  readonly isReadyByHost: ReadonlyMap<string, boolean>;
 }
 
-function JoinInstructions({ role, token, existingHosts, server, hosts }: JoinInstructionsProps) {
-  const newHosts = [...hosts].filter(([name]) => !existingHosts.has(name));
+function JoinInstructions({ role, token, existingHosts, server, isReadyByHost }: JoinInstructionsProps) {
+  const newHosts = [...isReadyByHost].filter(([name]) => !existingHosts.has(name));
   const systemdUnit = role === "witness" ? "wherry-witness" : "wherry";
   return (
     <Card title={text.joinTitle}>
@@ -127,36 +131,46 @@ interface TokensProps {
 }
 
 function Tokens({ tokens, onRevoked, nowMs }: TokensProps) {
-  const texts = strings.tokens;
+  const tokenStrings = strings.tokens;
   const { run, isBusy, failure } = useAction();
   const revoke = async (id: string) => {
-    if (!(await confirmAction({ title: texts.revokeTitle(id), text: texts.revokeText, confirmLabel: texts.revoke })))
+    if (
+      !(await confirmAction({
+        title: tokenStrings.revokeTitle(id),
+        text: tokenStrings.revokeText,
+        confirmLabel: tokenStrings.revoke,
+      }))
+    )
       return;
     const path = `${secretsPath}/bootstrap-token-${encodeURIComponent(id)}`;
     if (await run(() => fetchApi(path, { method: "DELETE" }))) onRevoked(id);
   };
   const expiryText = (time: string) => {
     const remainingMs = Date.parse(time) - nowMs;
-    return time === "" ? texts.never : remainingMs > 0 ? texts.expiresIn(humanDuration(remainingMs)) : texts.expired;
+    return time === ""
+      ? tokenStrings.never
+      : remainingMs > 0
+        ? tokenStrings.expiresIn(humanDuration(remainingMs))
+        : tokenStrings.expired;
   };
-  if (tokens.length === 0) return <p class="quiet">{texts.none}</p>;
-  const [, roleHeader, expiresHeader, descriptionHeader] = texts.columns;
+  if (tokens.length === 0) return <p class="quiet">{tokenStrings.none}</p>;
+  const [, roleHeader, expiresHeader, descriptionHeader] = tokenStrings.columns;
   return (
     <>
       <table>
-        <TableHead names={texts.columns} />
+        <TableHead names={tokenStrings.columns} />
         <tbody>
           {tokens.map((token) => (
             <tr key={token.id}>
               <td class="mono">{token.id}</td>
               <td data-name={roleHeader}>
-                {token.roles.length === roles.length ? texts.anyRole : token.roles.join(", ")}
+                {token.roles.length === roles.length ? tokenStrings.anyRole : token.roles.join(", ")}
               </td>
               <td data-name={expiresHeader}>{expiryText(token.expiresAt)}</td>
               <td data-name={descriptionHeader}>{token.description}</td>
               <td class="number">
                 <button type="button" class="danger" disabled={isBusy} onClick={() => revoke(token.id)}>
-                  {texts.revoke}
+                  {tokenStrings.revoke}
                 </button>
               </td>
             </tr>

@@ -1,10 +1,10 @@
 import type { Node } from "../../../../../kinds/core/node.ts";
 import type { Observed } from "../../../../../kinds/kind.ts";
 import { wherryVersionFromKubeletVersion } from "../../../../../lib/version.ts";
-import { useLive } from "../../hooks.ts";
+import { useLiveObjects } from "../../hooks.ts";
 import { pathOf } from "../../model/paths.ts";
 
-export const useNodes = () => useLive<Observed<Node>>(pathOf("v1", "nodes", undefined));
+export const useNodes = () => useLiveObjects<Observed<Node>>(pathOf("v1", "nodes", undefined));
 
 export const isNodeReady = ({ status }: Observed<Node>) =>
   status.conditions?.find(({ type }) => type === "Ready")?.status === "True";

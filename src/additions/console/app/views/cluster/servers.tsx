@@ -12,7 +12,7 @@ import { linkTo, type Polled, usePolled } from "../../hooks.ts";
 import type { App } from "../../model/apps.ts";
 import type { Members } from "../../model/members.ts";
 import { replicationLagOf } from "../../model/metrics/forecast.ts";
-import { cpuText, type UsageOfNode, usageOf } from "../../model/metrics/usage.ts";
+import { cpuText, type NodeUsageSample, usageOf } from "../../model/metrics/usage.ts";
 import { strings } from "../../strings.ts";
 import { Badge, Icon, Notice, PageHeader } from "../../ui/index.ts";
 import { keyOfApp, Traffic } from "../traffic.tsx";
@@ -29,7 +29,10 @@ export function Servers({ cluster, members }: ServersProps) {
   const nodes = useNodes();
   const versions = distinctWherryVersions(nodes.items);
   const upgrade = usePolled<UpgradeOverview>(upgradePath, 10_000).value?.upgrade;
-  const metrics = usePolled<{ readonly items: readonly UsageOfNode[] }>("/apis/metrics.k8s.io/v1beta1/nodes", 10_000);
+  const metrics = usePolled<{ readonly items: readonly NodeUsageSample[] }>(
+    "/apis/metrics.k8s.io/v1beta1/nodes",
+    10_000,
+  );
   // The forecast response also has the data from which each server's replication lag is computed.
   const { value: forecast } = usePolled<Forecast>(legacyForecastPath, 10_000);
   const membersWithoutNode = members.value?.members.filter(

@@ -54,11 +54,11 @@ export async function uploadArchives(
   let node: string | undefined;
   for (const { file, sha256 } of archives) {
     // List the archives that were already uploaded, so that the server does not delete them.
-    const [size, keep] = [file.size, uploaded.map((one) => one.sha256)];
+    const [size, checksumsToKeep] = [file.size, uploaded.map((one) => one.sha256)];
     for (let offset = 0; offset < size; offset += chunkBytes) {
       onProgress((uploaded.length + offset / size) / archives.length);
       const data = await base64Of(file.slice(offset, offset + chunkBytes));
-      const body = JSON.stringify({ sha256, size, offset, node, keep, data });
+      const body = JSON.stringify({ sha256, size, offset, node, keep: checksumsToKeep, data });
       ({ node } = await fetchJson<{ readonly node: string }>(archivePath, { method: "PUT", body }));
     }
     uploaded.push({ sha256, size });

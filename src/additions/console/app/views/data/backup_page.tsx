@@ -8,7 +8,7 @@ import { timeOfBackup } from "../../model/backups.ts";
 import { Badge, Field, Icon, Notice, PageHeader } from "../../ui/index.ts";
 import { localTime } from "./backups.tsx";
 import { KeyPrompt } from "./keys.tsx";
-import { type BackupAccess, useQuery } from "./requests.ts";
+import { type BackupAccess, usePostQuery } from "./requests.ts";
 import { RestoreForm, type RestoreScope } from "./restore_form.tsx";
 import { strings } from "./strings.ts";
 
@@ -20,7 +20,7 @@ export function BackupPage({ backup }: { readonly backup: string }) {
   const [key, setKey] = useState<string>();
   const [namespace, setNamespace] = useState("");
   const access = { backup, key };
-  const { value, failure } = useQuery<BackupContentsSummary>("backups/contents", access);
+  const { value, failure } = usePostQuery<BackupContentsSummary>("backups/contents", access);
   const time = timeOfBackup(backup);
   return (
     <>
@@ -55,7 +55,7 @@ export function BackupPage({ backup }: { readonly backup: string }) {
 type SavedClaim = BackupContentsSummary["claims"][number];
 
 function NamespaceContents({ access, namespace }: { readonly access: BackupAccess; readonly namespace: string }) {
-  const { value, failure } = useQuery<BackupContentsSummary>("backups/contents", { ...access, namespace });
+  const { value, failure } = usePostQuery<BackupContentsSummary>("backups/contents", { ...access, namespace });
   const [browsedClaim, setBrowsedClaim] = useState<SavedClaim>();
   const [restoreScope, setRestoreScope] = useState<RestoreScope>();
   if (value === undefined)
@@ -120,7 +120,7 @@ interface FilesProps {
 function Files({ access, claim, restore }: FilesProps) {
   const [directory, setDirectory] = useState("");
   const request = { ...access, volume: claim.volume, path: directory || undefined };
-  const { value, failure } = useQuery<FileListing>("backups/files", request);
+  const { value, failure } = usePostQuery<FileListing>("backups/files", request);
   const entries = value?.entries.toSorted((a, b) => Number(b.type === "dir") - Number(a.type === "dir")) ?? [];
   const [visibleEntries, showMoreButton] = useShowMore(entries, 50);
   const parts = directory === "" ? [] : directory.split("/");

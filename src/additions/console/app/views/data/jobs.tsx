@@ -16,15 +16,15 @@ const dayMs = 86_400_000;
 
 /** Polls the jobs of the given kinds, newest first. Calls `onFinished` whenever a job stops running. */
 export function useJobs(kinds: readonly DataJob["kind"][], onFinished: () => void) {
-  const [everyMs, setEveryMs] = useState(10_000);
-  const { value, refresh } = usePolled<{ readonly items: readonly DataJob[] }>(`${dataPath}/jobs`, everyMs);
+  const [pollIntervalMs, setPollIntervalMs] = useState(10_000);
+  const { value, refresh } = usePolled<{ readonly items: readonly DataJob[] }>(`${dataPath}/jobs`, pollIntervalMs);
   const jobs = (value?.items ?? [])
     .filter(({ kind }) => kinds.includes(kind))
     .sort((a, b) => b.startedAt.localeCompare(a.startedAt));
   const isRunning = jobs.some(({ state }) => state === "running");
   const finishedIds = value && jobs.flatMap(({ id, state }) => (state === "running" ? [] : [id])).join();
   const [knownFinishedIds, setKnownFinishedIds] = useState(finishedIds);
-  useEffect(() => setEveryMs(isRunning ? 1000 : 10_000), [isRunning]);
+  useEffect(() => setPollIntervalMs(isRunning ? 1000 : 10_000), [isRunning]);
   useEffect(() => {
     if (knownFinishedIds !== undefined && finishedIds !== undefined && finishedIds !== knownFinishedIds) onFinished();
     setKnownFinishedIds(finishedIds);

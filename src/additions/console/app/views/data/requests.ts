@@ -15,7 +15,7 @@ interface Result<T> {
  * Fetches data with a POST request, because the request may contain a backup's decryption key, which must not be in a
  * URL. The result is empty until the response to the latest request arrives.
  */
-export function useQuery<T>(route: string, request: object): Result<T> {
+export function usePostQuery<T>(route: string, request: object): Result<T> {
   const body = JSON.stringify(request);
   const [result, setResult] = useState<Result<T> & { readonly body?: string }>({});
   useEffect(() => {

@@ -62,7 +62,7 @@ function ScheduleForm({ schedule: polled, hasLostBackups }: ScheduleFormProps) {
   const [bindMounts, setBindMounts] = useState<boolean>();
   // Whether the user agrees to continue although earlier backups are missing from the destination.
   const [acceptMissing, setAcceptMissing] = useState(false);
-  const [key, setKey] = useState<NewKey>();
+  const [newEncryptionKey, setNewEncryptionKey] = useState<NewKey>();
   const { run, isBusy, failure } = useAction();
   const inputProps = (name: keyof typeof values) => ({
     value: values[name],
@@ -71,7 +71,8 @@ function ScheduleForm({ schedule: polled, hasLostBackups }: ScheduleFormProps) {
       setValues((before) => ({ ...before, [name]: value })),
   });
   const isBucket = values.type === "bucket";
-  const hasKey = key === undefined ? scheduleAtOpen !== undefined : key.isSavedByUser;
+  const hasEncryptionKey =
+    newEncryptionKey === undefined ? scheduleAtOpen !== undefined : newEncryptionKey.isSavedByUser;
   const submitAndGoBack = async (request: () => Promise<unknown>) => {
     if (await run(request)) location.hash = backupsLink;
   };
@@ -83,7 +84,7 @@ function ScheduleForm({ schedule: polled, hasLostBackups }: ScheduleFormProps) {
       confirmLabel: text.save,
       buttonStyle: "primary",
     } as const;
-    if (!hasKey || (scheduleAtOpen !== undefined && !(await confirmAction(confirmation)))) return;
+    if (!hasEncryptionKey || (scheduleAtOpen !== undefined && !(await confirmAction(confirmation)))) return;
     await submitAndGoBack(async () =>
       sendDataRequest("PUT", "backups/schedule", buildSaveRequest(await readSchedule())),
     );
@@ -120,7 +121,7 @@ function ScheduleForm({ schedule: polled, hasLostBackups }: ScheduleFormProps) {
       schedule,
       retention,
       volumes: includeVolumesToSend,
-      recipient: key?.recipient,
+      recipient: newEncryptionKey?.recipient,
     };
   };
   const turnOff = async () => {
@@ -212,9 +213,9 @@ function ScheduleForm({ schedule: polled, hasLostBackups }: ScheduleFormProps) {
           {text.bindMounts}
         </Choice>
       </Card>
-      <KeyCard schedule={scheduleAtOpen} newKey={key} onChange={setKey} />
+      <KeyCard schedule={scheduleAtOpen} newKey={newEncryptionKey} onChange={setNewEncryptionKey} />
       <div class="buttons">
-        <button type="submit" class="primary" disabled={isBusy || !hasKey}>
+        <button type="submit" class="primary" disabled={isBusy || !hasEncryptionKey}>
           {text.save}
         </button>
         {scheduleAtOpen !== undefined && (
@@ -222,7 +223,7 @@ function ScheduleForm({ schedule: polled, hasLostBackups }: ScheduleFormProps) {
             {text.turnOff}
           </button>
         )}
-        {!hasKey && <span class="quiet">{strings.key.downloadFirst}</span>}
+        {!hasEncryptionKey && <span class="quiet">{strings.key.downloadFirst}</span>}
       </div>
       <Failure failure={failure} />
     </form>

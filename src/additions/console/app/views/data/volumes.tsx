@@ -3,7 +3,7 @@ import type { Observed } from "../../../../../kinds/kind.ts";
 import { formatBytes } from "../../../../../lib/byte_size.ts";
 import { type DataList, dataPath, type VolumeSummary } from "../../../../wherry_api/storage/data_api.ts";
 import { Failure, TableHead, useShowMore } from "../../components.tsx";
-import { linkTo, type Polled, useLive, usePolled } from "../../hooks.ts";
+import { linkTo, type Polled, useLiveObjects, usePolled } from "../../hooks.ts";
 import type { App } from "../../model/apps.ts";
 import { pathOf } from "../../model/paths.ts";
 import { backupRating, type Rating, replicaRating, usesVolume } from "../../model/volumes.ts";
@@ -19,7 +19,9 @@ export const useVolumes = (namespace = "") =>
 
 export function Volumes({ namespace, cluster, nowMs }: ViewProps) {
   const listing = useVolumes(namespace);
-  const claims = useLive<Observed<PersistentVolumeClaim>>(pathOf("v1", "persistentvolumeclaims", namespace)).items;
+  const claims = useLiveObjects<Observed<PersistentVolumeClaim>>(
+    pathOf("v1", "persistentvolumeclaims", namespace),
+  ).items;
   const appsOf = (volume: VolumeSummary) => cluster.apps.filter((app) => usesVolume(app, volume, claims));
   return (
     <>

@@ -4,8 +4,8 @@ import { Card } from "../../components.tsx";
 import {
   appNameOf,
   emptyImageForm,
-  type ImageErrors,
   type ImageForm,
+  type ImageFormErrors,
   imageFormErrors,
   objectsFromImageForm,
 } from "../../model/deploy/image_form.ts";
@@ -21,7 +21,7 @@ const manifestPath = "app.json";
 
 export function DeployImage({ namespace = "", nowMs }: ViewProps) {
   const [form, setForm] = useState<ImageForm>({ ...emptyImageForm, namespace });
-  const [errors, setErrors] = useState<ImageErrors>({});
+  const [errors, setErrors] = useState<ImageFormErrors>({});
   const [problems, setProblems] = useState<readonly string[]>([]);
   const [plan, setPlan] = useState<Plan>();
   const action = useAction();

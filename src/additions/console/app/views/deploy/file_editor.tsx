@@ -2,7 +2,7 @@ import type { RefObject, TargetedEvent } from "preact";
 import { useRef } from "preact/hooks";
 import { type Inspection, maxRequestBytes, type RequestFile } from "../../../../deploy/route/protocol.ts";
 import { Card, Failure } from "../../components.tsx";
-import { baseName, emptyFileForm, fileName, uploadedFile, withFiles } from "../../model/deploy/file_form.ts";
+import { baseName, emptyFileForm, fileName, toRequestFile, withFiles } from "../../model/deploy/file_form.ts";
 import { Field, Icon, Notice, useAction } from "../../ui/index.ts";
 import { tooLargeError } from "./deploy_api.ts";
 import { plainTextInputProps } from "./preview_button.tsx";
@@ -40,7 +40,7 @@ export function FileEditor({ files, selectedIndex, inspection, textarea, onChang
       if (filesToUpload.reduce((sum, { size }) => sum + size, 0) > maxRequestBytes) throw tooLargeError();
       addFiles(
         await Promise.all(
-          filesToUpload.map(async (one) => uploadedFile(pathOf(one), new Uint8Array(await one.arrayBuffer()))),
+          filesToUpload.map(async (one) => toRequestFile(pathOf(one), new Uint8Array(await one.arrayBuffer()))),
         ),
       );
     });

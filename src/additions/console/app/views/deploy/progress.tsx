@@ -37,7 +37,7 @@ export function Progress({
   onBack,
   wording = texts,
 }: ProgressProps) {
-  const isOk = hasRunSucceeded(events);
+  const hasSucceeded = hasRunSucceeded(events);
   const errors = errorsOf(events);
   const buildLog = events.flatMap((event) => (event.type === "build" ? event.text : [])).join("");
   // An "orphan" is an object that is no longer in the files but stays in the cluster, so it needs no change.
@@ -66,18 +66,18 @@ export function Progress({
   });
   return (
     <>
-      {isOk === undefined && (
+      {hasSucceeded === undefined && (
         <Notice tone={isRunning ? "info" : "warning"}>
           {isRunning ? wording.running : texts.connectionLost(remainingCount)}
         </Notice>
       )}
-      {isOk === true && (
+      {hasSucceeded === true && (
         <Result
           successText={wording.succeeded}
           unfinished={preview.project === undefined ? unfinishedWorkloads(objects, apps) : []}
         />
       )}
-      {(errors.length > 0 || isOk === false) && (
+      {(errors.length > 0 || hasSucceeded === false) && (
         <Notice tone="bad">
           <strong>{wording.failed}</strong>
           {errors.map((text) => (

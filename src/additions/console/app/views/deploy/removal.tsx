@@ -5,7 +5,7 @@
 import { useState } from "preact/hooks";
 import type { RemovalRequest } from "../../../../deploy/plan/plan.ts";
 import type { Preview } from "../../../../deploy/preview.ts";
-import { savedFilesSecretName, savedSettingsSecret } from "../../../../deploy/route/protocol.ts";
+import { savedFilesSecretName, savedSettingsSecretName } from "../../../../deploy/route/protocol.ts";
 import { linkTo } from "../../hooks.ts";
 import { confirmAction, Notice } from "../../ui/index.ts";
 import { confirmationFieldsOf, previewRemoval } from "./deploy_api.ts";
@@ -110,7 +110,7 @@ function RemovalEffects({
       <ul class="effects">
         <li>{texts.deletedObjects(objects.map(({ kind, name }) => `${kind} ${name}`))}</li>
         {objects.some(
-          ({ name }) => name.startsWith(savedFilesSecretName("")) || name.startsWith(savedSettingsSecret("")),
+          ({ name }) => name.startsWith(savedFilesSecretName("")) || name.startsWith(savedSettingsSecretName("")),
         ) && <li>{texts.savedFilesWarning}</li>}
         {domains.length > 0 && <li>{texts.lostAddresses(domains)}</li>}
         {kept.map(({ object, reason }) => (

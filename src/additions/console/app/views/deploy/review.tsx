@@ -48,7 +48,7 @@ const titleOf = ({ object }: Change) => `${object.kind} ${object.name}`;
 /** Shows a preview, and applies it if the user agrees. */
 export function Review({ request, preview, servicesToBuild = [], revertsClusterChanges, nowMs, onBack }: ReviewProps) {
   const [events, setEvents] = useState<readonly ApplyEvent[]>();
-  const [remaining, setRemaining] = useState<Preview>();
+  const [remainingChanges, setRemainingChanges] = useState<Preview>();
   const { run, isBusy, failure } = useAction();
   const topElement = useRef<HTMLDivElement>(null);
   // Move the keyboard focus to the top, because the button that was focused is no longer on the page.
@@ -80,7 +80,7 @@ export function Review({ request, preview, servicesToBuild = [], revertsClusterC
       // If the server reported no result, for example because it restarted, preview again to find out what is left to
       // apply.
       if (hasRunSucceeded(allEvents) === undefined)
-        setRemaining((await previewFiles(request).catch(() => undefined))?.preview);
+        setRemainingChanges((await previewFiles(request).catch(() => undefined))?.preview);
     });
     if (!hasStarted) setEvents(undefined);
   };
@@ -108,7 +108,7 @@ export function Review({ request, preview, servicesToBuild = [], revertsClusterC
         <Progress
           preview={preview}
           events={events}
-          remainingChanges={remaining}
+          remainingChanges={remainingChanges}
           isRunning={isBusy}
           nowMs={nowMs}
           onBack={onBack}

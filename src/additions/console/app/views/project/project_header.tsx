@@ -5,7 +5,7 @@ import { linkTo } from "../../hooks.ts";
 import { consoleActionsOf, resourceOf } from "../../model/actions.ts";
 import type { App, ClusterObjects } from "../../model/apps.ts";
 import { externalAddressesOf, type Project, projectOf, workloadRef } from "../../model/projects.ts";
-import { isAppStopped, isEditable, stopOrStartPatch } from "../../model/settings/workload.ts";
+import { hasEditableContainers, isAppStopped, stopOrStartPatch } from "../../model/settings/workload.ts";
 import { strings as sharedStrings } from "../../strings.ts";
 import { confirmAction, Icon, Notice, PageHeader, useAction } from "../../ui/index.ts";
 import { confirmHazards } from "../deploy/hazards.tsx";
@@ -50,7 +50,7 @@ export function ProjectHeader({ project, composeName, cronJobs, sources, savedFi
   const { run, isBusy, failure } = useAction();
   const [notes, setNotes] = useState<readonly string[]>([]);
   const [source] = sources;
-  const stoppableApps = apps.filter(({ typeName }) => isEditable(typeName));
+  const stoppableApps = apps.filter(({ typeName }) => hasEditableContainers(typeName));
   const isStopped = (app: App) => isAppStopped(app, cronJobs);
   const editLink = source ? linkTo("sources", source.name, "edit") : savedFiles?.editLink;
   const redeploy = async () => {

@@ -2,7 +2,7 @@ import type { PersistentVolumeClaim } from "../../../../../kinds/core/persistent
 import type { Observed } from "../../../../../kinds/kind.ts";
 import { composeProjectLabel } from "../../../../wherry_api/deploy/compose_label.ts";
 import { Card } from "../../components.tsx";
-import { linkTo, useLive } from "../../hooks.ts";
+import { linkTo, useLiveObjects } from "../../hooks.ts";
 import type { App } from "../../model/apps.ts";
 import { originOf } from "../../model/origins.ts";
 import { pathOf } from "../../model/paths.ts";
@@ -51,14 +51,14 @@ function ProjectView({ project, cluster, nowMs }: ProjectProps & Pick<ViewProps,
   // Each deploy stores a record of the objects that it applied. If a project's apps are grouped only by namespace or
   // label, they may belong to several records. Such a project has no single set of files to edit.
   const records = [...new Set(appOrigins.flatMap((origin) => origin.record ?? []))];
-  const [record, otherRecord] = records;
+  const [record, secondRecord] = records;
   const releasesOf = useReleases(namespace);
   const hasReleases = records.some((one) => releasesOf(one.id).length > 0);
-  const recordId = otherRecord ? undefined : record?.id;
+  const soleRecordId = secondRecord ? undefined : record?.id;
   const isCompose = project.origin === "compose";
   // Earlier Wherry versions stored no record, so their saved files must be looked up separately.
   const legacyFiles = useLegacyFilesId(project, origins.loaded && !isCompose && !record && sources.length === 0);
-  const savedFiles = useSavedFiles(isCompose ? project : (recordId ?? legacyFiles.id), sources.length === 0);
+  const savedFiles = useSavedFiles(isCompose ? project : (soleRecordId ?? legacyFiles.id), sources.length === 0);
   const isLoaded = origins.loaded && legacyFiles.loaded && savedFiles.loaded;
   const addresses = apps.flatMap((app) => app.addresses.filter(({ isInternal }) => !isInternal));
   const variables = sources.flatMap((source) => source.variables).concat(savedFiles.files?.variables ?? []);
@@ -66,7 +66,7 @@ function ProjectView({ project, cluster, nowMs }: ProjectProps & Pick<ViewProps,
     <>
       <ProjectHeader
         project={project}
-        composeName={isCompose ? (recordId?.name ?? project.name) : undefined}
+        composeName={isCompose ? (soleRecordId?.name ?? project.name) : undefined}
         cronJobs={cluster.objects.cronJobs}
         sources={sources}
         savedFiles={savedFiles.files}
@@ -139,7 +139,9 @@ function TabLinks({ title, apps, tab }: TabLinksProps) {
 
 function Volumes({ project: { namespace, name, apps }, nowMs }: ProjectProps) {
   const listing = useVolumes(namespace);
-  const claims = useLive<Observed<PersistentVolumeClaim>>(pathOf("v1", "persistentvolumeclaims", namespace)).items;
+  const claims = useLiveObjects<Observed<PersistentVolumeClaim>>(
+    pathOf("v1", "persistentvolumeclaims", namespace),
+  ).items;
   // Include all PVCs with the project's label, because the volume of a removed service still holds data.
   const projectClaims = claims.filter(({ metadata }) => metadata.labels?.[composeProjectLabel] === name);
   const volumes = listing.value?.items.filter(

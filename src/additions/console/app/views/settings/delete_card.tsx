@@ -17,7 +17,7 @@ export function DeleteCard({ app, managers }: { readonly app: App; readonly mana
   const remove = () =>
     confirmAndRemove({
       gitSource: managers.source,
-      helmRelease: managers.helm,
+      helmRelease: managers.helmRelease,
       subject: "app",
       name: app.name,
       request,

@@ -16,7 +16,7 @@ import {
 } from "../../../../wherry_api/networking/tls_annotation.ts";
 import { applyChange, fetchJson } from "../../api.ts";
 import { Card, Command, Failure, TableHead } from "../../components.tsx";
-import { useLive } from "../../hooks.ts";
+import { useLiveObjects } from "../../hooks.ts";
 import type { App } from "../../model/apps.ts";
 import { pathOf } from "../../model/paths.ts";
 import { type Domain, domainsOf, withoutDomain } from "../../model/settings/domains.ts";
@@ -39,8 +39,8 @@ const printCaCommand = wherryCommand(
 );
 
 export function DomainsTab({ app, cluster, nowMs }: AppTabProps) {
-  const events = useLive<Observed<Event>>(pathOf("v1", "events", app.namespace));
-  const secrets = useLive<Pick<App, "metadata">>(
+  const events = useLiveObjects<Observed<Event>>(pathOf("v1", "events", app.namespace));
+  const secrets = useLiveObjects<Pick<App, "metadata">>(
     `${pathOf("v1", "secrets", app.namespace)}?fieldSelector=${encodeURIComponent(tlsSecretSelector)}`,
     "metadata",
   );

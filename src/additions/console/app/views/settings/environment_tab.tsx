@@ -4,7 +4,7 @@ import type { App } from "../../model/apps.ts";
 import { attachedResourcesOf } from "../../model/attached_resources.ts";
 import { type ConfigRef, pluralOf } from "../../model/settings/entries.ts";
 import { planEnvironment, sourcesOf, type VariableEdit, variablesOf } from "../../model/settings/environment.ts";
-import { containersOf, isEditable } from "../../model/settings/workload.ts";
+import { containersOf, hasEditableContainers } from "../../model/settings/workload.ts";
 import { Notice, useAction } from "../../ui/index.ts";
 import type { AppTabProps } from "../app/tab_props.ts";
 import { useConfigObjects } from "./config_objects.ts";
@@ -58,7 +58,7 @@ function Environment({ app }: { readonly app: App }) {
   const overriddenNames = edits.filter(({ entry, isNew }) => entry === undefined && !isNew).map(({ name }) => name);
   return (
     <>
-      {isEditable(app.typeName) ? (
+      {hasEditableContainers(app.typeName) ? (
         <ManagedNotice {...managers} />
       ) : (
         <Notice tone="info">{strings.containersNotEditable(app.kind)}</Notice>

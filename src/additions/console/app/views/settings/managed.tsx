@@ -12,7 +12,7 @@ export interface Managers {
    * The name of the Git source that deploys the app. Undefined if there is none, or if the user may not list sources.
    */
   readonly source: string | undefined;
-  readonly helm: string | undefined;
+  readonly helmRelease: string | undefined;
   readonly project: string | undefined;
 }
 
@@ -22,12 +22,12 @@ export function useManagers(app: App): Managers {
   const { source } = originOf(useOrigins(app.namespace), app);
   return {
     source: source?.name,
-    helm: metadata.annotations?.["meta.helm.sh/release-name"],
+    helmRelease: metadata.annotations?.["meta.helm.sh/release-name"],
     project: metadata.labels?.[composeProjectLabel],
   };
 }
 
-export function ManagedNotice({ source, helm, project }: Managers) {
+export function ManagedNotice({ source, helmRelease, project }: Managers) {
   const { managed: texts } = strings;
   if (source !== undefined)
     return (
@@ -36,6 +36,6 @@ export function ManagedNotice({ source, helm, project }: Managers) {
         {texts.afterSourceLink}
       </Notice>
     );
-  if (helm !== undefined) return <Notice tone="warning">{texts.helm(helm)}</Notice>;
+  if (helmRelease !== undefined) return <Notice tone="warning">{texts.helm(helmRelease)}</Notice>;
   return project === undefined ? null : <Notice tone="info">{texts.compose(project)}</Notice>;
 }

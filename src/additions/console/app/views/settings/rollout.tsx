@@ -6,7 +6,7 @@ import type { App } from "../../model/apps.ts";
 import { pathOf } from "../../model/paths.ts";
 import {
   type Patch,
-  recreateStrategy,
+  recreateStrategyPatch,
   rolloutTimingOf,
   volumesSharedDuringRollout,
   type Workload,
@@ -63,7 +63,7 @@ export async function rollOut(app: App, { patch, objects = [], confirmation, bef
   }
   await beforeApply?.();
   const patchWithStrategy = (latest: Workload) => ({
-    spec: { ...patch(latest).spec, ...(usesRecreate && recreateStrategy) },
+    spec: { ...patch(latest).spec, ...(usesRecreate && recreateStrategyPatch) },
   });
   await createAll(app.namespace, objects, () => updateWorkload(app, patchWithStrategy));
   return rolloutTimingOf(workload);

@@ -15,8 +15,8 @@ import {
   fieldProblem,
   fieldsPatch,
   fieldValue,
+  hasEditableContainers,
   isAppStopped,
-  isEditable,
   stopOrStartPatch,
 } from "../../model/settings/workload.ts";
 import { confirmAction, Field, Icon, Notice, useAction } from "../../ui/index.ts";
@@ -35,13 +35,13 @@ function Settings({ app, cluster }: AppTabProps) {
   const stopped = isAppStopped(app, cluster.objects.cronJobs);
   return (
     <>
-      {isEditable(app.typeName) ? (
+      {hasEditableContainers(app.typeName) ? (
         <ManagedNotice {...managers} />
       ) : (
         <Notice tone="info">{strings.containersNotEditable(app.kind)}</Notice>
       )}
       <LifecycleCard app={app} stopped={stopped} />
-      {isEditable(app.typeName) && <ContainerForms app={app} />}
+      {hasEditableContainers(app.typeName) && <ContainerForms app={app} />}
       <DeleteCard app={app} managers={managers} />
     </>
   );
@@ -125,7 +125,7 @@ function LifecycleCard({ app, stopped }: { readonly app: App; readonly stopped: 
           />
         </form>
       )}
-      {isEditable(app.typeName) && (
+      {hasEditableContainers(app.typeName) && (
         <div class="buttons" aria-busy={isBusy}>
           {supportedActions.includes("restart") && !stopped && (
             <button type="button" onClick={() => runAndShowMessage(restart)}>
@@ -157,7 +157,7 @@ function ContainerForms({ app }: { readonly app: App }) {
     editOf(container, field)?.value ?? fieldValue(container, field);
   const problemOf = (container: Container, field: ContainerField) =>
     edits.some((one) => one.container === container.name)
-      ? fieldProblem(field, (one) => textOf(container, one))
+      ? fieldProblem(field, (otherField) => textOf(container, otherField))
       : undefined;
   const setField = (container: Container, field: ContainerField, text: string) => {
     const previousEdit = editOf(container, field);

@@ -5,7 +5,7 @@ import { linkTo } from "../../hooks.ts";
 import type { App } from "../../model/apps.ts";
 import { pluralOf } from "../../model/settings/entries.ts";
 import { isVariableName, looksSecret, type Variable, type VariableEdit } from "../../model/settings/environment.ts";
-import { isEditable } from "../../model/settings/workload.ts";
+import { hasEditableContainers } from "../../model/settings/workload.ts";
 import { Field, useAction } from "../../ui/index.ts";
 import { AddRow, noTextAssistance, ValueRow } from "./form_parts.tsx";
 import { strings } from "./strings.ts";
@@ -24,7 +24,7 @@ interface VariablesProps {
 /** One container's variables, with the unsaved changes. */
 export function Variables({ app, container, title, variables, edits, setEdits }: VariablesProps) {
   const [isPasting, setPasting] = useState(false);
-  const canEdit = isEditable(app.typeName);
+  const canEdit = hasEditableContainers(app.typeName);
   const findVariable = (name: string) => variables.find((one) => one.name === name);
   // Returns `currentEdits` with one variable set to `value`. A value of undefined removes the variable.
   const editsWithValue = (
@@ -86,7 +86,7 @@ export function Variables({ app, container, title, variables, edits, setEdits }:
           const edit = edits.find((one) => one.name === name);
           // A variable without an `entry` in `env` comes from `envFrom`. Editing it adds an `env` entry, which
           // overrides the value from the Secret or ConfigMap.
-          const overriddenSource = edit && entry === undefined ? variable.source : variable.overrides;
+          const overriddenSource = edit && entry === undefined ? variable.source : variable.overriddenSource;
           return (
             <ValueRow
               key={name}

@@ -50,14 +50,14 @@ export function AddSource({ namespace }: { readonly namespace: string | undefine
     <form class="source-form" aria-label={text.title} onSubmit={submit}>
       <div class="card">
         <Field label={text.url} hint={text.urlHint}>
-          <input {...form.input("url")} required placeholder="https://git.example.com/team/shop.git" />
+          <input {...form.inputProps("url")} required placeholder="https://git.example.com/team/shop.git" />
         </Field>
         <SourceFields form={form}>
           <Field label={text.name}>
-            <input {...form.input("name")} placeholder={nameFromUrl(form.values.url)} />
+            <input {...form.inputProps("name")} placeholder={nameFromUrl(form.values.url)} />
           </Field>
           <Field label={text.namespace}>
-            <input {...form.input("namespace")} placeholder={text.namespacePlaceholder} />
+            <input {...form.inputProps("namespace")} placeholder={text.namespacePlaceholder} />
           </Field>
         </SourceFields>
       </div>
@@ -72,7 +72,7 @@ export function AddSource({ namespace }: { readonly namespace: string | undefine
           <Card title={strings.settings}>
             <DomainFields values={form.values} onChange={form.set} />
             <Field label={inspection.variables[0] ? text.otherVariables : text.variables} hint={text.variablesHint}>
-              <textarea {...form.input("variables")} rows={3} />
+              <textarea {...form.inputProps("variables")} rows={3} />
             </Field>
           </Card>
         </>

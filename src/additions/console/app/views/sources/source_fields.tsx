@@ -28,7 +28,7 @@ export function useSourceForm(stored: SourceForm) {
       onInput: ({ currentTarget }: { readonly currentTarget: { readonly value: string } }) =>
         set({ [key]: currentTarget.value }),
     }) as const;
-  return { values, set, input: inputProps, reset: () => setEdits({}) };
+  return { values, set, inputProps, reset: () => setEdits({}) };
 }
 
 interface SourceFieldsProps {
@@ -39,7 +39,7 @@ interface SourceFieldsProps {
   readonly children?: ComponentChildren;
 }
 
-export function SourceFields({ form: { values, set, input }, source, children }: SourceFieldsProps) {
+export function SourceFields({ form: { values, set, inputProps }, source, children }: SourceFieldsProps) {
   const text = strings.form;
   const credentialFields = credentialFieldsFor(values.url);
   const storedVariables = source?.variables.join(", ");
@@ -47,10 +47,10 @@ export function SourceFields({ form: { values, set, input }, source, children }:
     <>
       <div class="fields">
         <Field label={text.ref}>
-          <input {...input("ref")} placeholder={text.refPlaceholder} />
+          <input {...inputProps("ref")} placeholder={text.refPlaceholder} />
         </Field>
         <Field label={text.path} hint={text.pathHint}>
-          <input {...input("path")} placeholder={text.pathPlaceholder} />
+          <input {...inputProps("path")} placeholder={text.pathPlaceholder} />
         </Field>
       </div>
       {source && source.type !== "manifests" && <DomainFields values={values} onChange={set} />}
@@ -59,7 +59,7 @@ export function SourceFields({ form: { values, set, input }, source, children }:
           label={text.variables}
           hint={storedVariables ? text.storedVariables(storedVariables) : text.variablesHint}
         >
-          <textarea {...input("variables")} rows={3} />
+          <textarea {...inputProps("variables")} rows={3} />
         </Field>
       )}
       {credentialFields.length > 0 && (
@@ -74,11 +74,11 @@ export function SourceFields({ form: { values, set, input }, source, children }:
                 hint={source?.credentials.includes(key) ? text.credentialStoredHint : hint}
               >
                 {key === "token" ? (
-                  <input {...input(key)} type="password" autocomplete="new-password" />
+                  <input {...inputProps(key)} type="password" autocomplete="new-password" />
                 ) : key === "username" ? (
-                  <input {...input(key)} />
+                  <input {...inputProps(key)} />
                 ) : (
-                  <textarea {...input(key)} rows={3} />
+                  <textarea {...inputProps(key)} rows={3} />
                 )}
               </Field>
             );
@@ -90,10 +90,10 @@ export function SourceFields({ form: { values, set, input }, source, children }:
         <div class="fields">
           {children}
           <Field label={text.interval}>
-            <input {...input("interval")} inputMode="numeric" />
+            <input {...inputProps("interval")} inputMode="numeric" />
           </Field>
           <Field label={text.profiles}>
-            <input {...input("profiles")} />
+            <input {...inputProps("profiles")} />
           </Field>
         </div>
         {checkboxKeys.map((key) => (

@@ -1,13 +1,13 @@
 import { useEffect, useRef } from "preact/hooks";
 import type { Source } from "../../../../sources/source.ts";
 import { objectText } from "../../../../sources/source_text.ts";
-import { whoAmI } from "../../api.ts";
+import { loadCurrentUser } from "../../api.ts";
 import { AppStatus, Card, Command, Failure } from "../../components.tsx";
 import { linkTo, usePolled } from "../../hooks.ts";
 import type { App } from "../../model/apps.ts";
 import { originOf } from "../../model/origins.ts";
 import { projectOf, projectsOf } from "../../model/projects.ts";
-import { changedFieldsOf, formOf } from "../../model/source_form.ts";
+import { changedFieldsOf, sourceFormValuesOf } from "../../model/source_form.ts";
 import { confirmAction, Field, Icon, PageHeader, useAction } from "../../ui/index.ts";
 import type { ViewProps } from "../../view_props.ts";
 import { AddressLink, linkToApp } from "../apps.tsx";
@@ -50,12 +50,12 @@ export function SourcePage({ routeParams: [name = "", subpage], cluster, nowMs }
   // Hazards are risks, such as data loss, that a user must approve before the commit is deployed.
   const { commit, hazards } = source.status.error ?? {};
   const approve = async () => {
-    const confirmation = hazards && (await confirmHazards(hazards)) && (await confirmTakeOver(source));
-    if (confirmation)
+    const takeOverFields = hazards && (await confirmHazards(hazards)) && (await confirmTakeOver(source));
+    if (takeOverFields)
       await sendSourceRequest("POST", [name, "approve"], {
         commit: commit?.id,
         hazards: hazards.map(({ id }) => id),
-        ...confirmation,
+        ...takeOverFields,
       });
     refresh();
   };
@@ -239,7 +239,7 @@ function TextList({ items }: { readonly items: readonly string[] }) {
  * request, or undefined if they decline.
  */
 async function confirmTakeOver({ user }: Source): Promise<{ readonly takeOver: boolean } | undefined> {
-  const takeOver = (await whoAmI()) !== user;
+  const takeOver = (await loadCurrentUser()) !== user;
   const question = { title: strings.takeOverTitle, text: strings.takeOverText(user), confirmLabel: strings.takeOver };
   return !takeOver || (await confirmAction(question)) ? { takeOver } : undefined;
 }
@@ -251,7 +251,7 @@ interface SettingsProps {
 }
 
 function Settings({ source, isOpen, onSaved }: SettingsProps) {
-  const savedValues = formOf(source);
+  const savedValues = sourceFormValuesOf(source);
   const form = useSourceForm(savedValues);
   const { values } = form;
   const { run, isBusy, failure } = useAction();
@@ -265,8 +265,8 @@ function Settings({ source, isOpen, onSaved }: SettingsProps) {
     event.preventDefault();
     void run(async () => {
       const change = changedFieldsOf(values, savedValues);
-      const confirmation = await confirmTakeOver(source);
-      if (confirmation && (await saveSource("PATCH", [source.name], { ...change, ...confirmation }))) form.reset();
+      const takeOverFields = await confirmTakeOver(source);
+      if (takeOverFields && (await saveSource("PATCH", [source.name], { ...change, ...takeOverFields }))) form.reset();
       onSaved();
     });
   };
@@ -276,7 +276,7 @@ function Settings({ source, isOpen, onSaved }: SettingsProps) {
         <summary>{strings.editSettings}</summary>
         <form class="source-form" onSubmit={submit}>
           <Field label={strings.form.url}>
-            <input {...form.input("url")} required />
+            <input {...form.inputProps("url")} required />
           </Field>
           {values.url.trim() !== savedValues.url && source.credentials.length > 0 && (
             <Choice checked={values.keepCredentials} onChange={(keepCredentials) => form.set({ keepCredentials })}>

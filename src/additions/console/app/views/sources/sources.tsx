@@ -18,7 +18,7 @@ export function Sources(props: ViewProps) {
  * `DeployedCommit` detects a rollback, but needs a watch to do so. A manual rollback also pauses the source, so only
  * paused sources use `DeployedCommit`.
  */
-function ListedCommit({ source }: { readonly source: Source }) {
+function RunningCommit({ source }: { readonly source: Source }) {
   const { applied } = source.status;
   if (applied === undefined) return <>{strings.nothingApplied}</>;
   return source.state === "Paused" ? <DeployedCommit source={source} /> : <CommitLine commit={applied.commit} />;
@@ -65,7 +65,7 @@ function SourceList({ namespace, nowMs }: ViewProps) {
                   </td>
                   <td data-name={columns.commit}>
                     <div>
-                      <ListedCommit source={source} />
+                      <RunningCommit source={source} />
                       {state === "Failed" && <small class="source-error">{status.error?.message.split("\n")[0]}</small>}
                     </div>
                   </td>

@@ -82,7 +82,7 @@ function locationDirectives(ingress: TestIngress, port: number, directory: strin
  * match for its subpaths.
  */
 function locationSelectors(ingresses: readonly TestIngress[]): [selector: string, ingress: TestIngress][] {
-  const isRegex = ingresses.some(usesRegex);
+  const anyIngressUsesRegex = ingresses.some(usesRegex);
   const exactPaths = ingresses.filter(({ type }) => type === "Exact").map(({ path }) => path);
   const sorted = [...ingresses].sort((a, b) => b.path.length - a.path.length || (a.path > b.path ? -1 : 1));
   return sorted.flatMap((ingress) => {
@@ -94,7 +94,7 @@ function locationSelectors(ingresses: readonly TestIngress[]): [selector: string
       if (!exactPaths.includes(path)) parts.push([path, true]);
     }
     return parts.map(([text, isExact]): [string, TestIngress] => [
-      isRegex ? `~* ${quoted(`^${text}`)}` : `${isExact ? "= " : ""}${quoted(text)}`,
+      anyIngressUsesRegex ? `~* ${quoted(`^${text}`)}` : `${isExact ? "= " : ""}${quoted(text)}`,
       ingress,
     ]);
   });

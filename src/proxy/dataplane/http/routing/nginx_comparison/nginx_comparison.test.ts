@@ -67,11 +67,11 @@ const intendedDifferences: Readonly<Record<string, (testCase: ComparisonCase) =>
     if (wherry.backendRequest === undefined)
       return ingresses.some((ingress) => canDenyWithStatus(ingress, wherry.status));
     const { authorization, ...headers } = nginx.backendRequest.headers;
-    const withoutPassword = { ...nginx, backendRequest: { ...nginx.backendRequest, headers } };
+    const nginxWithoutAuthorization = { ...nginx, backendRequest: { ...nginx.backendRequest, headers } };
     return (
       ingresses.some((ingress) => canDenyWithStatus(ingress, 401)) &&
       authorization !== undefined &&
-      Bun.deepEquals(wherry, withoutPassword)
+      Bun.deepEquals(wherry, nginxWithoutAuthorization)
     );
   },
   "rewrite to a parent directory": ({ wherry, nginx }) =>
