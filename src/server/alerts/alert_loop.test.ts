@@ -113,7 +113,7 @@ test("sends an alert and its resolution once to every target, even across a lead
     expect(harness.mails[0]).toMatchObject({ to: ["ops@example.com"], requireTls: true });
   }));
 
-test("writes `gravity`, the legacy name of `severity`, in webhook payloads and in the stored state", () =>
+test("webhook payloads and the stored state keep the legacy key for the severity", () =>
   withHarness(async (harness) => {
     await harness.setSettings(settings);
     harness.startLeader();
