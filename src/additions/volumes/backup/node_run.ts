@@ -40,8 +40,8 @@ export interface JobContext extends NodeBackupContext {
 }
 
 /**
- * Removes bad snapshots that a restore would mistake permanently ones, such as an incomplete database dump. This does
- * not wait for the backup's final cleanup, because the backup may be interrupted before then. If the removal fails, the
+ * Removes bad snapshots that a restore would treat as valid ones, such as an incomplete database dump. This does not
+ * wait for the backup's final cleanup, because the backup may be interrupted before then. If the removal fails, the
  * final cleanup tries again.
  */
 export async function discardSnapshots(

@@ -33,7 +33,7 @@ esac`,
     import { realClock } from ${JSON.stringify(join(import.meta.dir, "../clock.ts"))};
     const quiet = () => {};
     const log = { debug: quiet, info: quiet, warn: console.log, error: quiet, with: () => log };
-    const paths = { systemdMarkerPath: ${JSON.stringify(directory)}, dropInPath:${JSON.stringify(settingsPath)} };
+    const paths = { systemdMarkerPath: ${JSON.stringify(directory)}, dropInPath: ${JSON.stringify(settingsPath)} };
     const shutdown = await createShutdownInhibitor({ clock: realClock, log, ...paths }).waitForShutdown(30, new AbortController().signal);
     console.log("shutdown delay: " + shutdown.seconds);
     shutdown.release();

@@ -116,7 +116,7 @@ describe("the real link", () => {
   });
 
   test.skipIf(!canForgeKeys)(
-    "rejects a client or a server that presents a certificate without having its private key (requires Node.js)",
+    "rejects a client or a server that presents a certificate without having its private key (needs Node.js)",
     async () => {
       const a = await open(deciderIdentity, [followerIdentity.publicKeySha256]);
       // The forger presents the follower's certificate but signs with another key. It prints "accepted" if that works.
