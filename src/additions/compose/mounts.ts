@@ -63,8 +63,8 @@ export interface ServiceInfo {
   /** All mounts except tmpfs mounts, devices and system paths such as /etc/localtime. */
   readonly mounts: readonly Mount[];
   /**
-   * Maps each environment variable that the service uses to whether it has a non-empty value. A variable is used if the
-   * Compose file interpolates it or passes it through to the container. A default, as in `${VAR:-default}`, counts as a
+   * The keys are the environment variables that the Compose file interpolates for this service or passes through to its
+   * container. An entry is true if the variable has a non-empty value. A default, as in `${VAR:-default}`, counts as a
    * value, unless the variable's name suggests a credential.
    */
   readonly variables: Readonly<Record<string, boolean>>;

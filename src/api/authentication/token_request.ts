@@ -44,9 +44,9 @@ export function createTokenRequestHandler({
     const addError = (detail: string) => errors.push(invalidValue("spec.expirationSeconds", expirationSeconds, detail));
     if (expirationSeconds < minSeconds) addError("may not specify a duration less than 10 minutes");
     if (expirationSeconds > maxSeconds) addError("may not specify a duration larger than 2^32 seconds");
-    // A request with attestations always fails in Wherry. Unless the token is bound to a webhook configuration, the
-    // request fails here. If the token has such a binding, `resolveBoundObjects` rejects it later, because the feature
-    // gate for those bindings is off.
+    // Wherry rejects every request with attestations, in one of two places:
+    // - Here, if the token is not bound to a webhook configuration.
+    // - Otherwise in `resolveBoundObjects`, because the feature gate for webhook bindings is off.
     const { attestations } = tokenRequest.spec;
     const detail = "attestations may only be specified with a webhook bound object reference";
     if (attestations && !boundObjectRef?.kind?.endsWith("WebhookConfiguration"))

@@ -9,8 +9,8 @@ import { classify } from "../annotations/catalog.ts";
 /** The maximum number of routes per namespace. Ingresses and Gateway API routes are counted separately. */
 export const maxRoutes = 10_000;
 /**
- * Large annotations count towards the limit, because each route holds a copy of them. Every 2 KiB of annotations adds 1
- * to the cost of each route of the Ingress.
+ * Large annotations count towards the limit, because each route holds a copy of them. An Ingress path counts as one
+ * route, plus one extra route for every 2 KiB of annotations and path text.
  */
 const bytesPerCostUnit = 2048;
 

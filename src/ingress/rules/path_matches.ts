@@ -11,9 +11,10 @@ export type IsRegexHost = (namespace: string, host: string) => boolean;
  * Returns a predicate for a namespace and a host. It is true if that namespace's paths on that host are treated as
  * regular expressions.
  *
- * In ingress-nginx, if one path has use-regex or a rewrite, all paths of that host become regular expressions. Wherry
- * does the same if the path is in the namespace that owns the host. A path in any other namespace affects only that
- * namespace's paths on the host.
+ * In ingress-nginx, if one path has use-regex or a rewrite, all paths of that host become regular expressions. In
+ * Wherry, the effect depends on the namespace of that path:
+ * - If the namespace owns the host, all paths of the host are affected.
+ * - Otherwise, only that namespace's paths on the host are affected.
  */
 export function regexHostPredicate(ingresses: readonly ParsedIngress[], owners: HostOwners): IsRegexHost {
   const regexHostKeys = new Set(

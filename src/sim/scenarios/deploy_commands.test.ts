@@ -213,7 +213,7 @@ scenario(
       ["a", true],
       ["b", false],
     ] as const) {
-      // `forgets` asks the server to delete the saved manifests too.
+      // `forgets: true` makes the removal permanent: the server deletes the saved manifests with the last workload.
       await cluster.post(`${deployPath}/remove`, { namespace: "shop", workloads: [ref(name)], forgets: true });
       expect((await shop.mustRun("get secrets -n shop")).includes("wherry-deploy-tools")).toBe(isKept);
     }

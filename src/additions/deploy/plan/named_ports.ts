@@ -37,8 +37,8 @@ export function withNamedPort(workload: Manifest, ports: readonly unknown[]): Ma
 }
 
 /**
- * Rewrites a Service or NetworkPolicy to refer to its workload's port by name, if this deploy changes the port number
- * or the live object already uses the name. Otherwise, the manifest keeps the number.
+ * Rewrites a Service or NetworkPolicy to refer to its workload's port by name. This is done only if this deploy changes
+ * the port number, or if the live object already uses the name. Otherwise, the manifest keeps the number.
  */
 export function withNamedTargets(
   { objects }: ClusterSnapshot,

@@ -1,7 +1,8 @@
 /**
- * Derives deployment records (lists of deployed objects) for Git sources that have no stored record. A Git source is a
- * repository that Wherry deploys from; its definition and status are in a Secret. The record is missing if the leader
- * runs an older Wherry version, or if the source lacks permission to write it.
+ * Derives deployment records (lists of deployed objects) from the status of Git sources, because a source's stored
+ * record may be missing or incomplete. A Git source is a repository that Wherry deploys from; its definition and status
+ * are in a Secret. The stored record is missing if the leader runs an older Wherry version, or if the source lacks
+ * permission to write it.
  */
 import * as z from "zod/mini";
 import type { RestClient } from "../../../client/rest/api_connection.ts";
@@ -53,8 +54,8 @@ export async function deriveMissingSourceRecords(
   const list = await readAnyList(api, secretKind, namespace, { fieldSelector }).catch(ignoreForbiddenOrNotFound);
   const sources = (list?.items ?? []).flatMap(recordOf).filter((record) => !isSameOwner(owner, record.owner));
   return sources.map((source) =>
-    // Derive a record even if the source has a stored record, because the stored record could be forged. In that case,
-    // the derived record contains only the objects that are not listed yet.
+    // A stored record could be forged, so it may omit objects. If the source has a stored record, derive a second
+    // record with only the objects that are not listed yet.
     records.some((record) => isSameOwner(record.owner, source.owner))
       ? { ...source, objects: source.objects.filter((one) => !listed.has(keyOf(one))) }
       : source,

@@ -36,10 +36,11 @@ export const findImage = ({ images }: StoredBuilds, hmacKey: Uint8Array, inputsD
   images.find(({ signature, built }) => signature === signatureOf(hmacKey, inputsDigest, built));
 
 /**
- * Whether the nodes may have lost the image, for example after `docker image prune`. This is assumed if the source's
- * status has either of these errors:
- * - an error that names the image;
- * - any ImagePull error, if `commitId` is the applied commit. An error from another commit may be about another image.
+ * Whether the nodes may have lost `image`, for example after `docker image prune`. `commitId` is the commit that needs
+ * the image. The result is true in two cases:
+ * - An error in the source's status names the image.
+ * - The status has an ImagePull error, and `commitId` is the applied commit. The commits must match because a different
+ *   commit may use different images.
  */
 export function mayImageBeMissing({ applied, rollouts = [] }: SourceStatus, commitId: string, image: string): boolean {
   const failures = [applied?.error, ...rollouts].map((one) => one?.message).join("\n");

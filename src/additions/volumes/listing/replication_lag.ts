@@ -61,8 +61,8 @@ export async function readReplicationLagMs(reader: StatusReader, volume: Volume)
     ({ ageMs }) => ageMs,
     () => {
       const recordedMs = estimateReplicationLagMs(record, reader.clock.now());
-      // The standby is unreachable, so estimate the lag from the volume's record. The holder writes `copiedAt` (the
-      // time of the last copy) only once replication has stalled for `copyStallTimeoutMs`. If the field is absent, the
+      // The standby is unreachable, so estimate the lag from the volume's record. The holder does not write `copiedAt`
+      // (the time of the last copy) until replication has stalled for `copyStallTimeoutMs`. If the field is absent, the
       // lag is therefore at most `copyStallTimeoutMs`, plus the `timeoutMs` that this query may have taken.
       return recordedMs !== undefined && record.copiedAt === undefined ? copyStallTimeoutMs + timeoutMs : recordedMs;
     },

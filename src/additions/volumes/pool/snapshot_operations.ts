@@ -24,8 +24,8 @@ const VisibleSnapshot = z.object({
   /** The ID of the "snapshot set": the snapshots of several volumes that were taken at the same instant. */
   set: z.string().optional(),
   /**
-   * True if the user did not ask for a snapshot of this volume. The volume was included in the set because a pod mounts
-   * it together with the PVC that the user named.
+   * True if this snapshot was taken only because the user requested a snapshot of another PVC, and a pod mounts both
+   * volumes.
    */
   wasTakenAlong: z.boolean().optional(),
 });

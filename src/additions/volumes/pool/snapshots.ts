@@ -99,9 +99,9 @@ export async function membersWithSnapshot(
   members: readonly SnapshotMember[],
   { name, set }: Pick<VisibleSnapshot, "name" | "set">,
 ): Promise<SnapshotMember[]> {
-  // Snapshots that were taken together share a `set` ID. If there is no ID, an equal name proves nothing, because a
-  // user may have reused the name. Only names that start with "kept-" can be trusted, because Wherry generates them
-  // when it preserves data that it replaces.
+  // Snapshots that were taken together share a `set` ID. Without an ID, two snapshots with the same name may be from
+  // different times, because a user can reuse a name. Names that start with "kept-" are the exception, because Wherry
+  // generates them when it preserves data that it replaces.
   if (set === undefined && !name.startsWith("kept-")) return [];
   const lists = await Promise.all(
     members.map(({ record, volumeName }) => snapshotsOn(cluster, record.holder, volumeName)),

@@ -70,8 +70,9 @@ function parseEntries(json: unknown): Entry[] {
 }
 
 /**
- * Returns the cluster-built image that the service should run, or undefined if it should run its Docker tag. The image
- * comes from the last build or the last deploy, whichever is more recent.
+ * Returns the cluster-built image that the service should run, or undefined if it should run its Docker tag. The newest
+ * build for the tag is used, unless the deployed image has changed since that build. After such a change, the service
+ * keeps the deployed image, provided that the image does not belong to a different tag.
  */
 function currentImage(history: BuildHistory, { service, image: tag }: TaggedService) {
   const entries = history.entries.filter((entry) => entry.service === service);

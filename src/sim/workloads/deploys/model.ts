@@ -1,7 +1,10 @@
 /**
  * Tracks the expected state of a Compose project during a randomized deploy test, and checks the cluster against it.
  * - A "marker" is a file that the test writes to a volume to detect data loss.
- * - A "migration" is a job that must succeed before the services of its release start.
+ * - A `Project` is the content of the user's files at one time.
+ * - A `Version` is a `Project` together with how it was deployed, such as with `compose up` or from Git.
+ * - A "migration" is a job that must succeed before the service that depends on it starts.
+ * - A "release" is the number of a migration. The job and that service have it in the environment variable RELEASE.
  * - A "service ID" stays the same when a service is renamed. Containers have it in the environment variable ROLE.
  */
 import type { Container, DeployCluster } from "./cluster.ts";
@@ -28,11 +31,11 @@ export class Model {
   readonly markers = new Markers(this.violations);
   /** The user's files, with the edits that are not deployed yet. */
   project: Project;
-  /** The last accepted version, to which the user reverts if edits are rejected. */
+  /** The last files that Wherry accepted. The user reverts to them if edits are rejected. */
   accepted: Project;
   /** The version that is running, if the last command left nothing in progress. */
   running: Version | undefined;
-  /** The version that a command is deploying right now. */
+  /** The files that a command is deploying right now. */
   deploying: Project | undefined;
   /**
    * The release numbers of the deploys that the test killed. The migration jobs of those deploys may already exist, and

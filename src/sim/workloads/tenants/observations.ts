@@ -39,8 +39,8 @@ export async function observeOwner({ node, admin, placeholders }: TenantCluster)
 }
 
 /**
- * Returns the routes that serve `host`. Routes for wildcard hosts are included only on the owner's ports, 80 and 443.
- * On other ports, the tenant is allowed to have a wildcard that covers `host`.
+ * Returns the routes that serve `host`. Routes for wildcard hosts are included only on ports 80 and 443, because the
+ * owner serves `host` there. On other ports, the tenant is allowed to have a wildcard that covers `host`.
  */
 function routesFor(host: string, listeners: readonly HttpListener[]): string[] {
   return listeners

@@ -21,8 +21,8 @@
  * - "ok": the orders are in effect.
  * - "pending": the guard did not feed the watchdog, and will try again. Either a pod is not frozen yet, or checking the
  *   pods took a second or more, so a lease may have expired unnoticed.
- * - "no-watchdog CAUSE": the watchdog cannot be opened. CAUSE is copied from the file `error`, because each new attempt
- *   to open the watchdog empties that file, so Wherry could not read it reliably.
+ * - "no-watchdog CAUSE": the watchdog cannot be opened. CAUSE is the shell's error message. The message is also in the
+ *   file `error`, but Wherry cannot rely on that file, because each attempt to open the watchdog empties it.
  *
  * The guard writes its PID to `pid`. It exits if it finds another PID there, because a new guard has then replaced it.
  */

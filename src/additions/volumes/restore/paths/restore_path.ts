@@ -96,9 +96,9 @@ export async function stagePath(
         isNewHold = existingHold === undefined;
         return { ...newHold, since: existingHold?.since ?? rfc3339(clock.now()), pods: existingHold?.pods };
       });
-      // Record which pods use the path now, so that `stopPods` stops only these pods. If one of them also uses another
-      // volume, the restore may delete it earlier, and its controller then creates a replacement. That replacement can
-      // be left alone, because the hold keeps it from starting.
+      // Record which pods use the path now, so that `stopPods` stops only these pods. Before `stopPods` runs, the
+      // restore of another volume may delete one of these pods, and the pod's controller then creates a replacement.
+      // The replacement does not need to be stopped, because the hold keeps it from starting.
       podUids = (await nodeRpc.call(nodeName, findHostPathUsers, { path }).catch(() => undefined))?.podUids;
       return isNewHold;
     },
