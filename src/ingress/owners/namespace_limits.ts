@@ -12,7 +12,7 @@ export const maxRoutes = 10_000;
  * Large annotations count towards the limit, because each route holds a copy of them. An Ingress path counts as one
  * route, plus one extra route for every 2 KiB of annotations and path text.
  */
-const bytesPerCostUnit = 2048;
+const bytesPerExtraRoute = 2048;
 
 /** The maximum size of the routes and certificates of all namespaces together. size_limit.ts enforces it. */
 export const maxStateBytes = 16 * 1024 * 1024;
@@ -71,8 +71,10 @@ export function ingressesOverRouteLimit(candidates: readonly Observed<Ingress>[]
   const overLimit = new Set<Observed<Ingress>>();
   for (const ingresses of Map.groupBy(candidates, ({ metadata }) => metadata.namespace).values()) {
     const counter = new RouteCounter();
-    const costs = ingresses.map(costOf).sort((a, b) => a.total - b.total || (a.ageSortKey < b.ageSortKey ? -1 : 1));
-    const dropped = costs.filter(({ rules }) => !counter.tryAdd(rules));
+    const routeCounts = ingresses
+      .map(countRoutes)
+      .sort((a, b) => a.totalRoutes - b.totalRoutes || (a.ageSortKey < b.ageSortKey ? -1 : 1));
+    const dropped = routeCounts.filter(({ rules }) => !counter.tryAdd(rules));
     for (const { ingress } of dropped) overLimit.add(ingress);
     // If a dropped Ingress had access control, also drop the namespace's other Ingresses that match its hosts.
     // Otherwise, requests for the protected paths could fall through to an unprotected route.
@@ -81,44 +83,44 @@ export function ingressesOverRouteLimit(candidates: readonly Observed<Ingress>[]
     );
     if (protectedHosts.size === 0) continue;
     const overlaps = (host: string) => host === "" || host.startsWith("*.") || protectedHosts.has(host);
-    for (const { ingress, rules } of costs) if (rules.some(({ host }) => overlaps(host))) overLimit.add(ingress);
+    for (const { ingress, rules } of routeCounts) if (rules.some(({ host }) => overlaps(host))) overLimit.add(ingress);
   }
   return overLimit;
 }
 
-interface IngressCost {
+interface IngressRouteCount {
   readonly ingress: Observed<Ingress>;
   readonly rules: readonly { readonly host: string; readonly routes: number }[];
-  readonly total: number;
+  readonly totalRoutes: number;
   /** A sort key that puts older Ingresses first. */
   readonly ageSortKey: string;
   /** Whether the Ingress has access-control annotations. */
   readonly hasAccessControl: boolean;
 }
 
-const costCache = new WeakMap<Observed<Ingress>, IngressCost>();
+const routeCountCache = new WeakMap<Observed<Ingress>, IngressRouteCount>();
 
-function costOf(ingress: Observed<Ingress>): IngressCost {
-  const cached = costCache.get(ingress);
+function countRoutes(ingress: Observed<Ingress>): IngressRouteCount {
+  const cached = routeCountCache.get(ingress);
   if (cached !== undefined) return cached;
   const { metadata, spec } = ingress;
   const settings = Object.entries(metadata.annotations ?? {}).filter(([key]) => classify(key) !== undefined);
   const settingBytes = settings.reduce((sum, [, value]) => sum + value.length, 0);
-  const weight = (path = "") => 1 + Math.floor((settingBytes + path.length) / bytesPerCostUnit);
+  const routesForPath = (path = "") => 1 + Math.floor((settingBytes + path.length) / bytesPerExtraRoute);
   const rules = (spec.rules ?? []).map(({ host = "", http }) => ({
     host: host.toLowerCase(),
-    routes: http?.paths.reduce((sum, { path }) => sum + weight(path), 0) ?? weight(),
+    routes: http?.paths.reduce((sum, { path }) => sum + routesForPath(path), 0) ?? routesForPath(),
   }));
-  if (spec.defaultBackend !== undefined) rules.push({ host: "", routes: weight() });
+  if (spec.defaultBackend !== undefined) rules.push({ host: "", routes: routesForPath() });
   // Each TLS entry counts as four routes, because every node has to watch the entry's Secret.
   if (spec.tls?.length) rules.push({ host: `(tls of ${metadata.name})`, routes: spec.tls.length * 4 });
-  const cost = {
+  const routeCount = {
     ingress,
     rules,
-    total: rules.reduce((sum, { routes }) => sum + routes, 0),
+    totalRoutes: rules.reduce((sum, { routes }) => sum + routes, 0),
     ageSortKey: `${metadata.creationTimestamp} ${metadata.name}`,
     hasAccessControl: settings.some(([key]) => classify(key)?.restrictsAccess),
   };
-  costCache.set(ingress, cost);
-  return cost;
+  routeCountCache.set(ingress, routeCount);
+  return routeCount;
 }

@@ -100,7 +100,7 @@ scenario("compose up -V keeps the Service object", async (shop, cluster) => {
 });
 
 scenario(
-  "a deploy from the web console does not prune another app's objects, even if its own deployment record was edited to list them",
+  "deploying app A from the web console does not prune app B's objects, even if A's deployment record was edited to list them",
   async (shop) => {
     for (const name of ["shop", "bank"]) await shop.mustRun(`create namespace ${name}`);
     const deploy = (name: string, ...objects: string[]) =>

@@ -64,7 +64,7 @@ test("a failover during a copy uses the last complete copy and cancels a pending
         if (volume === volumeNames[1]) powerOff(holder);
         return send(volume, ...rest);
       });
-      await until("off", () => !holder.isRunning);
+      await until("powered off during the copy", () => !holder.isRunning);
       const request = { operation: "rollback", reason: "it is being rolled back", finish: "wherry volume rollback" };
       await wait(5000);
       for (const name of volumeNames) await takeHold({ client: third.client, clock: sim.clock }, name, request);
@@ -75,7 +75,7 @@ test("a failover during a copy uses the last complete copy and cancels a pending
       // The power failed after the standby had received a new snapshot of the first volume, but not of the second. The
       // failover needs a matching pair, so it does not use the new snapshot. The standby retains that snapshot anyway,
       // because no other reachable node has its data.
-      await until("kept", async () => (await retainedSnapshots(standby)).length === 1);
+      await until("retaining a safety snapshot", async () => (await retainedSnapshots(standby)).length === 1);
     },
   ));
 
@@ -132,7 +132,7 @@ async function addCompetingApps({ holder, standby, third, patchNode, until, reco
   }
   const protectedOnStandby = async () =>
     (await records()).filter((each) => each.state === "Protected" && each.standby === standby.name);
-  await until("protected", async () => (await protectedOnStandby()).length === 4);
+  await until("protecting all four volumes on the standby", async () => (await protectedOnStandby()).length === 4);
   for (const node of [standby, third]) await patchNode(node, { unschedulable: false });
   const filler = { nodeName: standby.name, containers: [container] };
   await client.create(podKind, { metadata: { namespace, name: "filler" }, spec: filler });
@@ -148,7 +148,7 @@ test("a drain spreads workloads over different servers if they do not all fit on
     const { holder, standby, third, wherry, until } = fixture;
     const nodesOfMovedApps = await addCompetingApps(fixture);
     expect(await wherry("drain", holder.name, "--ignore-daemonsets")).toMatchObject({ code: 0 });
-    await until("running", async () => (await nodesOfMovedApps()).length === 2);
+    await until("running the moved apps", async () => (await nodesOfMovedApps()).length === 2);
     expect(await nodesOfMovedApps()).toEqual([standby.name, third.name]);
   }));
 
@@ -156,9 +156,9 @@ test("a failover promotes only as many workloads as fit on the standby", () =>
   runDatabaseScenario(automaticFailover, async (fixture) => {
     const { holder, until, records, wait, wherry } = fixture;
     const nodesOfMovedApps = await addCompetingApps(fixture);
-    await until("armed", async () => (await records()).every(({ armed }) => armed));
+    await until("armed for automatic failover", async () => (await records()).every(({ armed }) => armed));
     powerOff(holder);
-    await until("running", async () => (await nodesOfMovedApps()).length === 1);
+    await until("running the moved apps", async () => (await nodesOfMovedApps()).length === 1);
     await wait(10_000);
     const stillOnHolder = (await records()).filter((record) => record.holder === holder.name);
     expect(stillOnHolder).toMatchObject([{ failoverBlocked: expect.stringContaining("Insufficient cpu") }]);
@@ -181,7 +181,10 @@ test("a server that cannot store a copy neither becomes nor stays the standby", 
       // Simulate an earlier release, which made a node the standby without checking that it can store a copy.
       for (const name of volumeNames)
         await changeRecord(third.client, name, 0, (record) => withStandby(record, third.name));
-      await untilBothVolumes("replaced", (record) => record.state === "Protected" && record.standby === standby.name);
+      await untilBothVolumes(
+        "protected by a replacement standby",
+        (record) => record.state === "Protected" && record.standby === standby.name,
+      );
     },
   ));
 
@@ -194,7 +197,7 @@ test("`volume list` shows the copy's real age after the standby's disk is revert
     powerOff(standby);
     restoreDisk();
     await standby.start();
-    await until("as old as the disk", async () => {
+    await until("listing the age of the reverted copy", async () => {
       const { stdout } = await wherry("volume", "list", "-o", "json");
       const ageSeconds = Number(/"copyAgeSeconds": *(\d+)/.exec(stdout)?.[1]);
       if (!Number.isNaN(ageSeconds)) expect(ageSeconds).toBeGreaterThan(130);
@@ -232,7 +235,7 @@ test("reverting the holder's disk to an older state causes a conflict, and resol
         await untilProtected();
         if (chosen === standby) expect(counters(standby)[0]).toBeGreaterThan(restoredCounter + 30);
         const other = chosen === holder ? standby : holder;
-        await until("kept", async () => (await retainedSnapshots(other)).length > 0);
+        await until("retaining a safety snapshot", async () => (await retainedSnapshots(other)).length > 0);
         await wait(11_000);
         const [firstCounter, secondCounter] = counters(other, (await retainedSnapshots(other)).at(-1));
         // The node that was not chosen retains a snapshot of each volume, and the two counters must be equal. The
@@ -243,7 +246,7 @@ test("reverting the holder's disk to an older state causes a conflict, and resol
     },
   ));
 
-test("a restarted holder enables failover only after a fresh copy, and idle volumes fail over to a restarted standby", () =>
+test("after the holder restarts, failover stays disabled until a new copy is made; idle volumes can fail over even after the standby restarts", () =>
   runDatabaseScenario(
     automaticFailover,
     async ({ holder, standby, wait, records, untilProtected, untilBothVolumes, state, untilRunningOn }) => {
@@ -277,7 +280,10 @@ test("an outdated standby must be promoted manually, which needs --allow-mixed i
       powerOff(standby);
       restoreDisk();
       await standby.start();
-      await untilBothVolumes("behind", ({ state, reason }) => state === "Behind" && reason?.includes("maxLoss"));
+      await untilBothVolumes(
+        "marked as Behind",
+        ({ state, reason }) => state === "Behind" && reason?.includes("maxLoss"),
+      );
       const promote = (...flags: string[]) => wherry("volume", "promote", "data", "--yes", ...flags);
       await patchNode(standby, { taints: [{ key: "reserved", effect: "NoSchedule" }] });
       expect((await promote()).stderr).toContain("taint");
@@ -300,14 +306,17 @@ test("deleting the holder's Node does not promote a copy that is older than maxL
     powerOff(standby);
     restoreDisk();
     const started = standby.start();
-    await until("deleted", () =>
+    await until("able to delete the holder's Node", () =>
       third.client.delete(nodeKind, { name: holder.name }).then(
         () => true,
         () => false,
       ),
     );
     await started;
-    await untilBothVolumes("decided", (record) => record.state === "Behind" || record.holder === standby.name);
+    await untilBothVolumes(
+      "marked as Behind or promoted",
+      (record) => record.state === "Behind" || record.holder === standby.name,
+    );
     const behind = { holder: holder.name, reason: expect.stringContaining("maxLoss") };
     expect(await records()).toMatchObject([behind, behind]);
   }));
@@ -336,9 +345,15 @@ test("a standby with a full disk is replaced, and a nested btrfs subvolume on a 
       retainedSnapshots,
     }) => {
       standby.pool.isFull = true;
-      await untilBothVolumes("behind", ({ state, reason }) => state === "Behind" && reason?.includes("is full"));
-      await untilBothVolumes("replaced", (record) => record.state === "Protected" && record.standby === third.name);
-      await until("cleaned up", async () => (await standby.pool.volumes()).length === 0);
+      await untilBothVolumes(
+        "marked as Behind",
+        ({ state, reason }) => state === "Behind" && reason?.includes("is full"),
+      );
+      await untilBothVolumes(
+        "protected by a replacement standby",
+        (record) => record.state === "Protected" && record.standby === third.name,
+      );
+      await until("removed from the former standby", async () => (await standby.pool.volumes()).length === 0);
       standby.pool.isFull = false;
       const [name = ""] = volumeNames;
       holder.pool.nestedSubvolumesByVolume.set(name, ["inner"]);
@@ -348,11 +363,11 @@ test("a standby with a full disk is replaced, and a nested btrfs subvolume on a 
       expect((await wherry("volume", "promote", "wal", "--yes")).stdout).toContain("already promoted");
       await untilRunningOn(third);
       await holder.start();
-      await until("reported", async () =>
+      await until("reporting the nested subvolume", async () =>
         (await wherry("volume", "copies")).stderr.includes(holder.pool.dataPath(name)),
       );
       holder.pool.nestedSubvolumesByVolume.clear();
-      await until("retained as a snapshot", async () => (await retainedSnapshots(holder)).length === 1);
+      await until("retaining a safety snapshot", async () => (await retainedSnapshots(holder)).length === 1);
     },
   ));
 

@@ -37,12 +37,12 @@ import type { RunRequest } from "../plan/run_state.ts";
 import { podTemplateOf } from "../plan/usage.ts";
 import { savedFilesLabel } from "../route/protocol.ts";
 import { currentRecord } from "./derive.ts";
+import { deriveSourceRecords } from "./derived_records.ts";
 import { type ListRequest, LiveObjects } from "./live_objects.ts";
 import { withoutForeignObjects } from "./membership.ts";
 import { type DeploymentId, type DeploymentRecord, isSameOwner, type Owner } from "./record.ts";
 import { dataKey, mountsOf } from "./services.ts";
 import { listRecords, readRecord, recordName, withoutGitOwner } from "./store.ts";
-import { deriveMissingSourceRecords } from "./unrecorded_sources.ts";
 import { keyReferenceOf } from "./variables.ts";
 import { containersOf, isActive, isTopLevelWorkload, targetKey } from "./workloads.ts";
 
@@ -96,7 +96,7 @@ export async function observe(api: RestClient, bundle: Bundle, options: PlanOpti
   ]);
   const { objects, unreadable } = live;
   const knownRecords = withoutForeignObjects([...others, ...(storedRecord ? [storedRecord] : [])], objects);
-  const derivedRecords = await deriveMissingSourceRecords(api, bundle, objects, knownRecords, previous);
+  const derivedRecords = await deriveSourceRecords(api, bundle, objects, knownRecords, previous);
   const ownSourceRecord = derivedRecords.find((one) => isSameRecord(one.id, id));
   const record = id && currentRecord({ id, stored: storedRecord ?? ownSourceRecord, objects, previous, owner });
   return {

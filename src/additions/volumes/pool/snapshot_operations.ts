@@ -12,10 +12,10 @@ import { capacityBytesOf } from "./claim_checks.ts";
 import { PoolError, type Snapshot, snapshotPrefixes } from "./pool.ts";
 
 /**
- * `userPrefix` marks the snapshots that a user took. `keptPrefix` marks the snapshots that Wherry takes before it
- * overwrites a volume, for example in a rollback.
+ * `userPrefix` marks the snapshots that a user took. `safetyPrefix` marks safety snapshots, which Wherry takes before
+ * it overwrites a volume, for example in a rollback.
  */
-const { user: userPrefix, kept: keptPrefix } = snapshotPrefixes;
+const { user: userPrefix, kept: safetyPrefix } = snapshotPrefixes;
 
 const VisibleSnapshot = z.object({
   name: z.string(),
@@ -67,7 +67,7 @@ export const deleteSnapshotOperation: Operation<SnapshotRequest, object> = {
 
 const RollbackRequest = SnapshotRequest.extend({
   /** The name of the snapshot that preserves the replaced data. If the name is in use, a number is appended. */
-  keepAs: z.string().startsWith(keptPrefix).optional(),
+  keepAs: z.string().startsWith(safetyPrefix).optional(),
 });
 
 /**
@@ -124,7 +124,9 @@ export function serveSnapshots(handlers: OperationHandlers, options: SnapshotHan
     wasTakenAlong: Number(setSuffix.exec(name)?.[2]) > 0 || undefined,
   });
   const visibleSnapshotsOf = async (volumeName: string) =>
-    (await pool.snapshots(volumeName)).filter(({ name }) => name.startsWith(userPrefix) || name.startsWith(keptPrefix));
+    (await pool.snapshots(volumeName)).filter(
+      ({ name }) => name.startsWith(userPrefix) || name.startsWith(safetyPrefix),
+    );
   const findNameInPool = async (volumeName: string, name: string) =>
     (await visibleSnapshotsOf(volumeName)).find((snapshot) => toVisible(volumeName, snapshot).name === name)?.name;
   const requireMountableHere = async (name: string) => {
@@ -135,8 +137,8 @@ export function serveSnapshots(handlers: OperationHandlers, options: SnapshotHan
   };
 
   const create = async (volumeNames: readonly string[], name: string): Promise<VisibleSnapshot> => {
-    if (!/^[a-z0-9][a-z0-9.-]{0,62}$/.test(name) || name.startsWith(keptPrefix) || setSuffix.test(name)) {
-      const rule = `use up to 63 lower-case letters, digits, dots and dashes, and do not start with "${keptPrefix}"`;
+    if (!/^[a-z0-9][a-z0-9.-]{0,62}$/.test(name) || name.startsWith(safetyPrefix) || setSuffix.test(name)) {
+      const rule = `use up to 63 lower-case letters, digits, dots and dashes, and do not start with "${safetyPrefix}"`;
       throw new StatusError(400, "BadRequest", `${JSON.stringify(name)} is not a valid snapshot name: ${rule}`);
     }
     for (const volumeName of volumeNames) {
@@ -184,7 +186,7 @@ export function serveSnapshots(handlers: OperationHandlers, options: SnapshotHan
     if (keepAs === undefined && setSuffix.test(nameInPool))
       throw conflictError(`snapshot "${name}" covers several volumes: roll it back with an upgraded wherry command`);
     const keptAs = unusedName(
-      keepAs ?? `${keptPrefix}rollback-${timestampForName(clock.now())}`,
+      keepAs ?? `${safetyPrefix}rollback-${timestampForName(clock.now())}`,
       (await pool.snapshots(volumeName)).map((snapshot) => snapshot.name),
     );
     await pool.clone(volumeName, nameInPool, { keepAs: keptAs, limitBytes: capacityBytesOf(volume) });

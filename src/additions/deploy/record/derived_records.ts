@@ -39,7 +39,7 @@ function recordOf(secret: AnyObject): DeploymentRecord[] {
  * object that was applied from Git but is not in any stored record. Otherwise, the result is empty, and the sources'
  * Secrets are not read.
  */
-export async function deriveMissingSourceRecords(
+export async function deriveSourceRecords(
   api: RestClient,
   { manifests, owner = { type: "user" } }: Bundle,
   objects: readonly LiveObject[],
