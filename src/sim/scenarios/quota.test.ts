@@ -8,6 +8,7 @@ import { podKind } from "../../kinds/core/pod.ts";
 import { computeQuotaStatus } from "../../kinds/core/quota/usage.ts";
 import { resourceQuotaKind } from "../../kinds/core/resource_quota.ts";
 import { mutableCopy } from "../../kinds/kind.ts";
+import { milliValue, parseQuantity } from "../../kinds/machinery/quantity.ts";
 import { isConflict, isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
 import { KindRegistry } from "../../kinds/registry.ts";
 import { componentIdentity, inProcessTransport } from "../../server/api/in_process_transport.ts";
@@ -101,7 +102,7 @@ test("concurrent writes through several servers never exceed a quota", async () 
               clock.now(),
             );
             expect(Number(actualUsage.used?.pods)).toBeLessThanOrEqual(4);
-            expect(Number.parseInt(actualUsage.used?.["requests.cpu"] ?? "", 10)).toBeLessThanOrEqual(1500);
+            expect(milliValue(parseQuantity(actualUsage.used?.["requests.cpu"] ?? ""))).toBeLessThanOrEqual(1500);
             return actualUsage;
           };
           await clock.advance(5000);
