@@ -3,11 +3,13 @@
  * function checks that every node supports the format, and records the format in a ConfigMap. From then on, no node can
  * be downgraded to a release that lacks the format.
  */
+
 import { type ConfigMap, configMapKind } from "../kinds/core/config_map.ts";
 import { nodeKind } from "../kinds/core/node.ts";
-import { isAlreadyExists, isConflict, isNotFound, StatusError } from "../kinds/meta/status_error.ts";
+import { isNotFound, StatusError } from "../kinds/meta/status_error.ts";
 import { isOlderRelease, wherryVersionFromKubeletVersion } from "../lib/version.ts";
 import type { Client } from "./client.ts";
+import { retryOnConflict } from "./retry_on_conflict.ts";
 
 /** The first release that understands each format. The names are stored, and appear in messages. */
 export const storedFormats = {
@@ -131,15 +133,10 @@ async function updateFormatsConfigMap(
   client: Client,
   edit: (stored: ConfigMap) => Promise<ConfigMap | undefined>,
 ): Promise<void> {
-  for (let attempt = 1; ; attempt++) {
+  await retryOnConflict(async () => {
     const edited = await edit(await readFormatsConfigMap(client));
     if (edited === undefined) return;
-    try {
-      const copy = structuredClone(edited);
-      await (copy.metadata?.resourceVersion ? client.update(configMapKind, copy) : client.create(configMapKind, copy));
-      return;
-    } catch (error) {
-      if (attempt === 5 || !(isConflict(error) || isAlreadyExists(error))) throw error;
-    }
-  }
+    const copy = structuredClone(edited);
+    await (copy.metadata?.resourceVersion ? client.update(configMapKind, copy) : client.create(configMapKind, copy));
+  });
 }

@@ -1,11 +1,11 @@
 import type { Client } from "../client/client.ts";
 import type { EventRecorder } from "../client/events.ts";
+import { retryOnConflict } from "../client/retry_on_conflict.ts";
 import { type Clock, rfc3339, sleep } from "../env/clock.ts";
 import { describeError, type Log } from "../env/log.ts";
 import { ingressReadyCondition, portAdvice } from "../ingress/node_condition.ts";
 import { nodeKind } from "../kinds/core/node.ts";
 import { mutableCopy } from "../kinds/kind.ts";
-import { isConflict } from "../kinds/meta/status_error.ts";
 import type { HostListeningPort, ProxyLink, ProxyState } from "./state.ts";
 
 export interface HttpPortsOptions {
@@ -100,7 +100,8 @@ async function updateCondition(
   const message =
     problems.length === 0 ? "the ports for Ingresses and Gateways are open" : problems.join("; ") + portAdvice;
   const reason = problems.length === 0 ? "PortsOpen" : "PortTaken";
-  for (;;) {
+  // The kubelet also updates the node's status.
+  await retryOnConflict(async () => {
     const node = await client.get(nodeKind, { name: nodeName });
     const oldCondition = node.status.conditions?.find(({ type }) => type === ingressReadyCondition);
     const status = isServing ? "True" : "False";
@@ -113,16 +114,9 @@ async function updateCondition(
       ...otherConditions,
       { type: ingressReadyCondition, status, reason, message, lastTransitionTime, lastHeartbeatTime: now },
     ];
-    try {
-      await client.updateStatus(nodeKind, copy);
-    } catch (error) {
-      // The kubelet also updates the node's status.
-      if (isConflict(error)) continue;
-      throw error;
-    }
+    await client.updateStatus(nodeKind, copy);
     if (problems.length === 0) return;
     log.warn("the ingress proxy cannot listen on all of its ports", { why: message });
     events.report(node, "Warning", "IngressPortTaken", message);
-    return;
-  }
+  }, Number.POSITIVE_INFINITY);
 }

@@ -1,7 +1,8 @@
 /** Applies (with kubectl-compatible client-side apply) and deletes individual objects. */
+
 import { query, type RestClient, resourcePath } from "../../client/rest/api_connection.ts";
 import { type AnyObject, anyObject, findObject } from "../../client/rest/object.ts";
-import { isConflict } from "../../kinds/meta/status_error.ts";
+import { retryOnConflict } from "../../client/retry_on_conflict.ts";
 import { isRecord } from "../../lib/record.ts";
 import type { DeployContext } from "./context.ts";
 import type { Manifest, Target } from "./manifest.ts";
@@ -66,7 +67,9 @@ export async function applyObject(
   const { api } = context;
   const modified = buildRequestBody(object, options);
   const path = resourcePath(kind, namespace, name);
-  for (let attempt = 1; ; attempt++) {
+  // A resourceVersion in the manifest is a precondition, which another attempt cannot meet either.
+  const maxAttempts = object.metadata?.resourceVersion === undefined ? maxPatchAttempts : 1;
+  return retryOnConflict<ApplyObjectResult>(async (attempt) => {
     const canUseLive = attempt === 1 && options.live?.apiVersion === kind.apiVersion;
     const before = canUseLive ? options.live : await findObject(api, path);
     if (before === undefined) {
@@ -87,20 +90,15 @@ export async function applyObject(
     const body = options.prunesStringData ? withRemovedStringData(patch, original, modified, before) : patch;
     if (body === undefined) return { object: before, before, operation: "unchanged" };
     if (dryRun === "client") return { object: before, before, operation: "configured" };
-    try {
-      const patched = await api.json({
-        method: "PATCH",
-        path,
-        contentType: patchType(kind),
-        body,
-        ...writeOptions(options),
-      });
-      return { object: anyObject(patched), before, operation: "configured" };
-    } catch (error) {
-      if (!isConflict(error) || attempt >= maxPatchAttempts || object.metadata?.resourceVersion !== undefined)
-        throw error;
-    }
-  }
+    const patched = await api.json({
+      method: "PATCH",
+      path,
+      contentType: patchType(kind),
+      body,
+      ...writeOptions(options),
+    });
+    return { object: anyObject(patched), before, operation: "configured" };
+  }, maxAttempts);
 }
 
 /** Creates the object with the last-applied annotation, so that it can be applied later. */

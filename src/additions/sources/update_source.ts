@@ -1,7 +1,8 @@
 /** Changes the Secret that stores a Git source, without overwriting a concurrent change. */
+
 import type { Client } from "../../client/client.ts";
+import { retryOnConflict } from "../../client/retry_on_conflict.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
-import { isConflict } from "../../kinds/meta/status_error.ts";
 import { secretOfSource } from "./source_secrets.ts";
 import { parseStoredSource, type StoredSource } from "./stored_source.ts";
 
@@ -17,21 +18,12 @@ export async function updateSource(
   read: () => Promise<StoredSource>,
   computeChanges: (current: StoredSource) => Readonly<Record<string, string | null>>,
 ): Promise<StoredSource> {
-  for (let attempt = 1; ; attempt++) {
+  return retryOnConflict(async () => {
     const current = await read();
     const data = computeChanges(current);
     if (Object.keys(data).length === 0) return current;
     const patch = { metadata: { resourceVersion: current.resourceVersion }, data };
-    try {
-      const secret = await client.patch(
-        secretKind,
-        secretOfSource(current.name),
-        "application/merge-patch+json",
-        patch,
-      );
-      return parseStoredSource(secret) ?? current;
-    } catch (error) {
-      if (!isConflict(error) || attempt === maxAttempts) throw error;
-    }
-  }
+    const secret = await client.patch(secretKind, secretOfSource(current.name), "application/merge-patch+json", patch);
+    return parseStoredSource(secret) ?? current;
+  }, maxAttempts);
 }

@@ -1,13 +1,13 @@
 import { Command } from "@commander-js/extra-typings";
 import { resourcePath } from "../../client/rest/api_connection.ts";
 import { anyObject, readObject } from "../../client/rest/object.ts";
+import { retryOnConflict } from "../../client/retry_on_conflict.ts";
 import { rfc3339 } from "../../env/clock.ts";
 import {
   type CertificateSigningRequest,
   certificateSigningRequestKind,
 } from "../../kinds/certificates/certificate_signing_request.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { isConflict } from "../../kinds/meta/status_error.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
 import { collect, outputOption } from "../flags.ts";
@@ -66,7 +66,7 @@ async function setApprovalCondition(
   { verb, type, oppositeType, force }: Decision,
 ): Promise<unknown> {
   const { api } = await cli.session();
-  for (let attempt = 1; ; attempt++) {
+  return retryOnConflict(async () => {
     const csr = await readObject(api, certificateSigningRequestKind, undefined, name);
     const conditions = csr.status.conditions ?? [];
     if (conditions.some((condition) => condition.type === oppositeType))
@@ -91,11 +91,7 @@ async function setApprovalCondition(
         ],
       },
     };
-    try {
-      const path = resourcePath(certificateSigningRequestKind, undefined, name, "approval");
-      return await api.json({ method: "PUT", path, body: updatedCsr });
-    } catch (error) {
-      if (!isConflict(error) || attempt >= maxAttempts) throw error;
-    }
-  }
+    const path = resourcePath(certificateSigningRequestKind, undefined, name, "approval");
+    return api.json({ method: "PUT", path, body: updatedCsr });
+  }, maxAttempts);
 }

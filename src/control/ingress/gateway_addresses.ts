@@ -1,5 +1,6 @@
 import { formatPort } from "../../additions/wherry_api/networking/held_ports.ts";
 import type { Client } from "../../client/client.ts";
+import { retryOnConflict } from "../../client/retry_on_conflict.ts";
 import type { GatewayPort } from "../../ingress/gateway/gateway_objects.ts";
 import { gatewayServiceName, portServiceName } from "../../ingress/gateway/gateway_service.ts";
 import type { GatewayReport } from "../../ingress/gateway/reports.ts";
@@ -9,7 +10,7 @@ import { type Service, serviceKind } from "../../kinds/core/service.ts";
 import { type EndpointSlice, endpointSliceKind } from "../../kinds/discovery/endpoint_slice.ts";
 import type { Gateway } from "../../kinds/gateway/gateway.ts";
 import { type Kind, type KubeObject, mutableCopy, type Observed } from "../../kinds/kind.ts";
-import { isAlreadyExists, isNotFound } from "../../kinds/meta/status_error.ts";
+import { isNotFound } from "../../kinds/meta/status_error.ts";
 import { jsonEqual } from "../json_equal.ts";
 import { controllerReference } from "../ownership.ts";
 
@@ -220,7 +221,7 @@ async function ensureObject<T extends KubeObject>(
   applyChanges: (existing: Observed<T>) => unknown,
 ): Promise<Observed<T>> {
   const { namespace, name = "" } = desired.metadata ?? {};
-  for (;;) {
+  return retryOnConflict(async () => {
     const existing = await client.get(kind, { namespace, name }).catch((error: unknown) => {
       if (!isNotFound(error)) throw error;
       return undefined;
@@ -230,10 +231,6 @@ async function ensureObject<T extends KubeObject>(
       // Safe cast: `applyChanges` returns a modified copy of the same object.
       return next === undefined ? existing : client.update(kind, mutableCopy(next) as NoInfer<T>);
     }
-    try {
-      return await client.create(kind, desired as NoInfer<T>);
-    } catch (error) {
-      if (!isAlreadyExists(error)) throw error;
-    }
-  }
+    return client.create(kind, desired as NoInfer<T>);
+  });
 }

@@ -1,7 +1,8 @@
 import type { Client } from "../../client/client.ts";
+import { retryOnConflict } from "../../client/retry_on_conflict.ts";
 import { type Secret, secretKind } from "../../kinds/core/secret.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { isAlreadyExists, isNotFound } from "../../kinds/meta/status_error.ts";
+import { isNotFound } from "../../kinds/meta/status_error.ts";
 
 export interface SecretRef {
   readonly namespace: string;
@@ -29,7 +30,7 @@ export async function mergeIntoSecret(
     Object.entries(values).map(([key, text]) => [key, text === null ? null : Buffer.from(text).toString("base64")]),
   );
   const labelMetadata = labels ? { labels: { ...labels } } : {};
-  for (;;) {
+  return retryOnConflict(async () => {
     try {
       return await client.patch(secretKind, secretRef, mergePatch, { metadata: labelMetadata, data });
     } catch (error) {
@@ -38,16 +39,12 @@ export async function mergeIntoSecret(
     const initialData = Object.fromEntries(
       Object.entries(data).flatMap(([key, text]) => (text === null ? [] : [[key, text]])),
     );
-    try {
-      return await client.create(secretKind, {
-        metadata: { ...secretRef, ...labelMetadata },
-        ...(type ? { type } : {}),
-        data: initialData,
-      });
-    } catch (error) {
-      if (!isAlreadyExists(error)) throw error;
-    }
-  }
+    return client.create(secretKind, {
+      metadata: { ...secretRef, ...labelMetadata },
+      ...(type ? { type } : {}),
+      data: initialData,
+    });
+  });
 }
 
 export function secretText(secret: Observed<Secret> | undefined, key: string): string | undefined {

@@ -1,9 +1,11 @@
 /** Publishes this node's CSI drivers in the API: the CSINode object, and the Node's labels and annotation. */
+
 import type { Client } from "../../client/client.ts";
+import { retryOnConflict } from "../../client/retry_on_conflict.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { mutableCopy, type Observed } from "../../kinds/kind.ts";
 import { sameValue } from "../../kinds/machinery/equality.ts";
-import { isAlreadyExists, isConflict, isNotFound } from "../../kinds/meta/status_error.ts";
+import { isAlreadyExists, isNotFound } from "../../kinds/meta/status_error.ts";
 import { type CSINode, type CSINodeDriver, csiNodeKind } from "../../kinds/storage/csi_node.ts";
 import type { NodeInfo } from "./csi_driver.ts";
 
@@ -79,7 +81,7 @@ export class CsiNodePublisher {
   }
 
   async #changeDrivers(change: (drivers: readonly CSINodeDriver[]) => readonly CSINodeDriver[]): Promise<void> {
-    await this.#retryOnConflict(async () => {
+    await retryOnConflict(async () => {
       const csiNode = mutableCopy(await this.ensureCsiNode());
       const before = csiNode.spec.drivers ?? [];
       const after = change(before);
@@ -93,7 +95,7 @@ export class CsiNodePublisher {
           });
       if (unchangedDrivers.length < after.length)
         await this.#client.update(csiNodeKind, { ...csiNode, spec: { drivers: [...after] } });
-    });
+    }, maxAttempts);
   }
 
   async #changeNode(
@@ -102,7 +104,7 @@ export class CsiNodePublisher {
       labels: Readonly<Record<string, string>>,
     ) => { readonly nodeIds: Readonly<Record<string, string>>; readonly labels: Readonly<Record<string, string>> },
   ): Promise<void> {
-    await this.#retryOnConflict(async () => {
+    await retryOnConflict(async () => {
       const node = await this.#client.get(nodeKind, { name: this.#nodeName });
       const { annotations = {}, labels = {}, resourceVersion } = node.metadata;
       const oldAnnotation = annotations[nodeIdAnnotation];
@@ -116,17 +118,7 @@ export class CsiNodePublisher {
         annotations: { [nodeIdAnnotation]: newAnnotation ?? null },
       };
       await this.#client.patch(nodeKind, { name: this.#nodeName }, "application/merge-patch+json", { metadata });
-    });
-  }
-
-  async #retryOnConflict(write: () => Promise<void>): Promise<void> {
-    for (let attemptsLeft = maxAttempts; ; attemptsLeft--)
-      try {
-        await write();
-        return;
-      } catch (error) {
-        if (!isConflict(error) || attemptsLeft === 1) throw error;
-      }
+    }, maxAttempts);
   }
 }
 

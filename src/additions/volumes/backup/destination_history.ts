@@ -5,11 +5,13 @@
  * The record is kept even if the backup schedule is removed. This lets Wherry detect lost backups, and lets a
  * re-enabled schedule keep its retention policy.
  */
+
 import { z } from "zod";
 import type { Client } from "../../../client/client.ts";
+import { retryOnConflict } from "../../../client/retry_on_conflict.ts";
 import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { mutableCopy } from "../../../kinds/kind.ts";
-import { isAlreadyExists, isConflict, isNotFound } from "../../../kinds/meta/status_error.ts";
+import { isNotFound } from "../../../kinds/meta/status_error.ts";
 import { BackupError } from "../../backup/backup_error.ts";
 import { lostBackupsPhrase } from "../../backup/backup_problem.ts";
 import type { Destination } from "../../backup/destination.ts";
@@ -87,21 +89,16 @@ export async function updateDestinationRecord(
   to: string,
   change: Omit<DestinationRecord, "to">,
 ): Promise<void> {
-  for (let attempt = 1; ; attempt++) {
+  await retryOnConflict(async () => {
     const { object, records } = await readHistory(client);
     const existingRecord = records.find((record) => isSameDestination(record.to, to));
     const record = { to, ...existingRecord, ...change };
     if (JSON.stringify(record) === JSON.stringify(existingRecord ?? { to })) return;
     const others = records.filter((other) => other !== existingRecord);
     const data = { [historyKey]: JSON.stringify([record, ...others].slice(0, maxRecords)) };
-    try {
-      if (object === undefined) await client.create(configMapKind, { metadata: historyConfigMapRef, data });
-      else await client.update(configMapKind, { ...mutableCopy(object), data });
-      return;
-    } catch (error) {
-      if (attempt === 5 || !(isConflict(error) || isAlreadyExists(error))) throw error;
-    }
-  }
+    if (object === undefined) await client.create(configMapKind, { metadata: historyConfigMapRef, data });
+    else await client.update(configMapKind, { ...mutableCopy(object), data });
+  });
 }
 
 /**

@@ -3,11 +3,13 @@
  * on its PersistentVolume, and all other items share one ConfigMap. `wherry status`, `wherry doctor`, alerts and the
  * web console read these statuses.
  */
+
 import type { Client } from "../../../client/client.ts";
+import { retryOnConflict } from "../../../client/retry_on_conflict.ts";
 import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { mutableCopy } from "../../../kinds/kind.ts";
-import { isAlreadyExists, isConflict, isNotFound } from "../../../kinds/meta/status_error.ts";
+import { isNotFound } from "../../../kinds/meta/status_error.ts";
 import {
   type ItemStatuses,
   itemStatusConfigMap,
@@ -108,15 +110,10 @@ export async function updateItemStatuses(
   client: Client,
   change: (statuses: ItemStatuses) => ItemStatuses,
 ): Promise<void> {
-  for (let attempt = 1; ; attempt++) {
+  await retryOnConflict(async () => {
     const configMap = await client.get(configMapKind, itemStatusConfigMap).catch(ignoreNotFound);
     const data = { [itemStatusKey]: JSON.stringify(change(parseItemStatuses(configMap?.data))) };
-    try {
-      if (configMap === undefined) await client.create(configMapKind, { metadata: itemStatusConfigMap, data });
-      else await client.update(configMapKind, { ...mutableCopy(configMap), data });
-      return;
-    } catch (error) {
-      if (attempt === 5 || !(isConflict(error) || isAlreadyExists(error))) throw error;
-    }
-  }
+    if (configMap === undefined) await client.create(configMapKind, { metadata: itemStatusConfigMap, data });
+    else await client.update(configMapKind, { ...mutableCopy(configMap), data });
+  });
 }

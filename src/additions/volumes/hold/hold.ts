@@ -3,13 +3,15 @@
  * PersistentVolume. It prevents pods from using the volume during an operation such as a move or a restore. Every
  * function is safe to repeat after a crash.
  */
+
 import type { Client } from "../../../client/client.ts";
+import { retryOnConflict } from "../../../client/retry_on_conflict.ts";
 import { markFormatInUse } from "../../../client/stored_formats.ts";
 import { rfc3339 } from "../../../env/clock.ts";
 import { type PersistentVolume, persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import type { Pod } from "../../../kinds/core/pod.ts";
 import { mutableCopy, type Observed } from "../../../kinds/kind.ts";
-import { isConflict, StatusError } from "../../../kinds/meta/status_error.ts";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { describeHold, holdAnnotation, holdOf, type VolumeHold } from "../../../kinds/storage/volume_hold.ts";
 import type { VolumeCluster } from "../cluster.ts";
 import { deletePodsOf, recreateSavedPods, withSavedPods } from "./stop_pods.ts";
@@ -165,7 +167,7 @@ export async function updateHold(
   volumeName: string,
   change: (hold: VolumeHold | undefined, volume: Volume) => VolumeHold | undefined,
 ): Promise<Volume> {
-  for (let attempt = 1; ; attempt++) {
+  return retryOnConflict(async () => {
     const volume = await client.get(persistentVolumeKind, { name: volumeName });
     const before = holdOf(volume);
     const after = change(before, volume);
@@ -174,10 +176,6 @@ export async function updateHold(
     const { [holdAnnotation]: _, ...otherAnnotations } = copy.metadata.annotations ?? {};
     copy.metadata.annotations =
       after === undefined ? otherAnnotations : { ...otherAnnotations, [holdAnnotation]: JSON.stringify(after) };
-    try {
-      return await client.update(persistentVolumeKind, copy);
-    } catch (error) {
-      if (!isConflict(error) || attempt === maxUpdateAttempts) throw error;
-    }
-  }
+    return client.update(persistentVolumeKind, copy);
+  }, maxUpdateAttempts);
 }

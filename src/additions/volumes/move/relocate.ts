@@ -2,12 +2,14 @@
  * Points a PersistentVolume at another node and directory, in a single update of that object. The caller must first put
  * a "hold" on the volume, which is an annotation that keeps pods from using it.
  */
+
 import type { Client } from "../../../client/client.ts";
+import { retryOnConflict } from "../../../client/retry_on_conflict.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
 import { type PersistentVolume, persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
 import { mutableCopy, type Observed } from "../../../kinds/kind.ts";
-import { isConflict, isNotFound, StatusError } from "../../../kinds/meta/status_error.ts";
+import { isNotFound, StatusError } from "../../../kinds/meta/status_error.ts";
 import { volumeAnnotations } from "../../../kinds/storage/volume_annotations.ts";
 import { imageVolumeKey, imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
 import { localPathFinalizer, localPathLocation } from "../../wherry_api/storage/local_path.ts";
@@ -53,30 +55,25 @@ export async function relocate(
   location: Location,
   isStillHeldByCaller: (volume: Volume) => boolean,
 ): Promise<void> {
-  for (let attempt = 1; ; attempt++) {
+  await retryOnConflict(async () => {
     const volume = await client.get(persistentVolumeKind, { name: volumeName });
     if (!isStillHeldByCaller(volume))
       throw new StatusError(409, "VolumeNotHeld", `another command changed the hold on volume "${volumeName}"`);
     const copy = withLocation(volume, location);
-    try {
-      await client.update(persistentVolumeKind, copy);
-      const { namespace, name } = volume.spec.claimRef ?? {};
-      const locationAnnotation = copy.metadata.annotations?.[imageVolumeKey];
-      if (locationAnnotation === undefined || name === undefined) return;
-      // A volume that was created for a Dockerfile's VOLUME path also records its node in an annotation, and its PVC
-      // has a copy of that annotation. Update the copy too. The two writes need not be atomic, because only a restore
-      // reads the node name from the PVC.
-      const patch = { metadata: { annotations: { [imageVolumeKey]: locationAnnotation } } };
-      await client
-        .patch(persistentVolumeClaimKind, { namespace, name }, "application/merge-patch+json", patch)
-        .catch((error: unknown) => {
-          if (!isNotFound(error)) throw error;
-        });
-      return;
-    } catch (error) {
-      if (!isConflict(error) || attempt === maxUpdateAttempts) throw error;
-    }
-  }
+    await client.update(persistentVolumeKind, copy);
+    const { namespace, name } = volume.spec.claimRef ?? {};
+    const locationAnnotation = copy.metadata.annotations?.[imageVolumeKey];
+    if (locationAnnotation === undefined || name === undefined) return;
+    // A volume that was created for a Dockerfile's VOLUME path also records its node in an annotation, and its PVC
+    // has a copy of that annotation. Update the copy too. The two writes need not be atomic, because only a restore
+    // reads the node name from the PVC.
+    const patch = { metadata: { annotations: { [imageVolumeKey]: locationAnnotation } } };
+    await client
+      .patch(persistentVolumeClaimKind, { namespace, name }, "application/merge-patch+json", patch)
+      .catch((error: unknown) => {
+        if (!isNotFound(error)) throw error;
+      });
+  }, maxUpdateAttempts);
 }
 
 export function findNode(client: Client, name: string) {

@@ -2,10 +2,11 @@
  * Updates a volume's replica record (its replication state, stored in an annotation of the PersistentVolume) by
  * compare-and-swap.
  */
+
 import type { Client } from "../../../client/client.ts";
+import { retryOnConflict } from "../../../client/retry_on_conflict.ts";
 import { type PersistentVolume, persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../../kinds/kind.ts";
-import { isConflict } from "../../../kinds/meta/status_error.ts";
 import { type ReplicaRecord, replicaRecordOf, replicaRecordPatch } from "../../../kinds/storage/replicated.ts";
 
 const maxAttempts = 8;
@@ -32,16 +33,12 @@ export async function changeRecord(
   nowMs: number,
   change: (record: ReplicaRecord, volume: Observed<PersistentVolume>) => ReplicaRecord | undefined,
 ): Promise<ReplicaRecord | undefined> {
-  for (let attempt = 1; ; attempt++) {
+  return retryOnConflict(async () => {
     const volume = await client.get(persistentVolumeKind, { name: volumeName });
     const record = replicaRecordOf(volume);
     const next = record && change(record, volume);
     if (record === undefined || next === undefined) return undefined;
     if (JSON.stringify(next) === JSON.stringify(record)) return record;
-    try {
-      return replicaRecordOf(await compareAndSwapRecord(client, volume, next, nowMs));
-    } catch (error) {
-      if (!isConflict(error) || attempt === maxAttempts) throw error;
-    }
-  }
+    return replicaRecordOf(await compareAndSwapRecord(client, volume, next, nowMs));
+  }, maxAttempts);
 }

@@ -5,11 +5,13 @@
  * 3. Commit: move the data into place, and point the PersistentVolume at it.
  * 4. Release the hold.
  */
+
 import type { Client, ObjectName } from "../../../client/client.ts";
+import { retryOnConflict } from "../../../client/retry_on_conflict.ts";
 import { rfc3339 } from "../../../env/clock.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import type { Kind, KubeObject, Observed } from "../../../kinds/kind.ts";
-import { isConflict, isNotFound, StatusError } from "../../../kinds/meta/status_error.ts";
+import { isNotFound, StatusError } from "../../../kinds/meta/status_error.ts";
 import {
   firstReplicaRecord,
   isReplicated,
@@ -303,15 +305,10 @@ const maxAttempts = 50;
 
 /** Applies a merge patch that is computed from the latest version of the volume, retrying on a conflict. */
 export async function changeVolume(client: Client, name: string, patchOf: (volume: Volume) => unknown): Promise<void> {
-  for (let attempt = 1; ; attempt++) {
+  await retryOnConflict(async () => {
     const patch = patchOf(await client.get(persistentVolumeKind, { name }));
-    try {
-      await client.patch(persistentVolumeKind, { name }, "application/merge-patch+json", patch);
-      return;
-    } catch (error) {
-      if (!isConflict(error) || attempt === maxAttempts) throw error;
-    }
-  }
+    await client.patch(persistentVolumeKind, { name }, "application/merge-patch+json", patch);
+  }, maxAttempts);
 }
 
 /**

@@ -1,9 +1,10 @@
 import { Command } from "@commander-js/extra-typings";
 import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { type AnyObject, anyObject, findObject } from "../../../client/rest/object.ts";
+import { retryOnConflict } from "../../../client/retry_on_conflict.ts";
 import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import type { AnyKind } from "../../../kinds/kind.ts";
-import { isAlreadyExists, isConflict, isForbidden } from "../../../kinds/meta/status_error.ts";
+import { isAlreadyExists, isForbidden } from "../../../kinds/meta/status_error.ts";
 import { type Reconciliation, type RemovalFlags, reconcile } from "../../auth/reconcile.ts";
 import type { Cli } from "../../cli.ts";
 import { ExitError, formatError, UsageError } from "../../errors.ts";
@@ -65,16 +66,12 @@ async function reconcileObject(
 ): Promise<Reconciliation> {
   const { api } = await cli.session();
   const path = resourcePath(kind, namespace, name);
-  for (let attempt = 1; ; attempt++) {
+  return retryOnConflict(async () => {
     const existing = await findObject(api, path);
     const result = reconcile(desired, existing, removals);
     if (isDryRun || result.isAutoupdateDisabled || result.operation === "none") return result;
-    try {
-      return { ...result, object: await write(cli, kind, namespace, name, result) };
-    } catch (error) {
-      if (attempt >= maxAttempts || !(isConflict(error) || isAlreadyExists(error))) throw error;
-    }
-  }
+    return { ...result, object: await write(cli, kind, namespace, name, result) };
+  }, maxAttempts);
 }
 
 async function write(

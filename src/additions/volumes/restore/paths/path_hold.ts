@@ -2,12 +2,14 @@
  * Takes and releases the hold on a host path, and stops the pods that use the path. A hold is a ConfigMap entry that
  * keeps pods from mounting the path while its data is being replaced. Every function is safe to repeat after a crash.
  */
+
 import { createHash } from "node:crypto";
 import type { Client } from "../../../../client/client.ts";
+import { retryOnConflict } from "../../../../client/retry_on_conflict.ts";
 import { configMapKind } from "../../../../kinds/core/config_map.ts";
 import { podKind } from "../../../../kinds/core/pod.ts";
 import { mutableCopy } from "../../../../kinds/kind.ts";
-import { isAlreadyExists, isConflict, isNotFound, StatusError } from "../../../../kinds/meta/status_error.ts";
+import { isNotFound, StatusError } from "../../../../kinds/meta/status_error.ts";
 import { type PathHold, parsePathHolds, pathHoldsConfigMapRef } from "../../../wherry_api/storage/path_hold.ts";
 import type { VolumeCluster } from "../../cluster.ts";
 import type { GroupStopOptions } from "../../hold/hold.ts";
@@ -55,22 +57,17 @@ export async function updatePathHold(
   change: (hold: PathHold | undefined) => PathHold | undefined,
 ): Promise<void> {
   const key = pathDigest(path);
-  for (let attempt = 1; ; attempt++) {
+  await retryOnConflict(async () => {
     const configMap = await getHoldsConfigMap(client, nodeName);
     const before = parsePathHolds(configMap?.data).get(key);
     const after = change(before);
     if (after === before) return;
     const { [key]: _, ...otherHolds } = configMap?.data ?? {};
     const data = after === undefined ? otherHolds : { ...otherHolds, [key]: JSON.stringify(after) };
-    try {
-      await (configMap === undefined
-        ? client.create(configMapKind, { metadata: pathHoldsConfigMapRef(nodeName), data })
-        : client.update(configMapKind, { ...mutableCopy(configMap), data }));
-      return;
-    } catch (error) {
-      if (!(isConflict(error) || isAlreadyExists(error)) || attempt === maxAttempts) throw error;
-    }
-  }
+    await (configMap === undefined
+      ? client.create(configMapKind, { metadata: pathHoldsConfigMapRef(nodeName), data })
+      : client.update(configMapKind, { ...mutableCopy(configMap), data }));
+  }, maxAttempts);
 }
 
 /** Returns the pods of all namespaces that mount the path. Throws 409 if one of them must not be stopped. */

@@ -1,3 +1,4 @@
+import { retryOnConflict } from "../../../../../client/retry_on_conflict.ts";
 import type { Event } from "../../../../../kinds/core/event_versions.ts";
 import type { Observed } from "../../../../../kinds/kind.ts";
 import type { Ingress } from "../../../../../kinds/networking/ingress.ts";
@@ -24,7 +25,7 @@ import { Badge, confirmAction, Empty, Notice, useAction } from "../../ui/index.t
 import type { AppTabProps } from "../app/tab_props.ts";
 import { AddDomain } from "./add_domain.tsx";
 import { ManagedNotice, useManagers } from "./managed.tsx";
-import { mergePatch, retryOnConflict } from "./requests.ts";
+import { mergePatch } from "./requests.ts";
 import { strings } from "./strings.ts";
 
 const { domains: texts } = strings;

@@ -1,4 +1,5 @@
 import { useState } from "preact/hooks";
+import { retryOnConflict } from "../../../../../client/retry_on_conflict.ts";
 import { composeEnvironmentLabel } from "../../../../wherry_api/deploy/compose_label.ts";
 import { environmentOwnerLabel } from "../../../../wherry_api/deploy/values_label.ts";
 import { fetchJson } from "../../api.ts";
@@ -18,7 +19,7 @@ import {
 } from "../../model/settings/entries.ts";
 import { confirmAction, Notice, useAction } from "../../ui/index.ts";
 import { AddRow, SaveBar, ValueRow } from "./form_parts.tsx";
-import { mergePatch, retryOnConflict } from "./requests.ts";
+import { mergePatch } from "./requests.ts";
 import { restartPatch, rollOut } from "./rollout.tsx";
 import { strings } from "./strings.ts";
 

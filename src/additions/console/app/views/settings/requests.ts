@@ -2,14 +2,13 @@
  * The write requests of the settings forms. Each runs with the user's permissions, and names the user as its field
  * manager.
  */
+import { retryOnConflict } from "../../../../../client/retry_on_conflict.ts";
 import { ApiFailure, applyChange, fetchJson } from "../../api.ts";
 import { changeRequestOf, type Resource, resourceOf } from "../../model/actions.ts";
 import type { App } from "../../model/apps.ts";
 import { pathOf } from "../../model/paths.ts";
 import type { Patch, Workload } from "../../model/settings/workload.ts";
 import { strings } from "./strings.ts";
-
-const maxAttempts = 5;
 
 export function workloadPath({ typeName, namespace, name }: App): string {
   const { groupVersion, plural } = resourceOf(typeName);
@@ -19,20 +18,6 @@ export function workloadPath({ typeName, namespace, name }: App): string {
 export const mergePatch = (path: string, body: unknown) =>
   applyChange({ method: "PATCH", path, contentType: "application/merge-patch+json", body });
 
-/**
- * Runs a read-modify-write function, and retries it after a 409 Conflict. A conflict can happen without another user's
- * edit, because a controller's status update also changes the resourceVersion.
- */
-export async function retryOnConflict<T>(write: () => Promise<T>): Promise<T> {
-  for (let attempt = 1; ; attempt++) {
-    try {
-      return await write();
-    } catch (error) {
-      if (!(error instanceof ApiFailure && error.status === 409) || attempt === maxAttempts) throw error;
-    }
-  }
-}
-
 export async function readWorkload(app: App): Promise<Workload> {
   const workload = await fetchJson<Workload>(workloadPath(app));
   if (workload.metadata?.uid !== app.uid) throw new Error(strings.appWasRecreated(app.name));
@@ -41,7 +26,7 @@ export async function readWorkload(app: App): Promise<Workload> {
 
 /**
  * Reads the workload and applies the patch that `patchOf` builds from it, with a resourceVersion precondition. Retries
- * on a conflict.
+ * on a conflict, which a controller's status update can cause too.
  */
 export function updateWorkload(app: App, patchOf: (latest: Workload) => Patch): Promise<void> {
   return retryOnConflict(async () => {
