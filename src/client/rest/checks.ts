@@ -1,0 +1,71 @@
+/** Reads the checks of domains and ports. The caller needs only the right to view the namespace. */
+import { z } from "zod";
+import {
+  DomainCheck,
+  domainChecksPath,
+  PortCheck,
+  portChecksPath,
+  portProblemText,
+} from "../../additions/wherry_api/networking/checks.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
+import { query, type RestClient } from "./api_connection.ts";
+
+export interface CheckOptions {
+  /** If true, results are at most a second old. Otherwise they may be a minute old, and the app may get no request. */
+  readonly isFresh?: boolean;
+  readonly signal?: AbortSignal | undefined;
+}
+
+/**
+ * Returns a check for each host and backend of the namespace's Ingresses and Gateway routes. A route that was written a
+ * moment ago may be missing, or have its previous result.
+ */
+export function readDomainChecks(
+  api: RestClient,
+  namespace: string | undefined,
+  options: CheckOptions = {},
+): Promise<DomainCheck[]> {
+  return readChecks(api, domainChecksPath, DomainCheck, namespace, options);
+}
+
+/** Returns the checks of the running pods' ports. A port that cannot be checked is left out. */
+export function readPortChecks(
+  api: RestClient,
+  namespace: string | undefined,
+  options: CheckOptions = {},
+): Promise<PortCheck[]> {
+  return readChecks(api, portChecksPath, PortCheck, namespace, options);
+}
+
+/**
+ * Explains why a TCP port of a pod accepts no connections. Returns undefined if it does, or if it cannot be checked.
+ * `port` is the container's port, not the published one.
+ */
+export async function readPortProblem(
+  api: RestClient,
+  pod: { readonly namespace?: string | undefined; readonly name: string },
+  port: number,
+  subject?: string,
+): Promise<string | undefined> {
+  const checks = await readPortChecks(api, pod.namespace, { isFresh: true });
+  const check = checks.find((one) => one.pod === pod.name && one.port === port);
+  return check && portProblemText(check, subject);
+}
+
+/** Returns no checks if the server has an earlier release or cannot check now, and omits those of a later format. */
+async function readChecks<T>(
+  api: RestClient,
+  path: string,
+  schema: z.ZodType<T>,
+  namespace: string | undefined,
+  { isFresh, signal }: CheckOptions,
+): Promise<T[]> {
+  const response = await api
+    .json({ method: "GET", path, query: query({ namespace, fresh: isFresh || undefined }) }, signal)
+    .catch((error: unknown) => {
+      if (error instanceof StatusError) return undefined;
+      throw error;
+    });
+  const items = z.object({ items: z.array(z.unknown()) }).safeParse(response).data?.items ?? [];
+  return items.flatMap((item) => schema.safeParse(item).data ?? []);
+}
