@@ -213,7 +213,7 @@ export class SimulatedNode {
       [...this.docker.sandboxes.values()].some(({ config, state }) => config.pod.uid === podUid && state === "running"),
     );
     this.proxy = new SimulatedProxy(clock, this.#random.fork());
-    this.#dialer = new SimDialer((address) => this.acceptsConnections(address));
+    this.#dialer = new SimDialer((address, port) => this.#acceptsDial(address, port));
     this.#pki = new SimulatedPki(clock, this.name);
     this.transport = this.#createTransport();
     this.client = new Client(this.transport);
@@ -385,13 +385,30 @@ export class SimulatedNode {
   }
 
   /** Whether something at a pod's address would accept a connection. */
-  acceptsConnections(address: string): boolean {
-    for (const [uid, podAddress] of this.podNetwork.liveAttachments()) {
-      if (podAddress.split("/")[0] !== address || this.docker.frozenPods.has(uid)) continue;
-      for (const { config, state } of this.docker.containers.values())
-        if (config.pod.uid === uid && state === "running") return true;
+  acceptsConnections(address: string, port = 80): boolean {
+    return this.podStatusAt(address, port) !== undefined;
+  }
+
+  /** The status with which this node's pod at `address` responds to HTTP. Undefined if it refuses the connection. */
+  podStatusAt(address: string, port: number): number | undefined {
+    const [uid] = [...this.podNetwork.liveAttachments()].find(([, cidr]) => cidr.split("/")[0] === address) ?? [];
+    return this.#statusInPod(uid, port, "network");
+  }
+
+  #statusInPod(uid: string | undefined, port: number, from: "network" | "loopback"): number | undefined {
+    if (uid === undefined || this.docker.frozenPods.has(uid)) return undefined;
+    for (const { config, state, process } of this.docker.containers.values()) {
+      const status = config.pod.uid === uid && state === "running" ? process?.statusAt(port, from) : undefined;
+      if (status !== undefined) return status;
     }
-    return false;
+    return undefined;
+  }
+
+  /** `address` is a pod's address, or "inside PID" for the loopback interface of the sandbox with that process. */
+  #acceptsDial(address: string, port: number): boolean {
+    if (!address.startsWith("inside ")) return this.acceptsConnections(address, port);
+    const sandbox = [...this.docker.sandboxes.values()].find(({ pid }) => address === `inside ${pid}`);
+    return this.#statusInPod(sandbox?.config.pod.uid, port, "loopback") !== undefined;
   }
 
   /** The IDs of the running containers, sorted. */
@@ -412,8 +429,9 @@ export class SimulatedNode {
       if (!this.sharedNetwork.network.canReach(this.host, neighbour.host)) throw new Error("no route to host");
       return neighbour.http.fetch(Number(port), new Request(url, init), { address: this.address });
     }
-    if (!this.acceptsConnections(new URL(url).hostname)) throw new Error("connection refused");
-    return new Response("", { status: 200 });
+    const status = this.podStatusAt(hostname, Number(port || 80));
+    if (status === undefined) throw new Error("connection refused");
+    return new Response("", { status });
   }
 
   /**

@@ -20,11 +20,14 @@ export class SimProcess {
   #ignoresSigterm = false;
   #sigtermExitCode = 143;
   #hasExited = false;
+  /** The HTTP status by "ADDRESS:PORT". Undefined if the script has no `listen`, and so serves every port. */
+  readonly #sockets: Map<string, number> | undefined;
   #finish: (code: number) => void = () => undefined;
 
   constructor(clock: Clock, script: readonly string[], onOutput: (chunk: LogChunk) => void) {
     this.#clock = clock;
     this.#onOutput = onOutput;
+    this.#sockets = script[0] === "sim" && script.includes("listen") ? new Map() : undefined;
     this.exitCode = new Promise((resolve) => {
       this.#finish = (code) => {
         if (this.#hasExited) return;
@@ -42,6 +45,13 @@ export class SimProcess {
     return this.#output.length;
   }
 
+  /** The status of the response to an HTTP request to `port`. Undefined if the connection would be refused. */
+  statusAt(port: number, from: "network" | "loopback"): number | undefined {
+    if (this.#sockets === undefined) return from === "network" ? 200 : undefined;
+    const onLoopback = from === "loopback" ? this.#sockets.get(`127.0.0.1:${port}`) : undefined;
+    return onLoopback ?? this.#sockets.get(`0.0.0.0:${port}`);
+  }
+
   async #run(script: readonly string[]): Promise<void> {
     for (let at = 0; at < script.length && !this.#hasExited; at++) {
       switch (script[at]) {
@@ -53,6 +63,9 @@ export class SimProcess {
           break;
         case "sleep":
           await sleep(this.#clock, Number(script[++at]), this.#exited.signal);
+          break;
+        case "listen":
+          this.#sockets?.set(script[++at] ?? "", Number(script[++at]));
           break;
         case "copy":
           await this.#copyStdinToStdout();
