@@ -1,0 +1,98 @@
+import { expect, test } from "bun:test";
+import { deploymentKind } from "../../../kinds/apps/deployment.ts";
+import { cronJobKind } from "../../../kinds/batch/cron_job.ts";
+import { jobKind } from "../../../kinds/batch/job.ts";
+import { podKind } from "../../../kinds/core/pod.ts";
+import { refOf } from "../manifest.ts";
+import { withLastApplied } from "../patch/last_applied.ts";
+import { describeMigrationRisk, findPendingOneShotStep } from "./trial.ts";
+
+const [before, startedAt, after] = ["2026-01-01T09:00:00Z", "2026-01-01T10:00:00Z", "2026-01-01T10:00:05Z"];
+const volumes = [{ name: "data", persistentVolumeClaim: { claimName: "data" } }];
+const volumeMounts = [{ name: "data", mountPath: "/data" }];
+
+const podSpec = ({ image = "app:1", hasVolume = false, init = undefined }) => ({
+  containers: [{ name: "app", image, ...(hasVolume && { volumeMounts }) }],
+  ...(init && { initContainers: [{ name: "init", image: "init:1", ...init }] }),
+  ...(hasVolume && { volumes }),
+});
+
+function live(kind, name, fields, metadata = {}) {
+  const object = { apiVersion: kind.apiVersion, kind: kind.kind, ...fields };
+  return {
+    kind,
+    namespace: "shop",
+    name,
+    object: withLastApplied({ ...object, metadata: { name, namespace: "shop", uid: name, ...metadata } }),
+  };
+}
+
+const workload = (kind, options = {}, fields = {}) =>
+  live(kind, "app", { spec: { template: { spec: podSpec(options) } }, ...fields }, { creationTimestamp: after });
+
+function pod({ createdAt = after, phase = "Running", hasStarted = true, ...options } = {}) {
+  const state = hasStarted ? { running: {} } : { waiting: {} };
+  const status = {
+    phase,
+    containerStatuses: [{ name: "app", state }],
+    ...(options.init && { initContainerStatuses: [{ name: "init", state }] }),
+  };
+  const metadata = { creationTimestamp: createdAt, ownerReferences: [{ uid: "app" }] };
+  return live(podKind, "app-1", { spec: podSpec(options), status }, metadata);
+}
+
+const fallback = (more = {}) => ({
+  images: [
+    { workload: "Deployment/app", container: "app", image: "app:1" },
+    { workload: "Deployment/app", container: "init", image: "init:1" },
+  ],
+  ...more,
+});
+const deployment = (options = {}) => [workload(deploymentKind, options), pod(options)];
+const trialOf = ([first], more = {}) => ({ startedAt, workloads: [refOf(first)], ...more });
+const hasRun = "the one-shot step app has run";
+
+test.each([
+  ["a stateless service with a new image", deployment({ image: "app:2" }), undefined],
+  ["the same image on a volume", deployment({ hasVolume: true }), undefined],
+  ["a new image on a volume", deployment({ image: "app:2", hasVolume: true }), "a new image on a volume"],
+  ["a new image that has not started", deployment({ image: "app:2", hasVolume: true, hasStarted: false }), undefined],
+  ["a Job that has started", [workload(jobKind), pod()], hasRun],
+  ["a Job that has not started", [workload(jobKind), pod({ hasStarted: false })], undefined],
+  ["a new Job whose pods are gone", [workload(jobKind)], hasRun],
+  ["a Job's pod from before the trial", [live(jobKind, "app", {}), pod({ createdAt: before })], undefined],
+  ["a CronJob that ran", [workload(cronJobKind, {}, { status: { lastScheduleTime: after } })], "CronJob app has run"],
+  ["a CronJob that ran earlier", [workload(cronJobKind, {}, { status: { lastScheduleTime: before } })], undefined],
+  ["a service that exited with 0", deployment({ phase: "Succeeded" }), hasRun],
+  ["an unchanged init container", deployment({ init: {} }), undefined],
+  ["an init container with a new image", deployment({ init: { image: "init:2" } }), "with a new image"],
+  ["an init container with a new command", deployment({ init: { args: ["up"] } }), "with a new command"],
+])("the risk of a migration is judged for %s", (_, objects, expected) => {
+  const earlier = [workload(deploymentKind, { init: {} }).object];
+  const risk = describeMigrationRisk(trialOf(objects), fallback(), earlier, objects);
+  expect(risk).toEqual(expected && expect.stringContaining(expected));
+});
+
+test("a server that exits with 0 is no migration, and a former one-shot step that crashes is one", () => {
+  const exited = deployment({ phase: "Succeeded" });
+  expect(
+    describeMigrationRisk(trialOf(exited, { servers: [refOf(exited[0])] }), fallback(), [], exited),
+  ).toBeUndefined();
+  const running = deployment();
+  expect(describeMigrationRisk(trialOf(running), fallback({ completed: ["Deployment/app"] }), [], running)).toBe(
+    hasRun,
+  );
+});
+
+test("a Job that has disappeared may have run", () => {
+  expect(describeMigrationRisk(trialOf([workload(jobKind)]), fallback(), [], [])).toBe(hasRun);
+});
+
+test.each([
+  ["a Job without a pod", [workload(jobKind)], "app"],
+  ["a Job whose pod is pending", [workload(jobKind), pod({ phase: "Pending" })], "app"],
+  ["a Job whose pod has failed", [workload(jobKind), pod({ phase: "Failed" })], undefined],
+  ["a service whose pod is pending", deployment({ phase: "Pending" }), undefined],
+])("a step that may still run is found for %s", (_, objects, expected) => {
+  expect(findPendingOneShotStep(trialOf(objects), fallback(), objects)).toBe(expected);
+});
