@@ -74,10 +74,6 @@ export interface ConversionContext {
   /** Adds a note for the user about a difference from Docker Compose. */
   readonly note: (text: string) => void;
   /**
-   * Like `note`, but for a difference that affects nearly every project. Such notes are shown only at the first deploy.
-   */
-  readonly firstDeployNote: (text: string) => void;
-  /**
    * Reports an unsupported setting that cannot be ignored without losing data or weakening security. The project is
    * then not applied.
    */

@@ -44,7 +44,15 @@ export function dockerfileProject(app: DockerfileApp): Project {
       ".env is not read without a Compose file. Give the app its variables, for example with --env-file .env",
   ].filter((note) => note !== false);
   const emptySections = { volumes: {}, configs: {}, secrets: {}, networks: {}, otherKeys: [] };
-  return { ...emptySections, name, directory, services: { web }, environment: variables, notes };
+  return {
+    ...emptySections,
+    name,
+    directory,
+    dockerfile: app.dockerfile,
+    services: { web },
+    environment: variables,
+    notes,
+  };
 }
 
 /**

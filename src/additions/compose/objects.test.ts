@@ -35,7 +35,7 @@ async function convertFile(text: string, { files = {}, node, mode = 0o644 }: Con
     const found = entriesInDirectory.map(([name, content]) => localFile(name.slice(path.length + 1), content));
     return found.length === 0 ? undefined : { kind: "directory" as const, files: found };
   };
-  const { objects, notes, generalNotes } = await projectToObjects(project, {
+  const { objects, notes } = await projectToObjects(project, {
     files: reader,
     directories: { nodeName: async () => node, read },
   });
@@ -57,7 +57,7 @@ async function convertFile(text: string, { files = {}, node, mode = 0o644 }: Con
     const { template } = find("Deployment", name).spec as { readonly template: object };
     return composeSettingsOf(template)?.containers[name];
   };
-  return { objects, notes, generalNotes, find, pod, container, settings };
+  return { objects, notes, find, pod, container, settings };
 }
 
 const errorOf = (text: string) =>
@@ -233,18 +233,16 @@ services:
 });
 
 test("unsupported keys are reported with a reason, and keys outside the specification are rejected", async () => {
-  const { notes, generalNotes } = await convertFile(`
+  const { notes } = await convertFile(`
 services:
   my_web: {image: a, logging: {driver: syslog}, cpuset: '0', ports: ["127.0.0.1:80:80"], x-own: 1}
 `);
   expect(notes).toEqual([
     "services.my_web.logging is not supported and is ignored: the node stores container logs; read them with wherry logs",
     "services.my_web.cpuset is not supported and is ignored: containers cannot be pinned to CPUs",
-    expect.stringContaining("a port with a host IP is published on the node that runs the pod"),
-  ]);
-  expect(generalNotes).toEqual([
     expect.stringContaining("services.my_web.restart is not set"),
     expect.stringContaining("files outside volumes are also lost"),
+    expect.stringContaining("a port with a host IP is published on the node that runs the pod"),
   ]);
   expect(await errorOf("services: {web: {image: a, prots: []}}")).toContain(
     "services.web.prots: the Compose specification has no",
@@ -373,6 +371,7 @@ networks: {back: {driver: bridge, ipam: {}}}
     "services.web.networks.back.ipv4_address",
     "services.web.ports: 9000",
     "services.web.ports: a port with a host IP",
+    "services.web.volumes: unlike in Docker, files outside volumes",
     "volume",
     "volumes.share.driver",
   ]);

@@ -31,10 +31,6 @@ export interface ConvertedProject {
   readonly declared: readonly string[];
   /** Notes on how the converted project behaves differently than it would under Docker Compose. */
   readonly notes: readonly string[];
-  /**
-   * Notes on differences from Docker Compose that affect nearly every project. They are shown only at the first deploy.
-   */
-  readonly generalNotes: readonly string[];
   /** Images that must be built before the objects are applied. */
   readonly builds: readonly ServiceBuild[];
   /** The project's domain. Set only if `ConversionOptions.host` was given. */
@@ -64,7 +60,6 @@ export async function projectToObjects(
   { isLenient = false, images = {}, ...domainOptions }: ConversionOptions = {},
 ): Promise<ConvertedProject> {
   const project = withCoolifyExtensions(originalProject);
-  const generalNotes = new Set<string>();
   const notes = new Set([...project.notes, ...ignoredProjectKeyNotes(project)]);
   const note = (text: string) => void notes.add(text);
   const specs = new Map(
@@ -90,7 +85,6 @@ export async function projectToObjects(
     addObject: (object) => void supportingObjects.set(`${object.kind}/${object.metadata.name}`, object),
     composeNamesByObject: new Map(),
     note,
-    firstDeployNote: (text) => void generalNotes.add(text),
     reject: (text) => void rejections.add(text),
   };
   const workloads: [string, ServiceSpec, Workload][] = [];
@@ -112,7 +106,6 @@ export async function projectToObjects(
     services: workloads.flatMap(([, , { services }]) => services),
     declared: [...names.values(), ...Object.keys(project.inactiveServices ?? {}).map(objectName)],
     notes: mergeSimilarNotes([...notes]),
-    generalNotes: mergeSimilarNotes([...generalNotes]),
     builds: serviceBuilds(context),
     domain: context.domain,
   };

@@ -39,9 +39,5 @@ export function portsOf(context: ConversionContext, service: string, spec: Servi
   const uniquePorts = [...new Map(publishable.map((port) => [keyOf(port), port])).values()];
   const hostPorts = uniquePorts.filter((port) => port.mode === "host" || hasSpecificHostIp(port));
   const loadBalancerPorts = uniquePorts.filter((port) => !hostPorts.includes(port));
-  if (loadBalancerPorts.length > 0)
-    note(
-      "they are published on IPv4 only. A server that does not run the service forwards them, and hides the client's address",
-    );
   return { loadBalancerPorts, hostPorts };
 }

@@ -41,6 +41,8 @@ export interface Project {
   readonly formerName?: string | undefined;
   /** The project directory (default: the directory of the first file). */
   readonly directory: string;
+  /** Set if the project stands for a Dockerfile without a Compose file. */
+  readonly dockerfile?: Source;
   readonly services: Readonly<Record<string, YamlMapping>>;
   /** The names of all services, in the order in which the files declare them. */
   readonly serviceOrder?: readonly string[];

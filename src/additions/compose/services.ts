@@ -45,7 +45,8 @@ export function networkObjectsOf(
   const routes = members.map(([member, memberSpec]) => [member, routesOf(context, member, memberSpec)] as const);
   const routedPorts = routes.flatMap(([, memberRoutes]) => memberRoutes.flatMap(({ port }) => port ?? []));
   const dockerNames = dockerDnsNames(context, service, spec);
-  const exposedPorts = exposedPortsOf(service, spec, dockerNames, configText, routedPorts);
+  const knownPorts = exposedPortsOf(service, spec, dockerNames, configText, routedPorts);
+  const exposedPorts = knownPorts.length > 0 ? knownPorts : builtImagePorts(context, service, spec);
   const serviceNames = serviceNamesOf(context, service, spec);
   const aliases = [...new Set(dockerNames.map((one) => one.toLowerCase()))].filter(
     (one) => !serviceNames.includes(one),
@@ -115,6 +116,25 @@ export function networkObjectsOf(
     ...(usesImagePort ? [imagePortServiceObject] : []),
     ...routes.flatMap(([member, memberRoutes]) => ingressesOf(context, member, name, memberRoutes)),
   ];
+}
+
+/**
+ * Returns the TCP ports that a built service is expected to listen on, according to its image's EXPOSE. A worker often
+ * runs the web server's image and listens on nothing, so EXPOSE counts only for the one service that runs the image's
+ * own command. Disabling the health check opts out, because the port would be probed.
+ */
+function builtImagePorts({ specs, builtImages }: ConversionContext, service: string, spec: ServiceSpec): ExposedPort[] {
+  const inputsOf = (name: string) => JSON.stringify(specs.get(name)?.build ?? builtImages.get(name)?.image);
+  const image = builtImages.get(service);
+  const usersOfCommand = [...specs].filter(
+    ([name, { command, entrypoint }]) =>
+      !command &&
+      !entrypoint &&
+      (builtImages.get(name)?.image === image?.image || inputsOf(name) === inputsOf(service)),
+  );
+  const isCheckDisabled = spec.healthcheck?.disable === true || spec.healthcheck?.test?.[0] === "NONE";
+  if (isCheckDisabled || usersOfCommand.length !== 1 || usersOfCommand[0]?.[0] !== service) return [];
+  return (image?.ports ?? []).flatMap(({ port, protocol }) => (protocol === "TCP" ? { port, protocol: "tcp" } : []));
 }
 
 function noteDnsDifferences(context: ConversionContext, service: string, spec: ServiceSpec): void {

@@ -53,7 +53,7 @@ const nestedKeyAdvice: readonly (readonly [RegExp, string])[] = [
   [/^deploy\.placement\./, "set affinity and topologySpreadConstraints in the Deployment"],
   [/^deploy\.resources\./, "install a device plugin, and add its resource to the container's limits"],
   [/^deploy\.restart_policy\./, "a container that exits is restarted without a limit, after a delay of up to a minute"],
-  [/^deploy\.rollback_config$/, "there is no automatic rollback; use wherry rollout undo"],
+  [/^deploy\.rollback_config$/, "wherry deploy rolls a failed release back, and wherry rollback does so on request"],
   [/^deploy\.update_config\./, "only order is used"],
   [
     /^networks\.ipv[46]_address$/,

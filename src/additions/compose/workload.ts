@@ -74,7 +74,7 @@ export async function workloadOf(
     const { hasValueByVariable, fromEnvFiles } = environment;
     const updateOrder = podServiceSpec.deploy?.update_config?.order;
     const imageVolumes = context.builtImages.get(podService)?.volumes?.map(cleanPath);
-    services.push({
+    const info: ServiceInfo = {
       name: context.objectNames.get(podService) ?? podService,
       workload: name,
       mounts: mountRecords,
@@ -82,7 +82,8 @@ export async function workloadOf(
       ...(fromEnvFiles && { fromEnvFiles }),
       ...(imageVolumes && { imageVolumes }),
       ...(updateOrder && { updateOrder }),
-    });
+    };
+    services.push(info);
     const containerInputs = {
       environment,
       mounts,
@@ -101,7 +102,9 @@ export async function workloadOf(
       ...(podServiceSpec.command ?? []),
     ].join("\n");
     warnIfUsesDockerDns(context, `services.${podService}.environment or command`, text);
-    noteRestartDifferences(context, podService, podServiceSpec, isJob);
+    if (!isJob) noteLostFiles(context, podService, podServiceSpec, info);
+    else if (podServiceSpec.restart === "on-failure")
+      context.note(`services.${podService}.restart: the service is retried at most 6 times`);
     configTexts.push(text);
   }
   // Add a placeholder hostPath volume, so that Pod Security admission sees that the pod needs host access.
@@ -207,22 +210,14 @@ function dependenciesOf(
   return conditions;
 }
 
-function noteRestartDifferences(
-  { note, firstDeployNote }: ConversionContext,
-  service: string,
-  spec: ServiceSpec,
-  isJob: boolean,
-): void {
-  const where = `services.${service}`;
-  if (isJob)
-    firstDeployNote(
-      `${where}.restart: unlike with Compose, a service that has completed runs again only if it changes, or after: wherry delete job NAME`,
-    );
-  if (isJob && spec.restart === "on-failure") note(`${where}.restart: the service is retried at most 6 times`);
-  if (!isJob && spec.read_only !== true)
-    firstDeployNote(
-      `${where}.volumes: unlike in Docker, files outside volumes are also lost when the container or the node restarts`,
-    );
+/** Warns about a service that has nowhere to keep files. One that has a volume is assumed to keep its data there. */
+function noteLostFiles({ note, project }: ConversionContext, service: string, spec: ServiceSpec, info: ServiceInfo) {
+  if (spec.read_only === true || info.imageVolumes?.length || info.mounts.some(({ isWritable }) => isWritable)) return;
+  note(
+    project.dockerfile === undefined
+      ? `services.${service}.volumes: unlike in Docker, files outside volumes are also lost when the container or the node restarts`
+      : "the app has no volume, so the files that it writes are lost when it restarts. To keep a directory, add --volume PATH",
+  );
 }
 
 /** Decides whether a container of a Deployment or a DaemonSet is restarted after it exits. */
@@ -241,9 +236,7 @@ function exitPolicy(
     return {};
   }
   if (!policy)
-    context.firstDeployNote(
-      `${where} is not set: unlike with Compose, the service is restarted if it fails or the node reboots`,
-    );
+    context.note(`${where} is not set: unlike with Compose, the service is restarted if it fails or the node reboots`);
   else if (policy.includes(":"))
     context.note(`${where}: the service is restarted after every failure, without a limit`);
   return { staysExited: "on-success" };

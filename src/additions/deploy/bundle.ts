@@ -37,19 +37,6 @@ export interface Bundle {
    */
   readonly generated?: Readonly<Record<string, string>> | undefined;
   /**
-   * Selects which stateless Compose services get rolling updates, in which the new pod starts before the old pod stops
-   * (see plan/rolling_updates.ts).
-   * - true: enable rolling updates. A new project also stores this as its default for later deploys.
-   * - "ifNew": the same as true if the project is new. An existing project uses its stored default.
-   * - "asRunning": keep rolling updates for the services that already have them.
-   */
-  readonly overlapsVersions?: boolean | "ifNew" | "asRunning" | undefined;
-  /**
-   * The workloads whose running pods are known to listen on their declared port. A rolling update can safely use that
-   * port for a readiness probe (see `candidateProbePort` in plan/rolling_updates.ts).
-   */
-  readonly listeningWorkloads?: readonly string[] | undefined;
-  /**
    * The names of the variables whose saved value would be replaced by a value from .env. The user must confirm each
    * replacement.
    */
@@ -67,10 +54,11 @@ export interface Bundle {
   /** The object names of all Compose services, including those in inactive profiles. Empty for plain manifests. */
   readonly declared: readonly string[];
   /**
-   * Notes about differences from Docker Compose that apply to nearly every project. They are shown only at the first
-   * deploy.
+   * The notes on a project's Compose files. The plan has only those that the previous deploy did not have. Undefined if
+   * the objects do not come from the files, as in a rollback.
    */
-  readonly generalNotes?: readonly string[] | undefined;
+  readonly fileNotes?: readonly string[] | undefined;
+  /** Notes that are shown at every deploy. */
   readonly notes: readonly string[];
 }
 
@@ -125,7 +113,7 @@ export async function resolveBundle(
       throw new DeployError(`${locationOf(manifest)}: ${displayName} is already defined in ${locationOf(first)}`);
     manifestsByKey.set(keyOf(refOf(manifest)), manifest);
   }
-  const { services = [], declared = [], generalNotes } = readResult;
+  const { services = [], declared = [] } = readResult;
   if (project === undefined)
     return { namespace, manifests: manifests.toSorted(byPrerequisites), services, declared, notes: readResult.notes };
   const isInOtherNamespace = !requestedNamespace && namespace !== projectNamespace(project);
@@ -139,22 +127,24 @@ export async function resolveBundle(
     projectName: project,
     services,
     declared,
-    generalNotes,
-    notes: [...notes, ...readResult.notes],
+    domain: readResult.domain?.host,
+    fileNotes: [...notes, ...readResult.notes],
+    notes: [],
   };
 }
 
 /** Builds a bundle from a Compose project that the caller has already converted to Kubernetes objects. */
 export function composeBundle(converted: ConvertedProject, namespace: string, source: string): Bundle {
-  const { project, objects, notes, services, declared, generalNotes } = converted;
+  const { project, objects, notes, services, declared, domain } = converted;
   const kinds = new KindRegistry(allKinds);
   return {
     namespace,
     project,
     services,
     declared,
-    generalNotes,
-    notes,
+    domain: domain?.host,
+    fileNotes: notes,
+    notes: [],
     manifests: objects.map((object) => resolveManifest(kinds, { source, object }, namespace)),
   };
 }

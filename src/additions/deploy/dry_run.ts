@@ -134,15 +134,11 @@ class DryRun {
     const changes = this.#changesOf(results);
     const decisions = new Map<Step, Decision>();
     for (const [step, { decision }] of resultsByStep) if (decision !== undefined) decisions.set(step, decision);
-    // This is the first deploy if `observed.record`, which lists what earlier deploys applied, is missing or empty. An
-    // empty record is left behind if the first attempt fails while building an image.
-    const isFirstDeploy = !observed.record?.objects.length && !observed.record?.services.length;
-    const generalNotes = isFirstDeploy ? (bundle?.generalNotes ?? []) : [];
     const preview: Preview = {
       namespace,
       project,
       changes,
-      notes: [...new Set([...generalNotes, ...(bundle?.notes ?? []), ...plan.notes, ...[...this.#warnings].sort()])],
+      notes: [...new Set([...(bundle?.notes ?? []), ...plan.notes, ...[...this.#warnings].sort()])],
       problems: [...new Set(problems)],
       hazards: plan.hazards,
       kept: plan.kept,

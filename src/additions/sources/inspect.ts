@@ -45,7 +45,7 @@ async function describeCommit({ fetched: { commit }, readResult, convert }: Open
       namespace: bundle.namespace,
       services: bundle.services.map(({ name }) => ({ name, isBuilt: builtNames.includes(name) })),
       objects: bundle.manifests.map(refOf),
-      notes: [...notes, ...bundle.notes],
+      notes: [...notes, ...(bundle.fileNotes ?? []), ...bundle.notes],
     };
   } catch (error) {
     if (!(error instanceof DeployError)) throw error;

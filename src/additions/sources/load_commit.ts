@@ -159,10 +159,7 @@ async function readCommit(
     const owner = { type: "source", name } as const;
     return {
       commit,
-      bundle:
-        bundle.project === undefined
-          ? { ...bundle, name, owner }
-          : { ...bundle, generated, owner, overlapsVersions: spec.autoRollback },
+      bundle: bundle.project === undefined ? { ...bundle, name, owner } : { ...bundle, generated, owner },
       notes: [...files.notes, ...otherNamespaceNotes(bundle)],
       images: images ?? {},
       hasUnbuiltImages: images === undefined && (read.builds ?? []).length > 0,

@@ -49,7 +49,6 @@ export async function applyProject(
   const isSelected = manifestFilter(deployment);
   await checkNamespace(cli, target.namespace, plainManifests);
   await checkDataNotInUseOnHost(cli, deployment);
-  for (const note of converted.notes) await cli.warn(`note: ${note}`);
   const check = async () => {
     const result = await preview(context, bundle, { only: isSelected, allow });
     // The non-Compose files have not been applied yet, and may fix problems that this preview reports. So if there are

@@ -26,7 +26,6 @@ import { isRecord } from "../../lib/record.ts";
 import type { Cli } from "../cli.ts";
 import { deployContext } from "../deploy_context.ts";
 import { currentImages, markDeployedBuilds, readBuildHistory } from "./builds/history.ts";
-import { findListeningWorkloads } from "./builds/listening.ts";
 import { buildsOf } from "./builds/selection.ts";
 import { localDirectories, projectFiles } from "./files.ts";
 import { checkPreview, reportAllowedHazards, withAllowFlagHints } from "./hazards.ts";
@@ -90,13 +89,9 @@ export async function planDeployment(
     ...converted.objects,
   ];
   const source = target.definition.paths.join(", ");
-  // Leave the bundle's notes empty. Each command prints the notes itself, before it builds images or asks for
-  // confirmation.
   const bundle = {
     ...composeBundle({ ...converted, objects }, target.namespace, source),
     projectName: target.name,
-    domain: converted.domain?.host,
-    notes: [],
     generated: target.definition.generated,
   };
   const names = services.map(objectName);
@@ -261,7 +256,8 @@ export async function applyDeployment(
   const { allow, unchangedDependencies, prunes, signal, isQuiet } = options;
   const { target } = deployment;
   await checkNamespaceIsFree(cli, target);
-  const bundle = { ...deployment.bundle, listeningWorkloads: await findListeningWorkloads(cli, deployment) };
+  // A quiet deploy prints no notes, so it must not record them as shown.
+  const bundle = isQuiet ? { ...deployment.bundle, fileNotes: undefined } : deployment.bundle;
   const only = manifestFilter(deployment);
   const recreated = new Set<string>();
   const context = await composeContext(cli, recreated);

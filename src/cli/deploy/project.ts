@@ -40,13 +40,12 @@ export async function deployProject(
   const { builds } = preBuildPlan.converted;
   if (request.isDryRun) {
     const buildNotes = builds.map(({ service }) => `${service} would be built, and replaced if its image changes`);
-    await printChanges(cli, { ...preview, notes: [...preBuildPlan.converted.notes, ...preview.notes, ...buildNotes] });
+    await printChanges(cli, { ...preview, notes: [...preview.notes, ...buildNotes] });
     return undefined;
   }
   if (!(await projectExists(cli, target))) await warnOfDockerProject(cli, target.name);
   const { images, log } = await withFailureRecorded(cli, preBuildPlan, buildInCluster(cli, preBuildPlan, builds));
   const deployment = { ...(await planWithImages(cli, target, images)), buildLog: log || undefined };
-  for (const note of deployment.converted.notes) await cli.warn(`note: ${note}`);
   const outdatedWorkloads = await pullAndFindOutdated(cli, deployment);
   const { api } = await cli.session();
   const onPreviewed = () => recordBuilds(api, target, builds, images);
@@ -81,9 +80,7 @@ async function planWithImages(
   images: BuiltImages | undefined,
 ): Promise<ComposeDeployment> {
   const project = await target.definition.enabledProject();
-  const plan = await planDeployment(cli, target, project, Object.keys(project.services), { images });
-  // `overlapsVersions` starts the new pod of a stateless service before the old pod stops.
-  return { ...plan, bundle: { ...plan.bundle, overlapsVersions: true } };
+  return planDeployment(cli, target, project, Object.keys(project.services), { images });
 }
 
 /**

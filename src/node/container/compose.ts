@@ -164,6 +164,18 @@ function withResolvedStartupProbePort(spec: AnyContainer, labels: ObservedContai
   return port > 0 ? { ...spec, startupProbe: { ...startupProbe, tcpSocket: { port } } } : withoutProbe;
 }
 
+/**
+ * Returns the startup probes that must pass, in order. A declared probe does not displace the one for the image's
+ * HEALTHCHECK, because a check that failed once would then be repeated only after its whole interval.
+ */
+export function startupProbesOf(declaredSpec: AnyContainer, container: ObservedContainer) {
+  const { startupProbe: _, ...withoutProbe } = declaredSpec;
+  return [
+    withResolvedStartupProbePort(declaredSpec, container.labels),
+    withImageProbes(withoutProbe, container),
+  ].flatMap(({ startupProbe }) => startupProbe ?? []);
+}
+
 /** Returns the container's spec with probes added for its image's HEALTHCHECK. */
 export function withImageProbes(declaredSpec: AnyContainer, { labels }: ObservedContainer): AnyContainer {
   const spec = withResolvedStartupProbePort(declaredSpec, labels);

@@ -42,3 +42,34 @@ test("a frozen container is not ready, and can fail its liveness probe only afte
     prober.stop();
   });
 });
+
+test("a port probe does not make a container wait for the long interval of its image's HEALTHCHECK", async () => {
+  await simulate(1, async ({ clock, random }) => {
+    const startedAtMs = clock.now();
+    const runtime = new SimDocker({ clock, random }).forCluster("cluster");
+    const check = () => Promise.resolve(clock.now() - startedAtMs < 15_000 ? 1 : 0);
+    Object.assign(runtime, { exec: async () => ({ exitCode: check(), output: [] }) });
+    const prober = new Prober({
+      effects: {
+        clock,
+        runtime,
+        http: { fetch: () => Promise.reject(new Error("unused")) },
+        dialer: new SimDialer(() => true),
+      },
+      ...{ lastFrozenMs: () => undefined, onAttempt() {}, onStateChanged() {}, onWarning() {}, onFailure() {} },
+      lastKnownState: () => ({ ready: false, started: false }),
+    });
+    const spec = { name: "main", startupProbe: { tcpSocket: { port: 80 }, periodSeconds: 1 } };
+    const labels = { "io.wherry.health-check": JSON.stringify({ command: ["check"], periodSeconds: 300 }) };
+    const container: ObservedContainer = {
+      ...{ id: "1", sandboxId: "0", pod: { namespace: "shop", name: "web", uid: "u" }, name: "main", attempt: 0 },
+      ...{ state: "running", image: "web", imageId: "web", createdAtMs: startedAtMs, labels },
+    };
+    prober.sync([{ spec, container }], "10.42.0.2");
+    await clock.advance(10_000);
+    expect(prober.state(container, spec).ready).toBe(false);
+    await clock.advance(15_000);
+    expect(prober.state(container, spec)).toEqual({ started: true, ready: true });
+    prober.stop();
+  });
+});

@@ -1,7 +1,7 @@
 /** Probes one pod's running containers. Each probe runs in its own loop, and the pod worker reads the results. */
 
 import { sleep } from "../../env/clock.ts";
-import { withImageProbes } from "../container/compose.ts";
+import { startupProbesOf, withImageProbes } from "../container/compose.ts";
 import type { AnyContainer } from "../container/environment.ts";
 import type { ObservedContainer } from "../container/runtime.ts";
 import type { ProbeState } from "../pod/actions.ts";
@@ -94,7 +94,12 @@ export class Prober {
       };
       this.#probedContainers.set(container.id, probed);
       const target = { container: spec, containerId: container.id, podIp };
-      void this.#probe(probed, target, container.startedAtMs ?? container.createdAtMs);
+      void this.#probe(
+        probed,
+        target,
+        startupProbesOf(declaredSpec, container),
+        container.startedAtMs ?? container.createdAtMs,
+      );
     }
   }
 
@@ -102,16 +107,21 @@ export class Prober {
     this.sync([], "");
   }
 
-  async #probe(probed: ProbedContainer, target: ProbeTarget, startedAtMs: number): Promise<void> {
-    const { startupProbe, readinessProbe, livenessProbe } = target.container;
+  async #probe(
+    probed: ProbedContainer,
+    target: ProbeTarget,
+    startupProbes: readonly AnyProbe[],
+    startedAtMs: number,
+  ): Promise<void> {
+    const { readinessProbe, livenessProbe } = target.container;
     const { signal } = probed.stop;
-    if (startupProbe && !probed.started) {
-      await this.#loop("startup", startupProbe, target, startedAtMs, signal, (passed) => {
-        if (passed) probed.started = true;
+    for (const probe of probed.started ? [] : startupProbes) {
+      await this.#loop("startup", probe, target, startedAtMs, signal, (passed) => {
+        if (passed) probed.started = probe === startupProbes.at(-1);
         else probed.failedProbe = "startup";
         return "stop";
       });
-      if (!probed.started) return;
+      if (signal.aborted || probed.failedProbe !== undefined) return;
     }
     await Promise.all([
       readinessProbe &&

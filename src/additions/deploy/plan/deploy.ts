@@ -18,6 +18,7 @@ import { planDataHandover } from "./hazards/writer.ts";
 import { oneOffHazardsForDeploy } from "./hazards/writer_one_off.ts";
 import { planPortHandover } from "./hazards/writer_ports.ts";
 import { leftoversOf, whyNotPruned } from "./leftovers.ts";
+import { newNotes } from "./new_notes.ts";
 import { nextRecord } from "./next_record.ts";
 import type { ClusterSnapshot, KeptObject, LiveObject, Plan, PlanOptions } from "./plan.ts";
 import { removalSteps } from "./removal_steps.ts";
@@ -70,18 +71,15 @@ export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, op
       const keptReason = removalPlan.kept.find((other) => keyOf(other.object) === keyOf(object))?.reason;
       return { object, reason: whyNotPruned(comparison, one) ?? keptReason ?? "orphans are removed only on request" };
     });
+  const lasting = newNotes(observed, bundle, [...notes, ...dnsNameConflictNotes(comparison)]);
+  const record = nextRecord(comparison, orphans, deleted);
   return {
     steps,
     hazards: hazards.filter((one, index) => hazards.findIndex(({ id }) => id === one.id) === index),
     problems: [],
-    notes: [
-      ...notes,
-      ...emptyVolumeNotes(comparison),
-      ...reusedVolumeNotes(comparison),
-      ...dnsNameConflictNotes(comparison),
-    ],
+    notes: [...lasting.notes, ...emptyVolumeNotes(comparison), ...reusedVolumeNotes(comparison)],
     kept,
-    record: nextRecord(comparison, orphans, deleted),
+    record: record && { ...record, notes: lasting.digests },
   };
 }
 

@@ -1,14 +1,10 @@
 /**
- * Adds rolling updates to stateless Compose services. By default, Compose stops a container before it starts the
- * replacement. With a rolling update, the old pod serves requests until the new pod accepts connections.
+ * Decides which Compose services start their new pod before the old pod stops: those with a port and without a volume
+ * or a host port, unless `deploy.update_config.order` says otherwise. The entry point plays no part. An app that an
+ * earlier release created without this rule keeps the order that each of its services has.
  *
- * `Bundle.overlapsVersions` selects which stateless services get rolling updates:
- * - true: all of them.
- * - "ifNew": all of them, but only if the project is deployed for the first time.
- * - "asRunning": only those that already use rolling updates.
- *
- * If a service is built from source or serves the app's domain, it may get a TCP startup probe even without rolling
- * updates. The probe makes the deploy fail if the service does not listen on its port.
+ * Such a service gets a TCP startup probe, so that the old pod serves until the new one listens. So does any service
+ * that is built or has a domain, so that a version that never listens fails its deploy.
  */
 
 import type { AnyObject } from "../../../client/rest/object.ts";
@@ -20,7 +16,7 @@ import type { Bundle } from "../bundle.ts";
 import type { Manifest } from "../manifest.ts";
 import { lastApplied } from "../patch/last_applied.ts";
 import { imageVolumeClaims } from "../record/services.ts";
-import { containersOf, findByKindAndName, isKind } from "../record/workloads.ts";
+import { containersOf, findByKindAndName, isKind, projectOf } from "../record/workloads.ts";
 import { withNamedPort, withNamedTargets } from "./named_ports.ts";
 import type { ClusterSnapshot } from "./plan.ts";
 import { isOwnedBy, podTemplateOf, selects, writableVolumeKeys } from "./usage.ts";
@@ -39,127 +35,89 @@ export function withRollingUpdates(observed: ClusterSnapshot, bundle: Bundle): B
     const isTemplateUnchanged = ({ object }: Manifest) =>
       equalJson(fieldOf(object, "spec", "template"), fieldOf(applied, "spec", "template"));
     const withProbe = withPortProbe(manifest, bundle);
-    // Giving the container port a name changes the pod template, which restarts the pods. So name the port only if the
-    // template is changing anyway.
-    const withProbeAndPortName = isTemplateUnchanged(withProbe)
-      ? withProbe
-      : withNamedPort(withProbe, targetPorts(bundle, manifest.object));
-    const isRolling = shouldUseRollingUpdate(observed, bundle, manifest, live);
-    const nonRollingManifest = needsStartupProbe(observed, bundle, manifest) ? withProbeAndPortName : manifest;
-    const preferred = isRolling ? withRollingStrategy(withProbeAndPortName) : nonRollingManifest;
-    // Adding or removing the probe restarts the pods. To avoid a needless restart, return whichever of the manifests
-    // above has the pod template that was last applied. If none of them does, the pods are replaced anyway, so return
-    // `preferred`.
-    if (isTemplateUnchanged(preferred)) return preferred;
-    if (isTemplateUnchanged(manifest)) return manifest;
-    if (!isTemplateUnchanged(withProbeAndPortName)) return preferred;
-    return fieldOf(applied, "spec", "minReadySeconds") === undefined
-      ? withProbeAndPortName
-      : withRollingStrategy(withProbeAndPortName);
+    const withProbeAndPortName = withNamedPort(withProbe, targetPorts(bundle, manifest.object));
+    // A probe or a port name alone is no reason to restart the pods, so they are added with the next change.
+    const unchanged = [manifest, withProbe, withProbeAndPortName].find(isTemplateUnchanged);
+    const followsRule = followsOverlapRule(observed, bundle, manifest, live);
+    if (startsFirst(observed, bundle, manifest, live, followsRule)) {
+      if (unchanged === undefined) return withRollingStrategy(withProbeAndPortName, hasNeverListened(observed, live));
+      const wasRolling = fieldOf(applied, "spec", "minReadySeconds") !== undefined;
+      if (wasRolling) return withRollingStrategy(unchanged, fieldOf(applied, "spec", "strategy") !== undefined);
+      // Without its probe, a restarted pod would count as ready before it listens.
+      return unchanged === manifest && withProbe !== manifest ? manifest : withRollingStrategy(unchanged, false);
+    }
+    // A port that is published on the host's loopback address is often for a debugger that is not running.
+    const needsProbe =
+      !usesHostPorts(manifest.object) &&
+      (routedPorts(bundle, manifest.object).length > 0 ||
+        (runsBuiltImage(manifest) && (followsRule || (live !== undefined && hasPortProbe(live)))));
+    return unchanged ?? (needsProbe ? withProbeAndPortName : manifest);
   });
   const rolling = manifests.filter(usesRollingUpdate);
   return { ...bundle, manifests: manifests.map((one) => withNamedTargets(observed, rolling, one)) };
 }
 
-/**
- * Whether the live workload already uses rolling updates successfully. False if a port probe was added and pods without
- * it are still running, because the rollout may be stuck on that probe.
- */
-function hasWorkingRollingUpdates({ objects }: ClusterSnapshot, live: AnyObject | undefined): boolean {
-  if (live === undefined || !usesRollingUpdate({ object: live })) return false;
-  const hasPortProbe = (one: AnyObject) =>
-    containersOf(one).some(({ startupProbe }) => fieldOf(startupProbe, "tcpSocket"));
-  const runningPods = objects
-    .flatMap((one) => (isKind(one, "Pod") && isOwnedBy(one.object, live) ? [one.object] : []))
-    .filter((pod) => fieldOf(pod, "status", "phase") === "Running" && pod.metadata?.deletionTimestamp === undefined);
-  return !hasPortProbe(live) || runningPods.every(hasPortProbe);
-}
-
-/** Whether the project's stateless services get rolling updates by default, whichever command deploys it. */
-export function usesRollingUpdatesByDefault(
-  { record }: ClusterSnapshot,
-  { project, owner, overlapsVersions }: Bundle,
-): boolean {
-  if (project === undefined || owner?.type === "source") return false;
+/** Whether the rule applies to all services of the app. It does for every new app, and the record keeps that. */
+export function usesRollingUpdatesByDefault({ record }: ClusterSnapshot, { project }: Bundle): boolean {
   const isNew = record === undefined || record.objects.length + record.services.length === 0;
-  return record?.overlapsVersions === true || (isNew && Boolean(overlapsVersions));
+  return project !== undefined && (isNew || record.overlapsVersions === true);
 }
 
 const runsBuiltImage = ({ object }: Manifest) =>
   containersOf(object).some(({ image }) => image?.startsWith(builtImagePrefix));
 
-const wantsRollingUpdatesForAll = (observed: ClusterSnapshot, bundle: Bundle) =>
-  bundle.overlapsVersions === true || usesRollingUpdatesByDefault(observed, bundle);
-
-/** Whether a service without rolling updates still gets a TCP startup probe. */
-function needsStartupProbe(observed: ClusterSnapshot, bundle: Bundle, manifest: Manifest): boolean {
-  // Do not probe a service that has host ports, because the probe might never pass. For example, a port that is
-  // published on the host's loopback address is often for a debugger that is not running.
-  if (usesHostPorts(manifest.object) || !wantsRollingUpdatesForAll(observed, bundle)) return false;
-  return runsBuiltImage(manifest) || servesDomain(bundle, manifest.object);
-}
-
-/** Whether the domain of `wherry deploy --host` routes to the workload. */
-function servesDomain({ manifests, domain }: Bundle, workload: AnyObject): boolean {
-  const backendNames = manifests
-    .flatMap((one) => (isKind(one, "Ingress") ? listAt(one.object, "spec", "rules") : []))
-    .filter((rule) => domain !== undefined && fieldOf(rule, "host") === domain)
-    .flatMap((rule) => listAt(rule, "http", "paths"))
-    .map((path) => fieldOf(path, "backend", "service", "name"));
-  return manifests.some(
-    (one) => isKind(one, "Service") && backendNames.includes(one.name) && selects(one.object, workload),
-  );
-}
+const hasPortProbe = (workload: AnyObject) =>
+  containersOf(workload).some(({ startupProbe }) => fieldOf(startupProbe, "tcpSocket"));
 
 /**
- * Returns the port that the startup probe would check if the service got rolling updates. Returns undefined unless the
- * service is stateless and built from source.
- *
- * The Compose commands check that this port is open before they enable rolling updates, because a service may declare a
- * port without listening on it, and the probe would then never pass.
+ * In an app of an earlier release, the rule applies to a service that already follows it, to a new service beside such
+ * a one, and to the built services of a Git source.
  */
-export function candidateProbePort(bundle: Bundle, manifest: Manifest): number | undefined {
-  const port = runsBuiltImage(manifest) && isStateless(manifest.object) && portToProbe(bundle, manifest.object);
-  return typeof port === "number" ? port : undefined;
-}
-
-/**
- * Whether the service gets a rolling update because it is built from source, even if the project's other services do
- * not.
- */
-function wantsRollingUpdateAsBuiltService(
+function followsOverlapRule(
   observed: ClusterSnapshot,
   bundle: Bundle,
   manifest: Manifest,
   live: AnyObject | undefined,
 ): boolean {
-  if (!runsBuiltImage(manifest)) return false;
-  const isFromGitSourceOrConsole = bundle.owner?.type === "source" || bundle.overlapsVersions === "ifNew";
-  if (isFromGitSourceOrConsole || hasWorkingRollingUpdates(observed, live)) return true;
-  return (
-    candidateProbePort(bundle, manifest) === undefined || bundle.listeningWorkloads?.includes(manifest.name) === true
+  const { record, objects } = observed;
+  if (usesRollingUpdatesByDefault(observed, bundle)) return true;
+  if (record?.owner.type === "source" && runsBuiltImage(manifest)) return true;
+  return objects.some(
+    (one) =>
+      (live === undefined ? projectOf(one) === bundle.project : one.object === live) &&
+      usesRollingUpdate(one) &&
+      !record?.services.some(({ workload, updateOrder }) => workload === one.name && updateOrder !== undefined),
   );
 }
 
-/** Whether the old and the new pod may run at the same time. */
-function shouldUseRollingUpdate(
+/**
+ * Whether the service runs, but no pod has passed its port probe. It may declare a port that it does not use, and a
+ * rolling update would then never stop the old pod.
+ */
+function hasNeverListened({ objects }: ClusterSnapshot, live: AnyObject | undefined): boolean {
+  const pods = objects
+    .flatMap((one) => (live !== undefined && isKind(one, "Pod") && isOwnedBy(one.object, live) ? [one.object] : []))
+    .filter((pod) => fieldOf(pod, "status", "phase") === "Running");
+  const hasStarted = (pod: AnyObject) =>
+    listAt(pod, "status", "containerStatuses").every((one) => fieldOf(one, "started"));
+  return pods.length > 0 && pods.every((pod) => hasPortProbe(pod) && !hasStarted(pod));
+}
+
+function startsFirst(
   observed: ClusterSnapshot,
   bundle: Bundle,
   manifest: Manifest,
   live: AnyObject | undefined,
+  followsRule: boolean,
 ): boolean {
   const { name, namespace, object } = manifest;
   const order = bundle.services.find((service) => service.name === name)?.updateOrder;
   if (bundle.services.some(({ workload, imageVolumes }) => workload === name && imageVolumes?.length)) return false;
-  const isWanted =
-    wantsRollingUpdatesForAll(observed, bundle) ||
-    (bundle.overlapsVersions === "asRunning" && hasWorkingRollingUpdates(observed, live)) ||
-    wantsRollingUpdateAsBuiltService(observed, bundle, manifest, live);
   const guessedPorts: unknown[] = runsBuiltImage(manifest) ? [] : portsGuessedFrom(containersOf(object)[0]?.image);
   const hasDeclaredPort = targetPorts(bundle, object).some((port) => !guessedPorts.includes(port));
   // Require a declared port, because a service without ports may be a worker of which only one instance may run at a
   // time.
-  const isRollingByDefault = order === undefined && isWanted && hasDeclaredPort;
+  const isRollingByDefault = order === undefined && followsRule && hasDeclaredPort;
   if (order !== "start-first" && !isRollingByDefault) return false;
   // Nodes create a PVC for each VOLUME path of an image. The manifest does not list these PVCs.
   const hasImplicitClaim = imageVolumeClaims(observed.objects, namespace, bundle.project).some(
@@ -179,26 +137,31 @@ function isStateless(workload: AnyObject): boolean {
   return writableVolumeKeys(workload).length === 0 && !hasClaim && !usesHostPorts(workload);
 }
 
-/**
- * Returns the pod's TCP ports that an Ingress routes to. If there are none, returns all TCP ports that the service
- * publishes or exposes.
- */
-function targetPorts({ manifests }: Bundle, workload: AnyObject): unknown[] {
-  const services = manifests.filter((one) => isKind(one, "Service") && selects(one.object, workload));
-  const portsOf = ({ object }: Manifest) =>
-    listAt(object, "spec", "ports").filter((port) => (fieldOf(port, "protocol") ?? "TCP") === "TCP");
-  const backends = manifests
+/** Returns the TCP ports of the workload's Services. */
+const servicePorts = ({ manifests }: Bundle, workload: AnyObject) =>
+  manifests
+    .filter((one) => isKind(one, "Service") && selects(one.object, workload))
+    .flatMap(({ name, object }) =>
+      listAt(object, "spec", "ports")
+        .filter((port) => (fieldOf(port, "protocol") ?? "TCP") === "TCP")
+        .map((port) => ({ name, port: fieldOf(port, "port"), target: fieldOf(port, "targetPort") })),
+    );
+
+function routedPorts(bundle: Bundle, workload: AnyObject) {
+  const backends = bundle.manifests
     .filter((one) => isKind(one, "Ingress"))
     .flatMap(({ object }) => listAt(object, "spec", "rules"))
     .flatMap((rule) => listAt(rule, "http", "paths"))
     .map((path) => fieldOf(path, "backend", "service"));
-  const isRouted = (service: Manifest, port: unknown) =>
-    backends.some(
-      (one) => fieldOf(one, "name") === service.name && fieldOf(one, "port", "number") === fieldOf(port, "port"),
-    );
-  const routed = services.flatMap((service) => portsOf(service).filter((port) => isRouted(service, port)));
-  const ports = routed.length > 0 ? routed : services.flatMap(portsOf);
-  return [...new Set(ports.map((port) => fieldOf(port, "targetPort") ?? fieldOf(port, "port")))];
+  return servicePorts(bundle, workload).filter(({ name, port }) =>
+    backends.some((one) => fieldOf(one, "name") === name && fieldOf(one, "port", "number") === port),
+  );
+}
+
+/** Returns the pod's ports that an Ingress routes to, or else all TCP ports that the service publishes or exposes. */
+function targetPorts(bundle: Bundle, workload: AnyObject): unknown[] {
+  const routed = routedPorts(bundle, workload);
+  return [...new Set((routed.length > 0 ? routed : servicePorts(bundle, workload)).map(({ target }) => target))];
 }
 
 /**
@@ -220,11 +183,13 @@ function withPortProbe(manifest: Manifest, bundle: Bundle): Manifest {
   return { ...manifest, object };
 }
 
-function withRollingStrategy(manifest: Manifest): Manifest {
+/** `stopsFirst` makes an exception for this update. `minReadySeconds` still marks the service as following the rule. */
+function withRollingStrategy(manifest: Manifest, stopsFirst: boolean): Manifest {
   const { object } = manifest;
   if (!isRecord(object.spec)) return manifest;
   const { strategy: _, ...spec } = object.spec;
-  return { ...manifest, object: { ...object, spec: { ...spec, minReadySeconds } } };
+  const strategy = stopsFirst ? { strategy: { type: "Recreate" } } : {};
+  return { ...manifest, object: { ...object, spec: { ...spec, ...strategy, minReadySeconds } } };
 }
 
 /** Whether `withRollingUpdates` has given the Compose service a rolling update. */

@@ -74,7 +74,7 @@ export async function readDockerfileApp(input: DeployInput, path: string): Promi
 
 async function convert(input: DeployInput, project: Project, source: string, files: TreeFiles): Promise<ReadResult> {
   const images = imagesOrPlaceholders(project, input);
-  const { objects, notes, builds, domain, services, declared, generalNotes } = await projectToObjects(
+  const { objects, notes, builds, domain, services, declared } = await projectToObjects(
     project,
     { files, directories: files },
     { images, host: input.host, port: input.port, tls: input.tls },
@@ -85,7 +85,6 @@ async function convert(input: DeployInput, project: Project, source: string, fil
     project: project.name,
     services,
     declared,
-    generalNotes,
     builds: builds.filter(isBuiltHere).map(withProjectRelativePaths),
     domain,
     inactiveGuests: inactiveGuests(project),

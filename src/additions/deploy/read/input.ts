@@ -96,8 +96,6 @@ export interface ReadResult {
   readonly services?: readonly ServiceInfo[] | undefined;
   /** The object names of all Compose services, including those in inactive profiles. Undefined for manifests. */
   readonly declared?: readonly string[] | undefined;
-  /** The differences from Docker Compose that apply to nearly every project. Undefined for manifests. */
-  readonly generalNotes?: readonly string[] | undefined;
   /**
    * The guest services whose profile is inactive. A guest is a service that runs in another service's pod. A guest that
    * is already running must stay in that pod, but the reader cannot see the cluster. So if any of these services is

@@ -102,11 +102,10 @@ export const DeploymentRecord = z.object({
    * True if the Git source that managed this deployment was removed. Another source may then take the deployment over.
    */
   isReleased: z.optional(z.boolean()),
-  /**
-   * True if stateless services use rolling updates by default, in which the old and new versions briefly run side by
-   * side. The value is chosen at the project's first deploy.
-   */
+  /** True if the rule of plan/rolling_updates.ts applies to all services. Only apps of earlier releases lack it. */
   overlapsVersions: z.optional(z.boolean()),
+  /** Short digests of the notes that applied to the last deploy. */
+  notes: z.optional(z.array(z.string())),
   objects: z.array(RecordedObject),
   /** The services. A removed service stays in this list as long as its data exists. */
   services: z.array(RecordedService),

@@ -52,8 +52,6 @@ const ReleaseContent = z.object({
   services: z.array(StoredService),
   // The names of all Compose services, including those in inactive profiles.
   declared: z.array(z.string()),
-  // True if stateless services start their new pod before the old pod stops.
-  overlapsVersions: z.optional(z.boolean()),
   /**
    * The objects that were deployed but left out of `objects`. A release stores only objects that the namespace's `edit`
    * role can write (see scope.ts).

@@ -22,7 +22,7 @@ import { withReleaseImages } from "./images.ts";
 import { readReleases } from "./ledger.ts";
 import { isOneShotWorkload, listWorkloads } from "./pods.ts";
 import { currentUser, type ReleaseOrigin } from "./recorder.ts";
-import { appliedReleases, defaultRollbackTarget, type Release } from "./release.ts";
+import { defaultRollbackTarget, type Release } from "./release.ts";
 import { isAllowedInRelease, kindAndName } from "./scope.ts";
 import { deleteStuckPods } from "./stuck_pods.ts";
 
@@ -74,13 +74,6 @@ export async function prepareRollback(
   const objects = content.objects.map((object) => ({ source: `release ${release.number}`, object }));
   const project = type === "compose" ? name : undefined;
   const { services, declared } = content;
-  // `overlapsVersions` enables rolling updates for Compose services. If the release being restored lacks this setting
-  // but the current release has it, use "asRunning". With that value, a service keeps rolling updates if it currently
-  // uses them.
-  const [current = release] = appliedReleases(releases);
-  const overlapsVersions: Bundle["overlapsVersions"] =
-    content.overlapsVersions ??
-    ((await readContent(api, id, current.number))?.overlapsVersions ? "asRunning" : undefined);
   const readResult = { objects, project, services, declared, notes: [], variables: [], missingFiles: [] };
   const storedBundle = await resolveBundle(api, readResult, namespace);
   const live = await listWorkloads(api, namespace);
@@ -123,8 +116,8 @@ export async function prepareRollback(
     ...storedBundle,
     manifests,
     notes,
+    fileNotes: undefined,
     owner,
-    overlapsVersions,
     name: project === undefined ? name : undefined,
   };
   return {

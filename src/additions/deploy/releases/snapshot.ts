@@ -60,9 +60,6 @@ export function snapshotOf(bundle: Bundle, observed: ClusterSnapshot, only: Plan
       imageVolumes: one.imageVolumes?.slice(),
     })),
     declared: [...bundle.declared],
-    // `overlapsVersions` specifies whether services get rolling updates. Only a boolean is stored. The string values
-    // ("ifNew" and "asRunning") depend on the cluster's current state, so they could mean something else at a rollback.
-    overlapsVersions: typeof bundle.overlapsVersions === "string" ? undefined : bundle.overlapsVersions,
     omitted: all
       .filter((one) => !objectsToStore.includes(one) && !isKind(one, "Namespace"))
       .map((one) => ({ title: kindAndName(refOf(one)), isWorkload: isTopLevelWorkload(one) })),

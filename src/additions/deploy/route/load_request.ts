@@ -132,8 +132,7 @@ async function findVariablesReplacedByDotEnv(
 }
 
 async function resolveRequest(api: RestClient, readResult: ReadResult, request: DeployRequest) {
-  // `overlapsVersions: "ifNew"` turns on rolling updates if the Compose project is new.
-  const bundle: Bundle = { ...(await resolveBundle(api, readResult, request.namespace)), overlapsVersions: "ifNew" };
+  const bundle: Bundle = await resolveBundle(api, readResult, request.namespace);
   const name = bundle.project ?? request.name;
   if (name && !/^[a-z0-9]([a-z0-9-]*[a-z0-9])?$/.test(name))
     throw new DeployError(`"${name}" is not a valid name: use lower-case letters, digits and hyphens`);

@@ -167,7 +167,6 @@ export function define(cli: Cli) {
         ? await planAnonymousVolumeRenewal(cli, deployment, workloadsWithNewVolumes, flags.allow)
         : undefined;
     const printNotes = async () => {
-      for (const note of plan.converted.notes) await cli.warn(`note: ${note}`);
       if (cli.flags.namespace === undefined && target.namespace !== plan.converted.dedicatedNamespace)
         await cli.warn(
           `note: the project ${target.name} stays in the namespace ${target.namespace}, which has its data`,

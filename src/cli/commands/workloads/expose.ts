@@ -1,4 +1,5 @@
 import { Command, Option } from "@commander-js/extra-typings";
+import { composeProjectLabel } from "../../../additions/wherry_api/deploy/compose_label.ts";
 import { exposedService } from "../../../additions/wherry_api/networking/exposed_service.ts";
 import { tlsModes } from "../../../additions/wherry_api/networking/tls_annotation.ts";
 import { resourcePath } from "../../../client/rest/api_connection.ts";
@@ -80,7 +81,8 @@ Examples:
       if (flags.host !== undefined) chooseHttpPort(`${kind.kind} ${name}`, ports, flags.port);
       const parsedTargetPort = flags.targetPort === undefined ? undefined : portOrName(flags.targetPort);
       const labels = flags.labels === undefined ? object.metadata?.labels : parseLabels(flags.labels);
-      if (flags.host !== undefined && flags.tls !== undefined && flags.dryRun !== "client") {
+      const isComposeService = selector[composeProjectLabel] !== undefined;
+      if (flags.host !== undefined && (flags.tls !== undefined || isComposeService) && flags.dryRun !== "client") {
         // Reuse an existing Service with the same selector, unless a flag such as --type sets a field of the Service.
         const { targetPort, protocol, type, clusterIp, sessionAffinity } = flags;
         const serviceFlagValues = [targetPort, protocol, type, clusterIp, sessionAffinity, flags.labels];
