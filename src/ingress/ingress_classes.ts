@@ -79,3 +79,18 @@ export function isWrittenForF5({ metadata }: Observed<Ingress>): boolean {
     /^(nginx\.(org|com)|appprotect(dos)?\.f5\.com)\//.test(name),
   );
 }
+
+/**
+ * Explains why no controller serves the Ingress, if its class does not exist. An Ingress that has an address is served,
+ * because some controllers need no IngressClass.
+ */
+export function unknownClassProblem(
+  ingress: Observed<Ingress>,
+  classes: readonly Observed<IngressClass>[],
+): string | undefined {
+  const name = classNameOf(ingress);
+  if (name === undefined || name === wherryClassName || adoptedClassNames.has(name)) return undefined;
+  if (classes.some(({ metadata }) => metadata.name === name) || ingress.status?.loadBalancer?.ingress?.length)
+    return undefined;
+  return `there is no IngressClass "${name}". Set ingressClassName to "${wherryClassName}", or install that controller`;
+}

@@ -6,6 +6,9 @@ import type { Secret } from "../kinds/core/secret.ts";
 import type { Service } from "../kinds/core/service.ts";
 import type { EndpointSlice } from "../kinds/discovery/endpoint_slice.ts";
 import type { Observed } from "../kinds/kind.ts";
+import { gatewayTargets } from "./checks/gateway_targets.ts";
+import { ingressTargets } from "./checks/ingress_targets.ts";
+import { type CheckTarget, routesBySource } from "./checks/target.ts";
 import type { GatewayObjects } from "./gateway/gateway_objects.ts";
 import { type ForwardedPort, type GatewayRoutes, gatewayRoutes } from "./gateway/gateway_routes.ts";
 import type { HttpState } from "./http_state.ts";
@@ -158,6 +161,24 @@ export class ObservedRoutes {
       gateways,
     });
     return { http, forwardedPorts: gateways.forwardedPorts, translation: { ingresses, gateways } };
+  }
+
+  /** What to check for each domain. `http` is the state that was built from `translation` and sent to the proxy. */
+  checkTargets({ ingresses, gateways }: Translation, http: HttpState): CheckTarget[] {
+    const { hosts } = this;
+    const shared = {
+      routes: routesBySource(http),
+      service: (namespace: string, name: string) => this.#options.services.get(namespace, name),
+    };
+    return [
+      ...ingressTargets({
+        ...shared,
+        ingresses: hosts.ingresses.list(),
+        classes: hosts.classes.list(),
+        translated: ingresses,
+      }),
+      ...gatewayTargets({ ...shared, ...hosts.gateways.objects(), reports: gateways.routes }),
+    ];
   }
 
   /**

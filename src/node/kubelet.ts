@@ -3,6 +3,7 @@
  * maintains the Node object and its Lease.
  */
 
+import type { PortCheck } from "../additions/wherry_api/networking/checks.ts";
 import { EventRecorder } from "../client/events.ts";
 import { describeError } from "../env/log.ts";
 import type { Pod } from "../kinds/core/pod.ts";
@@ -30,9 +31,11 @@ import { NetworkRepair } from "./network/network_repair.ts";
 import { NetworkSetup } from "./network/network_setup.ts";
 import { runNodeRoutes } from "./network/node_routes.ts";
 import { noPolicyGate } from "./network/policy_gate.ts";
+import { runningSandbox } from "./pod/actions.ts";
 import { RuntimeCache } from "./pod/runtime_cache.ts";
 import type { PodFailure } from "./pod/status.ts";
 import { PodWorkers } from "./pod/workers.ts";
+import { PortChecker, type PortRequest } from "./port_checks.ts";
 import { NodeRegistration } from "./status/node_registration.ts";
 import { hostPathStorage } from "./volumes/host_path.ts";
 import { localStorage } from "./volumes/local_storage.ts";
@@ -44,6 +47,8 @@ export interface Kubelet {
   run(signal: AbortSignal): Promise<void>;
   /** Serves the API server's logs, exec, attach and port-forward requests. */
   readonly requestHandler: KubeletRequestHandler;
+  /** Checks TCP ports of a pod. Returns no checks if the pod does not run here. */
+  checkPorts(podUid: string, request: PortRequest): Promise<PortCheck[]>;
   /** Serves this node's images to other nodes. */
   readonly imageExchange: ImageExchange;
   /** Resolves when the Node is ready in the API. */
@@ -189,6 +194,7 @@ export function createKubelet(options: KubeletOptions): Kubelet {
     localUid: (uid) => workers.localUid(uid),
     pod: (uid) => workers.pod(uid),
   });
+  const portChecker = new PortChecker(options);
 
   function setRuntimeAvailability(reachable: boolean, why: string): void {
     runtimeProblem = reachable ? undefined : `container runtime is down: ${why}`;
@@ -241,6 +247,11 @@ export function createKubelet(options: KubeletOptions): Kubelet {
   return {
     run,
     requestHandler,
+    async checkPorts(podUid, request) {
+      const uid = workers.localUid(podUid);
+      const [pod, pid] = [workers.pod(uid), runningSandbox(runtimeCache.forPod(uid))?.pid];
+      return pod === undefined || !pid ? [] : portChecker.check(pod, pid, request);
+    },
     imageExchange,
     ready: ready.promise,
     forgetNamespaceUsage: (namespace) => stats.usage.forgetNamespace(namespace),

@@ -16,6 +16,7 @@ import { type EndpointSlice, endpointSliceKind } from "../kinds/discovery/endpoi
 import type { Observed } from "../kinds/kind.ts";
 import { backoffDelayMs } from "../lib/backoff.ts";
 import { cidrsOverlap, parseIpv4 } from "../lib/ipv4.ts";
+import type { AppliedRoutes } from "./domain_checker.ts";
 import { portsOfHostProcesses, type RoutedEndpoints, routedEndpoints, withUnavailablePorts } from "./gateway_ports.ts";
 import { computeHostPorts, type HostPorts, hasHostPorts, type RejectedHostPort } from "./host_ports.ts";
 import { type DnsOptions, ObservedDns } from "./observed_dns.ts";
@@ -79,6 +80,8 @@ export interface ProxyController {
   setRestrictedPods(addresses: ReadonlySet<string>, admitted: AdmittedClients): void;
   /** Returns a description of the failure if the proxy has been rejecting its state for several seconds. */
   problem(): string | undefined;
+  /** The routes that the proxy has now. Undefined if it serves no HTTP, or has not been configured yet. */
+  appliedRoutes(): AppliedRoutes | undefined;
 }
 
 /** Watches Services and EndpointSlices and keeps the proxy in sync with them, until `signal` is aborted. */
@@ -136,6 +139,7 @@ class Controller implements ProxyController {
   #generation = 0;
   #appliedState: ProxyState | undefined;
   #appliedServices: ServicesView | undefined;
+  #appliedTranslation: Translation | undefined;
   /** The host ports, HTTP routes and extra ClusterIPs of the applied state, as JSON for detecting changes. */
   #appliedExtrasJson = "";
   /** The rejected host ports that have already been reported. */
@@ -272,6 +276,12 @@ class Controller implements ProxyController {
     return `Service routing and DNS are out of date on this node: ${this.#failures.cause.split("\n")[0]}`;
   }
 
+  appliedRoutes(): AppliedRoutes | undefined {
+    const [state, translation] = [this.#appliedState, this.#appliedTranslation];
+    if (state?.http === undefined || translation === undefined) return undefined;
+    return { state, targets: this.#routes?.checkTargets(translation, state.http) ?? [] };
+  }
+
   async waitUntilDrained(address: string, signal: AbortSignal, podUid?: string): Promise<void> {
     const { clock, log, drainTimeoutMs = 5000 } = this.#options;
     if (this.#signal.aborted || signal.aborted) return;
@@ -371,6 +381,7 @@ class Controller implements ProxyController {
       this.#appliedServices = services;
       this.#appliedExtrasJson = extrasJson;
     }
+    this.#appliedTranslation = routes?.translation;
     this.#acknowledgedChangeCount = changeCount;
     for (const waiter of this.#waiters) this.#resolveIfDrained(waiter);
   }

@@ -1,6 +1,7 @@
 import type { ClusterRecords } from "../dns/cluster_records.ts";
 import type { HttpState } from "../ingress/http_state.ts";
 import type { HttpMetrics } from "./http_metrics.ts";
+import type { Probe, ProbeResult } from "./probe.ts";
 
 /**
  * The complete desired state of the proxy process, which the control plane sends either in full or as a change to the
@@ -145,4 +146,6 @@ export interface ProxyLink {
   }>;
   /** The HTTP metrics, by route key. */
   httpMetrics?(): Promise<Readonly<Record<string, HttpMetrics>>>;
+  /** Throws if the proxy cannot be asked. */
+  probe?(probe: Probe): Promise<ProbeResult>;
 }

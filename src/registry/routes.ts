@@ -77,6 +77,8 @@ export const routes: readonly Route[] = [
     ["GET /wherry/v1/forecast", "nodes", "`list` on `nodes`; certificates need `list` on `secrets`", "Returns when disks fill up and certificates expire"],
     ["GET /wherry/v1/outlook", "nodes", "As for `forecast`", "The deprecated name of `forecast`"],
     ["GET /wherry/v1/closed-routes", "nodes", "Read access to every object that the routes depend on", "Lists the Ingresses that return 503"],
+    ["GET /wherry/v1/domain-checks", "signed-in", "`list` on `ingresses`, and on each kind of route shown", "Sends a GET to the pods behind each domain, and returns the status codes"],
+    ["GET /wherry/v1/port-checks", "signed-in", "`list` on `pods`", "Returns whether pods listen on their ports"],
 
     ["POST /wherry/v1/deploy/inspect", "users", "Nothing", "Parses the uploaded files"],
     ["POST /wherry/v1/deploy/preview", "users", callerRights, "Plans a deploy"],

@@ -212,7 +212,9 @@ export class SimulatedNode {
     this.podNetwork = new SimPodNetwork(clock, (podUid) =>
       [...this.docker.sandboxes.values()].some(({ config, state }) => config.pod.uid === podUid && state === "running"),
     );
-    this.proxy = new SimulatedProxy(clock, this.#random.fork());
+    this.proxy = new SimulatedProxy(clock, this.#random.fork(), (address, port) =>
+      [this, ...this.sharedNetwork.neighboursOf(this)].flatMap((node) => node.podStatusAt(address, port) ?? []).at(0),
+    );
     this.#dialer = new SimDialer((address, port) => this.#acceptsDial(address, port));
     this.#pki = new SimulatedPki(clock, this.name);
     this.transport = this.#createTransport();

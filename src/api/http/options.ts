@@ -10,6 +10,7 @@ import type { Aggregator } from "../aggregation/aggregator.ts";
 import type { Auditor } from "../audit/audit.ts";
 import type { Authentication } from "../authentication/authentication.ts";
 import type { Authorizer } from "../authorization.ts";
+import type { CheckService } from "../check_service.ts";
 import type { ClusterService } from "../cluster_service.ts";
 import type { ApiCore, Identity, JsonSerializer } from "../core.ts";
 import type { FlowControl } from "../flowcontrol/flow_control.ts";
@@ -76,6 +77,8 @@ export interface HttpOptions {
    * route returns 404.
    */
   readonly traffic?: (isVisible: (namespace: string) => boolean) => Promise<ClusterTraffic>;
+  /** Checks domains and ports. If it is absent, their routes return 404. */
+  readonly appChecks?: CheckService;
   /** Provides forecasts and time series. If it is absent, their routes return 404. */
   readonly stats?: StatsService;
   /**

@@ -13,6 +13,8 @@ import { query, type RestClient } from "./api_connection.ts";
 export interface CheckOptions {
   /** If true, results are at most a second old. Otherwise they may be a minute old, and the app may get no request. */
   readonly isFresh?: boolean;
+  /** If true, the apps get no request, so a domain's check shows only whether it is served. */
+  readonly skipsApps?: boolean;
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -58,10 +60,17 @@ async function readChecks<T>(
   path: string,
   schema: z.ZodType<T>,
   namespace: string | undefined,
-  { isFresh, signal }: CheckOptions,
+  { isFresh, skipsApps, signal }: CheckOptions,
 ): Promise<T[]> {
   const response = await api
-    .json({ method: "GET", path, query: query({ namespace, fresh: isFresh || undefined }) }, signal)
+    .json(
+      {
+        method: "GET",
+        path,
+        query: query({ namespace, fresh: isFresh || undefined, skipApps: skipsApps || undefined }),
+      },
+      signal,
+    )
     .catch((error: unknown) => {
       if (error instanceof StatusError) return undefined;
       throw error;

@@ -30,7 +30,7 @@ import { writeGatewayStatuses } from "./gateway_status_writer.ts";
 import { HostReleaseTimers, writeHostRecords } from "./host_records.ts";
 import type { HttpPorts } from "./http_ports.ts";
 import { IngressStatusWriter } from "./ingress_status_writer.ts";
-import { outdatedNodes, servingAddresses, shadowedPortMessages } from "./serving_nodes.ts";
+import { outdatedNodes, servingAddresses, takenIngressPorts } from "./serving_nodes.ts";
 
 /** The only queue key. All objects are reconciled together, because they can conflict with each other. */
 const singletonKey = "all";
@@ -156,12 +156,13 @@ export async function runIngressController(context: IngressContext, signal: Abor
     const ingressPorts = observed.ingresses.served.length > 0 ? [80, 443] : [];
     context.httpPorts?.set([...ingressPorts, ...observed.gateways.listeners.map(({ port }) => port)]);
     const addresses = servingAddresses(nodes.list());
+    const takenPorts = takenIngressPorts(nodes.list(), services.list(), hostPortPods);
     const portProblems = [
       ...nodes.list().flatMap((node) => portProblem(node) ?? []),
-      ...shadowedPortMessages(services.list(), addresses),
+      ...new Set(takenPorts.flatMap(({ message }) => message ?? [])),
     ];
     const failures = new ErrorCollector();
-    const nodeState = { addresses, portProblems };
+    const nodeState = { addresses, takenPorts, portProblems, classes: classes.list() };
     const statusRetryMs = await statusWriter.update(observed.ingresses, ingresses.list(), nodeState, failures);
     await reconcileServices(observed.gateways.gateways, failures);
     await writeGatewayStatuses(context, observed.gateways, (report) => gatewayPorts.addresses(report), failures);

@@ -1,12 +1,16 @@
 import { rejectionReasons, rulesAcceptedReason } from "../../additions/wherry_api/networking/host_record.ts";
 import type { EventRecorder } from "../../client/events.ts";
+import { unknownClassProblem } from "../../ingress/ingress_classes.ts";
 import type { IngressFinding, IngressRoutes } from "../../ingress/ingress_routes.ts";
+import { effectiveTlsOf } from "../../ingress/managed_tls.ts";
 import { mutableCopy, type Observed } from "../../kinds/kind.ts";
 import { type Ingress, ingressKind } from "../../kinds/networking/ingress.ts";
+import type { IngressClass } from "../../kinds/networking/ingress_class.ts";
 import type { ControlContext } from "../context.ts";
 import type { ErrorCollector } from "../error_collector.ts";
 import { jsonEqual } from "../json_equal.ts";
 import { FindingDebouncer } from "./finding_debouncer.ts";
+import type { TakenPort } from "./serving_nodes.ts";
 
 /**
  * Selects the node addresses to list in an Ingress's status: "all" (the default) for every node that serves the
@@ -33,6 +37,13 @@ function invalidAnnotationFindings(ingress: Observed<Ingress>): IngressFinding[]
   return [{ ingress, type: "Warning", reason: "AnnotationIgnored", message }];
 }
 
+interface ServingState {
+  readonly addresses: readonly string[];
+  readonly takenPorts: readonly TakenPort[];
+  readonly portProblems: readonly string[];
+  readonly classes: readonly Observed<IngressClass>[];
+}
+
 /** Writes each Ingress's addresses to its status, and reports its problems as events. */
 export class IngressStatusWriter {
   readonly #context: Pick<ControlContext, "client" | "clock">;
@@ -52,13 +63,17 @@ export class IngressStatusWriter {
   async update(
     { served, rejectedUids, findings }: IngressRoutes,
     allIngresses: readonly Observed<Ingress>[],
-    { addresses, portProblems }: { readonly addresses: readonly string[]; readonly portProblems: readonly string[] },
+    { addresses, takenPorts, portProblems, classes }: ServingState,
     failures: ErrorCollector,
   ): Promise<number | undefined> {
     const portFindings = served.flatMap((ingress) =>
       portProblems.map((message): IngressFinding => ({ ingress, type: "Warning", reason: "PortTaken", message })),
     );
-    const problems = [...findings, ...portFindings, ...served.flatMap(invalidAnnotationFindings)];
+    const classFindings = allIngresses.flatMap((ingress): IngressFinding[] => {
+      const message = unknownClassProblem(ingress, classes);
+      return message === undefined ? [] : [{ ingress, type: "Warning", reason: "ClassUnknown", message }];
+    });
+    const problems = [...findings, ...portFindings, ...classFindings, ...served.flatMap(invalidAnnotationFindings)];
     const { toReport, requeueAfterMs } = this.#debouncer.update(problems, this.#context.clock.monotonicMs());
     for (const { ingress, type, reason, message } of toReport) this.#events.report(ingress, type, reason, message);
     const isRejection = ({ reason }: IngressFinding) => rejectionReasons.includes(reason);
@@ -71,7 +86,11 @@ export class IngressStatusWriter {
     const servedUids = new Set(served.map(({ metadata }) => metadata.uid));
     for (const ingress of served) {
       this.#uidsWithWrittenStatus.add(ingress.metadata.uid);
-      const listed = rejectedUids.has(ingress.metadata.uid) ? [] : listedAddresses(ingress, addresses);
+      const neededPort = effectiveTlsOf(ingress).length > 0 ? 443 : 80;
+      const reachable = addresses.filter(
+        (address) => !takenPorts.some((taken) => taken.address === address && taken.port === neededPort),
+      );
+      const listed = rejectedUids.has(ingress.metadata.uid) ? [] : listedAddresses(ingress, reachable);
       await failures.attempt(() => this.#write(ingress, listed));
     }
     for (const ingress of allIngresses)

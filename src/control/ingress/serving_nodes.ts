@@ -1,9 +1,16 @@
-import { publishedPortsOf } from "../../additions/wherry_api/networking/held_ports.ts";
-import { ingressReadyCondition } from "../../ingress/node_condition.ts";
+import {
+  formatPort,
+  heldPortsOf,
+  isKubernetesService,
+  isReservedForHttp,
+  publishedPortsOf,
+} from "../../additions/wherry_api/networking/held_ports.ts";
+import { ingressReadyCondition, unavailablePorts } from "../../ingress/node_condition.ts";
 import type { Node } from "../../kinds/core/node.ts";
 import type { Service } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { isOlderRelease } from "../../lib/version.ts";
+import { isPodTerminal, type ObservedPod } from "../pod_state.ts";
 
 /** Kubernetes' label for nodes that receive no external traffic. */
 const excludedLabel = "node.kubernetes.io/exclude-from-external-load-balancers";
@@ -38,16 +45,55 @@ export function outdatedNodes(nodes: readonly Observed<Node>[]): string[] {
   return nodes.flatMap((node) => (isOutdated(node) ? node.metadata.name : [])).sort();
 }
 
-/**
- * Returns a message for each of the ports 80 and 443 that a LoadBalancer Service claimed first. Traffic to such a port
- * goes to that Service instead of the ingress proxy.
- */
-export function shadowedPortMessages(services: readonly Observed<Service>[], addresses: readonly string[]): string[] {
-  return services.flatMap((service) => {
-    const { metadata, status } = service;
-    if (!status.loadBalancer?.ingress?.some(({ ip }) => ip !== undefined && addresses.includes(ip))) return [];
-    const ports = publishedPortsOf(service).flatMap(({ port }) => (port === 80 || port === 443 ? port : []));
-    const holder = `a LoadBalancer Service in namespace "${metadata.namespace}"`;
-    return ports.map((port) => `port ${port} of the nodes is forwarded to ${holder}`);
+/** A port of a node whose traffic does not reach the ingress proxy. */
+export interface TakenPort {
+  readonly port: number;
+  /** The node's entry in `servingAddresses`. */
+  readonly address: string;
+  /** Absent for a host process, which the node's own condition names. */
+  readonly message?: string;
+}
+
+/** Finds what holds ports 80 and 443: a host process, or a LoadBalancer Service or pod that claimed the port first. */
+export function takenIngressPorts(
+  nodes: readonly Observed<Node>[],
+  services: readonly Observed<Service>[],
+  hostPortPods: readonly ObservedPod[],
+): TakenPort[] {
+  const reservedPorts = heldPortsOf(services.find(isKubernetesService));
+  return nodes.flatMap((node) => {
+    const [address] = servingAddresses([node]);
+    if (address === undefined) return [];
+    return [80, 443].flatMap((port): TakenPort[] => {
+      const name = formatPort({ port });
+      const service = services.find(
+        (one) =>
+          one.status.loadBalancer?.ingress?.some(({ ip }) => ip === address) &&
+          publishedPortsOf(one).some((published) => formatPort(published) === name),
+      );
+      const pod = hostPortPods.find(
+        (one) =>
+          one.spec.nodeName === node.metadata.name &&
+          !isPodTerminal(one) &&
+          hasPublicHostPort(one, port, address) &&
+          !isReservedForHttp(reservedPorts, name, one.metadata.namespace),
+      );
+      const message =
+        (service &&
+          `port ${port} of the nodes is forwarded to a LoadBalancer Service in namespace "${service.metadata.namespace}"`) ??
+        (pod &&
+          `on node ${node.metadata.name} port ${port} is a host port of a pod in namespace "${pod.metadata.namespace}"`);
+      if (message !== undefined) return [{ port, address, message }];
+      return unavailablePorts(node).has(port) ? [{ port, address }] : [];
+    });
   });
 }
+
+const hasPublicHostPort = ({ spec }: ObservedPod, port: number, address: string) =>
+  !spec.hostNetwork &&
+  spec.containers.some(({ ports = [] }) =>
+    ports.some(
+      ({ hostPort, protocol = "TCP", hostIP = "" }) =>
+        hostPort === port && protocol === "TCP" && ["", "0.0.0.0", address].includes(hostIP),
+    ),
+  );

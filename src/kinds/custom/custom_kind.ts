@@ -2,6 +2,7 @@ import { isRecord } from "../../lib/record.ts";
 import { isConditionTrue, schemaOf } from "../apiextensions/custom_resource_definition.ts";
 import type { CustomResourceDefinition } from "../apiextensions/definition_messages.ts";
 import type { JsonSchema } from "../apiextensions/json_schema.ts";
+import { gatewayGroup } from "../gateway/gateway_kind.ts";
 import {
   type AnyKind,
   apiVersionOf,
@@ -12,6 +13,7 @@ import {
 } from "../kind.ts";
 import { TypeMismatch } from "../machinery/check.ts";
 import { type FieldError, invalidValue, StatusError } from "../meta/status_error.ts";
+import { validateCheckAnnotation } from "../networking/check_annotation.ts";
 import type { SchemaCompiler } from "./compiler.ts";
 import { type Converter, createVersionConversion } from "./conversion.ts";
 import { setDefaults } from "./defaulting.ts";
@@ -128,6 +130,7 @@ function kindOf(
     validate: (object, { old, warnings }) => [
       ...validateObject(getValidator(), object, old, warnings),
       ...(subresources?.scale ? validateScale(subresources.scale, object) : []),
+      ...(group === gatewayGroup ? validateCheckAnnotation(object.metadata, old?.metadata) : []),
     ],
     validateStatus: (object, { old, warnings }) =>
       validateStatusUpdate(getValidator(), { ...object }, { ...old }, warnings),

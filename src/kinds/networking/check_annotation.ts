@@ -1,3 +1,6 @@
+import type { Errors } from "../machinery/validation.ts";
+import { invalidValue } from "../meta/status_error.ts";
+
 /**
  * On an Ingress or an HTTPRoute, the path that Wherry requests to check the domain, or "off". The default is the path of
  * each rule.
@@ -13,4 +16,14 @@ const pathPattern = /^\/(?!\/)(?:[\w\-.~!$&'()*+,;=:@/?]|%[\da-fA-F]{2})*$/;
 export function checkValueProblem(value: string): string | undefined {
   if (value === checkOff || (value.length <= maxLength && pathPattern.test(value))) return undefined;
   return `must be a path such as /healthz, without a host or spaces and at most ${maxLength} characters long, or "${checkOff}"`;
+}
+
+type Annotated = { readonly annotations?: Readonly<Record<string, string>> | undefined } | undefined;
+
+/** An unchanged value is accepted, so that an object from an earlier release can still be updated. */
+export function validateCheckAnnotation(metadata: Annotated, oldMetadata: Annotated): Errors {
+  const value = metadata?.annotations?.[checkAnnotation];
+  if (value === undefined || value === oldMetadata?.annotations?.[checkAnnotation]) return [];
+  const problem = checkValueProblem(value);
+  return problem === undefined ? [] : [invalidValue(`metadata.annotations[${checkAnnotation}]`, value, problem)];
 }

@@ -20,6 +20,7 @@ import {
 import { ObjectMeta } from "../meta/meta.ts";
 import { invalidValue, notSupportedValue, requiredValue } from "../meta/status_error.ts";
 import { type DeepReadonly, type Infer, int32, list, message, optional, required, string } from "../schema.ts";
+import { validateCheckAnnotation } from "./check_annotation.ts";
 
 export const ServiceBackendPort = message(
   "io.k8s.api.networking.v1.ServiceBackendPort",
@@ -257,6 +258,7 @@ export const ingressKind = defineKind<typeof Ingress>({
   },
   validate(ingress, { old }) {
     const errors = validateSpec(ingress.spec ?? {});
+    errors.push(...validateCheckAnnotation(ingress.metadata, old?.metadata));
     const annotationClass = ingress.metadata?.annotations?.[classAnnotation];
     const specClass = ingress.spec?.ingressClassName;
     if (old === undefined && annotationClass !== undefined && specClass !== undefined && annotationClass !== specClass)

@@ -4,6 +4,7 @@ import { describeError, type Log } from "../../env/log.ts";
 import type { HttpState } from "../../ingress/http_state.ts";
 import { endpointKey } from "../balancer.ts";
 import type { HttpMetrics } from "../http_metrics.ts";
+import type { Probe, ProbeResult } from "../probe.ts";
 import type { Listener, ProxyState } from "../state.ts";
 import { type DnsServer, startDnsServer } from "./dns/server.ts";
 import { HealthChecks } from "./health_checks.ts";
@@ -31,6 +32,7 @@ export interface HttpServer {
    * `lastPickMs` is the last time that the load balancer may have picked an endpoint that this state removes.
    */
   apply(state: HttpState): { readonly lastPickMs: number; readonly opened: Promise<void> };
+  probe(probe: Probe): Promise<ProbeResult>;
   /** Starts handing the ports over to the next proxy process. Requests in flight finish normally. */
   handOver(): void;
   stop(): void;
@@ -164,6 +166,10 @@ export class Dataplane {
       flows: this.#flowBudget.openFlows,
       ...(this.#http === undefined ? {} : { http: this.#http.status }),
     };
+  }
+
+  async probe(probe: Probe): Promise<ProbeResult> {
+    return (await this.#http?.probe(probe)) ?? { outcome: "unknown" };
   }
 
   get httpMetrics(): Readonly<Record<string, HttpMetrics>> {

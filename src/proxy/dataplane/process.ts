@@ -174,6 +174,8 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
       case "figures":
         // "figures" is the control protocol's name for the HTTP metrics.
         return { figures: dataplane.httpMetrics };
+      case "probe":
+        return { probed: await dataplane.probe(request.probe) };
       case "apply":
         return applyAndSave(request.state, () => directory.writeState(request.state));
       case "change": {

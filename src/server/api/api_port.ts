@@ -31,6 +31,7 @@ import { childAbortController } from "../../lib/abort.ts";
 import { formatIpv4, ipv4ToNumber } from "../../lib/ipv4.ts";
 import { formatPrometheusText } from "../../lib/prometheus_text.ts";
 import type { AgentApiWrappers } from "../agent_hub/agent_hub.ts";
+import { clusterChecks } from "../checks/cluster_checks.ts";
 import type { Config } from "../config/config.ts";
 import { clusterStats } from "../console/cluster_stats.ts";
 import { readConsoleHost } from "../console/console_host.ts";
@@ -101,6 +102,7 @@ export async function serveApi(
     issuer: core.authentication,
     kubelets: rpc.kubelets,
     traffic: (isVisible) => collectClusterTraffic({ client: api.admin, kubelets: rpc.kubelets, clock }, isVisible),
+    appChecks: clusterChecks({ client: api.admin, nodeRpc: rpc.nodeRpc, nodeName: config.nodeName }),
     stats: clusterStats({
       ...env,
       client: api.admin,

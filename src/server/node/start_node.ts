@@ -1,6 +1,7 @@
 /** Starts the components that every node runs, whether it is a server or an agent. */
 
 import { upgradeOperation } from "../../additions/upgrade/node_protocol.ts";
+import type { PortCheck } from "../../additions/wherry_api/networking/checks.ts";
 import type { KubeletLink } from "../../additions/wherry_api/node/kubelet_request_handler.ts";
 import type { ImageService } from "../../api/image_service.ts";
 import type { Informer } from "../../client/informer.ts";
@@ -9,11 +10,14 @@ import type { Pod } from "../../kinds/core/pod.ts";
 import type { ContainerRuntime } from "../../node/container/runtime.ts";
 import type { ImageExchange } from "../../node/images/exchange.ts";
 import { ImageOrigins } from "../../node/images/origins.ts";
+import type { Kubelet } from "../../node/kubelet.ts";
 import type { ProxyController } from "../../proxy/controller.ts";
+import { DomainChecker } from "../../proxy/domain_checker.ts";
 import { excludingProxyHttpPorts } from "../../proxy/http_ports.ts";
 import type { ProxyLink } from "../../proxy/state.ts";
 import { withHttpObserver } from "../../proxy/traffic/http_requests.ts";
 import { startBuilds } from "../builds/start_builds.ts";
+import { checkDomainsOperation, checkPortsOperation } from "../checks/operations.ts";
 import type { Config } from "../config/config.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { Rpc } from "../rpc/open_rpc.ts";
@@ -60,6 +64,11 @@ export async function startNode(
     lifecycle.onStop(() => proxyConnection.close());
     const proxyEnv = { ...env, listeningPorts: excludingProxyHttpPorts(env.listeningPorts, proxyLink) };
     proxy = startProxy(access, pods, proxyLink, config, proxyEnv, lifecycle);
+    const checker = new DomainChecker({ link: proxyConnection, clock: env.clock, nodeIp: config.nodeIp });
+    handlers.handle(checkDomainsOperation, async (query) => {
+      const routes = proxy?.appliedRoutes();
+      return { items: routes && (await checker.check(routes, query)) };
+    });
     if (!config.disable.includes("load-balancer")) announceAddresses(access, config, proxyEnv, lifecycle);
   }
   if (pods === undefined) return undefined;
@@ -85,6 +94,12 @@ export async function startNode(
   let exchange: ImageExchange | undefined;
   // Under memory or disk pressure, the kubelet calls `reclaimBuilds` to stop an image build or delete build caches.
   const reclaimBuilds = startBuilds({ handlers, nodeRpc, runtime, images: () => exchange }, config, env);
+  let checkPorts: Kubelet["checkPorts"] = async () => [];
+  handlers.handle(checkPortsOperation, async ({ pods, isFresh }) => {
+    const items: PortCheck[] = [];
+    for (const { uid, ports } of pods) items.push(...(await checkPorts(uid, { ports, isFresh })));
+    return { items };
+  });
   handlers.start();
   const kubeletDependencies = {
     access,
@@ -98,13 +113,14 @@ export async function startNode(
     reclaimBuilds,
     ...volumes,
   };
-  const { requestHandler, imageExchange, ready, forgetNamespaceUsage } = await startKubelet(
+  const { requestHandler, imageExchange, ready, forgetNamespaceUsage, ...started } = await startKubelet(
     kubeletDependencies,
     config,
     env,
     lifecycle,
   );
   exchange = imageExchange;
+  checkPorts = started.checkPorts;
   const kubelet = startNodeStats(
     { link: requestHandler, forgetUsage: forgetNamespaceUsage },
     kubeletDependencies,

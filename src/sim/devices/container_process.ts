@@ -45,6 +45,11 @@ export class SimProcess {
     return this.#output.length;
   }
 
+  /** The listening sockets as "ADDRESS:PORT". Undefined if the process serves every port. */
+  get sockets(): readonly string[] | undefined {
+    return this.#sockets && [...this.#sockets.keys()];
+  }
+
   /** The status of the response to an HTTP request to `port`. Undefined if the connection would be refused. */
   statusAt(port: number, from: "network" | "loopback"): number | undefined {
     if (this.#sockets === undefined) return from === "network" ? 200 : undefined;

@@ -41,6 +41,8 @@ export class SimKernelFiles implements KernelFiles {
     if (path === "/sys/fs/cgroup/cgroup.controllers") return "cpu memory pids\n";
     const text = this.contentsByPath.get(path);
     if (text !== undefined) return text;
+    const [, pid] = /^\/proc\/(\d+)\/net\/tcp$/.exec(path) ?? [];
+    if (pid !== undefined) return this.#socketTable(Number(pid));
     const [, id = "", file] = cgroupPathPattern.exec(path) ?? [];
     if (this.#docker.containers.get(id)?.state !== "running") return undefined;
     if (file === "cpu.stat") return `usage_usec ${Math.round(this.#updateCpuCounter(id).cpuMicros)}\n`;
@@ -50,6 +52,25 @@ export class SimKernelFiles implements KernelFiles {
 
   directories(): readonly string[] {
     return [];
+  }
+
+  /** Undefined if a process of the pod serves every port, which no table can show. */
+  #socketTable(sandboxPid: number): string | undefined {
+    const uid = [...this.#docker.sandboxes.values()].find(({ pid }) => pid === sandboxPid)?.config.pod.uid;
+    const sockets = [...this.#docker.containers.values()]
+      .filter(({ config, state }) => config.pod.uid === uid && state === "running")
+      .flatMap(({ process }): readonly (string | undefined)[] => process?.sockets ?? [undefined]);
+    if (sockets.includes(undefined)) return undefined;
+    const hex = (value: string, digits: number) => Number(value).toString(16).toUpperCase().padStart(digits, "0");
+    const line = (socket = "", index: number) => {
+      const [address = "", port = ""] = socket.split(":");
+      const addressHex = address
+        .split(".")
+        .reverse()
+        .map((byte) => hex(byte, 2));
+      return `   ${index}: ${addressHex.join("")}:${hex(port, 4)} 00000000:0000 0A 00000000:00000000\n`;
+    };
+    return sockets.map(line).join("");
   }
 
   #usageOf(id: string): Usage {

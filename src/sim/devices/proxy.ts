@@ -1,6 +1,10 @@
 import { type Clock, sleep } from "../../env/clock.ts";
 import type { Random } from "../../env/random.ts";
+import type { Probe, ProbeResult, RouteProbe } from "../../proxy/probe.ts";
 import type { EndpointAddress, Listener, ProxyLink, ProxyState } from "../../proxy/state.ts";
+
+/** The HTTP status that a pod returns. 0 is a port that does not speak HTTP, and undefined a closed port. */
+type PodStatusAt = (address: string, port: number) => number | undefined;
 
 /** A fake proxy process. It keeps the last state that it was sent, even if the control plane stops. */
 export class SimulatedProxy implements ProxyLink {
@@ -12,8 +16,18 @@ export class SimulatedProxy implements ProxyLink {
   state: ProxyState | undefined;
   /** Fault injection: if true, every call fails. */
   isUnreachable = false;
+  /** Fault injection: the host processes that listen on HTTP ports, such as 80 -> "nginx (process 7)". */
+  readonly hostProcesses = new Map<number, string>();
+  /** Fault injection: the HTTP ports that another program's firewall rules intercept. */
+  readonly interceptedPorts = new Set<number>();
+  /** The route probes so far. */
+  readonly probes: RouteProbe[] = [];
+  /** What every route reports about its visitors' recent requests. */
+  traffic = { requests: 0, failures: 0 };
+  readonly #statusAt: PodStatusAt;
 
-  constructor(clock: Clock, random: Random) {
+  constructor(clock: Clock, random: Random, statusAt: PodStatusAt = () => 200) {
+    this.#statusAt = statusAt;
     this.#clock = clock;
     this.#random = random;
   }
@@ -23,6 +37,30 @@ export class SimulatedProxy implements ProxyLink {
     if (this.isUnreachable) throw new Error("Cannot reach the simulated proxy: connection refused");
     this.state = state;
     this.applyCount++;
+  }
+
+  async status() {
+    const listeners = (this.state?.http?.listeners ?? []).map(({ port }) => {
+      const holder = this.hostProcesses.get(port);
+      return holder === undefined ? { port } : { port, problem: `port ${port} is in use by ${holder}` };
+    });
+    return { http: { listeners } };
+  }
+
+  async probe(probe: Probe): Promise<ProbeResult> {
+    await sleep(this.#clock, 1);
+    if (this.isUnreachable) throw new Error("Cannot reach the simulated proxy: connection refused");
+    if (probe.type === "port") return { outcome: this.interceptedPorts.has(probe.port) ? "foreign" : "response" };
+    this.probes.push(probe);
+    const backend = this.state?.http?.listeners
+      .find(({ port }) => port === probe.port)
+      ?.hosts.find(({ name }) => name === probe.host)
+      ?.routes.find(({ key }) => key === probe.routeKey)
+      ?.backends.find(({ key }) => key === probe.backendKey);
+    if (backend === undefined) return { outcome: "unknown" };
+    const [status] = backend.endpoints.flatMap(({ address, port }) => this.#statusAt(address, port) ?? []);
+    if (status === undefined) return { outcome: "connectionFailed" };
+    return status === 0 ? { outcome: "notHttp" } : { outcome: "response", status, traffic: this.traffic };
   }
 
   close(): void {}

@@ -1,9 +1,12 @@
-/** Checks that the cluster serves an Ingress's hosts or a Service's ports, which may already be in use elsewhere. */
+/** Checks that the cluster serves a route's hosts or a Service's ports, which may already be in use elsewhere. */
+
 import { type RestClient, resourcePath } from "../../../client/rest/api_connection.ts";
+import { readDomainChecks } from "../../../client/rest/checks.ts";
 import { findObject, readList, readObject } from "../../../client/rest/object.ts";
 import { eventKind } from "../../../kinds/core/event.ts";
 import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import { serviceKind } from "../../../kinds/core/service.ts";
+import { gatewayGroup } from "../../../kinds/gateway/gateway_kind.ts";
 import { ingressKind } from "../../../kinds/networking/ingress.ts";
 import { fieldOf, listAt } from "../../../lib/record.ts";
 import { portsAvailableCondition, portsHeldCondition } from "../../wherry_api/networking/held_ports.ts";
@@ -24,14 +27,49 @@ export type Outcome = "ok" | "pending" | { readonly problem: string; readonly ma
 export const ingressOrServiceTimeoutMs = 12_000;
 
 /**
- * Checks an Ingress or a Service. Returns "ok" for other kinds, and for an object that is missing or that the caller
- * may not read.
+ * Checks an Ingress, a Gateway route or a Service. Returns "ok" for other kinds, and for an object that is missing or
+ * that the caller may not read.
  */
 export async function ingressOrServiceOutcome(api: RestClient, ref: ObjectRef): Promise<Outcome> {
   const isKind = ({ apiVersion, kind }: Pick<ObjectRef, "apiVersion" | "kind">) =>
     apiVersion === ref.apiVersion && kind === ref.kind;
-  const check = isKind(ingressKind) ? hostsOutcome : isKind(serviceKind) ? addressOutcome : undefined;
+  const isRoute = isKind(ingressKind) || (ref.apiVersion.startsWith(`${gatewayGroup}/`) && ref.kind.endsWith("Route"));
+  const check = isRoute ? routeOutcome : isKind(serviceKind) ? addressOutcome : undefined;
   return (await check?.(api, ref).catch(ignoreForbiddenOrNotFound)) ?? "ok";
+}
+
+/**
+ * Fails a route whose host, path or port belongs to something else. A route whose class, Gateway or Service does not
+ * exist passes, because objects may be applied in any order. A release's trial judges such a route.
+ */
+async function routeOutcome(api: RestClient, ref: ObjectRef): Promise<Outcome> {
+  const checks = (await readDomainChecks(api, ref.namespace, { isFresh: true, skipsApps: true })).filter(
+    ({ route }) => route.kind === ref.kind && route.name === ref.name,
+  );
+  const [problem] = checks.flatMap(({ cause, reason, warning }) =>
+    cause === "refused" || cause === "portTaken" ? reason : (warning ?? []),
+  );
+  if (problem !== undefined) return { problem, mayBeTransient: true };
+  if (checks.some(({ cause }) => cause === "unknownClass" || cause === "incomplete")) return "ok";
+  return ref.kind === ingressKind.kind ? hostsOutcome(api, ref, checks.length > 0) : acceptedOutcome(api, ref);
+}
+
+/** Waits for the status of the route's current version, which the checks may not have seen yet. */
+async function acceptedOutcome(api: RestClient, { apiVersion, kind, namespace, name }: ObjectRef): Promise<Outcome> {
+  const route = await findObject(
+    api,
+    resourcePath({ apiVersion, plural: `${kind.toLowerCase()}s`, namespaced: true }, namespace, name),
+  );
+  if (listAt(route, "spec", "parentRefs").length === 0) return "ok";
+  const conditions = listAt(route, "status", "parents")
+    .flatMap((parent) => listAt(parent, "conditions"))
+    .filter(
+      (one) =>
+        fieldOf(one, "type") === "Accepted" && fieldOf(one, "observedGeneration") === route?.metadata?.generation,
+    );
+  if (conditions.length === 0) return "pending";
+  if (conditions.some((one) => fieldOf(one, "status") === "True")) return "ok";
+  return { problem: `the route is refused: ${fieldOf(conditions[0], "message")}`, mayBeTransient: true };
 }
 
 /**
@@ -40,7 +78,11 @@ export async function ingressOrServiceOutcome(api: RestClient, ref: ObjectRef): 
  * - If the controller grants a host, it immediately records a "role" for that host on the Namespace.
  * - If the controller rejects a host, it only creates an Event, which says where the host is already used.
  */
-async function hostsOutcome(api: RestClient, { namespace = "", name }: ObjectRef): Promise<Outcome> {
+async function hostsOutcome(
+  api: RestClient,
+  { namespace = "", name }: ObjectRef,
+  isChecked: boolean,
+): Promise<Outcome> {
   const [ingress, namespaceObject] = await Promise.all([
     findObject(api, resourcePath(ingressKind, namespace, name)),
     readObject(api, namespaceKind, undefined, namespace).catch(ignoreForbiddenOrNotFound),
@@ -51,7 +93,9 @@ async function hostsOutcome(api: RestClient, { namespace = "", name }: ObjectRef
   const ungrantedHosts = hosts.filter((host) => host !== "" && (hostRoles?.get(host) ?? "fallback") === "fallback");
   // A rejection Event's message starts with the host, or with "the path" for a rule that has no host.
   const messagePrefixes = hosts.includes("") ? [...ungrantedHosts, "the path"] : ungrantedHosts;
-  if (messagePrefixes.length === 0) return "ok";
+  // An Ingress gets an address only if at least one of its rules is served.
+  const hasAddress = listAt(ingress, "status", "loadBalancer", "ingress").length > 0;
+  if (messagePrefixes.length === 0) return hasAddress || isChecked || hosts.length === 0 ? "ok" : "pending";
   const fieldSelector = `involvedObject.uid=${ingress?.metadata?.uid}`;
   const [latestEvent] = (await readList(api, eventKind, namespace, { fieldSelector }))
     .filter(
@@ -61,10 +105,7 @@ async function hostsOutcome(api: RestClient, { namespace = "", name }: ObjectRef
     )
     .sort((a, b) => Date.parse(b.lastTimestamp ?? "") - Date.parse(a.lastTimestamp ?? ""));
   if (latestEvent?.reason === hostTakenReason) return { problem: latestEvent.message ?? "", mayBeTransient: true };
-  // An Ingress gets an address only if at least one of its rules is served.
-  return ungrantedHosts.length === 0 && listAt(ingress, "status", "loadBalancer", "ingress").length > 0
-    ? "ok"
-    : "pending";
+  return ungrantedHosts.length === 0 && hasAddress ? "ok" : "pending";
 }
 
 async function addressOutcome(api: RestClient, { namespace, name }: ObjectRef): Promise<Outcome> {

@@ -1,13 +1,10 @@
 /** The checks behind an app's verdict: whether its domains reach it, and whether its ports are open. */
 import { z } from "zod";
 
-/** GET returns `{ items: DomainCheck[] }`. The parameters are `namespace` (default: all) and `fresh`. */
+/** GET returns `{ items: DomainCheck[] }`. The parameters are `namespace` (default: all), `fresh` and `skipApps`. */
 export const domainChecksPath = "/wherry/v1/domain-checks";
 /** GET returns `{ items: PortCheck[] }`. The parameters are those of `domainChecksPath`. */
 export const portChecksPath = "/wherry/v1/port-checks";
-
-/** The User-Agent of the requests that check a domain. */
-export const checkUserAgent = "wherry-check";
 
 export const DomainCheck = z.object({
   /** An Ingress or a route of the Gateway API. */
@@ -35,6 +32,8 @@ export const DomainCheck = z.object({
       "notHttp",
       "timeout",
       "refused",
+      // A Gateway, grant or certificate that the route needs is missing or not ready.
+      "incomplete",
       "closed",
       "portTaken",
       "missingService",

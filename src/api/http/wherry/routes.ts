@@ -8,10 +8,12 @@ import {
   legacyTimeSeriesPath,
   timeSeriesPath,
 } from "../../../additions/wherry_api/metrics/forecast.ts";
+import { domainChecksPath, portChecksPath } from "../../../additions/wherry_api/networking/checks.ts";
 import { closedRoutesPath } from "../../../additions/wherry_api/networking/closed_route.ts";
 import { imageRoutePath } from "../../image_service.ts";
 import type { HttpContext } from "../options.ts";
 import type { AuthenticatedHandler, HonoEnv, Route } from "../route.ts";
+import { serveDomainChecks, servePortChecks } from "./check_routes.ts";
 import {
   caCertResponse,
   serveAgents,
@@ -93,6 +95,14 @@ export function addWherryRoutes(
   app.get(
     closedRoutesPath,
     authenticated((_, identity) => serveClosedRoutes(options, identity)),
+  );
+  app.get(
+    domainChecksPath,
+    authenticated(({ env }, identity) => serveDomainChecks(options, identity, env.url)),
+  );
+  app.get(
+    portChecksPath,
+    authenticated(({ env }, identity) => servePortChecks(options, identity, env.url)),
   );
 
   for (const route of options.routes ?? [])

@@ -4,11 +4,13 @@
  */
 
 import type { HttpMetrics } from "../../http_metrics.ts";
+import type { Probe, ProbeResult } from "../../probe.ts";
 import type { HealthCheck, HostListeningPort, ProxyState } from "../../state.ts";
 import type { DataplaneStatus, HttpStatus } from "../dataplane.ts";
 import { checkDnsService, checkDnsState } from "./dns_validation.ts";
 import { validateHttpState } from "./http_validation.ts";
 import { checkListener, checkProtocol } from "./listener_validation.ts";
+import { checkProbe, checkProbeResult } from "./probe_validation.ts";
 import type { ListChange, StateChange } from "./state_change.ts";
 import {
   checkArray,
@@ -30,8 +32,9 @@ import {
  * - Version 5 added the ingress-nginx filters.
  * - Version 6 added forwarding of unlisted ports (`otherPorts`).
  * - Version 7 added TLSRoutes and deduplicated CA bundles (`sharedPems`).
+ * - Version 8 added the probes that check domains.
  */
-export const protocolVersion = 7;
+export const protocolVersion = 8;
 export const maxLineBytes = 32 * 1024 * 1024;
 
 /** The first message from the proxy. */
@@ -51,6 +54,7 @@ export type Request =
   | { readonly id: number; readonly type: "change"; readonly change: StateChange }
   | { readonly id: number; readonly type: "status" }
   | { readonly id: number; readonly type: "figures" }
+  | { readonly id: number; readonly type: "probe"; readonly probe: Probe }
   | { readonly id: number; readonly type: "shutdown"; readonly drainMs: number; readonly removeRules: boolean }
   | { readonly id: number; readonly type: "retire" };
 
@@ -62,6 +66,7 @@ export type Reply =
       readonly status?: DataplaneStatus;
       /** The HTTP metrics, by route key. */
       readonly figures?: Readonly<Record<string, HttpMetrics>>;
+      readonly probed?: ProbeResult;
     }
   | { readonly id: number; readonly ok: false; readonly error: string };
 
@@ -82,6 +87,8 @@ export function parseRequest(line: string): Request {
       return { id, type: "apply", state: checkState(request.state) };
     case "change":
       return { id, type: "change", change: checkChange(request.change) };
+    case "probe":
+      return { id, type: "probe", probe: checkProbe(request.probe) };
     case "status":
     case "figures":
     case "retire":
@@ -95,7 +102,7 @@ export function parseRequest(line: string): Request {
       };
     default:
       throw new ProtocolError(
-        `Unknown request type ${JSON.stringify(request.type)}: expected apply, change, status, figures, shutdown or retire`,
+        `Unknown request type ${JSON.stringify(request.type)}: expected apply, change, status, figures, probe, shutdown or retire`,
       );
   }
 }
@@ -110,6 +117,7 @@ export function parseReply(line: string): Reply {
     ...(reply.generation === undefined ? {} : { generation: checkInteger(reply.generation, "generation", 0) }),
     ...(reply.status === undefined ? {} : { status: checkStatus(reply.status) }),
     ...(reply.figures === undefined ? {} : { figures: checkMetrics(reply.figures) }),
+    ...(reply.probed === undefined ? {} : { probed: checkProbeResult(reply.probed) }),
   };
 }
 

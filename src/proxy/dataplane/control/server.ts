@@ -53,30 +53,39 @@ class ClientHandler {
       return;
     }
     for (const line of lines) {
-      this.#pending++;
-      if (this.#pending > maxPending) {
-        this.#disconnect();
-        return;
+      let request: Request;
+      try {
+        request = parseRequest(line);
+      } catch (error) {
+        // Try to extract the request's ID anyway, so that the client can match the error to its request.
+        this.#enqueue(() => this.#sendError(idOf(line), error));
+        continue;
       }
-      this.#queue = this.#queue.then(() => this.#respond(line));
+      // A probe waits for an app, so it must not delay the next state.
+      if (request.type === "probe") void this.#respond(request);
+      else this.#enqueue(() => this.#respond(request));
     }
   }
 
-  async #respond(line: string): Promise<void> {
-    let id = 0;
-    try {
-      const request = parseRequest(line);
-      id = request.id;
-      const reply = await this.#options.handle(request);
-      this.#send(encode({ id, ok: true, ...reply } satisfies Reply));
-    } catch (error) {
-      // If parsing failed, try to extract the request's ID anyway, so that the client can match the error to its
-      // request.
-      id = id || idOf(line);
-      this.#send(encode({ id, ok: false, error: describeError(error) } satisfies Reply));
-    } finally {
-      this.#pending--;
+  #enqueue(work: () => Promise<void> | void): void {
+    if (this.#pending >= maxPending) {
+      this.#disconnect();
+      return;
     }
+    this.#pending++;
+    this.#queue = this.#queue.then(work).finally(() => this.#pending--);
+  }
+
+  async #respond(request: Request): Promise<void> {
+    try {
+      this.#send(encode({ id: request.id, ok: true, ...(await this.#options.handle(request)) } satisfies Reply));
+    } catch (error) {
+      this.#sendError(request.id, error);
+    }
+  }
+
+  #sendError(id: number, error: unknown): void {
+    this.#send(encode({ id, ok: false, error: describeError(error) } satisfies Reply));
   }
 }
 

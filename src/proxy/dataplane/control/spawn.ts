@@ -4,6 +4,7 @@ import { type Clock, sleep } from "../../../env/clock.ts";
 import { describeError, type Log } from "../../../env/log.ts";
 import { nextBackoffMs } from "../../../lib/backoff.ts";
 import type { HttpMetrics } from "../../http_metrics.ts";
+import type { Probe, ProbeResult } from "../../probe.ts";
 import type { ProxyLink, ProxyState } from "../../state.ts";
 import type { DataplaneStatus } from "../dataplane.ts";
 import { ProxyDirectory } from "../directory.ts";
@@ -113,6 +114,10 @@ class ReconnectingProxyConnection implements ProxyConnection {
   async httpMetrics(): Promise<Readonly<Record<string, HttpMetrics>>> {
     const response = await this.#connection?.request({ type: "figures" });
     return response?.figures ?? {};
+  }
+
+  async probe(probe: Probe): Promise<ProbeResult> {
+    return (await this.#connection?.request({ type: "probe", probe }))?.probed ?? { outcome: "unknown" };
   }
 
   close(): void {

@@ -557,5 +557,6 @@ export class Exchange implements ClientEvents, UpstreamEvents, ConnectCallbacks,
     metrics.receivedBytes += this.#receivedBytes;
     metrics.sentBytes += sentBytes;
     metrics.record(status, durationMs);
+    if (status !== 0 && this.#endpoint !== undefined) metrics.recordForwarded(status, nowMs);
   }
 }

@@ -2,6 +2,7 @@ import type { Clock, Timer } from "../../../env/clock.ts";
 import type { Log } from "../../../env/log.ts";
 import type { Random } from "../../../env/random.ts";
 import type { HttpBackend, HttpListener, HttpState } from "../../../ingress/http_state.ts";
+import type { Probe, ProbeResult } from "../../probe.ts";
 import type { HttpServer, HttpStatus } from "../dataplane.ts";
 import type { ConnectionBudget } from "../relay/tcp.ts";
 import { AccessControl } from "./access/access_control.ts";
@@ -13,6 +14,7 @@ import type { ExchangeDependencies } from "./exchange.ts";
 import { createRequestIdGenerator } from "./filters/forwarded.ts";
 import { Listener, type ListenerOptions } from "./listener.ts";
 import { RouteMetrics } from "./metrics.ts";
+import { probePort, probeRoute } from "./probe.ts";
 import { BackendRegistry, backendsCalledByFilters, type LiveRoute } from "./routing/live_route.ts";
 import { RouteTable } from "./routing/route_table.ts";
 import { Certificates, KeyPairCache } from "./tls/certificates.ts";
@@ -130,6 +132,16 @@ export class IngressProxy implements HttpServer {
     return Object.fromEntries(this.#metrics);
   }
 
+  async probe(probe: Probe): Promise<ProbeResult> {
+    const listener = [...this.#listeners.values()].find(({ port, boundPort }) => (port || boundPort) === probe.port);
+    const dependencies = { ...this.#options, requestId: this.#listenerOptions.dependencies.requestId };
+    if (listener === undefined) return { outcome: "unknown" };
+    if (probe.type === "route") return probeRoute(probe, listener, dependencies);
+    // Such a port would reject the probe itself.
+    const isSpecial = !listener.servesHttp || this.#sharedState.settings.proxyProtocolFrom.length > 0;
+    return isSpecial || !listener.isOpen ? { outcome: "unknown" } : probePort(probe, listener, dependencies);
+  }
+
   /** The ports that are actually bound. Used by tests, which listen on port 0. */
   get boundPorts(): readonly number[] {
     return [...this.#listeners.values()].map(({ boundPort }) => boundPort);
@@ -171,7 +183,7 @@ export class IngressProxy implements HttpServer {
     const obsoleteListeners = [...this.#listeners].filter(([key]) => !desiredListeners.has(key));
     for (const [key] of obsoleteListeners) this.#listeners.delete(key);
     for (const [key, listener] of desiredListeners) this.#listeners.set(key, listener);
-    this.#pruneMetrics(state);
+    this.#updateMetrics(state);
     // Open new listeners before closing old ones, so that no client is refused while a port's socket is replaced. A
     // socket is replaced, for example, when its port gets its first TLSRoute.
     const opened = this.#openListeners().finally(() => {
@@ -248,11 +260,12 @@ export class IngressProxy implements HttpServer {
     return routeMetrics;
   }
 
-  #pruneMetrics(state: HttpState): void {
-    const routeKeys = new Set(
-      state.listeners.flatMap(({ hosts }) => hosts.flatMap(({ routes }) => routes.map(({ key }) => key))),
-    );
+  #updateMetrics(state: HttpState): void {
+    const routes = state.listeners.flatMap(({ hosts }) => hosts.flatMap(({ routes }) => routes));
+    const routeKeys = new Set(routes.map(({ key }) => key));
     for (const key of this.#metrics.keys()) if (!routeKeys.has(key)) this.#metrics.delete(key);
+    for (const { key, backends } of routes)
+      if (backends.length > 0) this.#metrics.get(key)?.setFirstEndpoint(backends[0]?.endpoints[0]);
   }
 }
 

@@ -13,6 +13,7 @@ import {
   type ListeningProcess,
   wildcardAddress,
 } from "./listening_processes.ts";
+import { tokenExchange, tokenHost } from "./probe.ts";
 import type { LiveRoute } from "./routing/live_route.ts";
 import type { RouteTable } from "./routing/route_table.ts";
 import { ClientTrustTable } from "./tls/client_trust.ts";
@@ -198,6 +199,7 @@ export class Listener implements HttpConnectionOwner, LinkOwner {
   }
 
   createExchange(client: Client, request: ClientRequest): ClientEvents {
+    if (request.host === tokenHost) return tokenExchange(client, request);
     const { isSecure } = client.publicListener;
     const table = isSecure === this.publicListener.isSecure ? this.table : this.#tableForScheme(isSecure, request);
     return new Exchange(client, request, table, this.#options.dependencies);

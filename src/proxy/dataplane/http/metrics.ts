@@ -1,4 +1,8 @@
 import { durationBoundsMs, type HttpMetrics } from "../../http_metrics.ts";
+import type { EndpointAddress } from "../../state.ts";
+
+const recentCount = 20;
+const recentMs = 5 * 60_000;
 
 /** Metrics of one route since the process started. */
 export class RouteMetrics implements HttpMetrics {
@@ -16,6 +20,29 @@ export class RouteMetrics implements HttpMetrics {
    * bucket.
    */
   readonly durations = new Array<number>(durationBoundsMs.length + 1).fill(0);
+  /** When the last forwarded requests ended, as a ring. The time of a request that got 5xx is negated. */
+  readonly #recent: number[] = [];
+  #recentIndex = 0;
+  #firstEndpoint = "";
+
+  /** Forgets the recent requests if the endpoint has changed, because they say nothing about a new version. */
+  setFirstEndpoint(endpoint: EndpointAddress | undefined): void {
+    const text = `${endpoint?.address}:${endpoint?.port}`;
+    if (text === this.#firstEndpoint) return;
+    this.#firstEndpoint = text;
+    this.#recent.length = 0;
+    this.#recentIndex = 0;
+  }
+
+  recordForwarded(status: number, nowMs: number): void {
+    this.#recent[this.#recentIndex] = status >= 500 ? -nowMs : nowMs;
+    this.#recentIndex = (this.#recentIndex + 1) % recentCount;
+  }
+
+  recentTraffic(nowMs: number): { readonly requests: number; readonly failures: number } {
+    const recent = this.#recent.filter((endedMs) => nowMs - Math.abs(endedMs) < recentMs);
+    return { requests: recent.length, failures: recent.filter((endedMs) => endedMs < 0).length };
+  }
 
   record(status: number, durationMs: number): void {
     this.requests++;

@@ -103,6 +103,21 @@ export class RouteTable<T> {
     return { ...match, alsoGuardedBy: candidates.filter(({ route }) => route !== match.route && isGuarded(route)) };
   }
 
+  /**
+   * Finds a route by its key in the table called `hostName`, whatever its conditions. `isMatched` is false if the route
+   * does not match the path of `target`.
+   */
+  findByKey(hostName: string, key: string, target: string): { match: Match<T>; isMatched: boolean } | undefined {
+    const table = hostName === "" ? this.#defaultHost : this.#routesOf(hostName);
+    const entries = table.entries.filter(({ route }) => route.key === key);
+    const path = normalisePath(pathOf(target)) ?? "/";
+    const entry = entries.find(({ matchPath }) => Array.isArray(matchPath(path))) ?? entries[0];
+    if (entry === undefined) return undefined;
+    const captures = entry.matchPath(path);
+    const isMatched = captures !== undefined && captures !== "tooLong";
+    return { match: { route: entry.route, data: entry.data, path, captures: isMatched ? captures : [] }, isMatched };
+  }
+
   #routesOf(host: string): HostRoutes<T> {
     const exact = this.#exact.get(host);
     if (exact !== undefined) return exact;

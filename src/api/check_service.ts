@@ -1,0 +1,16 @@
+import type { DomainCheck, PortCheck } from "../additions/wherry_api/networking/checks.ts";
+
+export interface CheckQuery {
+  /** If absent, all namespaces are checked. */
+  readonly namespace?: string | undefined;
+  readonly isFresh: boolean;
+  /** If true, the apps get no request. */
+  readonly skipsApps: boolean;
+}
+
+/** Checks whether domains reach their apps, and whether pods listen on their ports. */
+export interface CheckService {
+  /** Another namespace's Service or pod that holds a port is named only if `seesAllNamespaces` is true. */
+  domains(query: CheckQuery & { readonly seesAllNamespaces: boolean }): Promise<DomainCheck[]>;
+  ports(query: CheckQuery): Promise<PortCheck[]>;
+}

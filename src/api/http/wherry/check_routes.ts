@@ -1,0 +1,50 @@
+import { authorize } from "../../authorization.ts";
+import type { CheckQuery } from "../../check_service.ts";
+import type { Identity } from "../../core.ts";
+import type { HttpOptions } from "../options.ts";
+import { jsonResponse, pathNotFound } from "../respond.ts";
+
+const queryOf = ({ searchParams }: URL): CheckQuery => ({
+  namespace: searchParams.get("namespace") || undefined,
+  isFresh: searchParams.get("fresh") === "true",
+  skipsApps: searchParams.get("skipApps") === "true",
+});
+
+const listing = (identity: Identity, group: string, resource: string, namespace: string | undefined) => ({
+  identity,
+  verb: "list",
+  group,
+  resource,
+  ...(namespace === undefined ? {} : { namespace }),
+});
+
+/** Requires the permission to list Ingresses. A Gateway route is included only if the user may list its kind too. */
+export async function serveDomainChecks(
+  { appChecks: checks, authorizer }: HttpOptions,
+  identity: Identity,
+  url: URL,
+): Promise<Response> {
+  if (checks === undefined) return pathNotFound();
+  const query = queryOf(url);
+  authorize(authorizer, listing(identity, "networking.k8s.io", "ingresses", query.namespace));
+  const mayList = (group: string, resource: string, namespace?: string) =>
+    authorizer.decide(listing(identity, group, resource, namespace)).allowed;
+  const all = await checks.domains({ ...query, seesAllNamespaces: mayList("", "services") && mayList("", "pods") });
+  const items = all.filter(
+    ({ route: { kind, namespace } }) =>
+      kind === "Ingress" || mayList("gateway.networking.k8s.io", `${kind.toLowerCase()}s`, namespace),
+  );
+  return jsonResponse(200, { items });
+}
+
+/** Requires the permission to list pods. */
+export async function servePortChecks(
+  { appChecks: checks, authorizer }: HttpOptions,
+  identity: Identity,
+  url: URL,
+): Promise<Response> {
+  if (checks === undefined) return pathNotFound();
+  const query = queryOf(url);
+  authorize(authorizer, listing(identity, "", "pods", query.namespace));
+  return jsonResponse(200, { items: await checks.ports(query) });
+}

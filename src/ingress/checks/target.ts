@@ -1,0 +1,124 @@
+import type { DomainCheck } from "../../additions/wherry_api/networking/checks.ts";
+import type { Service } from "../../kinds/core/service.ts";
+import type { KubeObject, Observed } from "../../kinds/kind.ts";
+import { checkAnnotation, checkOff, checkValueProblem } from "../../kinds/networking/check_annotation.ts";
+import type { HttpBackend, HttpListener, HttpRoute, HttpState } from "../http_state.ts";
+import { literalPrefix } from "../regex/regex_plan.ts";
+
+export type Domain = Pick<DomainCheck, "route" | "host" | "path" | "service">;
+export type Finding = Pick<DomainCheck, "result" | "cause" | "reason">;
+
+/** What to check for one host and backend of an Ingress or a Gateway route. */
+export interface CheckTarget {
+  readonly domain: Domain;
+  /** The listeners that visitors use. The first one must be ours. If another one is not, that is a warning. */
+  readonly listeners: readonly HttpListener[];
+  /** A result that follows from the objects, or else the route to send a request through. */
+  readonly outcome: Finding | ServedRoute;
+}
+
+/** A route in the proxy's table. */
+export interface PlacedRoute {
+  readonly listener: HttpListener;
+  readonly host: string;
+  readonly route: HttpRoute;
+}
+
+export interface ServedRoute extends PlacedRoute {
+  readonly backend: HttpBackend;
+}
+
+export type ServiceLookup = (namespace: string, name: string) => Observed<Service> | undefined;
+
+/** Groups the routes by their object's "kind/namespace/name". Routes of TLS listeners come first. */
+export function routesBySource({ listeners }: HttpState): Map<string, PlacedRoute[]> {
+  const placed = listeners
+    .toSorted((a, b) => Number(b.tls) - Number(a.tls))
+    .flatMap((listener) =>
+      listener.hosts.flatMap(({ name: host, routes }) => routes.map((route) => ({ listener, host, route }))),
+    );
+  return Map.groupBy(placed, ({ route }) => route.key.split("/", 3).join("/"));
+}
+
+/** The routes that forward to the backend, shortest path first, because that is where an app's front page is. */
+export function routesTo(backendKey: string, routes: readonly PlacedRoute[]): ServedRoute[] {
+  return routes
+    .flatMap((placed) => {
+      const backend = placed.route.backends.find(({ key, weight }) => key === backendKey && weight > 0);
+      return backend === undefined ? [] : { ...placed, backend };
+    })
+    .sort((a, b) => a.route.path.value.length - b.route.path.value.length);
+}
+
+export const routeRefOf = (kind: string, { metadata }: Observed<KubeObject>): Domain["route"] => ({
+  kind,
+  namespace: metadata.namespace ?? "",
+  name: metadata.name,
+  createdAt: metadata.creationTimestamp,
+});
+
+/** Names a domain in a message, such as "shop.example.com" or "shop.example.com/api". */
+export function domainText({ route, host, path }: Domain): string {
+  // The query is left out, because it may hold a key.
+  const pathText = path.replace(/\?.*/, "").replace(/^\/$/, "");
+  return host === "" ? `the ${route.kind} ${route.name}${pathText && ` at ${pathText}`}` : `${host}${pathText}`;
+}
+
+export const notServed = (domain: Domain, cause: Finding["cause"], why: string): Finding => ({
+  result: "notServed",
+  cause,
+  reason: `${domainText(domain)} is not served: ${why}`,
+});
+
+export const notChecked = (domain: Domain, why: string): Finding => ({
+  result: "notChecked",
+  reason: `${domainText(domain)} is not checked: ${why}`,
+});
+
+/** Finds a Service or a port that does not exist. */
+export function backendProblem(domain: Domain, port: string | number, lookup: ServiceLookup): Finding | undefined {
+  const { namespace = "", name = "" } = domain.service ?? {};
+  const service = lookup(namespace, name);
+  if (service === undefined)
+    return notServed(
+      domain,
+      "missingService",
+      `it leads to the service ${name}, which does not exist. If the service was renamed, point the domain at the new name`,
+    );
+  const { ports = [], type } = service.spec;
+  if (type === "ExternalName" || ports.some((one) => (typeof port === "number" ? one.port : one.name) === port))
+    return undefined;
+  const existing = ports.map((one) => one.port).join(", ") || "none";
+  return notServed(
+    domain,
+    "missingPort",
+    `it leads to port ${port} of the service ${name}, which has no such port (its ports: ${existing})`,
+  );
+}
+
+/**
+ * Decides whether the route gets a request, and for which path. The request skips access control and NetworkPolicies,
+ * so it goes only to pods of the route's own namespace, which the route's editors can reach with port forwarding.
+ */
+export function targetFor(
+  domain: Domain,
+  object: Observed<KubeObject>,
+  served: ServedRoute,
+  listeners: readonly HttpListener[],
+  lookup: ServiceLookup,
+): CheckTarget {
+  const setting = object.metadata.annotations?.[checkAnnotation];
+  const skip = (why: string): CheckTarget => ({ domain, listeners, outcome: notChecked(domain, why) });
+  if (setting === checkOff) return { ...skip(`${checkAnnotation} is "${checkOff}"`), listeners: listeners.slice(0, 1) };
+  const settingProblem = setting === undefined ? undefined : checkValueProblem(setting);
+  if (settingProblem !== undefined) return skip(`${checkAnnotation} ${settingProblem}`);
+  const { namespace = "", name = "" } = domain.service ?? {};
+  const { type, selector = {} } = lookup(namespace, name)?.spec ?? {};
+  if (namespace !== domain.route.namespace || type === "ExternalName" || Object.keys(selector).length === 0)
+    return skip("it does not lead to pods of its own namespace");
+  if (served.backend.protocol.startsWith("h2")) return skip("its backend uses gRPC or HTTP/2");
+  const { type: pathType, value } = served.route.path;
+  const literalPath = pathType === "regex" ? literalPrefix(value) : value;
+  const routePath = literalPath.startsWith("/") && checkValueProblem(literalPath) === undefined ? literalPath : "/";
+  return { domain: { ...domain, path: setting ?? routePath }, listeners, outcome: served };
+}

@@ -1,0 +1,35 @@
+/** The requests that the proxy process sends to check a domain. They appear in neither its log nor its metrics. */
+
+export type Probe = RouteProbe | PortProbe;
+
+/** Requests `path` from a backend of a route in the proxy's own table. A probe cannot name any other destination. */
+export interface RouteProbe {
+  readonly type: "route";
+  readonly port: number;
+  /** The name of the host's table, which may be a wildcard or empty. */
+  readonly host: string;
+  readonly routeKey: string;
+  readonly backendKey: string;
+  readonly path: string;
+  /** The node's IP, which the backend is told is the client's. Apps grant privileges to 127.0.0.1. */
+  readonly address: string;
+}
+
+/** Fetches a token from a listener of the proxy through the node's IP, as a visitor would reach it. */
+export interface PortProbe {
+  readonly type: "port";
+  readonly port: number;
+  readonly address: string;
+}
+
+export const probeOutcomes = ["response", "connectionFailed", "notHttp", "timeout", "foreign", "unknown"] as const;
+
+export interface ProbeResult {
+  /** "foreign" means that another program answered a `PortProbe`. "unknown" means that nothing was learned. */
+  readonly outcome: (typeof probeOutcomes)[number];
+  readonly status?: number;
+  /** The route's recent requests from visitors. */
+  readonly traffic?: { readonly requests: number; readonly failures: number };
+}
+
+export const probeTimeoutMs = 10_000;

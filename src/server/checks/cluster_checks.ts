@@ -1,0 +1,97 @@
+/** Asks the nodes to check domains and ports. A node that cannot answer, such as an older one, gives no checks. */
+import { serviceSelects } from "../../additions/diagnosis/routing.ts";
+import type { NodeRpcClient } from "../../additions/rpc/operation.ts";
+import type { DomainCheck } from "../../additions/wherry_api/networking/checks.ts";
+import type { CheckService } from "../../api/check_service.ts";
+import type { Client } from "../../client/client.ts";
+import { type Node, nodeKind } from "../../kinds/core/node.ts";
+import { type Pod, podKind } from "../../kinds/core/pod.ts";
+import { type Service, serviceKind } from "../../kinds/core/service.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { domainChecksTimeoutMs } from "../../proxy/domain_checker.ts";
+import { checkDomainsOperation, checkPortsOperation } from "./operations.ts";
+
+export interface ClusterCheckOptions {
+  readonly client: Client;
+  readonly nodeRpc: NodeRpcClient;
+  readonly nodeName: string;
+}
+
+/** List options that read from this server's cache, which is recent enough and works without a quorum. */
+const cachedRead = { resourceVersion: "0" };
+const portsTimeoutMs = 8000;
+const maxPortsPerPod = 100;
+const maxNodesAsked = 3;
+
+export function clusterChecks({ client, nodeRpc, nodeName }: ClusterCheckOptions): CheckService {
+  const readyNodeNames = async () =>
+    (await client.list(nodeKind, cachedRead)).items.filter(isReady).map(({ metadata }) => metadata.name);
+  return {
+    /** One node sends the requests. Another is asked only if a port is taken there, because it may be free elsewhere. */
+    async domains(query) {
+      let checks: DomainCheck[] | undefined;
+      let answers = 0;
+      for (const node of new Set([nodeName, ...(await readyNodeNames())])) {
+        const { items } = await nodeRpc
+          .call(node, checkDomainsOperation, query, { timeoutMs: domainChecksTimeoutMs })
+          .catch(() => ({ items: undefined }));
+        if (items === undefined) continue;
+        const byKey = new Map(items.filter((check) => !hasTakenPort(check)).map((check) => [keyOf(check), check]));
+        checks = checks?.map((check) => (hasTakenPort(check) && byKey.get(keyOf(check))) || check) ?? items;
+        if (!checks.some(hasTakenPort) || ++answers === maxNodesAsked) break;
+      }
+      return checks ?? [];
+    },
+
+    async ports({ namespace, isFresh }) {
+      const selection = { ...cachedRead, ...(namespace === undefined ? {} : { namespace }) };
+      const [nodeNames, pods, services] = await Promise.all([
+        readyNodeNames(),
+        client.list(podKind, selection),
+        client.list(serviceKind, selection),
+      ]);
+      const servicesByNamespace = Map.groupBy(services.items, ({ metadata }) => metadata.namespace);
+      const running = pods.items.filter(
+        ({ status, metadata }) => status.phase === "Running" && !metadata.deletionTimestamp,
+      );
+      const podsByNode = Map.groupBy(running, ({ spec }) => spec.nodeName);
+      const checkNode = async (node: string) => {
+        const wanted = (podsByNode.get(node) ?? [])
+          .map((pod) => ({
+            uid: pod.metadata.uid,
+            ports: portsOf(pod, servicesByNamespace.get(pod.metadata.namespace) ?? []),
+          }))
+          .filter(({ ports }) => ports.length > 0);
+        if (wanted.length === 0) return [];
+        return nodeRpc.call(node, checkPortsOperation, { pods: wanted, isFresh }, { timeoutMs: portsTimeoutMs }).then(
+          ({ items }) => items,
+          () => [],
+        );
+      };
+      return (await Promise.all(nodeNames.map(checkNode))).flat();
+    },
+  };
+}
+
+const isReady = ({ status }: Observed<Node>) =>
+  status.conditions?.some(({ type, status }) => type === "Ready" && status === "True");
+const hasTakenPort = ({ cause, warning }: DomainCheck) => cause === "portTaken" || warning !== undefined;
+const keyOf = ({ route, host, path, service }: DomainCheck) => JSON.stringify([route, host, path, service]);
+const isTcp = ({ protocol = "TCP" }: { readonly protocol?: string | undefined }) => protocol === "TCP";
+
+/** The TCP ports that something expects the pod to listen on. */
+function portsOf({ metadata, spec }: Observed<Pod>, services: readonly Observed<Service>[]): number[] {
+  const containers = [...spec.containers, ...(spec.initContainers ?? [])];
+  const declared = containers.flatMap(({ ports = [] }) => ports).filter(isTcp);
+  const targeted = services
+    .filter((service) => serviceSelects(service, metadata.labels))
+    .flatMap(({ spec: { ports = [] } }) => ports.filter(isTcp).map(({ targetPort, port }) => targetPort ?? port));
+  const probed = containers
+    .flatMap(({ startupProbe, readinessProbe, livenessProbe }) => [startupProbe, readinessProbe, livenessProbe])
+    .flatMap((probe) => (probe?.tcpSocket ?? probe?.httpGet ?? probe?.grpc)?.port ?? []);
+  const published = declared.filter(({ hostPort }) => hostPort).map(({ containerPort }) => containerPort);
+  const numbers = [...probed, ...published, ...targeted].flatMap((port) =>
+    typeof port === "number" ? port : (declared.find(({ name }) => name === port)?.containerPort ?? []),
+  );
+  return [...new Set(numbers)].slice(0, maxPortsPerPod);
+}

@@ -1,0 +1,27 @@
+/** The node operations behind the checks of domains and ports. */
+import { z } from "zod";
+import { DomainCheck, PortCheck } from "../../additions/wherry_api/networking/checks.ts";
+
+/** The result has no `items` if the node serves no Ingresses, or has not configured its proxy yet. */
+export const checkDomainsOperation = {
+  name: "check-domains",
+  allowed: "servers",
+  isAlwaysAvailable: true,
+  request: z.object({
+    namespace: z.string().optional(),
+    isFresh: z.boolean(),
+    skipsApps: z.boolean(),
+    seesAllNamespaces: z.boolean(),
+  }),
+  result: z.object({ items: z.array(DomainCheck).optional() }),
+} as const;
+
+export const checkPortsOperation = {
+  name: "check-ports",
+  allowed: "servers",
+  request: z.object({
+    pods: z.array(z.object({ uid: z.string(), ports: z.array(z.number().int()) })),
+    isFresh: z.boolean(),
+  }),
+  result: z.object({ items: z.array(PortCheck) }),
+} as const;
