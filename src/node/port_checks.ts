@@ -82,7 +82,7 @@ async function checkPorts(
   return (await Promise.all(ports.map(check))).flat();
 }
 
-/** Whether a port may be open without a socket in the table: through the pod's own NAT rules, or a sandboxed runtime. */
+/** Whether a port may be open without a socket in the table: through the pod's NAT rules or a sandboxed runtime. */
 function mayRedirectPorts({ spec }: Observed<Pod>): boolean {
   return (
     spec.runtimeClassName !== undefined ||

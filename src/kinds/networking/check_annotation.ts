@@ -2,8 +2,8 @@ import type { Errors } from "../machinery/validation.ts";
 import { invalidValue } from "../meta/status_error.ts";
 
 /**
- * On an Ingress or an HTTPRoute, the path that Wherry requests to check the domain, or "off". The default is the path of
- * each rule.
+ * On an Ingress or an HTTPRoute, the path that Wherry requests to check the domain, or "off". The default is the path
+ * of each rule.
  */
 export const checkAnnotation = "wherry.io/check";
 export const checkOff = "off";

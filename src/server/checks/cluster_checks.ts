@@ -27,7 +27,7 @@ export function clusterChecks({ client, nodeRpc, nodeName }: ClusterCheckOptions
   const readyNodeNames = async () =>
     (await client.list(nodeKind, cachedRead)).items.filter(isReady).map(({ metadata }) => metadata.name);
   return {
-    /** One node sends the requests. Another is asked only if a port is taken there, because it may be free elsewhere. */
+    /** One node sends the requests. Another is asked only if a port is taken, because it may be free there. */
     async domains(query) {
       let checks: DomainCheck[] | undefined;
       let answers = 0;
