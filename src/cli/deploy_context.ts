@@ -1,5 +1,6 @@
 import type { DeployContext, DeployEvent } from "../additions/deploy/context.ts";
 import type { Cli } from "./cli.ts";
+import { localNodeName } from "./compose/files.ts";
 
 /**
  * Builds the context for applying or removing objects. It uses the command's API connection, and prints progress to the
@@ -7,7 +8,22 @@ import type { Cli } from "./cli.ts";
  */
 export async function deployContext(cli: Cli): Promise<DeployContext> {
   const { api } = await cli.session();
-  return { api, clock: cli.env.clock, report: (event) => printEvent(cli, event) };
+  return {
+    api,
+    clock: cli.env.clock,
+    report: (event) => printEvent(cli, event),
+    hasFiles: async (node, path) => ((await localNodeName(cli)) === node ? hasFiles(cli, path) : undefined),
+  };
+}
+
+async function hasFiles({ env: { files } }: Cli, path: string): Promise<boolean> {
+  try {
+    const kind = await files.kindOf(path);
+    if (kind === "directory") for await (const entry of files.walk(path)) if (entry.path !== "") return true;
+    return kind === "file";
+  } catch {
+    return true; // A directory that only a service's user may read, such as a database's, is in use.
+  }
 }
 
 function printEvent(cli: Cli, event: DeployEvent): Promise<void> {

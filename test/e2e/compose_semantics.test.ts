@@ -50,7 +50,11 @@ services:
 networks: {front: {external: true}}`;
   expect(await apply("visitor", visitor)).toMatchObject({ code: 0 });
   await shell.until("wherry get pods -n visitor", "Completed");
-  expect((await apply("visitor", visitor)).stderr).toContain("visitor has completed and is not run again");
+  const listPods = () => shell.run("wherry get pods -n visitor -o name");
+  const firstPod = await listPods();
+  expect((await apply("visitor", visitor)).stdout).toContain("deployment.apps/visitor configured");
+  await shell.until("wherry get pods -n visitor", "Completed");
+  expect(await listPods()).not.toEqual(firstPod);
 });
 
 test("apply fails for a port that is taken and for a pod that the node rejects, which is retried slowly", async () => {

@@ -36,6 +36,7 @@ export function slowDigest(input: string | Uint8Array, salt: string): Promise<st
 export class Environment {
   /** The variables that get their value from an `env_file`. See `ServiceInfo.fromEnvFiles`. */
   fromEnvFiles: readonly string[] | undefined;
+  readonly missingEnvFiles: string[] = [];
   readonly #context: ConversionContext;
   readonly #service: string;
   readonly #values = new Map<string, { readonly value: string; readonly isSecret: boolean }>();
@@ -78,6 +79,7 @@ export class Environment {
     for (const { path, required, format } of spec.env_file ?? []) {
       const text = await files.readText(path);
       if (text === undefined && required) throw new ComposeError(`env_file ${path} does not exist`);
+      if (text === undefined) environment.missingEnvFiles.push(path.replace(`${project.directory}/`, ""));
       const parse = format === "raw" ? parseRawEnvFile : parseEnvFile;
       envFileValues = {
         ...envFileValues,
@@ -124,6 +126,10 @@ export class Environment {
           resolution === "value" || (resolution === "default" && !credentialNamePattern.test(name)),
         ]),
     );
+  }
+
+  get defaulted(): string[] {
+    return [...this.#resolutions].flatMap(([name, resolution]) => (resolution === "default" ? name : []));
   }
 
   /** All values, joined with newlines. The caller searches this text for references to the ports of other services. */

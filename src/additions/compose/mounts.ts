@@ -38,6 +38,11 @@ export const Backing = z.union([
 ]);
 export type Backing = z.infer<typeof Backing>;
 
+/** Whether the path belongs to the operating system. It is then the same on every host, and is not a service's data. */
+export const isSystemPath = (path: string): boolean =>
+  /^\/(?:dev|proc|run|sys|var\/run|lib\/modules|etc\/(?:localtime|timezone|machine-id))(?:\/|$)|^\/$/.test(path) ||
+  /^\/usr\/src(?:\/?$|\/linux(?:$|\/|-headers|-\d)|\/kernels(?:\/|$))/.test(path);
+
 export const Mount = z.object({
   /** The mount path in the container, without a trailing slash. */
   path: z.string(),
@@ -68,6 +73,10 @@ export interface ServiceInfo {
    * value, unless the variable's name suggests a credential.
    */
   readonly variables: Readonly<Record<string, boolean>>;
+  /** The variables that have no value, so that a default applies. */
+  readonly defaulted?: readonly string[] | undefined;
+  /** The names of the optional `env_file`s that do not exist. */
+  readonly missingEnvFiles?: readonly string[] | undefined;
   /** The variables that get a value from an `env_file`. Undefined if the service has no `env_file`. */
   readonly fromEnvFiles?: readonly string[] | undefined;
   /** The VOLUME paths of the image. They are known only if the cluster has built the image. */

@@ -71,7 +71,7 @@ export async function workloadOf(
       settings: mountSettings,
       mountRecords,
     } = await collectMounts(context, podVolumes, podService, podServiceSpec);
-    const { hasValueByVariable, fromEnvFiles } = environment;
+    const { hasValueByVariable, defaulted, missingEnvFiles, fromEnvFiles } = environment;
     const updateOrder = podServiceSpec.deploy?.update_config?.order;
     const imageVolumes = context.builtImages.get(podService)?.volumes?.map(cleanPath);
     const info: ServiceInfo = {
@@ -79,6 +79,8 @@ export async function workloadOf(
       workload: name,
       mounts: mountRecords,
       variables: hasValueByVariable,
+      defaulted,
+      ...(missingEnvFiles.length > 0 && { missingEnvFiles }),
       ...(fromEnvFiles && { fromEnvFiles }),
       ...(imageVolumes && { imageVolumes }),
       ...(updateOrder && { updateOrder }),

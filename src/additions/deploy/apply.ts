@@ -9,8 +9,9 @@ import { type Bundle, implicitNamespace } from "./bundle.ts";
 import { type DeployContext, DeployError, HazardError } from "./context.ts";
 import type { CheckedPlan } from "./dry_run.ts";
 import { type ExecuteOptions, execute } from "./execute/execute.ts";
+import { withImageFacts } from "./execute/image_facts.ts";
 import { withLock } from "./execute/lock.ts";
-import { isCompleted, isLoadBalancerService, reportHostAndPortConflicts, reportOutcomes } from "./execute/outcome.ts";
+import { isLoadBalancerService, reportHostAndPortConflicts, reportOutcomes } from "./execute/outcome.ts";
 import { waitForOldPodsToStop } from "./execute/rollout.ts";
 import { storeValues } from "./generated_values.ts";
 import { keyOf, type Manifest, refOf } from "./manifest.ts";
@@ -89,12 +90,13 @@ export async function applyBundle(
 async function checkAndExecute(
   baseContext: DeployContext,
   bundle: Bundle,
-  options: ApplyBundleOptions,
+  givenOptions: ApplyBundleOptions,
   recorder: ReleaseRecorder | undefined,
 ): Promise<ApplyResult> {
   const { context, errors } = withErrorCollection(baseContext);
-  const firstCheck = requireApproved(await checkBundle(context, bundle, options), options.digest);
-  await options.onPreviewed?.(firstCheck.preview);
+  const firstCheck = requireApproved(await checkBundle(context, bundle, givenOptions), givenOptions.digest);
+  await givenOptions.onPreviewed?.(firstCheck.preview);
+  const options = await withImageFacts(context, firstCheck, givenOptions);
   const executePlan = async (
     lockedContext: DeployContext,
     checked: CheckedPlan,
@@ -140,13 +142,13 @@ async function checkAndExecute(
       step.type === "apply" && action !== "unchanged" ? keyOf(refOf(step.manifest)) : [],
     );
     // A plan can apply an object twice, so use each object's last manifest. Skip a Compose project's LoadBalancer
-    // Services, because `reportComposeServices` checks them.
+    // Services, because `reportOutcomes` checks them.
     const lastManifestByKey = new Map(manifestsOf(checked).map((one) => [keyOf(refOf(one)), one]));
     const objectsToCheckForConflicts = [...lastManifestByKey.values()].filter(
       (one) => !(isComposeProject && isLoadBalancerService(one)),
     );
     await Promise.all([
-      isComposeProject && reportComposeServices(context, checked),
+      isComposeProject && reportOutcomes(context, manifestsOf(checked)),
       reportHostAndPortConflicts(context, objectsToCheckForConflicts, (one) => changedKeys.includes(keyOf(refOf(one)))),
     ]);
     if (isComposeProject && options.waitsForOldPodsToStop && errors.length === 0)
@@ -257,20 +259,4 @@ async function deleteNamespaceIfUnused(
     );
   if (!(await containsAny(leaseKind)) && !(await containsAny(configMapKind, recordLabel)))
     await deleteObject(api, namespace, { uid });
-}
-
-/** Reports the services that did not start, and those that have completed and are not run again. */
-async function reportComposeServices(context: DeployContext, checked: CheckedPlan): Promise<void> {
-  const unchanged = [...checked.decisions].flatMap(([step, { action }]) =>
-    step.type === "apply" && action === "unchanged" && step.manifest.kind.kind === "Deployment" ? step.manifest : [],
-  );
-  const [completed] = await Promise.all([
-    Promise.all(unchanged.map(async (one) => ((await isCompleted(context, one)) ? [one] : []))),
-    reportOutcomes(context, manifestsOf(checked)),
-  ]);
-  for (const { name, namespace } of completed.flat())
-    await context.report({
-      type: "note",
-      text: `${name} has completed and is not run again. To run it, use: wherry rollout restart deployment/${name} -n ${namespace}`,
-    });
 }

@@ -14,6 +14,8 @@ export interface DeployContext {
   /** The `holderIdentity` of the Lease that serializes deploys (default: `manager`). */
   readonly holder?: string | undefined;
   report(event: DeployEvent): void | Promise<void>;
+  /** Whether a path on a node is a file or a directory with entries. Undefined if the node is not this host. */
+  readonly hasFiles?: ((node: string, path: string) => Promise<boolean | undefined>) | undefined;
   /** Aborts the deploy. Objects that were already applied are not rolled back. */
   readonly signal?: AbortSignal | undefined;
 }

@@ -21,6 +21,7 @@ import { type FieldChange, fieldChanges } from "./field_diff.ts";
 import { keyOf, type Manifest, refOf, type Target } from "./manifest.ts";
 import { applyObject, createObject, deleteObject } from "./objects.ts";
 import { lastApplied } from "./patch/last_applied.ts";
+import { hasExited, rerunOf } from "./plan/exited.ts";
 import { type Hazard, hazardText } from "./plan/hazard.ts";
 import type { ClusterSnapshot, LiveObject, Plan, Step } from "./plan/plan.ts";
 import { podTemplateOf } from "./plan/usage.ts";
@@ -34,6 +35,12 @@ export interface Decision {
   /** "unchanged" needs no write. */
   readonly action: "create" | "change" | "replace" | "unchanged";
   readonly mustRestart?: boolean;
+  /** True if the running pods give way to new ones. */
+  readonly replacesPods?: boolean;
+  /** True if the pods that have exited are deleted, so that their controller replaces them. */
+  readonly deletesExitedPods?: boolean;
+  /** True if the only change is that the exited service runs again. */
+  readonly isRerun?: boolean;
 }
 
 export interface CheckedPlan {
@@ -46,6 +53,8 @@ export interface CheckedPlan {
   readonly isComposeProject: boolean;
   /** True if no step writes anything. */
   readonly isNoOp: boolean;
+  /** True if at most exited services run again. Such a deploy is not a new release. */
+  readonly changesNothing: boolean;
 }
 
 /** A plan to check, with the cluster state that it was computed from. */
@@ -144,8 +153,13 @@ class DryRun {
       kept: plan.kept,
       digest: digestOf(observed, plan, changes),
     };
-    const isNoOp = steps.every((step) => decisions.get(step)?.action === "unchanged");
-    return { observed, plan, preview, decisions, unconfirmed, isComposeProject: project !== undefined, isNoOp };
+    const writes = steps.filter((step) => decisions.get(step)?.action !== "unchanged");
+    return {
+      ...{ observed, plan, preview, decisions, unconfirmed },
+      isComposeProject: project !== undefined,
+      isNoOp: writes.length === 0,
+      changesNothing: writes.every((step) => decisions.get(step)?.isRerun),
+    };
   }
 
   async #checkAll(steps: readonly Step[]): Promise<Map<Step, StepResult>> {
@@ -243,11 +257,10 @@ class DryRun {
     try {
       const options = { ...this.#dryRunOptions(manifest), live };
       const { before, object } = await applyObject(this.#context, manifest, options);
-      if (before !== undefined)
-        return await this.#checkUpdate(manifest, before, object, {
-          mustRestart: mustRecreate,
-          mustWrite: earlierSteps.length > 0,
-        });
+      if (before !== undefined) {
+        const flags = { mustRestart: mustRecreate, mustWrite: earlierSteps.length > 0 };
+        return await this.#withRerun(manifest, live, await this.#checkUpdate(manifest, before, object, flags));
+      }
     } catch (error) {
       const cause = unwrapApplyFailure(error);
       // Jobs are immutable, so a changed Job is deleted and created again, as in Compose.
@@ -291,6 +304,8 @@ class DryRun {
     if (resumeChange !== undefined) fields = [...fields, resumeChange.field];
     const mustRestart = flags.mustRestart && manifest.kind.kind !== "Job";
     if (mustRestart || resumeChange !== undefined) this.#requirePermission("patch", manifest);
+    const replacesPods =
+      mustRestart || !equalJson(fieldOf(before, "spec", "template"), fieldOf(after, "spec", "template"));
     const needsAppliedByAnnotation = appliedByAnnotationToAdd(plan.record?.id, manifest, before) !== undefined;
     const mustWrite =
       flags.mustWrite ||
@@ -299,7 +314,26 @@ class DryRun {
       !equalJson(lastApplied(before), lastApplied(after));
     return {
       ...resultOf(manifest, fields.length === 0 ? "unchanged" : "change", fields),
-      decision: { action: mustWrite || mustRestart ? "change" : "unchanged", mustRestart },
+      decision: { action: mustWrite || mustRestart ? "change" : "unchanged", mustRestart, replacesPods },
+    };
+  }
+
+  /** Makes a service that has exited run again, unless it gets new pods anyway. */
+  async #withRerun(manifest: Manifest, live: AnyObject | undefined, result: StepResult): Promise<StepResult> {
+    const { observed, project } = this.#planToCheck;
+    const { change, decision } = result;
+    if (!this.#options.refreshesServices || project === undefined || !live || !change || !decision) return result;
+    if (decision.replacesPods || !hasExited(observed, live)) return result;
+    const isJob = manifest.kind.kind === "Job";
+    if (isJob) await this.#checkReplacement(manifest, live);
+    else this.#requirePermission("delete", { kind: podKind, namespace: manifest.namespace });
+    return {
+      change: { ...change, rerun: rerunOf(observed, manifest) },
+      decision: {
+        action: isJob ? "replace" : "change",
+        deletesExitedPods: !isJob,
+        isRerun: decision.action === "unchanged",
+      },
     };
   }
 

@@ -6,6 +6,7 @@ import type { Bundle } from "./bundle.ts";
 import type { DeployContext } from "./context.ts";
 import { type CheckedPlan, checkPlan } from "./dry_run.ts";
 import { planDeploy } from "./plan/deploy.ts";
+import type { ClusterSnapshot } from "./plan/plan.ts";
 import type { Preview, PreviewOptions } from "./preview_types.ts";
 import { observe } from "./record/observe.ts";
 
@@ -24,9 +25,24 @@ export async function checkBundle(
   bundle: Bundle,
   options: PreviewOptions,
 ): Promise<CheckedPlan> {
-  const observed = await observe(context.api, bundle, options);
+  const inCluster = await observe(context.api, bundle, options);
+  const observed = { ...inCluster, hostPathHasFiles: await inspectChangedHostPaths(context, bundle, inCluster) };
   const plan = planDeploy(observed, bundle, { ...options, recreatedJobs: await findJobsToRecreate(bundle, options) });
   return checkPlan(context, { observed, plan, bundle, namespace: bundle.namespace, project: bundle.project }, options);
+}
+
+/** If a host path is no longer mounted, finds out which of the old and new paths have files. */
+async function inspectChangedHostPaths({ hasFiles }: DeployContext, bundle: Bundle, { record }: ClusterSnapshot) {
+  const [before = [], after = []] = [record?.services ?? [], bundle.services].map((services) =>
+    services.flatMap(({ mounts }) => mounts.flatMap(({ backing }) => (backing.type === "hostPath" ? backing : []))),
+  );
+  const result = new Map<string, boolean>();
+  if (before.every((old) => after.some(({ path }) => path === old.path))) return result;
+  for (const { node, path } of [...before, ...after]) {
+    const answer = node === undefined ? undefined : await hasFiles?.(node, path);
+    if (answer !== undefined) result.set(path, answer);
+  }
+  return result;
 }
 
 async function findJobsToRecreate(

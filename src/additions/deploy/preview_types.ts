@@ -10,6 +10,11 @@ export interface Change {
   /** "replace" deletes the object and creates it again. An "orphan" is no longer in the files, and is not deleted. */
   readonly action: "create" | "change" | "replace" | "unchanged" | "delete" | "orphan";
   readonly fields: readonly FieldChange[];
+  /**
+   * Set if an unchanged service has exited, and runs again. With "hostFiles", it reads a host directory whose content
+   * may have changed, such as a directory of migrations.
+   */
+  readonly rerun?: "sameInputs" | "hostFiles" | undefined;
 }
 
 export interface Preview {

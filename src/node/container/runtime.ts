@@ -320,6 +320,8 @@ export interface ObservedImage {
   readonly user: string;
   /** The TCP ports of the image's EXPOSE, in ascending order. */
   readonly exposedPorts?: readonly number[];
+  /** The paths of the image's VOLUME. */
+  readonly volumes?: readonly string[];
   readonly healthCheck?: HealthTiming & { readonly command: readonly string[] };
 }
 

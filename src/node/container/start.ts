@@ -1,6 +1,7 @@
 /** Creates and starts the containers of one pod, and records why a container is waiting. */
 
 import { imagePulledReason, imagePullLabel } from "../../additions/wherry_api/deploy/compose_label.ts";
+import { pulledImageMessage } from "../../additions/wherry_api/deploy/pulled_image.ts";
 import { describeError } from "../../env/log.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
@@ -121,7 +122,11 @@ export class ContainerStarter {
     if (!("image" in pullResult)) return this.#setWaiting(name, pullResult.waiting, pullResult.retryMs);
     // A deploy creates pods with this label only to pull images. Their containers must not start.
     if (pod.metadata.labels?.[imagePullLabel] !== undefined)
-      return this.#setWaiting(name, { reason: imagePulledReason, message: "this pod only pulls images" }, undefined);
+      return this.#setWaiting(
+        name,
+        { reason: imagePulledReason, message: pulledImageMessage(pullResult.image) },
+        undefined,
+      );
     // An image for another architecture only produces a warning, because the host may emulate that architecture through
     // binfmt_misc.
     const platform = { os: "linux", architecture: pullResult.image.architecture ?? "" };

@@ -117,6 +117,7 @@ export const InspectedImage = ImageInspection.extend({
       Healthcheck: Healthcheck.nullish(),
       Shell: z.array(z.string()).nullish(),
       ExposedPorts: z.record(z.string(), z.unknown()).nullish(),
+      Volumes: z.record(z.string(), z.unknown()).nullish(),
     })
     .nullish(),
 });
@@ -236,6 +237,7 @@ export function observedImage(inspected: z.infer<typeof InspectedImage>, reports
     user: inspected.Config?.User ?? "",
     ...(inspected.Architecture ? { architecture: inspected.Architecture } : {}),
     ...(exposedPorts.length === 0 ? {} : { exposedPorts }),
+    ...(inspected.Config?.Volumes ? { volumes: Object.keys(inspected.Config.Volumes) } : {}),
     ...healthCheckOf(inspected.Config),
   };
 }

@@ -102,6 +102,11 @@ export class SimDocker implements SimDaemon {
     });
   }
 
+  /** The image IDs that tags of the registry have been moved to. */
+  readonly movedTags = new Map<string, string>();
+  /** Returns the path that an image declares as a VOLUME. */
+  volumePathOf: (image: string) => string | undefined = () => undefined;
+
   addBuiltImage(tag: string, image: SimImage): void {
     const id = idOfImage(image);
     this.#builtImagesById.set(id, image);
@@ -261,6 +266,8 @@ export class SimDocker implements SimDaemon {
     if (!this.#registry.has(name))
       throw new RuntimeError("ImageNotFound", `Cannot pull the image "${name}": manifest unknown`);
     this.addImage(name, { isPulled: true });
+    const [image, id] = [this.image(name), this.movedTags.get(name)];
+    if (image !== undefined && id !== undefined) this.#setTags({ ...image, id }, image.tags);
   }
 
   run(container: SimContainer): void {

@@ -22,6 +22,7 @@ export class SimDockerVolumes implements DockerVolumes {
     this.#docker = docker;
     this.#files = files;
     this.#volumePathOf = (image) => docker.builtImage(image)?.volumes[0] ?? volumePathOf(image);
+    docker.volumePathOf = this.#volumePathOf;
   }
 
   /**

@@ -71,6 +71,7 @@ export interface SimDaemon {
   readonly sandboxes: Map<string, SimSandbox>;
   readonly containers: Map<string, SimContainer>;
   readonly frozenPods: ReadonlySet<string>;
+  volumePathOf(image: string): string | undefined;
   /** Fake programs for `exec`, by name. Each function returns the script that the simulated process runs. */
   readonly programs: ReadonlyMap<string, (container: ContainerConfig) => readonly string[]>;
   readonly runtimeHandlers: readonly RuntimeHandler[];
@@ -330,7 +331,8 @@ export class SimRuntime implements ContainerRuntime {
 
   async imageStatus(image: string): Promise<ObservedImage | undefined> {
     await this.#docker.simulateCall("image", 1, 2);
-    return this.#docker.image(image);
+    const [found, volume] = [this.#docker.image(image), this.#docker.volumePathOf(image)];
+    return found && volume ? { ...found, volumes: [volume] } : found;
   }
 
   async imageSources(imageId: string): Promise<readonly string[] | undefined> {

@@ -5,15 +5,12 @@ import type { ConversionContext } from "../context.ts";
 import { warnIfUsesDockerDns } from "../docker_dns.ts";
 import { slowDigest } from "../environment.ts";
 import { filesToVolume } from "../files_as_objects.ts";
+import { isSystemPath } from "../mounts.ts";
 import { objectName } from "../names.ts";
 import type { VolumeSpec } from "../service_spec.ts";
 import type { Fields, MountCollector } from "./collected.ts";
 import { addClaim } from "./docker_volumes.ts";
 import { anonymousVolumeIdentity, pathIdentity, type ServiceNames, uniqueObjectName } from "./identity.ts";
-
-/** System paths, which are the same on every host. */
-const systemPathPattern =
-  /^\/(?:dev|proc|run|sys|var\/run|lib\/modules|usr\/src|etc\/(?:localtime|timezone|machine-id))(?:\/|$)|^\/$/;
 
 /**
  * Converts a bind mount. The result depends on where the deploy command runs:
@@ -36,8 +33,16 @@ export async function mountBind(
     context.note(
       `${where} shows the node's containers, but without the names, labels and networks that Compose gives them`,
     );
-  if (systemPathPattern.test(source)) return collector.add({ hostPath: { path: source } }, mountFields);
+  if (isSystemPath(source)) return collector.add({ hostPath: { path: source } }, mountFields);
   const localNode = await context.directories.nodeName();
+  // Earlier releases mounted everything below /usr/src in this form, and another form would restart those services.
+  if (
+    source.startsWith("/usr/src/") &&
+    (localNode !== undefined || !source.startsWith(`${context.project.directory}/`))
+  ) {
+    collector.pod.needsExclusiveAccess ||= readOnly !== true;
+    return collector.add({ hostPath: { path: source } }, mountFields);
+  }
   const localSource =
     inlineContent !== undefined && localNode === undefined ? undefined : await context.directories.read(source);
   if (localSource === undefined && inlineContent !== undefined) {
@@ -120,7 +125,7 @@ function claimForSource(context: ConversionContext, { service }: ServiceNames, {
   const where = `services.${service}.volumes: ${source}`;
   const binds = [...context.specs].flatMap(([mountingService, { volumes = [] }]) =>
     volumes
-      .filter((one) => one.type === "bind" && !systemPathPattern.test(one.source ?? ""))
+      .filter((one) => one.type === "bind" && !isSystemPath(one.source ?? ""))
       .map((one) => ({ owner: mountingService, path: one.source ?? "", target: one.target })),
   );
   for (const { owner: mountingService, path } of binds)

@@ -71,6 +71,7 @@ async function startCluster(sim: Simulation) {
   });
   return {
     api,
+    node,
     events,
     startedContainerArgs,
     run: runToCompletion,
@@ -201,7 +202,7 @@ test("pre-pulls a new image before the old pod stops, and deletes the temporary 
       path === paths.pods ? Promise.reject(new StatusError(403, "Forbidden", "exceeded quota")) : send(),
     );
     expect((await cluster.deploy(composeFile({ web }), {}, clientWithoutPodQuota)).errors).toEqual([]);
-    expect(cluster.events).toContain("nginx:1 is pulled only after web stops: exceeded quota");
+    expect(cluster.events).toContain("nginx:1 is pulled only when web is replaced: exceeded quota");
   });
 });
 
@@ -267,6 +268,78 @@ test("resumes stopped services in dependency order, using the new version of a c
       await resume();
       expect(cluster.startedContainerArgs).toEqual(["web", "fixed", "other"]);
     }
+  });
+});
+
+const asUp = { refreshesServices: true, release: { via: "cli" } } as const;
+
+test("exited services run again at each up, without a new release and without restarting the others", async () => {
+  await simulate(1, async (sim) => {
+    const cluster = await startCluster(sim);
+    const server = { image: "nginx:1", command: ["sim", "sleep", "5000", "exit", "0", "server"] };
+    const app = { ...dependsOnMigration, volumes: ["data:/data"], command: ["sim", "print", "app"] };
+    const text = composeFile({ migrate: { ...job("exit", "0", "migrate"), volumes: ["data:/data"] }, app, server });
+    expect(await cluster.deploy(text, asUp)).toMatchObject({ errors: [], release: 1 });
+    await sim.clock.advance(20_000);
+    const { errors, release, preview } = await cluster.deploy(text, asUp);
+    expect([errors, release]).toEqual([[], undefined]);
+    expect(preview.changes.flatMap(({ object, rerun }) => (rerun ? `${object.name} ${rerun}` : [])).sort()).toEqual([
+      "migrate sameInputs",
+      "server sameInputs",
+    ]);
+    expect(cluster.startedContainerArgs.sort()).toEqual(["app", "migrate", "migrate", "server", "server"]);
+  });
+});
+
+test("a one-shot service runs after the old writer has stopped, which comes back if the one-shot fails", async () => {
+  await simulate(1, async (sim) => {
+    const cluster = await startCluster(sim);
+    const version = (name: string, exitCode: string, extra = {}) =>
+      composeFile({
+        migrate: { ...job("sleep", "4000", "exit", exitCode, "migrate"), volumes: db.volumes },
+        db: { ...db, ...dependsOnMigration, command: [...db.command, "print", name], ...extra },
+        broken: { ...job("exit", "1", "broken"), profiles: "depends_on" in extra ? [] : ["off"] },
+      });
+    const deployAndListStarts = async (text: string) => {
+      const { isOk } = await cluster.deploy(text, asUp);
+      await sim.clock.advance(10_000);
+      return [isOk, ...cluster.startedContainerArgs.splice(0).filter((name) => name !== "broken")];
+    };
+    expect(await deployAndListStarts(version("one", "0"))).toEqual([true, "migrate", "one"]);
+    expect(await deployAndListStarts(version("two", "0"))).toEqual([true, "migrate", "two"]);
+    expect(await deployAndListStarts(version("three", "1"))).toEqual([false, "migrate", "two"]);
+    // The migration succeeds, but the new version cannot follow it.
+    const depends_on = { ...dependsOnMigration.depends_on, broken: { condition: "service_completed_successfully" } };
+    expect(await deployAndListStarts(version("four", "0", { depends_on }))).toEqual([false, "migrate"]);
+    expect(cluster.events).toContain(
+      "db stays stopped, because migrate has run on its data. To start it, deploy again",
+    );
+    expect(await deployAndListStarts(version("four", "0"))).toEqual([true, "migrate", "four"]);
+    expect(cluster.maxConcurrentWriters()).toBe(1);
+  });
+});
+
+test("pull_policy: always replaces a service only if its tag has moved in the registry", async () => {
+  await simulate(1, async (sim) => {
+    const cluster = await startCluster(sim);
+    const text = composeFile({ web: { ...web, image: "nginx:3", pull_policy: "always" } });
+    const countStartsAfterUp = async () => {
+      expect((await cluster.deploy(text, asUp)).errors).toEqual([]);
+      return cluster.startedContainerArgs.length;
+    };
+    expect([await countStartsAfterUp(), await countStartsAfterUp()]).toEqual([1, 1]);
+    cluster.node.docker.movedTags.set("nginx:3", `sha256:${"1".repeat(64)}`);
+    expect([await countStartsAfterUp(), await countStartsAfterUp()]).toEqual([2, 2]);
+  });
+});
+
+test("a new service's mistyped image fails the deploy before another service changes", async () => {
+  await simulate(1, async (sim) => {
+    const cluster = await startCluster(sim);
+    await cluster.deploy(composeFile({ web }));
+    const next = composeFile({ web: { ...web, image: "nginx:2" }, worker: { ...web, image: "nginx:typo" } });
+    expect((await cluster.deploy(next)).errors).toEqual([expect.stringContaining("nginx:typo cannot be pulled")]);
+    expect((await cluster.list(paths.deployments)).map(imageOf)).toEqual(["nginx:1"]);
   });
 });
 

@@ -14,6 +14,7 @@ import { type CheckedPlan, isOmittedFromOutput, keyOfStep, liveObject, targetOf 
 import { failureTexts } from "../failure_text.ts";
 import { keyOf, type Manifest, refOf, type Target } from "../manifest.ts";
 import { type ApplyObjectResult, applyObject, createObject } from "../objects.ts";
+import { exitedPodsOf } from "../plan/exited.ts";
 import type { Step } from "../plan/plan.ts";
 import { podTemplateOf, referencesObject, selects } from "../plan/usage.ts";
 import type { PreviewOptions } from "../preview_types.ts";
@@ -22,10 +23,11 @@ import type { DeploymentRecord } from "../record/record.ts";
 import { deleteRecord, writeRecord } from "../record/store.ts";
 import { deleteAndWait, objectsWithUids, releaseClaim } from "./deletion.ts";
 import { type UnmetDependency, waitForDependencies } from "./dependencies.ts";
+import { OldWriters } from "./one_shots.ts";
 import { pullImages } from "./pull.ts";
 import { recordForProgress } from "./record_state.ts";
 import { isUpToDate, waitForRollout } from "./rollout.ts";
-import { restartTemplatePatch } from "./run_steps.ts";
+import { patchWorkload, restartTemplatePatch } from "./run_steps.ts";
 import { resumeChangeFor } from "./stopped.ts";
 import { waitForOldVolumeWriters } from "./writers.ts";
 
@@ -82,6 +84,7 @@ class Execution {
    */
   #undeletedObject: Target | undefined;
   #mayWriteRecord = true;
+  readonly #oldWriters: OldWriters;
 
   constructor(context: DeployContext, checked: CheckedPlan, options: ExecuteOptions) {
     this.#context = context;
@@ -89,6 +92,7 @@ class Execution {
     this.#options = options;
     const applied = checked.plan.steps.flatMap((step) => (step.type === "apply" ? [step.manifest] : []));
     this.#manifests = [...applied, ...(options.unchangedDependencies ?? [])];
+    this.#oldWriters = new OldWriters(context, checked, (one) => this.#appliedUids.has(keyOf(refOf(one))));
   }
 
   async run(): Promise<DeploymentRecord | undefined> {
@@ -108,6 +112,7 @@ class Execution {
       // PVC.
       if (!isOk && group[0]?.type === "release") break;
     }
+    await this.#oldWriters.resumeUnreplaced();
     return this.#saveRecord();
   }
 
@@ -135,7 +140,7 @@ class Execution {
       else if (step.type === "close") await this.#restrictExposure(step);
       else if (step.type === "release")
         await releaseClaim(context, step.target, objectsWithUids(observed, step.ownerUids));
-      else await pullImages(context, step.manifest, liveObject(observed, step.manifest), observed);
+      else await pullImages(context, step.manifest, observed);
       this.#succeeded.add(step);
       return true;
     } catch (error) {
@@ -186,7 +191,7 @@ class Execution {
     const context = this.#context;
     const { manifest } = step;
     const { observed, decisions } = this.#checkedPlan;
-    const { action, mustRestart } = decisions.get(step) ?? { action: "change" };
+    const { action, mustRestart, deletesExitedPods, isRerun } = decisions.get(step) ?? { action: "change" };
     const live = liveObject(observed, manifest);
     const hasPods = podTemplateOf(manifest.object) !== undefined;
     if (hasPods && action !== "unchanged") this.#checkPrerequisites(manifest);
@@ -196,6 +201,7 @@ class Execution {
         throw new Error(`it was not applied, because it would publish the previous version of ${workload.name}`);
       await waitForRollout(context, workload, this.#options.readyTimeoutMs);
     }
+    if (hasPods && action !== "unchanged") await this.#oldWriters.stopFor(manifest);
     if (action === "replace" && live !== undefined && !this.#deletedKeys.has(keyOfStep(step)))
       await deleteAndWait(context, { ...manifest, object: live }, this.#options.graceSeconds);
     if (hasPods && action !== "unchanged") await waitForOldVolumeWriters(context, manifest, live);
@@ -205,10 +211,11 @@ class Execution {
         : await this.#write(manifest, { isNew: action === "create" || action === "replace" });
     this.#appliedUids.set(keyOfStep(step), applied.object.metadata?.uid);
     const wasResumedOrRestarted = await this.#resumeOrRestart(manifest, applied, mustRestart === true);
+    if (deletesExitedPods) for (const pod of exitedPodsOf(observed, live ?? {})) await deleteAndWait(context, pod);
     await context.report({
       type: "object",
       object: refOf(manifest),
-      action: wasResumedOrRestarted ? "configured" : operationOf(applied),
+      action: wasResumedOrRestarted || deletesExitedPods || isRerun ? "configured" : operationOf(applied),
     });
     if (manifest.kind.kind === "CustomResourceDefinition") await waitUntilEstablished(context, manifest);
   }
@@ -278,18 +285,17 @@ class Execution {
    * did either.
    */
   async #resumeOrRestart(
-    { kind, namespace, name }: Manifest,
+    manifest: Manifest,
     { before, object }: ApplyObjectResult,
     mustRestart: boolean,
   ): Promise<boolean> {
-    const { api, clock } = this.#context;
+    const { clock } = this.#context;
     const isPodTemplateUnchanged = equalJson(fieldOf(before, "spec", "template"), fieldOf(object, "spec", "template"));
     const patches = [
       mustRestart && isPodTemplateUnchanged ? { spec: { template: restartTemplatePatch(clock) } } : undefined,
       this.#checkedPlan.isComposeProject ? resumeChangeFor(object)?.patch : undefined,
     ].filter((body) => body !== undefined);
-    const [path, contentType] = [resourcePath(kind, namespace, name), "application/strategic-merge-patch+json"];
-    for (const body of patches) await api.json({ method: "PATCH", path, contentType, body });
+    for (const body of patches) await patchWorkload(this.#context, manifest, body);
     return patches.length > 0;
   }
 

@@ -14,12 +14,15 @@ import { canonicalJson } from "../../../lib/json/fields.ts";
 import { fieldOf, listAt } from "../../../lib/record.ts";
 import { builtImagePrefix } from "../../builds/image_name.ts";
 import { imagePulledReason, imagePullLabel } from "../../wherry_api/deploy/compose_label.ts";
+import { type PulledImage, parsePulledImage } from "../../wherry_api/deploy/pulled_image.ts";
 import type { DeployContext } from "../context.ts";
+import { liveObject } from "../dry_run.ts";
 import { describeRbacDenial } from "../failure_text.ts";
 import type { Manifest } from "../manifest.ts";
 import { deleteObject } from "../objects.ts";
 import type { ClusterSnapshot } from "../plan/plan.ts";
 import { isOwnedBy, type PodTemplate, podTemplateOf, writableVolumeKeys } from "../plan/usage.ts";
+import { type Container, containersOf } from "../record/workloads.ts";
 import { isPodReady } from "../workload_status.ts";
 
 type Spec = PodTemplate["spec"];
@@ -38,43 +41,52 @@ const pullFinishedReasons = new RegExp(`^(${imagePulledReason}|CreateContainer|R
  */
 const resourceChoices = [{ requests: { cpu: "1m", memory: "8Mi" }, limits: { cpu: "250m", memory: "32Mi" } }, {}];
 
-const containersOf = (spec: Spec | undefined) => [...(spec?.initContainers ?? []), ...(spec?.containers ?? [])];
 const placementOf = (spec: Spec | undefined) => canonicalJson([spec?.nodeSelector, spec?.affinity?.nodeAffinity]);
+
+/** The images that one node has pulled, by container. Nodes of an earlier release do not describe them. */
+export interface NodePull {
+  readonly node: unknown;
+  readonly images: ReadonlyMap<string, PulledImage | undefined>;
+}
 
 /**
  * Pulls the workload's new images. Throws if an image cannot be pulled. If the pull pod is not admitted or does not
- * start, only reports a note.
+ * start, at most reports a note.
  */
-export async function pullImages(
+export async function pullImages(context: DeployContext, manifest: Manifest, observed: ClusterSnapshot): Promise<void> {
+  const live = liveObject(observed, manifest);
+  const oldImages = containersOf(live ?? {}).map(({ image }) => image);
+  const containers = containersOf(manifest.object).filter(({ image }) => !oldImages.includes(image));
+  const results = await pullContainerImages(context, manifest, containers, observed);
+  const skipReason = results.find((result) => typeof result === "string");
+  if (skipReason === undefined || live === undefined || live.kind === "Job") return;
+  const text = `${imageList(containers)} is pulled only when ${manifest.name} is replaced: ${skipReason}`;
+  await context.report({ type: "note", text });
+}
+
+const imageList = (containers: readonly Container[]) => [...new Set(containers.map(({ image }) => image))].join(", ");
+
+/** Returns each node's result, or the reason why it could not attempt the pull. Throws if an image cannot be pulled. */
+export async function pullContainerImages(
   context: DeployContext,
   manifest: Manifest,
-  live: AnyObject | undefined,
+  containers: readonly Container[],
   observed: ClusterSnapshot,
-): Promise<void> {
+): Promise<(NodePull | string)[]> {
+  const live = liveObject(observed, manifest);
   const [spec, oldSpec] = [manifest.object, live ?? {}].map((object) => podTemplateOf(object)?.spec);
-  const containers = containersOf(spec).filter(
-    ({ image }) => !containersOf(oldSpec).some((one) => one.image === image),
-  );
-  if (spec === undefined || containers.length === 0) return;
-  const images = [...new Set(containers.map(({ image }) => image))].join(", ");
+  if (spec === undefined || containers.length === 0) return [];
   if (!containers.every(({ image }) => image?.startsWith(builtImagePrefix)))
-    await context.report({ type: "progress", text: `pulling ${images} for ${manifest.name}` });
+    await context.report({ type: "progress", text: `pulling ${imageList(containers)} for ${manifest.name}` });
   const nodes =
     live === undefined || placementOf(spec) === placementOf(oldSpec)
       ? nodesWithReadyOldPods(spec, manifest, live, observed)
       : [];
-  const results = await Promise.allSettled(
-    (nodes.length === 0 ? [undefined] : nodes).map((node) =>
-      pullOnNode(context, manifest, { ...spec, containers }, node),
-    ),
+  const pulls = (nodes.length === 0 ? [undefined] : nodes).map((node) =>
+    pullOnNode(context, manifest, { ...spec, containers }, node),
   );
-  for (const result of results) if (result.status === "rejected") throw result.reason;
-  const [skipReason] = results.flatMap((result) => (result.status === "fulfilled" ? (result.value ?? []) : []));
-  if (skipReason !== undefined)
-    await context.report({
-      type: "note",
-      text: `${images} is pulled only after ${manifest.name} stops: ${skipReason}`,
-    });
+  await Promise.allSettled(pulls);
+  return Promise.all(pulls);
 }
 
 /**
@@ -99,15 +111,15 @@ function nodesWithReadyOldPods(
   return [...new Set(names)].slice(0, maxNodes);
 }
 
-/** Runs a pull pod on `node`. Returns undefined on success, or the reason why the pull could not be attempted. */
+/** Runs a pull pod on `node`. Returns its result, or the reason why the pull could not be attempted. */
 async function pullOnNode(
   context: DeployContext,
   { namespace, name }: Manifest,
   spec: Spec,
   node: string | undefined,
-): Promise<string | undefined> {
+): Promise<NodePull | string> {
   const { api } = context;
-  let skipReason: string | undefined;
+  let skipReason = "";
   for (const resources of resourceChoices) {
     const body = pullPodManifest(name, spec, node, resources);
     let pod: AnyObject;
@@ -115,7 +127,7 @@ async function pullOnNode(
       pod = anyObject(await api.json({ method: "POST", path: resourcePath(podKind, namespace), body, warn: () => {} }));
     } catch (error) {
       if (!(error instanceof StatusError) || error.code >= 500) throw error;
-      skipReason ??= describeRbacDenial(error) ?? describeError(error);
+      skipReason ||= describeRbacDenial(error) ?? describeError(error);
       continue;
     }
     const target = { kind: podKind, namespace, name: pod.metadata?.name ?? "" };
@@ -159,11 +171,8 @@ function pullPodManifest(workload: string, spec: Spec, nodeName: string | undefi
   };
 }
 
-/**
- * Waits for the pull pod. Returns undefined on success, or the reason why the pull was not attempted. Throws if the
- * pull fails.
- */
-async function awaitPull({ api, clock, signal }: DeployContext, path: string): Promise<string | undefined> {
+/** Waits for the pull pod. Returns its result, or the reason why the pull was not attempted. Throws if it fails. */
+async function awaitPull({ api, clock, signal }: DeployContext, path: string): Promise<NodePull | string> {
   const startMs = clock.monotonicMs();
   for (;;) {
     const pod = await findObject(api, path);
@@ -178,10 +187,16 @@ async function awaitPull({ api, clock, signal }: DeployContext, path: string): P
       throw new Error(`its image was not pulled within ${pullTimeoutMs / 60_000} minutes`);
     const isPulled = (status: unknown) =>
       fieldOf(status, "imageID") || pullFinishedReasons.test(waitingField(status, "reason"));
-    if (statuses.length > 0 && statuses.every(isPulled)) return undefined;
+    const result: NodePull = {
+      node: fieldOf(pod, "spec", "nodeName"),
+      images: new Map(
+        statuses.map((one) => [String(fieldOf(one, "name")), parsePulledImage(waitingField(one, "message"))]),
+      ),
+    };
+    if (statuses.length > 0 && statuses.every(isPulled)) return result;
     if (/^(Succeeded|Failed)$/.test(String(fieldOf(pod, "status", "phase")))) {
       const message = fieldOf(pod, "status", "message");
-      return typeof message === "string" ? message : undefined;
+      return typeof message === "string" ? message : result;
     }
     if (statuses.length === 0 && elapsedMs >= startTimeoutMs) return "no node has started the pod that pulls it";
     await sleep(clock, elapsedMs < 5000 ? pollMs : 4 * pollMs, signal);

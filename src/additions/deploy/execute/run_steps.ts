@@ -26,7 +26,11 @@ export const restartTemplatePatch = (clock: Clock) => ({
   metadata: { annotations: { "kubectl.kubernetes.io/restartedAt": new Date(clock.now()).toISOString() } },
 });
 
-async function patch({ api }: DeployContext, { kind, namespace, name }: Target, body: unknown): Promise<void> {
+export async function patchWorkload(
+  { api }: DeployContext,
+  { kind, namespace, name }: Target,
+  body: unknown,
+): Promise<void> {
   const contentType = "application/strategic-merge-patch+json";
   if (body !== undefined)
     await api.json({ method: "PATCH", path: resourcePath(kind, namespace, name), contentType, body });
@@ -42,7 +46,7 @@ export async function stopWorkload(
   const annotations = { ...patchToStop?.metadata?.annotations, [lastImagesAnnotation]: lastImagesJson };
   // `patchToStop` is undefined if the workload is already stopped. In that case, keep the last-images annotation that
   // the earlier stop wrote.
-  if (patchToStop !== undefined) await patch(context, target, { ...patchToStop, metadata: { annotations } });
+  if (patchToStop !== undefined) await patchWorkload(context, target, { ...patchToStop, metadata: { annotations } });
   const done = new AbortController();
   const gracePeriodLoop =
     graceSeconds !== undefined && shortenPodGracePeriods(context, target, graceSeconds, done.signal);
@@ -88,9 +92,9 @@ export async function startWorkload(
   if (patchToStart !== undefined) await waitForOldVolumeWriters(context, live, live.object);
   if (mustReplacePods) {
     const template = { ...restartTemplatePatch(context.clock), spec: containerImagesPatch(live.object, images) };
-    await patch(context, live, { spec: { template } });
+    await patchWorkload(context, live, { spec: { template } });
   }
-  await patch(context, live, patchToStart);
+  await patchWorkload(context, live, patchToStart);
 }
 
 function containerImagesPatch(workload: AnyObject, images: ReadonlyMap<string, string>) {

@@ -66,11 +66,14 @@ function nextServices({ manifests, services }: Bundle, { objects }: ClusterSnaps
         ...service.mounts.filter(({ path }) => !info.mounts.some((mount) => mount.path === path)),
       ];
       const interpolated = Object.keys(info.variables).filter((name) => info.variables[name]);
-      const [fromEnvFiles, imageVolumes] = [info.fromEnvFiles?.slice(), info.imageVolumes?.slice()];
-      return {
-        manifest,
-        next: { ...service, mounts, interpolated, fromEnvFiles, imageVolumes, updateOrder: info.updateOrder },
+      const details = {
+        defaulted: info.defaulted?.slice(),
+        missingEnvFiles: info.missingEnvFiles?.slice(),
+        fromEnvFiles: info.fromEnvFiles?.slice(),
+        imageVolumes: info.imageVolumes?.slice(),
+        updateOrder: info.updateOrder,
       };
+      return { manifest, next: { ...service, mounts, interpolated, ...details } };
     }),
   );
 }

@@ -36,6 +36,15 @@ const cases: [string, ScenarioStep[], string[]][] = [
     [dbWithStrategy("app:1", "RollingUpdate"), dbWithStrategy("app:2", "RollingUpdate")],
     ["apply db"],
   ],
+  ["a first deploy, which pulls nothing in advance", [composeFile(service("web"))], ["apply web"]],
+  [
+    "a service that moves to an inactive profile, which Compose keeps",
+    [
+      composeFile(service("web"), service("admin")),
+      { ...composeFile(service("web"), service("admin", "profiles: [debug]")), prunes: true },
+    ],
+    ["apply web"],
+  ],
   [
     "a removed port",
     [composeFile(serviceWithPort("web")), composeFile(service("web"))],
@@ -53,7 +62,7 @@ const cases: [string, ScenarioStep[], string[]][] = [
   [
     "a port that moves to another service",
     [composeFile(serviceWithPort("web")), composeFile(serviceWithPort("gate"), serviceWithPort("web", "81:80"))],
-    ["close web-published", "apply gate-published", "apply gate", "apply web", "apply web-published"],
+    ["pull gate", "close web-published", "apply gate-published", "apply gate", "apply web", "apply web-published"],
   ],
   [
     "a new route to a service that declares no port",
@@ -81,7 +90,7 @@ const cases: [string, ScenarioStep[], string[]][] = [
   [
     "a route of a renamed service",
     [composeFile(serviceWithRoute("web")), composeFile(serviceWithRoute("app"))],
-    ["delete web-routes", "apply app-routes", "apply app"],
+    ["pull app", "delete web-routes", "apply app-routes", "apply app"],
   ],
   [
     "a renamed service",
@@ -254,3 +263,18 @@ test("does not throw on a field of the wrong type, leaving validation to the API
     }
   expect([...new Set(failures)]).toEqual([]);
 }, 60_000);
+
+test("a source lists and prunes a service that a commit moves to an inactive profile", async () => {
+  const cluster = new Cluster();
+  const { record } = await cluster.deploy({ ...composeFile(service("web"), service("admin")), source: "shop" });
+  const files = composeFile(service("web"), service("admin", "profiles: [debug]"));
+  const next = { ...files, source: "shop", previous: record?.objects };
+  expect((await cluster.plan(next)).kept.map(({ object }) => object.kind)).toContain("Deployment");
+  const { steps } = await cluster.plan({ ...next, prunes: true });
+  expect(steps.flatMap((step) => (step.type === "delete" ? step.target.kind.kind : []))).toContain("Deployment");
+});
+
+test("a volume that two services share is applied once", async () => {
+  const { steps } = await planAfter([composeFile(db("db"), db("backup"))]);
+  expect(steps.filter((step) => step.type === "apply" && step.manifest.name === "data")).toHaveLength(1);
+});

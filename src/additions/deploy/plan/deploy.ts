@@ -11,7 +11,7 @@ import { type Comparison, serviceChanges } from "./comparison.ts";
 import { dataHazards, emptyVolumeNotes, reusedVolumeNotes } from "./hazards/data.ts";
 import { volumeOnOtherNodeHazards } from "./hazards/data_node.ts";
 import { emptiedValueHazards } from "./hazards/emptied_values.ts";
-import { missingConfigHazards } from "./hazards/in_use.ts";
+import { missingConfigHazards, routedServiceHazards } from "./hazards/in_use.ts";
 import { ownerHazards } from "./hazards/owner.ts";
 import { restrictionHazards } from "./hazards/restriction.ts";
 import { planDataHandover } from "./hazards/writer.ts";
@@ -63,6 +63,7 @@ export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, op
     ...emptiedValueHazards(comparison),
     ...restrictionHazards(comparison, deleted),
     ...missingConfigHazards(comparison, deleted),
+    ...routedServiceHazards(comparison, deleted),
   ];
   const kept = orphans
     .filter((one) => !deleted.includes(one))
@@ -96,7 +97,12 @@ function compare(
     originalBundle.manifests.filter((one) => only?.(one) !== false).map((one) => one.originalObject),
   );
   const manifestsToApply = bundle.manifests.filter((one) => chosen.has(one.originalObject));
-  const allChanges = serviceChanges(observed, bundle);
+  const allChanges = serviceChanges(observed, bundle).map((change) => {
+    const { next, before } = change;
+    const known =
+      options.imageVolumes?.get(next.name) ?? (before?.image === next.image ? before.imageVolumes : undefined);
+    return { ...change, next: { ...next, imageVolumes: next.imageVolumes ?? known?.slice() } };
+  });
   const live = new Map(observed.objects.map((one) => [targetKey(one), one]));
   const changes = allChanges.filter(({ manifest }) => manifestsToApply.includes(manifest));
   return {

@@ -63,8 +63,10 @@ export function leftoversOf(comparison: Comparison): Leftovers {
   const oldEnvSecrets = projectObjects.filter(
     ({ object }) => object.metadata?.labels?.[composeEnvironmentLabel] !== undefined,
   );
+  // A user can enable a profile for one command, so its services stay, as in Compose. A source's profiles are fixed.
   const inactiveProfileWorkloads = workloads.filter(
     (one) =>
+      bundle.owner?.type !== "source" &&
       !superseded.includes(one) &&
       recordedServicesOf(one, []).some(({ name }) => isDeclaredInComposeFiles(bundle, name)),
   );

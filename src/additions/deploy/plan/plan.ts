@@ -36,6 +36,8 @@ export interface ClusterSnapshot {
    * named volume, because another namespace may already use the same data.
    */
   readonly objectsInOtherNamespaces?: readonly LiveObject[] | undefined;
+  /** Whether the old and the new source of each changed bind mount have files. Known only on the mount's node. */
+  readonly hostPathHasFiles?: ReadonlyMap<string, boolean> | undefined;
   /**
    * The kinds that the caller may not list, each with its namespace. If pods cannot be listed, the planner deletes
    * nothing that a pod might use.
@@ -92,6 +94,13 @@ export interface Plan {
 }
 
 export interface PlanOptions {
+  /**
+   * Whether to treat unchanged Compose services as `docker compose up` does: those that have exited run again, and
+   * `pull_policy: always` pulls. It is off for a rollback and for a drift check.
+   */
+  readonly refreshesServices?: boolean | undefined;
+  /** The VOLUME paths of images that were pulled for this deploy, by service. */
+  readonly imageVolumes?: ReadonlyMap<string, readonly string[]> | undefined;
   /** The names of the Jobs that run again even if they have not changed. */
   readonly recreatedJobs?: readonly string[] | undefined;
   /** Selects the objects to apply (default: all). The others are not changed, and not waited for. */

@@ -17,6 +17,7 @@ import { localPathProvisioner } from "../../wherry_api/storage/local_path.ts";
 import { keyOf, type ObjectRef, refOf } from "../manifest.ts";
 import { accessRestrictionTypes } from "../record/exposure.ts";
 import type { DeploymentRecord, RecordedService } from "../record/record.ts";
+import { remembersVariables } from "../record/record.ts";
 import { projectOf } from "../record/workloads.ts";
 import { savedFilesLabel, savedSettingsSecretName } from "../route/protocol.ts";
 import { parseSavedObjects } from "../route/saved_files.ts";
@@ -330,7 +331,8 @@ function nextRecord(scope: Scope, deleted: readonly LiveObject[]): DeploymentRec
   const services = record.services.flatMap((service) => {
     if (remainingWorkloads.some(({ name }) => name === service.workload)) return [service];
     const mounts = service.mounts.filter((mount) => keepsMountInRecord(service.workload, mount));
-    return mounts.length === 0 ? [] : [{ ...service, mounts, ports: [], routes: [] }];
+    const keepsVariables = remembersVariables(service) && !request.volumes && !request.forgets;
+    return mounts.length === 0 && !keepsVariables ? [] : [{ ...service, mounts, ports: [], routes: [] }];
   });
   const deletedKeys = new Set(deleted.map((one) => keyOf(refOf(one))));
   const remainingKeys = new Set(remaining.map((one) => keyOf(refOf(one))));

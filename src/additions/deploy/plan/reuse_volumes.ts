@@ -71,7 +71,9 @@ export function reuseExistingVolumes(observed: ClusterSnapshot, bundle: Bundle):
       claimBackings.length === 0
         ? [manifest.name]
         : claimBackings.flatMap((one) => (one.type === "claim" ? one.name : []));
-    return claimNames.filter((name) => locator.shouldApplyClaim(name)).map((name) => withClaimName(manifest, name));
+    return [...new Set(claimNames)]
+      .filter((name) => locator.shouldApplyClaim(name))
+      .map((name) => withClaimName(manifest, name));
   });
   const isNotDuplicateClaim = (one: Manifest) =>
     !isKind(one, claimKind) || findByKindAndName(manifests, claimKind, one.namespace, one.name) === one;

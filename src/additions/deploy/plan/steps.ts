@@ -3,8 +3,9 @@
  * ../DESIGN.md.
  */
 import { fieldOf } from "../../../lib/record.ts";
+import { builtImagePrefix } from "../../builds/image_name.ts";
 import { type Manifest, refOf } from "../manifest.ts";
-import { containersOf, isActive, isKind, isTopLevelWorkload } from "../record/workloads.ts";
+import { containersOf, isActive, isKind, isServiceOf, isTopLevelWorkload } from "../record/workloads.ts";
 import type { Comparison } from "./comparison.ts";
 import {
   closesPortOrRoute,
@@ -123,11 +124,11 @@ function withNetworkPoliciesFirst(manifests: readonly Manifest[]): Manifest[] {
 }
 
 /**
- * Whether to pre-pull the workload's image: true if the image changed and the running version would stop before the new
- * pod starts.
+ * Whether to pull the workload's new image before anything changes. That protects a running version that stops before
+ * the new pod starts. In a Compose project, it also keeps a mistyped image from failing a deploy halfway.
  */
 function needsPull(
-  { bundle, changes, liveOf }: Comparison,
+  { bundle, observed, changes, liveOf }: Comparison,
   manifest: Manifest,
   earlyDeletions: readonly LiveObject[],
 ): boolean {
@@ -139,6 +140,15 @@ function needsPull(
     isKind(manifest, "Deployment") &&
     [manifest, live].every((one) => fieldOf(one?.object, "spec", "strategy", "type") !== "Recreate");
   const running = [...replaced, ...(live === undefined || isRolling ? [] : [live])].filter(isActive);
-  const images = running.flatMap(({ object }) => containersOf(object).map(({ image }) => image));
-  return running.length > 0 && changes.some((one) => one.manifest === manifest && !images.includes(one.next.image));
+  const images = (running.length > 0 ? running : [live]).flatMap((one) =>
+    containersOf(one?.object ?? {}).map(({ image }) => image),
+  );
+  const newImages = changes
+    .flatMap((one) => (one.manifest === manifest ? one.next.image : []))
+    .filter((image) => !images.includes(image));
+  if (running.length > 0) return newImages.length > 0;
+  const hasOtherServices = observed.objects.some(
+    (one) => one !== live && isServiceOf(bundle.project, one) && isActive(one),
+  );
+  return hasOtherServices && isActive(manifest) && newImages.some((image) => !image.startsWith(builtImagePrefix));
 }

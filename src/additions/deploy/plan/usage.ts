@@ -153,8 +153,14 @@ export function selects(object: AnyObject, workload: AnyObject): boolean {
   }
 }
 
-/** The names of the Services that an Ingress routes to. */
+/** The names of the Services that an Ingress or a Gateway route leads to in its own namespace. */
 export function backendNames(ingress: AnyObject): string[] {
+  if (ingress.kind?.endsWith("Route"))
+    return listAt(ingress, "spec", "rules")
+      .flatMap((rule) => listAt(rule, "backendRefs"))
+      .filter((one) => (fieldOf(one, "kind") ?? "Service") === "Service")
+      .filter((one) => [undefined, ingress.metadata?.namespace].some((name) => name === fieldOf(one, "namespace")))
+      .map((one) => String(fieldOf(one, "name")));
   const paths = listAt(ingress, "spec", "rules").flatMap((rule) => listAt(rule, "http", "paths"));
   return [fieldOf(ingress, "spec", "defaultBackend"), ...paths.map((path) => fieldOf(path, "backend"))]
     .map((backend) => fieldOf(backend, "service", "name"))

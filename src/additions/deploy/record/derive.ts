@@ -20,6 +20,7 @@ import type {
   RecordedObject,
   RecordedService,
 } from "./record.ts";
+import { remembersVariables } from "./record.ts";
 import { imageVolumeClaims, isSameBacking, recordedServicesOf, serviceKey, withImageVolumes } from "./services.ts";
 import { findByKindAndName, isKind, isServiceOf, isTopLevelWorkload, projectOf, targetKey } from "./workloads.ts";
 
@@ -66,7 +67,7 @@ export function currentRecord(inputs: RecordInputs): DeploymentRecord | undefine
     }));
   const services = [...running, ...stopped]
     .map((service) => withImageVolumes(service, claims))
-    .filter((service) => isRunning(service) || service.mounts.length > 0);
+    .filter((service) => isRunning(service) || service.mounts.length > 0 || remembersVariables(service));
   // The project names my_app and my-app map to the same record. While the record has objects or services, it keeps its
   // stored name. An empty record takes the requested name, so my-app can reuse the record that my_app left behind.
   const name = recorded.length + services.length === 0 ? id.name : stored?.id.name;
@@ -182,6 +183,8 @@ function withStoredFields(
     ...live,
     mounts: [...mounts, ...(omittedMounts ?? [])],
     interpolated: stored?.interpolated,
+    defaulted: stored?.defaulted,
+    missingEnvFiles: stored?.missingEnvFiles,
     fromEnvFiles: stored?.fromEnvFiles,
     imageVolumes: stored?.image === live.image ? stored.imageVolumes : undefined,
     updateOrder: stored?.updateOrder,

@@ -19,6 +19,9 @@ import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume
 import { podKind } from "../../../kinds/core/pod.ts";
 import { secretKind } from "../../../kinds/core/secret.ts";
 import { serviceKind } from "../../../kinds/core/service.ts";
+import { grpcRouteKind } from "../../../kinds/gateway/grpc_route.ts";
+import { httpRouteKind } from "../../../kinds/gateway/http_route.ts";
+import { tcpRouteKind, tlsRouteKind, udpRouteKind } from "../../../kinds/gateway/stream_routes.ts";
 import { isForbidden } from "../../../kinds/meta/status_error.ts";
 import { ingressKind } from "../../../kinds/networking/ingress.ts";
 import { networkPolicyKind } from "../../../kinds/networking/network_policy.ts";
@@ -41,7 +44,7 @@ import { deriveSourceRecords } from "./derived_records.ts";
 import { type ListRequest, LiveObjects } from "./live_objects.ts";
 import { withoutForeignObjects } from "./membership.ts";
 import { type DeploymentId, type DeploymentRecord, isSameOwner, type Owner } from "./record.ts";
-import { dataKey, mountsOf } from "./services.ts";
+import { dataKey, mountsOfWorkload } from "./services.ts";
 import { listRecords, readRecord, recordName, withoutGitOwner } from "./store.ts";
 import { keyReferenceOf } from "./variables.ts";
 import { containersOf, isActive, isTopLevelWorkload, targetKey } from "./workloads.ts";
@@ -58,6 +61,8 @@ const listedKinds = [
   ingressKind,
   networkPolicyKind,
 ];
+
+const routeKinds = [httpRouteKind, grpcRouteKind, tlsRouteKind, tcpRouteKind, udpRouteKind];
 
 function listRequestsFor(namespace: string, labelSelectors: readonly string[]): ListRequest[] {
   return [
@@ -94,6 +99,9 @@ export async function observe(api: RestClient, bundle: Bundle, options: PlanOpti
     ...workloads.flatMap(referencedConfigObjects),
     ...namespaceToRead(id, storedRecord),
   ]);
+  // Only a deploy that prunes can remove the service behind a route. A kind whose definition is missing has no objects.
+  if (options.prunes)
+    await live.list(namespaces.flatMap((namespace) => routeKinds.map((kind) => ({ kind, namespace }))));
   const { objects, unreadable } = live;
   const knownRecords = withoutForeignObjects([...others, ...(storedRecord ? [storedRecord] : [])], objects);
   const derivedRecords = await deriveSourceRecords(api, bundle, objects, knownRecords, previous);
@@ -258,8 +266,7 @@ async function readOtherNamespaces(
 ): Promise<LiveObject[]> {
   const writableHostPaths = (workloads: readonly LiveObject[]) =>
     workloads.flatMap((workload) =>
-      containersOf(workload.object)
-        .flatMap((container) => mountsOf(workload, container))
+      mountsOfWorkload(workload)
         .filter(({ backing, isWritable }) => isWritable && backing.type === "hostPath")
         .map(({ backing }) => `${targetKey(workload)} ${dataKey(backing, workload.namespace)}`),
     );

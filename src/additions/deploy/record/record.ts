@@ -81,9 +81,13 @@ export const RecordedService = z.object({
    * record was reconstructed from the objects in the cluster.
    */
   interpolated: z.optional(z.array(z.string())),
+  /** The names in `interpolated` whose value is only a default. Undefined if that is not known. */
+  defaulted: z.optional(z.array(z.string())),
+  /** The names of the optional `env_file`s that did not exist. */
+  missingEnvFiles: z.optional(z.array(z.string())),
   /** The names of the variables that get a value from an `env_file`. */
   fromEnvFiles: z.optional(z.array(z.string())),
-  /** The VOLUME paths of the image. Set only if the image was built in the cluster. */
+  /** The VOLUME paths of the image. Set only if the cluster has built or inspected the image. */
   imageVolumes: z.optional(z.array(z.string())),
   /** The Compose file's `deploy.update_config.order`. */
   updateOrder: z.optional(z.string()),
@@ -93,6 +97,15 @@ export const RecordedService = z.object({
   isRemoved: z.optional(z.boolean()),
 });
 export type RecordedService = z.infer<typeof RecordedService>;
+
+/** Whether the entry lets a later deploy notice a lost variable. It then outlives the service's workload. */
+export const remembersVariables = ({
+  interpolated = [],
+  defaulted = [],
+  fromEnvFiles = [],
+  isRemoved,
+}: RecordedService) =>
+  !isRemoved && (fromEnvFiles.length > 0 || interpolated.some((name) => !defaulted.includes(name)));
 
 export const DeploymentRecord = z.object({
   version: z.literal(1),

@@ -5,7 +5,7 @@
  */
 
 import { fieldOf, isRecord, listAt } from "../../../lib/record.ts";
-import type { Backing } from "../../compose/mounts.ts";
+import { type Backing, isSystemPath } from "../../compose/mounts.ts";
 import { composeSettingsOf } from "../../wherry_api/deploy/compose_settings.ts";
 import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
 import { lastApplied } from "../patch/last_applied.ts";
@@ -15,10 +15,6 @@ import { accessRestrictionTypes, externalPortsOf, routesOf } from "./exposure.ts
 import type { RecordedMount, RecordedService } from "./record.ts";
 import { variablesOf } from "./variables.ts";
 import { type Container, containersOf, hostnameLabel, isKind, projectOf, replicasOf } from "./workloads.ts";
-
-/** Matches system paths of the host, which do not count as a service's data. */
-const systemPaths =
-  /^\/(?:dev|proc|run|sys|var\/run|lib\/modules|usr\/src|etc\/(?:localtime|timezone|machine-id))(?:\/|$)|^\/$/;
 
 export const withoutTrailingSlash = (path: unknown): string => String(path).replace(/(?<=.)\/+$/, "");
 
@@ -76,7 +72,7 @@ function backingOf({ object, name }: LiveObject, volumeName: unknown): { backing
   if (nfs) return { backing: { type: "nfs", server: nfs.server ?? "", path: nfs.path ?? "" } };
   // "copy" stands for read-only files in a ConfigMap or Secret.
   if (configMap || secret) return { backing: { type: "copy" } };
-  if (!hostPath || systemPaths.test(hostPath.path ?? "") || /Socket|Device/.test(hostPath.type ?? "")) return undefined;
+  if (!hostPath || isSystemPath(hostPath.path ?? "") || /Socket|Device/.test(hostPath.type ?? "")) return undefined;
   const backing = { type: "hostPath", path: hostPath.path ?? "", node: spec?.nodeSelector?.[hostnameLabel] } as const;
   return /^File/.test(hostPath.type ?? "") ? { backing, isFile: true } : { backing };
 }
@@ -105,6 +101,11 @@ export function mountsOf(workload: LiveObject, container: Container): RecordedMo
     ];
   });
 }
+
+export const mountsOfWorkload = (workload: LiveObject): (RecordedMount & NamespacedMount)[] =>
+  containersOf(workload.object)
+    .flatMap((container) => mountsOf(workload, container))
+    .map((mount) => ({ ...mount, namespace: workload.namespace }));
 
 export interface ImageVolumeClaim {
   readonly claim: string;

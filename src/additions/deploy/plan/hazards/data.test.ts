@@ -1,4 +1,5 @@
 import { expect, test } from "bun:test";
+import { observe } from "../../record/observe.ts";
 import {
   Cluster,
   claim,
@@ -14,6 +15,7 @@ import {
   workload,
   workloadWithPvc,
 } from "../cluster.test_support.ts";
+import { planDeploy } from "../deploy.ts";
 
 const withNamedVolume = { services: serviceWithVolumes("db", "data:/data") };
 const withBindMount = { services: serviceWithVolumes("db", "./data:/data") };
@@ -41,6 +43,10 @@ const withNestedMounts = (outer: string, inner: string) => ({
   services: serviceWithVolumes("db", `${outer}:/data`, `${inner}:/data/sub`),
   volumes: "data: {}, pg: {}",
   node: "n1",
+});
+const withPulledImage = (image: string, volumes: string[]) => ({
+  services: service("db", "", image),
+  imageVolumes: new Map([["db", volumes]]),
 });
 const dataLossHazard = ["data:db:/data"];
 
@@ -126,7 +132,39 @@ const cases: HazardTestCase[] = [
   ],
   ["a file inside a volume", [withNamedVolume, { ...withNestedMounts("data", "./a"), files: { a: "x" } }], []],
   ["a removed mount", [withNamedVolume, withoutVolumes], dataLossHazard],
-  ["a moved mount", [withNamedVolume, { services: serviceWithVolumes("db", "data:/other") }], dataLossHazard],
+  ["a moved mount", [withNamedVolume, { services: serviceWithVolumes("db", "data:/other") }], []],
+  [
+    "a mount that moves to its parent path",
+    [{ services: serviceWithVolumes("db", "data:/data/17") }, withNamedVolume],
+    [],
+  ],
+  ["a moved bind mount", [withBindMount, { services: serviceWithVolumes("db", "./data:/other") }], []],
+  [
+    "a moved mount whose path gets another volume",
+    [withNamedVolume, { services: serviceWithVolumes("db", "data:/other", "pg:/data"), volumes: "data: {}, pg: {}" }],
+    dataLossHazard,
+  ],
+  [
+    "a pulled image that has lost its VOLUME",
+    [withoutVolumes, addDockerfileVolume, withPulledImage("app:2", ["/"])],
+    dataLossHazard,
+  ],
+  [
+    "a pulled image that keeps its VOLUME",
+    [withoutVolumes, addDockerfileVolume, withPulledImage("app:2", ["/data"])],
+    [],
+  ],
+  [
+    "a pulled image whose predecessor had already lost the VOLUME",
+    [
+      withoutVolumes,
+      addDockerfileVolume,
+      withPulledImage("app:2", []),
+      { services: service("db", "", "app:2") },
+      withPulledImage("app:3", []),
+    ],
+    [],
+  ],
   ["an added mount", [withoutVolumes, withNamedVolume], []],
   [
     "a removed service",
@@ -289,4 +327,17 @@ test("reports data loss if a rebuilt image drops a VOLUME, but not again on late
   expect(await hazardsAfter([...history, withBuiltImage("db:2", ["/data/"])])).toEqual([]);
   expect(await hazardsAfter([...history, withBuiltImage("db:2", ["/other"])])).toEqual(dataLossHazard);
   expect(await hazardsAfter([...history, withBuiltImage("db:2", []), withBuiltImage("db:3", [])])).toEqual([]);
+});
+
+test.each([
+  ["its data", false, true, []],
+  ["a copy of its data", true, true, dataLossHazard],
+  ["no data", false, false, dataLossHazard],
+])("checks for data loss if the project's directory moves with %s", async (_, oldHasFiles, newHasFiles, expected) => {
+  const cluster = new Cluster();
+  await cluster.deploy({ ...withBindMount, node: "n1", directory: "/old" });
+  const bundle = await cluster.bundle({ ...withBindMount, node: "n1", directory: "/new" });
+  const hostPathHasFiles = new Map(Object.entries({ "/old/data": oldHasFiles, "/new/data": newHasFiles }));
+  const { hazards } = planDeploy({ ...(await observe(cluster.api, bundle)), hostPathHasFiles }, bundle);
+  expect(hazards.map(({ id }) => id)).toEqual([...expected]);
 });

@@ -3,6 +3,7 @@
  * must confirm. A mount's `identity` is the data that the Compose file refers to (a named volume, an anonymous volume
  * or a bind source). Its `backing` is where the cluster stores that data. The "record" describes the previous deploy.
  */
+import { builtImagePrefix } from "../../../builds/image_name.ts";
 import { objectName } from "../../../compose/names.ts";
 import { type RecordedMount, type RecordedService, titleOfRecord } from "../../record/record.ts";
 import { isSameBacking } from "../../record/services.ts";
@@ -83,6 +84,8 @@ function isLost(
     default:
   }
   if (isLeftInOldNamespace(old, before, next)) return true;
+  const hasOldData = (one: RecordedMount) => isSameBacking(one.backing, old.backing) && one.subPath === old.subPath;
+  if (mount === undefined && next.mounts.some(hasOldData)) return false;
   if (mount !== undefined && isSameBacking(old.backing, mount.backing)) {
     const dropsFiles = old.identity !== undefined && !old.omitsFiles && mount.omitsFiles === true && !mount.isWritable;
     return old.subPath !== mount.subPath || dropsFiles;
@@ -138,11 +141,18 @@ function isStillMounted(
   });
 }
 
+/** Whether the data has been moved to the new source of the mount: the old path has no files, and the new one has. */
+function hasMovedOnHost({ observed }: Comparison, old: RecordedMount, mount: RecordedMount | undefined): boolean {
+  const [from, to] = [old.backing, mount?.backing];
+  if (from.type !== "hostPath" || to?.type !== "hostPath" || from.node !== to.node) return false;
+  return observed.hostPathHasFiles?.get(from.path) === false && observed.hostPathHasFiles.get(to.path) === true;
+}
+
 function lostMountHazard(comparison: Comparison, change: ServiceChange, old: RecordedMount): Hazard | undefined {
   const { bundle, allChanges } = comparison;
   const { next, before = next, isRenamed } = change;
   const mount = next.mounts.find(({ path }) => path === old.path);
-  if (!isLost(change, old, mount)) return undefined;
+  if (!isLost(change, old, mount) || hasMovedOnHost(comparison, old, mount)) return undefined;
   const isMoved = isLeftInOldNamespace(old, before, next);
   if (
     old.backing.type === "claim" &&
@@ -212,7 +222,9 @@ function remedy(
   if (backing.type === "copy" || mount?.omitsFiles)
     return "Restore the files or make them smaller, or add them to the image";
   if (backing.type === "imageVolume" && mount === undefined && dropsImageVolume(before, next, old.path))
-    return `To keep the data, put VOLUME ${old.path} back into the Dockerfile`;
+    return next.image.startsWith(builtImagePrefix)
+      ? `To keep the data, put VOLUME ${old.path} back into the Dockerfile`
+      : `The new image has no VOLUME there. To keep the data, add ${old.path} to the volumes of ${next.name}`;
   if (backing.type === "imageVolume")
     return `To keep the data, undo the change, and copy it from ${before?.name ?? next.name} with wherry cp first`;
   if (backing.type === "hostPath" && bundle.project !== undefined)

@@ -6,6 +6,7 @@ import {
   type HazardTestCase,
   hazardsAfter,
   planAfter,
+  type ScenarioStep,
   secret,
   service,
   workload,
@@ -29,6 +30,18 @@ const withEnvFile = (text: string | undefined, extraFields = "", path = "app.env
   services: service("app", `volumes: ["data:/data"], env_file: [{path: ${path}, required: false}], ${extraFields}`),
   files: text === undefined ? {} : { [path]: text },
 });
+const withBind = (environment: Record<string, string>) => ({
+  services: service("app", `ports: ["\${BIND:-0.0.0.0}:8080:80"]`),
+  environment,
+});
+const withVariables = (names: string[], services = ["app", "worker"], value = "x") => ({
+  services: services.map((name) => service(name, `environment: [${names}]`)).join(", "),
+  environment: Object.fromEntries(names.map((name) => [name, value])),
+});
+const forgetDefaults: ScenarioStep = ({ objects }) => {
+  for (const [path, object] of objects)
+    objects.set(path, JSON.parse(JSON.stringify(object).replaceAll("defaulted", "unknownField")));
+};
 const passwordAndOtherVariable = "PASSWORD=hunter2\nA=b";
 
 /**
@@ -36,25 +49,21 @@ const passwordAndOtherVariable = "PASSWORD=hunter2\nA=b";
  * deploy. The "record" is the stored description of the previous deploy.
  */
 const cases: HazardTestCase[] = [
-  [
-    "a variable that is removed from an env_file",
-    [withEnvFile(passwordAndOtherVariable), withEnvFile("A=b")],
-    blankPasswordHazard,
-  ],
+  ["a variable that is removed from an env_file", [withEnvFile(passwordAndOtherVariable), withEnvFile("A=b")], []],
   [
     "a variable that is removed from an env_file, after compose down",
     [withEnvFile(passwordAndOtherVariable), composeDown, withEnvFile("A=b")],
-    blankPasswordHazard,
+    [],
   ],
   [
     "a variable that is removed from an env_file, without a record",
     [withEnvFile(passwordAndOtherVariable), dropDeploymentRecords, withEnvFile("A=b")],
-    blankPasswordHazard,
+    [],
   ],
   [
     "a variable that is removed from an env_file named .env",
     [withEnvFile(passwordAndOtherVariable, "", ".env"), withEnvFile("A=b", "", ".env")],
-    blankPasswordHazard,
+    [],
   ],
   [
     "an interpolated variable that is removed from .env",
@@ -70,6 +79,48 @@ const cases: HazardTestCase[] = [
     "an optional env_file that is missing",
     [withEnvFile("PASSWORD=hunter2"), withEnvFile(undefined)],
     blankPasswordHazard,
+  ],
+  [
+    "an optional env_file that is missing, after compose down",
+    [withEnvFile("PASSWORD=hunter2"), composeDown, withEnvFile(undefined)],
+    blankPasswordHazard,
+  ],
+  [
+    "an optional env_file that is missing, without a record",
+    [withEnvFile("PASSWORD=hunter2"), dropDeploymentRecords, withEnvFile(undefined)],
+    blankPasswordHazard,
+  ],
+  ["an env_file whose last line is removed", [withEnvFile("PASSWORD=hunter2"), withEnvFile("")], []],
+  [
+    "a variable that is removed while another env_file has always been missing",
+    [passwordAndOtherVariable, "A=b"].map((text) => ({
+      services: service("app", "env_file: [app.env, {path: local.env, required: false}]"),
+      files: { "app.env": text },
+    })),
+    [],
+  ],
+  ["a default that is removed", [app(`{A: "\${LEVEL:-1}"}`), app('{A: "$LEVEL"}')], []],
+  ["a value that gives way to a default", [withBind({ BIND: "127.0.0.1" }), withBind({})], ["blank:app:BIND"]],
+  ["a default that has always applied", [withBind({}), withBind({})], []],
+  ["a default in the record of an earlier release", [withBind({}), forgetDefaults, withBind({})], []],
+  ["a literal value that becomes empty", [app("{A: b}"), app('{A: ""}')], []],
+  [
+    "an unset variable of a service without volumes, after compose down",
+    [withVariables(["A"], ["app"]), composeDown, withVariables(["A"], ["app"], "")],
+    ["blank:app:A"],
+  ],
+  [
+    "two variables of two services",
+    [withVariables(["A", "B"]), withVariables(["A", "B"], undefined, "")],
+    ["blank:A+B"],
+  ],
+  [
+    "two variables that are confirmed one by one",
+    [
+      withVariables(["A", "B"], ["app"]),
+      { ...withVariables(["A", "B"], ["app"], ""), allow: ["blank:app:A", "blank:app:B"] },
+    ],
+    ["blank:app:A", "blank:app:B"],
   ],
   [
     "a variable that an earlier deploy already removed from an env_file",

@@ -1,23 +1,54 @@
 /**
- * Detects variables and Secret keys that a deploy would accidentally empty, and reports them as hazards that the user
- * must confirm. Removing a variable or a key from the files is an ordinary edit, not a hazard. The "record" is the
- * stored description of the previous deploy.
+ * Detects values that a deploy would lose by accident. A variable is lost if the files still use it and it no longer
+ * has a value, or if its whole `env_file` is missing. Any other change to a variable is an ordinary edit.
  */
 
+import { sha256 } from "@noble/hashes/sha2.js";
+import { bytesToHex } from "@noble/hashes/utils.js";
 import { fieldOf, listAt } from "../../../../lib/record.ts";
-import { isSecretArgumentVariable } from "../../../compose/context.ts";
 import { canonicalVariableName, coolifyGeneratorOf } from "../../../compose/coolify.ts";
 import { decodedDataOf, keyReferenceOf, variablesOf } from "../../record/variables.ts";
 import { containersOf, isKind, isTopLevelWorkload } from "../../record/workloads.ts";
-import { type Comparison, hazard, type ServiceChange, serviceDisplayName } from "../comparison.ts";
+import { type Comparison, hazard, type ServiceChange } from "../comparison.ts";
 import type { Hazard } from "../hazard.ts";
 
+interface LostVariable {
+  readonly service: string;
+  readonly name: string;
+  /** The missing files that may have set it. */
+  readonly envFiles?: readonly string[];
+  /** True if a generated value would replace it. */
+  readonly isGenerated?: boolean;
+}
+
 export function emptiedValueHazards(comparison: Comparison): Hazard[] {
+  const lost = comparison.changes.flatMap((change) => lostVariables(comparison, change));
+  // One answer covers all of them, because they usually have one cause. Each can also be confirmed by its own ID.
+  const confirmed = lost.filter((one) => comparison.options.allow?.includes(lostVariablesHazard([one]).id));
+  const groups = [...confirmed.map((one) => [one]), lost.filter((one) => !confirmed.includes(one))];
   return [
-    ...comparison.changes.flatMap((change) => emptiedVariableHazards(comparison, change)),
+    ...groups.filter((group) => group.length > 0).map(lostVariablesHazard),
     ...emptiedSecretKeyHazards(comparison),
     ...dotEnvOverrideHazards(comparison),
   ];
+}
+
+function lostVariablesHazard(lost: readonly LostVariable[]): Hazard {
+  const unique = (pick: (one: LostVariable) => string | readonly string[]) => [...new Set(lost.flatMap(pick))];
+  const [services, names] = [unique((one) => one.service), unique((one) => one.name)];
+  const [envFiles, list] = [unique((one) => one.envFiles ?? []).join(", "), names.join(", ")];
+  const digest = bytesToHex(sha256(new TextEncoder().encode(list))).slice(0, 6);
+  const subject = names.length > 3 ? `${names.length}-variables-${digest}` : names.join("+");
+  const id = services.length === 1 ? [...services, subject] : [subject];
+  if (lost.every(({ isGenerated }) => isGenerated)) {
+    const message = `${services.join(", ")} would get a generated value for ${list} instead of the value that it has now`;
+    return hazard("blank", id, message, `Set ${list} to the current value`);
+  }
+  const [values, are] = names.length === 1 ? ["a value for the variable", "is"] : ["values for the variables", "are"];
+  const message = `${services.join(", ")} ${services.length === 1 ? "was" : "were"} deployed with ${values} ${list}, which ${are} now empty or not set`;
+  return envFiles === ""
+    ? hazard("blank", id, message, `Set ${names.length === 1 ? list : "them"} again`)
+    : hazard("blank", id, `${message}, because ${envFiles} is missing`, `Restore ${envFiles}`);
 }
 
 function dotEnvOverrideHazards({ bundle: { replacedByDotEnv = [] } }: Comparison): Hazard[] {
@@ -60,99 +91,47 @@ function isShortenedVersionOf(text: string, whole: string): boolean {
   return text.length < whole.length && whole.endsWith(text.slice(commonPrefixLength));
 }
 
-function emptiedVariableHazards(
+function lostVariables(
   { observed, bundle, manifestsToApply }: Comparison,
   { manifest, next, before }: ServiceChange,
-): Hazard[] {
+): LostVariable[] {
   const container = containersOf(manifest.object).find(({ name }) => name === next.name);
-  if (before === undefined || container === undefined) return [];
-  const service = serviceDisplayName(bundle, next);
+  const used = bundle.services.find(({ name }) => name === next.name)?.variables;
+  if (before === undefined || container === undefined || used === undefined) return [];
   const oldContainer = observed.objects
     .filter((one) => isTopLevelWorkload(one) && one.name === before.workload && one.namespace === before.namespace)
     .flatMap(({ object }) => containersOf(object))
     .find(({ name }) => name === before.name);
-  const currentValues = oldContainer && variablesOf(oldContainer, before.namespace, observed.objects);
+  const oldValues = oldContainer && variablesOf(oldContainer, before.namespace, observed.objects);
   const newValues = variablesOf(container, next.namespace, [...manifestsToApply, ...observed.objects]);
-  const hasValueByVariable = bundle.services.find(({ name }) => name === next.name)?.variables ?? {};
-  const unsetVariables = Object.keys(hasValueByVariable).filter((name) => !hasValueByVariable[name]);
-  // Find the variables that had a value in the previous deploy and are now unset. The record normally lists the
-  // variables that had a value in `before.interpolated`. Without that list, there are two signs of a lost value:
-  // - A variable has disappeared from the container (`lostVariables`).
-  // - Another value has become shorter, because it contained the variable. This is checked below if `mayBeTruncated` is
-  //   true.
-  const lostVariables = unsetVariables.filter(
-    (name) => before.interpolated?.includes(name) ?? (before.variables.includes(name) && !newValues.has(name)),
-  );
-  const mayBeTruncated = before.interpolated === undefined && unsetVariables.length > 0;
-  // Skip a variable that reads the same Secret as before, because `emptiedSecretKeyHazards` reports its emptied key.
-  const readsSameSecret = (name: string) => {
-    const [a, b] = [oldContainer, container].map((one) => JSON.stringify(envEntryOf(one, name) ?? one?.envFrom));
-    return a === b && /"secret(Key)?Ref"/.test(a ?? "") && !a?.includes('"configMapRef"');
-  };
-  const emptiedVariables = [...newValues].flatMap(([name, value]) => {
-    if (value === undefined || !before.variables.includes(name) || readsSameSecret(name)) return [];
-    // Wherry stores a value in a Secret if it contains an interpolated Compose variable. So a value that is read
-    // through a key reference was probably interpolated.
-    const isInterpolated = [oldContainer, container].some((one) => keyReferenceOf(envEntryOf(one, name)) !== undefined);
-    return value === "" ||
-      (mayBeTruncated && isInterpolated && isShortenedVersionOf(value, currentValues?.get(name) ?? ""))
-      ? [name]
-      : [];
-  });
-  // Detect user-set variables that would be replaced by a generated value. These need a separate check, because the new
-  // value is not empty.
-  const regeneratedVariables = Object.entries(bundle.generated ?? {}).flatMap(([name, generated]) => {
-    const wasSet = (before.interpolated ?? before.variables).some(
+  const { interpolated, defaulted } = before;
+  // A record of an earlier release does not tell values from defaults, so a default counts as a value then.
+  const unset = Object.keys(used).filter((name) => !used[name] || (defaulted && next.defaulted?.includes(name)));
+  // Without a record, a variable that is read from a Secret was probably interpolated, or came from an env_file.
+  const guessed = interpolated ? [] : before.variables.filter((name) => keyReferenceOf(envEntryOf(oldContainer, name)));
+  const fromEnvFiles = next.fromEnvFiles === undefined ? [] : (before.fromEnvFiles ?? guessed);
+  const envFiles = next.missingEnvFiles?.filter((file) => !before.missingEnvFiles?.includes(file)) ?? [];
+  const emptied = [
+    ...unset.filter((name) => interpolated?.includes(name) && !defaulted?.includes(name)),
+    ...fromEnvFiles.filter((name) => newValues.get(name) === ""),
+    ...guessed.filter(
+      (name) =>
+        (newValues.has(name) ? unset.length > 0 : unset.includes(name)) &&
+        isShortenedVersionOf(newValues.get(name) ?? "", oldValues?.get(name) ?? ""),
+    ),
+  ];
+  const regenerated = Object.entries(bundle.generated ?? {}).flatMap(([name, generated]) => {
+    const wasSet = (interpolated ?? before.variables).some(
       (one) => canonicalVariableName(one) === canonicalVariableName(name),
     );
     const isReplaced = ([key, value]: readonly [string, string | undefined]) =>
-      value?.includes(generated) && currentValues?.get(key) && !currentValues.get(key)?.includes(generated);
+      value?.includes(generated) && oldValues?.get(key) && !oldValues.get(key)?.includes(generated);
     return (wasSet || coolifyGeneratorOf(name) !== undefined) && [...newValues].some(isReplaced) ? [name] : [];
   });
-  // If the previous deploy stored no record, guess which variables came from an env_file. Count every variable that is
-  // read from a Secret, except those that Wherry generated to hide a credential in a command argument.
-  const mayBeFromEnvFile = (name: string) =>
-    keyReferenceOf(envEntryOf(oldContainer, name)) !== undefined && !isSecretArgumentVariable(name);
-  const previousEnvFileVariables =
-    before.fromEnvFiles ?? (before.interpolated ? [] : before.variables.filter(mayBeFromEnvFile));
-  const droppedFromEnvFiles =
-    next.fromEnvFiles === undefined ? [] : previousEnvFileVariables.filter((name) => !newValues.has(name));
+  const service = next.name;
   return [
-    ...droppedFromEnvFiles.map((name) =>
-      hazard(
-        "blank",
-        [service, name],
-        `${service} was deployed with a value for the variable ${name}, which is not in its env_file now`,
-        `Add ${name} to the file`,
-      ),
-    ),
-    ...regeneratedVariables.map((name) =>
-      hazard(
-        "blank",
-        [service, name],
-        `${service} would get a generated value for ${name} instead of the value that it has now`,
-        `Set ${name} to the current value`,
-      ),
-    ),
-    ...lostVariables.map((name) =>
-      hazard(
-        "blank",
-        [service, name],
-        `${service} was deployed with a value for the variable ${name}, which is now empty or not set`,
-        `Set ${name} again`,
-      ),
-    ),
-    // If any variable was lost, skip the values that are read through a key reference. They were probably interpolated
-    // from the lost variable, which is already reported above.
-    ...emptiedVariables
-      .filter((name) => lostVariables.length === 0 || keyReferenceOf(envEntryOf(container, name)) === undefined)
-      .map((name) =>
-        hazard(
-          "blank",
-          [service, name],
-          `the variable ${name} of ${service} has a value, and would ${newValues.get(name) === "" ? "become empty" : "lose a part of it"}`,
-          unsetVariables.length > 0 ? `Set ${unsetVariables.join(", ")}` : "Set its value, or remove the variable",
-        ),
-      ),
+    ...fromEnvFiles.flatMap((name) => (envFiles.length > 0 && !newValues.has(name) ? { service, name, envFiles } : [])),
+    ...emptied.map((name) => ({ service, name })),
+    ...regenerated.map((name) => ({ service, name, isGenerated: true })),
   ];
 }

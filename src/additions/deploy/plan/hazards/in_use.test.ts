@@ -1,5 +1,12 @@
 import { expect, test } from "bun:test";
-import { type HazardTestCase, hazardsAfter, secret, workload } from "../cluster.test_support.ts";
+import {
+  type HazardTestCase,
+  hazardsAfter,
+  type ScenarioStep,
+  secret,
+  service,
+  workload,
+} from "../cluster.test_support.ts";
 
 const workloadUsingKey = (extraFields = "") =>
   workload("app", `env: [{name: B, valueFrom: {secretKeyRef: {name: keys, key: b, ${extraFields}}}}]`);
@@ -27,5 +34,43 @@ const cases: HazardTestCase[] = [
 ];
 
 test.each(cases)("checks whether a removed Secret key is still needed: %s", async (_, history, expected) => {
+  expect(await hazardsAfter(history)).toEqual([...expected]);
+});
+
+const ingressTo =
+  (name: string): ScenarioStep =>
+  (cluster) =>
+    cluster.put("/apis/networking.k8s.io/v1/namespaces/shop/ingresses/domain", {
+      metadata: { name: "domain" },
+      spec: { rules: [{ host: "shop.test", http: { paths: [{ backend: { service: { name } } }] } }] },
+    });
+const httpRouteTo =
+  (backend: object): ScenarioStep =>
+  (cluster) =>
+    cluster.put("/apis/gateway.networking.k8s.io/v1/namespaces/shop/httproutes/domain", {
+      metadata: { name: "domain" },
+      spec: { hostnames: ["shop.test"], rules: [{ backendRefs: [backend] }] },
+    });
+const ownService: ScenarioStep = (cluster) =>
+  cluster.put("/api/v1/namespaces/shop/services/front", {
+    metadata: { name: "front" },
+    spec: { selector: { "app.kubernetes.io/name": "web" } },
+  });
+const [web, site] = [{ services: service("web") }, { services: service("site"), prunes: true }];
+const routeCases: HazardTestCase[] = [
+  ["an Ingress", [web, ingressTo("web"), site], ["in-use:service:web"]],
+  ["an Ingress with a Service of its own", [web, ownService, ingressTo("front"), site], ["in-use:service:web"]],
+  ["an HTTPRoute", [web, httpRouteTo({ name: "web" }), site], ["in-use:service:web"]],
+  ["an HTTPRoute to another namespace", [web, httpRouteTo({ name: "web", namespace: "blog" }), site], []],
+  ["an Ingress to another service", [web, ingressTo("other"), site], []],
+  ["a service that stays as an orphan", [web, ingressTo("web"), { ...site, prunes: false }], []],
+  [
+    "a service that changes its kind",
+    [web, ingressTo("web"), { services: service("web", "deploy: {mode: global}") }],
+    [],
+  ],
+];
+
+test.each(routeCases)("checks whether a route still needs a removed service: %s", async (_, history, expected) => {
   expect(await hazardsAfter(history)).toEqual([...expected]);
 });

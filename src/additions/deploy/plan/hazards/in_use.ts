@@ -1,6 +1,6 @@
 /**
- * Detects workloads that could not start after a deploy, and reports them as hazards that the user must confirm. There
- * are two causes:
+ * Detects a deploy that takes away what something else needs. There are three causes:
+ * - The deploy removes a service that a remaining Ingress or Gateway route leads to.
  * - The deploy removes a required key from a Secret or ConfigMap.
  * - A Compose project refers to an external secret or config that does not exist.
  *
@@ -14,7 +14,7 @@ import { containersOf, findByKindAndName, isKind, isTopLevelWorkload, targetKey 
 import { type Comparison, hazard } from "../comparison.ts";
 import type { Hazard } from "../hazard.ts";
 import type { LiveObject } from "../plan.ts";
-import { podTemplateOf } from "../usage.ts";
+import { backendNames, podTemplateOf, selects } from "../usage.ts";
 
 /** Returns the Secrets and ConfigMaps that the workload's pods need in order to start, each with its required keys. */
 function requiredConfigObjectsOf({ object }: LiveObject): { kind: string; name: string; keys: unknown[] }[] {
@@ -33,6 +33,38 @@ function requiredConfigObjectsOf({ object }: LiveObject): { kind: string; name: 
     ];
   });
   return [...variables, ...files];
+}
+
+/** Reports each removed workload that is the last one behind a route that the deploy does not change. */
+export function routedServiceHazards(comparison: Comparison, deleted: readonly LiveObject[]): Hazard[] {
+  const { observed, manifestsToApply } = comparison;
+  const changedKeys = new Set([...manifestsToApply, ...deleted].map(targetKey));
+  const untouched = observed.objects.filter((one) => !changedKeys.has(targetKey(one)));
+  const workloadsBehind = (route: LiveObject, objects: readonly LiveObject[]) =>
+    [...new Set(backendNames(route.object))].map((name) => {
+      const service = findByKindAndName(objects, "Service", route.namespace, name);
+      return objects.filter((one) => service && isTopLevelWorkload(one) && selects(service.object, one.object));
+    });
+  const broken = untouched.flatMap((route) => {
+    const after = workloadsBehind(route, [...manifestsToApply, ...untouched]);
+    return workloadsBehind(route, observed.objects)
+      .flatMap((before, at) => (after[at]?.length ? [] : before.filter((one) => deleted.includes(one))))
+      .map((workload) => ({ workload, route }));
+  });
+  return [...Map.groupBy(broken, ({ workload }) => workload.name)].map(([name, entries]) => {
+    const routes = [...new Set(entries.map(({ route }) => route))];
+    const hosts = routes.flatMap(({ object }) => [
+      ...listAt(object, "spec", "rules").flatMap((rule) => fieldOf(rule, "host") ?? []),
+      ...listAt(object, "spec", "hostnames"),
+    ]);
+    const targets = routes.map(({ kind, name }) => `${kind.singular}/${name}`).join(" ");
+    return hazard(
+      "in-use",
+      ["service", name],
+      `${name} would be removed, so ${[...new Set(hosts)].join(", ") || targets} would stop working`,
+      `Keep ${name}, or point the route at another service first: wherry edit ${targets} -n ${routes[0]?.namespace}`,
+    );
+  });
 }
 
 export function missingConfigHazards(comparison: Comparison, deleted: readonly LiveObject[]): Hazard[] {

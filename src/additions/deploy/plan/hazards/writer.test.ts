@@ -124,7 +124,31 @@ const cases: HazardTestCase[] = [
     [dbOnNode, composeDown, { ...dbOnNode, namespace: "default" }, dbOnNode],
     ["writer:db:db"],
   ],
-  ["another project writes to the same directory", [dbOnNode, unrelatedAppOnSameDirectory], ["writer:tv:db"]],
+  ["another app shares the directory", [dbOnNode, unrelatedAppOnSameDirectory], []],
+  [
+    "another project runs another version of the image on the directory",
+    [
+      dbOnNode,
+      { ...unrelatedAppOnSameDirectory, services: service("tv", 'volumes: ["/srv/db:/tv"]', "mirror.test/app:2") },
+    ],
+    ["writer:tv:db"],
+  ],
+  [
+    "another project builds the same service for the directory",
+    ["shop", "blog"].map((name) => ({
+      ...dbOnNode,
+      name,
+      namespace: name,
+      services: 'db: {build: ., volumes: ["/srv/db:/data"]}',
+    })),
+    ["writer:db:db"],
+  ],
+  [
+    "a renamed service of a project below /usr/src",
+    ["db", "pg"].map((name) => ({ ...withHostDirectory(name, "./data"), directory: "/usr/src/shop" })),
+    ["writer:pg:db"],
+  ],
+  ["a renamed service with the kernel's headers", ["db", "pg"].map((name) => withHostDirectory(name, "/usr/src")), []],
   [
     "another project is redeployed on a directory that it already shared",
     [dbOnNode, unrelatedAppOnSameDirectory, (one) => one.remove(/deployments\/tv/), unrelatedAppOnSameDirectory],

@@ -5,10 +5,11 @@
  */
 
 import { listAt } from "../../../../lib/record.ts";
+import { builtImagePrefix } from "../../../builds/image_name.ts";
 import { stoppedKey } from "../../../wherry_api/deploy/compose_label.ts";
 import type { Manifest } from "../../manifest.ts";
 import type { RecordedMount } from "../../record/record.ts";
-import { containsData, dataKey, isSameBacking, mountsOf, overlapsData } from "../../record/services.ts";
+import { containsData, isSameBacking, mountsOfWorkload, overlapsData } from "../../record/services.ts";
 import {
   containersOf,
   findByKindAndName,
@@ -33,12 +34,7 @@ export interface Handover {
 }
 
 const writableMountsOf = (workload: LiveObject | undefined) =>
-  workload === undefined
-    ? []
-    : containersOf(workload.object)
-        .flatMap((container) => mountsOf(workload, container))
-        .filter(({ isWritable }) => isWritable)
-        .map((mount) => ({ ...mount, namespace: workload.namespace }));
+  workload === undefined ? [] : mountsOfWorkload(workload).filter(({ isWritable }) => isWritable);
 
 export function orphanRemedy({ bundle, options }: Comparison, { kind, name, namespace }: LiveObject): string {
   const pruning =
@@ -75,7 +71,7 @@ export function planDataHandover(
     else if (leftovers.orphans.includes(other))
       addHazard(`${name}, which is no longer in the files`, orphanRemedy(comparison, other));
     else if (isInThisProject && (successor || !mount)) addHazard(`the old version of ${name}`, `Deploy ${name} too`);
-    else if (!isInThisProject && !successor && !wasSharedBefore(comparison, manifest, other, mount))
+    else if (!isInThisProject && !successor && mayBeSameApp(manifest, other))
       addHazard(
         `the ${kind.kind} ${name}${projectOf(other) ? ` of the project ${projectOf(other)}` : ""} in the namespace ${namespace}`,
         `If both are the same app, deploy it there (-n ${namespace}). Otherwise use other data, or mount it read-only`,
@@ -154,23 +150,20 @@ function isShareable({ observed, changes }: Comparison, manifest: Manifest, { ba
 }
 
 /**
- * Whether the two workloads are assumed to share the data on purpose. Both of these must be true:
- * - The previous version of `manifest` already wrote to the data, for example before a `compose down`.
- * - `other` runs a different image than that version, so it is a different app.
+ * Whether the workloads may be two copies of one app. Different apps share a directory on purpose, as a media server
+ * and a downloader do. The name of a built image includes its project's, so such images are compared by service.
  */
-function wasSharedBefore(
-  { changes }: Comparison,
-  manifest: Manifest,
-  other: LiveObject,
-  mount: RecordedMount | undefined,
-) {
-  const key = mount && dataKey(mount.backing, manifest.namespace);
-  return changes.some(
-    ({ manifest: changedManifest, before }) =>
-      changedManifest === manifest &&
-      before?.mounts.some(({ backing, isWritable }) => isWritable && dataKey(backing, before.namespace) === key) &&
-      !containersOf(other.object).some(({ image }) => image === before.image),
-  );
+function mayBeSameApp(a: LiveObject, b: LiveObject): boolean {
+  const namesOf = (workload: LiveObject) =>
+    containersOf(workload.object).map(({ name, image }) => {
+      const repository = String(image)
+        .replace(/(:[^/]*)?(@.*)?$/, "")
+        .replace(/^.*\//, "")
+        .replaceAll("_", "-");
+      const isBuilt = String(image).startsWith(builtImagePrefix) || repository === `${projectOf(workload)}-${name}`;
+      return isBuilt ? name : repository;
+    });
+  return namesOf(a).some((name) => namesOf(b).includes(name));
 }
 
 /** Reports replicas that would share an anonymous volume, although Docker gives each replica its own. */

@@ -13,6 +13,7 @@ import { lastApplied } from "../../patch/last_applied.ts";
 import { containersOf, isActive, isKind, isTopLevelWorkload, projectOf } from "../../record/workloads.ts";
 import { hasJobFailed } from "../../workload_status.ts";
 import { type Comparison, hazard } from "../comparison.ts";
+import { hasExited } from "../exited.ts";
 import type { Hazard } from "../hazard.ts";
 import type { LiveObject } from "../plan.ts";
 import { writableVolumeKeys } from "../usage.ts";
@@ -70,6 +71,7 @@ export function oneOffHazardsForDeploy({ observed, manifestsToApply, liveOf, opt
   const startingWorkloads = manifestsToApply.filter((manifest) => {
     const live = liveOf(manifest);
     if (!isTopLevelWorkload(manifest) || !isActive(manifest)) return false;
+    if (options.refreshesServices && live !== undefined && hasExited(observed, live.object)) return true;
     if (live === undefined || !isFinished(live.object)) return live === undefined || !isActive(live);
     return options.recreatedJobs?.includes(manifest.name) === true || willRerunJob(live.object, manifest.object);
   });

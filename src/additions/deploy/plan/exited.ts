@@ -1,0 +1,41 @@
+/** Finds the Compose services that have exited, which a deploy runs again. */
+import type { AnyObject } from "../../../client/rest/object.ts";
+import { fieldOf } from "../../../lib/record.ts";
+import { isFinished } from "../execute/stopped.ts";
+import type { Change } from "../preview_types.ts";
+import { mountsOfWorkload, overlapsData } from "../record/services.ts";
+import { isKind, isServiceOf, projectOf, targetKey } from "../record/workloads.ts";
+import type { ClusterSnapshot, LiveObject } from "./plan.ts";
+import { isOwnedBy } from "./usage.ts";
+
+export const podsOwnedBy = ({ objects }: ClusterSnapshot, workload: AnyObject): LiveObject[] =>
+  objects.filter((one) => isKind(one, "Pod") && isOwnedBy(one.object, workload));
+
+/** The pods that have exited with 0. Their controller does not replace them. */
+export const exitedPodsOf = (observed: ClusterSnapshot, workload: AnyObject): LiveObject[] =>
+  podsOwnedBy(observed, workload).filter(
+    ({ object }) =>
+      fieldOf(object, "status", "phase") === "Succeeded" &&
+      !fieldOf(object, "status", "reason") &&
+      object.metadata?.deletionTimestamp === undefined,
+  );
+
+/** Whether a Job has finished, or a replica of another workload has exited. */
+export function hasExited(observed: ClusterSnapshot, workload: AnyObject): boolean {
+  const count = exitedPodsOf(observed, workload).length;
+  if (workload.kind !== "Job") return count > 0;
+  // The Job's status follows that of its pods with a delay.
+  return isFinished(workload) || count >= Number(fieldOf(workload, "spec", "completions") ?? 1);
+}
+
+/** Classifies a rerun. A host directory counts as an input, unless another service writes to it, which makes it data. */
+export function rerunOf({ objects }: ClusterSnapshot, workload: LiveObject): Change["rerun"] {
+  const data = objects
+    .filter((one) => isServiceOf(projectOf(workload), one) && targetKey(one) !== targetKey(workload))
+    .flatMap(mountsOfWorkload)
+    .filter(({ isWritable }) => isWritable);
+  const readsHostFiles = mountsOfWorkload(workload).some(
+    (mount) => mount.backing.type === "hostPath" && !data.some((one) => overlapsData(one, mount)),
+  );
+  return readsHostFiles ? "hostFiles" : "sameInputs";
+}
