@@ -6,7 +6,12 @@ export interface ImageService {
    */
   offer(image: string): Promise<OfferedImage | undefined>;
   /** Streams the image in `docker save` format. Returns undefined if the name `image` no longer refers to `id`. */
-  archive(image: string, id: string, signal: AbortSignal): Promise<AsyncIterable<Uint8Array> | undefined>;
+  archive(
+    image: string,
+    id: string,
+    signal: AbortSignal,
+    skippedLayerCount?: number,
+  ): Promise<AsyncIterable<Uint8Array> | undefined>;
 }
 
 export interface OfferedImage {
@@ -21,10 +26,11 @@ export interface OfferedImage {
   readonly content?: string | undefined;
   /** The image's registry reference, as REPOSITORY@DIGEST. Set only for a public image. */
   readonly digest?: string | undefined;
+  readonly layers?: readonly string[] | undefined;
 }
 
 /**
  * The route for sharing images. With the query parameter `name`, it returns the result of `offer`. With `name` and
- * `id`, it returns the result of `archive`.
+ * `id`, it returns the result of `archive`, which may leave out the lowest `skip` layers.
  */
 export const imageRoutePath = "/wherry/v1/image";

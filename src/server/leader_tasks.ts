@@ -20,6 +20,7 @@ import type { ApiServer } from "./api/api_server.ts";
 import type { IdentityClientFactory } from "./api/identity_client.ts";
 import { componentIdentity, inProcessTransport } from "./api/in_process_transport.ts";
 import type { RequestFilters } from "./api/request_filters.ts";
+import { runBuildCleanUp } from "./builds/start_clean_up.ts";
 import type { Config } from "./config/config.ts";
 import { streamBackupArchive } from "./datastore/backup_archive.ts";
 import { runBackupSchedule } from "./datastore/backup_schedule.ts";
@@ -124,14 +125,15 @@ export function startAlerts(
 }
 
 /**
- * Runs two tasks for releases, which are the deployed versions of an app. One task publishes the list of images that
- * nodes must keep for recent releases. The other watches each new release during its trial period, and records whether
- * its pods fail.
+ * Runs the tasks for releases, which are the deployed versions of an app. One task publishes the list of images that
+ * nodes must keep for recent releases. Another watches each new release during its trial period, and records whether
+ * its pods fail. The third removes the built images that no release needs.
  */
 export function startReleaseTasks(
   { core }: ApiServer,
   { store }: Datastore,
   clientAs: IdentityClientFactory,
+  nodeRpc: NodeRpcClient,
   { clock, random, log }: ServerEnv,
   lifecycle: Lifecycle,
 ): void {
@@ -143,6 +145,7 @@ export function startReleaseTasks(
     await Promise.all([
       monitorTrials({ ...options, records, api: clientAs(identity, { signal }) }, signal),
       publishKeptImages(options, records, signal),
+      runBuildCleanUp({ ...options, nodeRpc, log: log.with({ area: "builds" }) }, records, signal),
     ]);
   };
   lifecycle.trackTask("releases", runWhileLeader(store, lifecycle.stopSignal, run));

@@ -150,7 +150,7 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
   // On a new cluster, wait for the default RBAC roles: the components started below get their permissions from them.
   await api.defaultRolesReady;
   startControlLoops(api, requestFilters, datastore, agents, controllerMetrics, config, env, lifecycle);
-  startReleaseTasks(api, datastore, clientAs, env, lifecycle);
+  startReleaseTasks(api, datastore, clientAs, rpc.nodeRpc, env, lifecycle);
   gitSources.start(clientAs);
   if (!config.disable.includes("controllers"))
     startReplicaController(api, datastore, rpc.nodeRpc, config, env, lifecycle);

@@ -16,6 +16,8 @@ import {
   buildFailedError,
   buildsPath,
   type ContextPiece,
+  type ImageQuery,
+  ImageQueryResult,
   pieceBytes,
 } from "./protocol.ts";
 
@@ -67,6 +69,17 @@ export async function buildImage(api: RestClient, clock: Clock, request: BuildRe
   } finally {
     idleTimer.cancel();
     stop.abort();
+  }
+}
+
+/** Returns the image that the cluster has built from these inputs. A server of an earlier release knows none. */
+export async function findBuiltImage(api: RestClient, namespace: string, body: ImageQuery, signal?: AbortSignal) {
+  const path = `${buildsPath}/${encodeURIComponent(namespace)}/lookup`;
+  try {
+    return ImageQueryResult.parse(await api.json({ method: "POST", path, body }, signal)).built;
+  } catch (error) {
+    if (error instanceof StatusError && [403, 404].includes(error.code)) return undefined;
+    throw error;
   }
 }
 

@@ -1,6 +1,7 @@
 /** The calls that a server makes to nodes for builds. */
 import { z } from "zod";
-import { BuildOutcome, BuildSpec, ContextPiece } from "./protocol.ts";
+import { DiffIds } from "../../lib/images/layers.ts";
+import { BuildSpec, BuiltImage, ContextPiece, Failure } from "./protocol.ts";
 
 const Empty = z.object({});
 
@@ -54,6 +55,8 @@ export const BuildJob = z.object({
   /** Absent if no NetworkPolicy applies. */
   egress: EgressPolicy.optional(),
   registryLogins: z.array(RegistryLogin).optional(),
+  /** When the namespace's oldest image was built. Cached layers that were last used before that are deleted. */
+  oldestBuildAtMs: z.number().optional(),
 });
 export type BuildJob = z.infer<typeof BuildJob>;
 
@@ -70,12 +73,25 @@ const Progress = z.discriminatedUnion("type", [
 ]);
 export type Progress = z.infer<typeof Progress>;
 
+/** Nodes of earlier releases report only `built`. */
+const NodeBuild = z.object({
+  built: BuiltImage,
+  layers: DiffIds.optional(),
+  /** The digest of the request and of the files that the node received. */
+  inputs: z.string().max(64).optional(),
+  /** A digest of the base images. */
+  bases: z.string().max(64).optional(),
+});
+export type NodeBuild = z.infer<typeof NodeBuild>;
+const NodeOutcome = z.union([NodeBuild, z.object({ failure: Failure })]);
+export type NodeOutcome = z.infer<typeof NodeOutcome>;
+
 /** Queues and runs a build. Aborting the call cancels the build. */
 export const runBuild = {
   name: "build-run",
   allowed: "servers",
   request: BuildJob,
-  result: BuildOutcome,
+  result: NodeOutcome,
   progress: Progress,
 } as const;
 
@@ -94,14 +110,29 @@ export const writeContext = {
 export const copyImage = {
   name: "build-copy-image",
   allowed: "servers",
-  request: z.object({ image: z.string(), from: z.string() }),
+  request: z.object({ image: z.string(), from: z.string(), layers: DiffIds.optional() }),
   result: Empty,
 } as const;
 
 export const downloadBuiltImage = {
   name: "build-image-archive",
   allowed: "servers",
+  request: z.object({ image: z.string(), skippedLayerCount: z.int().min(0).optional() }),
+} as const;
+
+export const checkImage = {
+  name: "build-check-image",
+  allowed: "servers",
   request: z.object({ image: z.string() }),
+  result: z.object({ isPresent: z.boolean() }),
+} as const;
+
+/** Deletes the caches of all other namespaces. */
+export const removeCaches = {
+  name: "build-remove-caches",
+  allowed: "servers",
+  request: z.object({ keptNamespaceUids: z.array(z.string()) }),
+  result: Empty,
 } as const;
 
 /**
@@ -111,6 +142,11 @@ export const downloadBuiltImage = {
 export const removeImages = {
   name: "build-remove-images",
   allowed: "servers",
-  request: z.object({ images: z.array(z.string()), keptIds: z.array(z.string()).default([]) }),
+  request: z.object({
+    images: z.array(z.string()),
+    keptIds: z.array(z.string()).default([]),
+    /** If true, no build can be storing one of the images. */
+    isNamespaceDeleted: z.boolean().optional(),
+  }),
   result: z.object({ inUse: z.array(z.string()) }),
 } as const;

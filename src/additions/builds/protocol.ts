@@ -93,6 +93,15 @@ export const BuiltImage = z.object({
 });
 export type BuiltImage = z.infer<typeof BuiltImage>;
 
+/** Asks for the image that was built from the same inputs. `running` lists the images to prefer. */
+export const ImageQuery = z.object({
+  name: BuildSpec.shape.name,
+  inputs: z.string().regex(/^[0-9a-f]{64}$/, "must be a SHA-256 digest"),
+  running: z.array(imageReference).max(1000).default([]),
+});
+export type ImageQuery = z.infer<typeof ImageQuery>;
+export const ImageQueryResult = z.object({ built: BuiltImage.optional() });
+
 export type FailureReason =
   | "InvalidContext"
   | "ContextTooLarge"

@@ -51,7 +51,7 @@ export interface StoredSource extends SyncControl {
   readonly webhook?: StoredWebhook | undefined;
   readonly statusTarget?: StatusTarget | undefined;
   readonly statusReports?: StatusReports | undefined;
-  /** A random ID that `sync --rebuild` replaces. Images that were built under another ID are not reused. */
+  /** A random ID that `sync --rebuild` replaces. Every service is then built once without the cache. */
   readonly rebuildId: string;
   readBuilds(): StoredBuilds;
   /** Whether the signature is valid for this source's name and definition. Only this cluster's servers can sign. */

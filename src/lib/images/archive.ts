@@ -10,6 +10,7 @@ import { createHash } from "node:crypto";
 import { posix } from "node:path";
 import { z } from "zod";
 import { readTar, type StreamedTarEntry, TruncatedArchive, tarEnd, tarHeader, tarPadding } from "../tar.ts";
+import { blobPathOf, type LayerBlob, ociFiles } from "./layers.ts";
 import { canRunImage, goArchitecture, type Platform, platformProblem } from "./platform.ts";
 
 export class ArchiveError extends Error {
@@ -61,7 +62,7 @@ const maxTotalDocumentBytes = 64 << 20;
 const maxIndexDepth = 4;
 
 const cleanPath = (path: string) => posix.join("/", path).slice(1);
-const blobPath = ({ digest }: z.infer<typeof Descriptor>) => `blobs/${digest.replace(":", "/")}`;
+const blobPath = ({ digest }: z.infer<typeof Descriptor>) => blobPathOf(digest);
 const emptyContents = (): ArchiveContents => ({ sizes: new Map(), links: new Map(), documents: new Map() });
 
 /** Yields the archive's entries, and adds each to `contents`. The caller must read each entry's content. */
@@ -173,7 +174,12 @@ function classicImages(contents: ArchiveContents): DescribedImage[] {
   }));
 }
 
-function selectVariant({ sizes, links }: ArchiveContents, image: DescribedImage, architecture?: string): ArchivedImage {
+function selectVariant(
+  { sizes, links }: ArchiveContents,
+  image: DescribedImage,
+  architecture: string | undefined,
+  skippedLayerCount: number,
+): ArchivedImage {
   const { names, variants } = image;
   const name = names[0]?.replace(/^docker\.io\/(library\/)?/, "") ?? "without a name";
   const isNative = ({ platform }: (typeof variants)[number]) =>
@@ -187,7 +193,8 @@ function selectVariant({ sizes, links }: ArchiveContents, image: DescribedImage,
     if (problem !== undefined) throw new ArchiveError("platform", problem);
   }
   const missingLayerCount = ({ layers, diffIds }: (typeof variants)[number]) =>
-    diffIds.filter((_, at) => !sizes.has(links.get(layers[at] ?? "") ?? layers[at] ?? "")).length;
+    diffIds.filter((_, at) => at >= skippedLayerCount && !sizes.has(links.get(layers[at] ?? "") ?? layers[at] ?? ""))
+      .length;
   // If the node's architecture is known, check only the variant that Docker will pick. For example, Docker on amd64
   // picks an incomplete amd64 variant even if the archive has a complete 386 variant.
   const completeVariant = (architecture === undefined ? runnableVariants : runnableVariants.slice(0, 1)).find(
@@ -206,12 +213,16 @@ function selectVariant({ sizes, links }: ArchiveContents, image: DescribedImage,
  * Returns the images that a node with this architecture would load from the archive. Throws an ArchiveError unless
  * every image is complete and can run on the node. Without an architecture, any complete platform is accepted.
  */
-export function archivedImages(contents: ArchiveContents, architecture?: string): ArchivedImage[] {
+export function archivedImages(
+  contents: ArchiveContents,
+  architecture?: string,
+  skippedLayerCount = 0,
+): ArchivedImage[] {
   const oci = ociImages(contents);
   const describedImages = oci.length > 0 ? oci : classicImages(contents);
   if (describedImages.length === 0)
     throw new ArchiveError("invalid", "the archive contains no image. Create it with docker save, not docker export");
-  return describedImages.map((image) => selectVariant(contents, image, architecture));
+  return describedImages.map((image) => selectVariant(contents, image, architecture, skippedLayerCount));
 }
 
 /**
@@ -240,6 +251,22 @@ export interface VerifyOptions {
   readonly omittedLayers?: ReadonlySet<string>;
   /** Makes the copy contain only the first image, under this name. Use it for an archive from an untrusted source. */
   readonly renameTo?: string;
+  /** How many of the lowest layers the input may lack, because the node already has them. */
+  readonly skippedLayerCount?: number;
+  /** The node's blobs of those layers. Set it together with `renameTo` if the node uses the containerd store. */
+  readonly skippedBlobs?: readonly LayerBlob[] | undefined;
+}
+
+function ociFilesOf(contents: ArchiveContents, image: ArchivedImage, skippedBlobs: readonly LayerBlob[]) {
+  const resolve = (path = "") => contents.links.get(path) ?? path;
+  const blobs = image.diffIds.map((diffId, at) => {
+    const path = resolve(image.layers[at]);
+    // Before Docker 25, layers are uncompressed and are not named by their digest.
+    const digest = path.startsWith("blobs/sha256/") ? `sha256:${posix.basename(path)}` : diffId;
+    const mediaType = `application/vnd.oci.image.layer.v1.tar${digest === diffId ? "" : "+gzip"}`;
+    return skippedBlobs[at] ?? { mediaType, digest, size: contents.sizes.get(path) ?? 0 };
+  });
+  return ociFiles(image.names[0] ?? "", contents.documents.get(resolve(image.config)) ?? new Uint8Array(), blobs);
 }
 
 /**
@@ -248,7 +275,7 @@ export interface VerifyOptions {
  */
 export async function* copyAndVerifyArchive(
   archive: AsyncIterable<Uint8Array>,
-  { architecture, omittedLayers, renameTo }: VerifyOptions = {},
+  { architecture, omittedLayers, renameTo, skippedLayerCount, skippedBlobs }: VerifyOptions = {},
 ): AsyncGenerator<Uint8Array> {
   const contents = emptyContents();
   try {
@@ -264,14 +291,15 @@ export async function* copyAndVerifyArchive(
   } catch (error) {
     throw asArchiveError(error);
   }
-  const images = archivedImages(contents, architecture);
+  const images = archivedImages(contents, architecture, skippedLayerCount);
   if (renameTo !== undefined) for (const path of indexFiles) contents.documents.delete(path);
   const listed = renameTo === undefined ? images : images.slice(0, 1).map((image) => ({ ...image, names: [renameTo] }));
   const manifest =
     architecture === undefined && renameTo === undefined ? undefined : replacementManifest(contents, listed);
   if (manifest !== undefined) contents.documents.set("manifest.json", manifest);
-  const trailingEntries = indexFiles.flatMap((path) => {
-    const bytes = contents.documents.get(path);
+  const ociIndex = skippedBlobs && listed[0] && ociFilesOf(contents, listed[0], skippedBlobs);
+  const trailingEntries = [...(ociIndex?.keys() ?? indexFiles)].flatMap((path) => {
+    const bytes = (ociIndex ?? contents.documents).get(path);
     if (bytes === undefined) return [];
     return [tarHeader({ path, type: "file", mode: 0o644, size: bytes.length }), bytes, tarPadding(bytes.length)];
   });

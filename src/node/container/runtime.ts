@@ -67,13 +67,18 @@ export interface ContainerRuntime {
   /** Extracts the files of a local image into an empty directory, and syncs them to disk. */
   unpackImage(imageId: string, directory: string, signal: AbortSignal): Promise<void>;
   pullImage(image: string, signal?: AbortSignal, credentials?: RegistryCredentials): Promise<void>;
-  /** Exports the tagged image as an archive for `loadImage`. Reading the archive fails if it is incomplete. */
-  saveImage(tag: string, signal: AbortSignal): Promise<AsyncIterable<Uint8Array>>;
+  /**
+   * Exports the tagged image as an archive for `loadImage`. Reading the archive fails if it is incomplete. It may lack
+   * the lowest `skippedLayerCount` layers, and is then only for `loadMissingLayers`.
+   */
+  saveImage(tag: string, signal: AbortSignal, skippedLayerCount?: number): Promise<AsyncIterable<Uint8Array>>;
   /**
    * Imports an image archive. If it is incomplete or for another architecture, throws InvalidArgument and changes no
    * tags.
    */
   loadImage(archive: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void>;
+  /** Like `loadImage`, but requests only the layers that the node lacks. The archive can set no other name. */
+  loadMissingLayers(image: LayeredImage, signal: AbortSignal): Promise<void>;
   listImages(): Promise<readonly ObservedImage[]>;
   /**
    * Removes an image by tag or by ID. With a tag, the image itself is removed only if it has no other tags. With an ID,
@@ -299,6 +304,14 @@ export interface RuntimeEvent {
   readonly containerId?: string;
 }
 
+export interface LayeredImage {
+  readonly name: string;
+  /** The digests of the uncompressed layers, base layer first. Empty if they are unknown. */
+  readonly layers: readonly string[];
+  /** Opens an archive that may lack the lowest layers. If loading it fails, this is called again with 0. */
+  archive(skippedLayerCount: number): Promise<AsyncIterable<Uint8Array>>;
+}
+
 export interface ObservedImage {
   readonly id: string;
   readonly tags: readonly string[];
@@ -308,6 +321,8 @@ export interface ObservedImage {
    * stores. `listImages` does not report it.
    */
   readonly content?: string;
+  /** The digests of the uncompressed layers, base layer first. `listImages` does not report them. */
+  readonly layers?: readonly string[];
   /**
    * The repositories that the image was pulled from. Empty if it was built or loaded locally, and absent if unknown.
    */

@@ -231,7 +231,7 @@ export function observedImage(inspected: z.infer<typeof InspectedImage>, reports
     id: inspected.Id,
     tags: tagsOf(inspected.RepoTags),
     sizeBytes: inspected.Size,
-    ...(contentDigest === undefined ? {} : { content: contentDigest }),
+    ...(contentDigest === undefined ? {} : { content: contentDigest, layers: inspected.RootFS?.Layers ?? [] }),
     ...(sourceRepositories === undefined ? {} : { sources: sourceRepositories }),
     ...(inspected.RepoDigests.length === 0 ? {} : { digests: inspected.RepoDigests }),
     user: inspected.Config?.User ?? "",

@@ -2,6 +2,7 @@
  * Serves this node's images to other nodes, and fetches images from them. An image is "public" if it was pulled without
  * credentials. The sharing rules are in DESIGN.md.
  */
+import { builtImagePrefix } from "../../additions/wherry_api/deploy/built_images.ts";
 import type { Clock } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { canRunImage, type Platform } from "../../lib/images/platform.ts";
@@ -58,16 +59,25 @@ export class ImageExchange {
     const { isShareable, isPublic, digest } = await this.#options.origins.policyWithSourceLookup(found, name);
     if (!isShareable) return undefined;
     const { id, content, architecture = this.#options.architecture } = found;
-    return { id, content, architecture, isPublic, digest: isPublic ? digest : undefined, tag };
+    // Loading only some layers writes a new manifest, which would change the ID of an image from a registry.
+    const layers = name.startsWith(builtImagePrefix) ? found.layers : undefined;
+    return { id, content, architecture, isPublic, digest: isPublic ? digest : undefined, layers, tag };
   }
 
   /**
    * Streams an offered image as a `docker save` archive. `image` is its name, and `id` is the image ID from the offer.
    * Returns undefined if the name no longer refers to that ID.
    */
-  async archive(image: string, id: string, signal: AbortSignal): Promise<AsyncIterable<Uint8Array> | undefined> {
+  async archive(
+    image: string,
+    id: string,
+    signal: AbortSignal,
+    skippedLayerCount = 0,
+  ): Promise<AsyncIterable<Uint8Array> | undefined> {
     const currentOffer = await this.offer(image);
-    return currentOffer?.id === id ? this.#options.runtime.saveImage(currentOffer.tag, signal) : undefined;
+    return currentOffer?.id === id
+      ? this.#options.runtime.saveImage(currentOffer.tag, signal, skippedLayerCount)
+      : undefined;
   }
 
   /**
@@ -134,7 +144,7 @@ export class ImageExchange {
     const abort = () => controller.abort();
     let idleTimer = clock.schedule(idleTimeoutMs, abort);
     signal.addEventListener("abort", abort);
-    async function* withIdleTimeout(): AsyncGenerator<Uint8Array> {
+    async function* withIdleTimeout(archive: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
       for await (const chunk of archive) {
         idleTimer.cancel();
         idleTimer = clock.schedule(idleTimeoutMs, abort);
@@ -143,10 +153,14 @@ export class ImageExchange {
       // Docker now unpacks the image, which can take longer than the idle timeout.
       idleTimer.cancel();
     }
-    let archive: AsyncIterable<Uint8Array>;
+    const archive = async (skippedLayerCount: number) => {
+      idleTimer.cancel();
+      idleTimer = clock.schedule(idleTimeoutMs, abort);
+      return withIdleTimeout(await offer.archive(controller.signal, skippedLayerCount));
+    };
     try {
-      archive = await offer.archive(controller.signal);
-      await runtime.loadImage(withIdleTimeout(), controller.signal);
+      if (offer.layers === undefined) await runtime.loadImage(await archive(0), controller.signal);
+      else await runtime.loadMissingLayers({ name, layers: offer.layers, archive }, controller.signal);
     } finally {
       idleTimer.cancel();
       signal.removeEventListener("abort", abort);

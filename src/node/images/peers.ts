@@ -21,12 +21,14 @@ export interface ImageOffer {
   readonly architecture?: string | undefined;
   /** REPOSITORY@DIGEST of a public image. Nodes with an earlier Wherry version do not send it. */
   readonly digest?: string | undefined;
+  /** The layers of an image that the cluster has built. A node requests only those that it lacks. */
+  readonly layers?: readonly string[] | undefined;
 }
 
 export interface PeerOffer extends ImageOffer {
   readonly node: string;
   /** Streams the image in the format of `docker save`. */
-  archive(signal: AbortSignal): Promise<AsyncIterable<Uint8Array>>;
+  archive(signal: AbortSignal, skippedLayerCount: number): Promise<AsyncIterable<Uint8Array>>;
 }
 
 export const noImagePeers: ImagePeers = { offers: async () => [] };

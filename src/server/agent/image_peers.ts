@@ -25,6 +25,7 @@ const Offer = z.object({
   architecture: z.string().optional(),
   content: z.string().optional(),
   digest: z.string().optional(),
+  layers: z.array(z.string()).optional(),
 });
 
 export function createImagePeers({ clock, serverUrls, request }: ImagePeersOptions): ImagePeers {
@@ -39,8 +40,8 @@ export function createImagePeers({ clock, serverUrls, request }: ImagePeersOptio
     const timeout = abortAfter(clock, offerTimeoutMs);
     try {
       const offer = Offer.parse(await (await get(server, { name }, timeout.signal)).json());
-      const archive = async (signal: AbortSignal) =>
-        bodyChunks((await get(server, { name, id: offer.id }, signal)).body);
+      const archive = async (signal: AbortSignal, skip: number) =>
+        bodyChunks((await get(server, { name, id: offer.id, ...(skip > 0 && { skip: String(skip) }) }, signal)).body);
       return [{ ...offer, node: new URL(server).hostname, archive }];
     } catch {
       // The server lacks the image, is unreachable, or runs a release that does not serve images.

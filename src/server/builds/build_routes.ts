@@ -1,22 +1,25 @@
 /** The HTTP routes for image builds. builds/cluster/coordinator.ts runs the builds. */
-import {
-  type CoordinatorOptions,
-  coordinateBuild,
-  removeOldImages,
-} from "../../additions/builds/cluster/coordinator.ts";
+import { type CoordinatorOptions, coordinateBuild, findImage } from "../../additions/builds/cluster/coordinator.ts";
 import { writeContext } from "../../additions/builds/operations.ts";
-import { type BuildEvent, BuildSpec, ContextPiece, maxRequestBytes } from "../../additions/builds/protocol.ts";
+import {
+  type BuildEvent,
+  BuildSpec,
+  ContextPiece,
+  ImageQuery,
+  maxRequestBytes,
+} from "../../additions/builds/protocol.ts";
 import { type Authorizer, authorize } from "../../api/authorization.ts";
 import type { Identity } from "../../api/core.ts";
 import { jsonResponse, methodNotAllowed, streamResponse } from "../../api/http/respond.ts";
 import { describeIssues, type JsonBodyOptions, readJson } from "../../api/http/wherry/json_body.ts";
 import type { Clock, Timer } from "../../env/clock.ts";
-import { describeError, type Log } from "../../env/log.ts";
+import type { Log } from "../../env/log.ts";
 import { type Random, uuid } from "../../env/random.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
 import { childAbortController } from "../../lib/abort.ts";
 import type { ServerEnv } from "../server_env.ts";
+import { cleanUpNamespace } from "./clean_up.ts";
 
 export interface BuildRouteOptions extends CoordinatorOptions {
   readonly authorizer: Authorizer;
@@ -37,13 +40,27 @@ const bodyOptions: JsonBodyOptions = {
   createError: (issues) => badRequest(`the build request is invalid: ${describeIssues(issues.slice(0, 10))}`),
 };
 
-/** Returns the namespace in the request's path. Throws unless the caller may build there. */
-function authorizedNamespace({ authorizer }: BuildRouteOptions, request: Request, identity: Identity): string {
+function namespaceOf(request: Request): string {
   if (request.method !== "POST") throw methodNotAllowed();
   const namespace = new URL(request.url).pathname.split("/")[4] ?? "";
   if (!/^[a-z0-9-]{1,63}$/.test(namespace)) throw badRequest(`"${namespace}" is not a valid namespace`);
+  return namespace;
+}
+
+/** Returns the namespace in the request's path. Throws unless the caller may build there. */
+function authorizedNamespace({ authorizer }: BuildRouteOptions, request: Request, identity: Identity): string {
+  const namespace = namespaceOf(request);
   authorize(authorizer, { identity, verb: "create", group: "wherry", resource: "builds", namespace });
   return namespace;
+}
+
+/** Users who may deploy but not build may ask too, so that they can change an app whose build inputs stay the same. */
+export async function serveLookup(options: BuildRouteOptions, request: Request, identity: Identity): Promise<Response> {
+  const namespace = namespaceOf(request);
+  const deploying = { identity, verb: "create", group: "apps", resource: "deployments", namespace };
+  if (!options.authorizer.decide(deploying).allowed) authorizedNamespace(options, request, identity);
+  const query = await readJson(request, ImageQuery, bodyOptions);
+  return jsonResponse(200, { built: await findImage(options, namespace, query) });
 }
 
 /** Streams a build's events. The build is cancelled if the client disconnects. */
@@ -59,10 +76,7 @@ export async function serveBuild(options: BuildRouteOptions, request: Request, i
     const result = "built" in outcome ? outcome.built.image : signal.aborted ? "Cancelled" : outcome.failure.reason;
     options.log.info("a build has ended", { build: `${namespace}/${spec.name}`, user: identity.name, result });
     send({ type: "done", outcome });
-    void removeOldImages(options, { namespace, name: spec.name }).catch((error: unknown) => {
-      if (options.stopSignal.aborted) return;
-      options.log.warn("cannot remove old images; the next build tries again", { error: describeError(error) });
-    });
+    void cleanUpNamespace(options, namespace, options.stopSignal);
   });
   return streamResponse(events, [], "application/x-ndjson");
 }

@@ -8,9 +8,11 @@ import { BuildCaches } from "../../additions/builds/node/cache.ts";
 import { BuildQueue } from "../../additions/builds/node/queue.ts";
 import { diskShortageError, type NodeResources } from "../../additions/builds/node/resources.ts";
 import {
+  checkImage,
   copyImage,
   downloadBuiltImage,
   prepareBuild,
+  removeCaches,
   removeImages,
   runBuild,
   writeContext,
@@ -39,7 +41,9 @@ type BuildOperationName = (
   | typeof runBuild
   | typeof writeContext
   | typeof copyImage
+  | typeof checkImage
   | typeof removeImages
+  | typeof removeCaches
 )["name"];
 
 interface Dependencies {
@@ -61,7 +65,7 @@ export async function openNodeBuilds(
 ): Promise<NodeBuilds> {
   const { clock } = env;
   const measureResources = resourceMeter(runtime, config, env);
-  const builtImages = new BuiltImages(runtime, nodeRpc, async (pendingBytes) =>
+  const builtImages = new BuiltImages(runtime, nodeRpc, clock, async (pendingBytes) =>
     diskShortageError(config.nodeName, await measureResources(), pendingBytes),
   );
   const queue = new BuildQueue({
@@ -74,6 +78,7 @@ export async function openNodeBuilds(
     clock,
     log: env.log.with({ area: "builds" }),
     measureResources,
+    onStoring: (image, upperLayers) => builtImages.markLatest(image, upperLayers),
   });
   return {
     operations: {
@@ -81,14 +86,7 @@ export async function openNodeBuilds(
         const { namespace, key } = prepareBuild.request.parse(body);
         return queue.prepare(namespace, key);
       },
-      "build-run": (body, context) =>
-        queue.run(runBuild.request.parse(body), {
-          ...context,
-          report(progress) {
-            if (progress.type === "storing") builtImages.markLatest(progress.image);
-            context.report(progress);
-          },
-        }),
+      "build-run": (body, context) => queue.run(runBuild.request.parse(body), context),
       "build-context": async (body) => {
         const { piece, ...sender } = writeContext.request.parse(body);
         await queue.writeContextPiece(sender, piece);
@@ -97,16 +95,24 @@ export async function openNodeBuilds(
         return {};
       },
       "build-copy-image": async (body, { signal }) => {
-        const { image, from } = copyImage.request.parse(body);
-        await builtImages.copy(image, from, signal);
+        const { image, from, layers = [] } = copyImage.request.parse(body);
+        await builtImages.copy(image, from, layers, signal);
+        return {};
+      },
+      "build-check-image": async (body) => ({ isPresent: await builtImages.has(checkImage.request.parse(body).image) }),
+      "build-remove-caches": async (body) => {
+        await queue.deleteCaches(removeCaches.request.parse(body).keptNamespaceUids);
         return {};
       },
       "build-remove-images": async (body) => {
-        const { images: names, keptIds } = removeImages.request.parse(body);
-        return { inUse: await builtImages.remove(names, keptIds) };
+        const { images: names, keptIds, isNamespaceDeleted } = removeImages.request.parse(body);
+        return { inUse: await builtImages.remove(names, keptIds, isNamespaceDeleted) };
       },
     },
-    archive: (body, signal) => builtImages.archive(downloadBuiltImage.request.parse(body).image, signal),
+    archive(body, signal) {
+      const { image, skippedLayerCount = 0 } = downloadBuiltImage.request.parse(body);
+      return builtImages.archive(image, skippedLayerCount, signal);
+    },
     reclaim: (resource) => queue.reclaim(resource),
   };
 }

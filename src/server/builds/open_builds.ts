@@ -1,4 +1,5 @@
 /** A server's HTTP routes for image builds. Their code is loaded when the first build is requested. */
+import { hkdfSync } from "node:crypto";
 import type { ApiServer } from "../api/api_server.ts";
 import type { CallerRoute } from "../api/caller_routes.ts";
 import type { Config } from "../config/config.ts";
@@ -25,6 +26,7 @@ export function imageBuildRoutes(
     log: log.with({ area: "builds" }),
     stopSignal,
     nodeName: config.nodeName,
+    signingKey: new Uint8Array(hkdfSync("sha256", api.ca.privateKeyPem.trim(), "", "wherry build inputs", 32)),
     networks: [config.clusterCidr, config.serviceCidr],
     clusterDns: config.clusterDns,
     serverNames: () => [config.nodeName, ...servers.otherNames()],
@@ -42,6 +44,10 @@ export function imageBuildRoutes(
     {
       path: "/wherry/v1/builds/:namespace/context",
       handle: async (request, { identity }) => (await load()).serveContextUpload(options, request, identity),
+    },
+    {
+      path: "/wherry/v1/builds/:namespace/lookup",
+      handle: async (request, { identity }) => (await load()).serveLookup(options, request, identity),
     },
   ];
 }

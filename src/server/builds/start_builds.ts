@@ -22,7 +22,9 @@ const operationNames = [
   "build-run",
   "build-context",
   "build-copy-image",
+  "build-check-image",
   "build-remove-images",
+  "build-remove-caches",
 ] as const;
 
 /**

@@ -18,8 +18,8 @@ export function serveImages(handlers: OperationHandlers, getImageService: () => 
     throw new StatusError(404, "NotFound", `this node does not offer the image "${name}"`);
   };
   handlers.handle(getImageOfferOperation, async ({ name }) => requireImage(await getImageService()?.offer(name), name));
-  handlers.serve(downloadImage, async ({ name, id }, signal) =>
-    requireImage(await getImageService()?.archive(name, id, signal), name),
+  handlers.serve(downloadImage, async ({ name, id, skippedLayerCount }, signal) =>
+    requireImage(await getImageService()?.archive(name, id, signal, skippedLayerCount), name),
   );
 }
 
@@ -35,8 +35,8 @@ export function serverImagePeers(rpc: Rpc, servers: Pick<Servers, "urlOf">): Ima
         const url = servers.urlOf(outcome.nodeName);
         if (!outcome.ok || url === undefined) return [];
         const { nodeName, result: offer } = outcome;
-        const archive = (signal: AbortSignal) =>
-          rpc.nodeRpc.stream(nodeName, downloadImage, { name, id: offer.id }, signal);
+        const archive = (signal: AbortSignal, skippedLayerCount: number) =>
+          rpc.nodeRpc.stream(nodeName, downloadImage, { name, id: offer.id, skippedLayerCount }, signal);
         return [{ ...offer, node: new URL(url).hostname, archive }];
       });
     },

@@ -123,8 +123,8 @@ export class LegacyServerClient {
     operations.handle(getImageOfferOperation, async (query, { signal }) =>
       getImageOfferOperation.result.parse(await json(get(imageRoutePath, query, signal))),
     );
-    operations.serve(downloadImage, async (query, signal) =>
-      bodyChunks((await get(imageRoutePath, query, signal)).body),
+    operations.serve(downloadImage, async ({ name, id }, signal) =>
+      bodyChunks((await get(imageRoutePath, { name, id }, signal)).body),
     );
     operations.handle(readPollTimesOperation, async (_, { signal }) =>
       readPollTimesOperation.result.parse(await json(get("/wherry/v1/source-checks", {}, signal))),

@@ -31,6 +31,7 @@ export const getImageOfferOperation = {
     content: z.string().optional(),
     // The image's REPOSITORY@DIGEST in its registry.
     digest: z.string().optional(),
+    layers: z.array(z.string()).optional(),
   }),
 } as const;
 
@@ -38,7 +39,7 @@ export const downloadImage = {
   name: "image-archive",
   allowed: "servers",
   isAlwaysAvailable: true,
-  request: z.object({ name: z.string(), id: z.string() }),
+  request: z.object({ name: z.string(), id: z.string(), skippedLayerCount: z.int().min(0).optional() }),
 } as const;
 
 /**

@@ -40,6 +40,10 @@ export class SimRestoreFiles implements RestoreFiles {
     if (!this.#files.directories.has(path)) await this.#files.makeDirectory(path, mode);
   }
 
+  async createFile(path: string, text: string): Promise<void> {
+    if ((await this.kindOf(path)) === undefined) await this.#files.writeFile(path, Buffer.from(text), 0o644);
+  }
+
   remove(path: string): Promise<void> {
     return this.#files.removeTree(path);
   }

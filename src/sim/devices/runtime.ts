@@ -1,10 +1,13 @@
 /** Implements ContainerRuntime on the simulated Docker daemon. It passes the same contract suite as real Docker. */
+
 import { type Clock, sleep } from "../../env/clock.ts";
+import { copyAndVerifyArchive } from "../../lib/images/archive.ts";
 import {
   type ContainerConfig,
   type ContainerResources,
   type ContainerRuntime,
   type ImageAccounts,
+  type LayeredImage,
   type LogChunk,
   type ObservedContainer,
   type ObservedImage,
@@ -370,6 +373,10 @@ export class SimRuntime implements ContainerRuntime {
     if (!isTar) return this.#docker.addImage(bytes.toString());
     const { name, image } = await parseImageArchive(bytes);
     this.#docker.addBuiltImage(name, image);
+  }
+
+  async loadMissingLayers({ name, archive }: LayeredImage): Promise<void> {
+    await this.loadImage(copyAndVerifyArchive(await archive(0), { renameTo: name }));
   }
 
   async listImages(): Promise<readonly ObservedImage[]> {

@@ -67,9 +67,7 @@ scenario("a sync rebuilds an image that was deleted from the node", async (shop,
   await cluster.sleep(5000);
   const { docker } = cluster.node;
   expect(docker.removeImage(image)).toBe(true);
-  expect((await shop.run("source sync shop")).code).toBe(1);
-  await shop.run("source sync shop");
-  await cluster.sleep(30_000);
+  await shop.mustRun("source sync shop");
   expect([await shop.levelEnvByService(), builtImageNames(shop).length]).toEqual([{ web: "1" }, 2]);
   await shop.mustRun("source sync shop");
 });

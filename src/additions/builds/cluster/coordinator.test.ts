@@ -2,12 +2,15 @@
 
 import { beforeEach, expect, spyOn, test } from "bun:test";
 import { Client } from "../../../client/client.ts";
+import { replicaSetKind } from "../../../kinds/apps/replica_set.ts";
 import { configMapKind } from "../../../kinds/core/config_map.ts";
+import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import { type Node, nodeKind } from "../../../kinds/core/node.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import { secretKind } from "../../../kinds/core/secret.ts";
 import { mutableCopy } from "../../../kinds/kind.ts";
 import { type NetworkPolicySpec, networkPolicyKind } from "../../../kinds/networking/network_policy.ts";
+import { fieldOf } from "../../../lib/record.ts";
 import { VirtualClock } from "../../../sim/clock.ts";
 import { FakeApi } from "../../../sim/fake_api.ts";
 import { SeededRandom } from "../../../sim/random.ts";
@@ -16,11 +19,20 @@ import { keptImagesConfigMap, keptImagesKey } from "../../wherry_api/deploy/kept
 import { builtImageName } from "../image_name.ts";
 import { firewallRules } from "../node/builder_commands.ts";
 import { BuiltImages } from "../node/built_images.ts";
-import { type BuildJob, copyImage, type NodeBuildStatus, prepareBuild, removeImages, runBuild } from "../operations.ts";
+import {
+  type BuildJob,
+  checkImage,
+  copyImage,
+  type NodeBuildStatus,
+  prepareBuild,
+  removeCaches,
+  removeImages,
+  runBuild,
+} from "../operations.ts";
 import { type BuildOutcome, BuildSpec } from "../protocol.ts";
-import { coordinateBuild, removeOldImages } from "./coordinator.ts";
+import { coordinateBuild, findImage } from "./coordinator.ts";
 import { buildNodeLabel } from "./placement.ts";
-import { mayImageBePruned } from "./retention.ts";
+import { removeUnneeded } from "./retention.ts";
 
 let clock: VirtualClock;
 let client: Client;
@@ -28,12 +40,16 @@ let nodes: FakeNodes;
 /** The images on each node. */
 let images: Map<string, Set<string>>;
 let lastJob: BuildJob | undefined;
+let trash: unknown[];
+let keptCaches: readonly string[] | undefined;
 
-beforeEach(() => {
+beforeEach(async () => {
   clock = new VirtualClock();
   client = new Client(new FakeApi(clock, new SeededRandom(1)));
   nodes = new FakeNodes(clock);
   images = new Map();
+  [trash, keptCaches] = [[], undefined];
+  await client.create(namespaceKind, { metadata: { name: "shop" } });
 });
 
 const imageOf = (version: number) => builtImageName("shop", "web", String(version).padStart(32, "0"));
@@ -65,42 +81,60 @@ async function addNode(name: string, { labels = {}, spec = {}, run, ...status }:
     report({ type: "storing", image });
     stored.add(image);
     if (image >= imageOf(firstFailingVersion)) return { failure: { reason: "TimedOut", message: "" } };
-    return { built: { image, architecture: "amd64", sizeBytes: 1, ports: [], volumes: [] } };
+    const { inputs = job.spec.dockerfile, bases } = job.spec.args;
+    return { built: { image, architecture: "amd64", sizeBytes: 1, ports: [], volumes: [] }, inputs, bases };
+  });
+  handlers.handle(checkImage, async ({ image }) => ({ isPresent: stored.has(image) }));
+  handlers.handle(removeCaches, async ({ keptNamespaceUids }) => {
+    keptCaches = keptNamespaceUids;
+    return {};
   });
   handlers.handle(copyImage, async ({ image }) => stored.add(image) && {});
   const runtime = {
     imageStatus: async (image: string) => ({ id: idOf(image), tags: [image], sizeBytes: 1, user: "" }),
     removeImage: async (image: string) => stored.delete(image) || true,
     saveImage: () => Promise.reject(new Error("not used")),
-    loadImage: async () => {},
+    loadMissingLayers: async () => {},
   };
-  const builtImages = new BuiltImages(runtime, nodes.nodeRpc, async () => undefined);
+  const builtImages = new BuiltImages(runtime, nodes.nodeRpc, clock, async () => undefined);
   handlers.handle(removeImages, async (request) => ({
     inUse: await builtImages.remove(request.images, request.keptIds),
   }));
 }
 
-/**
- * Builds `imageOf(version)`. The version is passed to the fake node as the Dockerfile's text. Nodes whose names start
- * with "server" count as servers.
- */
-async function build(version = 1, { removesOldImages = true } = {}): Promise<BuildOutcome> {
-  const serverNames = () => [...images.keys()].filter((name) => name.startsWith("server"));
-  const options = {
-    client,
-    nodeRpc: nodes.nodeRpc,
-    nodeName: "server1",
-    networks: [],
-    clusterDns: "10.96.0.10",
-    serverNames,
-    apiAddresses: () => [],
-  };
-  const spec = BuildSpec.parse({ name: "web", dockerfile: String(version) });
+/** Nodes whose names start with "server" count as servers. */
+const options = () => ({
+  client,
+  clock,
+  signingKey: new Uint8Array(32),
+  nodeRpc: nodes.nodeRpc,
+  nodeName: "server1",
+  networks: [],
+  clusterDns: "10.96.0.10",
+  serverNames: () => [...images.keys()].filter((name) => name.startsWith("server")),
+  apiAddresses: () => [],
+});
+
+/** An object with the key `needed` stands for an app's record. */
+function cleanUp(): Promise<boolean> {
+  const neededImagesOf = (object: unknown) => fieldOf(object, "data", "needed")?.toString().split(" ");
+  const retention = { ...options(), neededImagesOf, trashedObjects: async () => trash };
+  return clock.complete(removeUnneeded(retention, "shop"), 600_000);
+}
+
+/** Builds `imageOf(version)`. The fake node reads the version from the Dockerfile, and its digests from `args`. */
+async function build(version = 1, { removesOldImages = true, args = {}, noCache = false } = {}): Promise<BuildOutcome> {
+  const spec = BuildSpec.parse({ name: "web", dockerfile: String(version), args, noCache });
   const job = { id: "1", user: "ann", namespace: "shop", namespaceUid: "1", spec };
   const run = { job, signal: new AbortController().signal, send() {} };
-  const outcome = await clock.complete(coordinateBuild(options, run), 600_000);
-  if (removesOldImages) await clock.complete(removeOldImages(options, { namespace: "shop", name: "web" }), 600_000);
+  const outcome = await clock.complete(coordinateBuild(options(), run), 600_000);
+  if (removesOldImages) await cleanUp();
   return outcome;
+}
+
+async function versionWithInputs(inputs: string, running: string[] = [], namespace = "shop") {
+  const found = await clock.complete(findImage(options(), namespace, { name: "web", inputs, running }), 60_000);
+  return found && Number(found.image.slice(-4));
 }
 
 const nodesThatBuilt = () =>
@@ -219,9 +253,7 @@ test("lists an old image in the built-images ConfigMap until every node has remo
   for (const version of [1, 2, 3, 4, 5, 6, 7]) await build(version);
   const record = await client.get(configMapKind, { namespace: "kube-system", name: "wherry-built-images-shop" });
   expect(record.data?.web?.split("\n")).toHaveLength(7);
-  const isPossiblyGone = (version: number) =>
-    mayImageBePruned(client, { namespace: "shop", name: "web", image: imageOf(version) });
-  expect([await isPossiblyGone(1), await isPossiblyGone(2)]).toEqual([true, false]);
+  expect([await versionWithInputs("1"), await versionWithInputs("2")]).toEqual([undefined, 2]);
 });
 
 test("a build does not wait for the search for unused images", async () => {
@@ -253,4 +285,89 @@ test("a build succeeds even if the store loses its leader during the build", asy
   };
   await addNode("server1", { run });
   expect(await build(1, { removesOldImages: false })).toEqual({ built });
+});
+
+const same = { inputs: "files", bases: "base" };
+
+test.each([
+  ["the same inputs and base images", { args: same }, 1],
+  ["other inputs", { args: { ...same, inputs: "edited" } }, 2],
+  ["a moved base image", { args: { ...same, bases: "moved" } }, 2],
+  ["an unidentified download", { args: { inputs: "files" } }, 2],
+  ["--no-cache", { args: same, noCache: true }, 2],
+])("a build that has lost its cache, with %s", async (_, second, version) => {
+  await addNode("server1");
+  await build(1, { args: same });
+  expect(await build(2, second)).toMatchObject({ built: { image: imageOf(version) } });
+  expect(versionsOn("server1")).toEqual(version === 1 ? [1] : [1, 2]);
+});
+
+test("an image that the nodes have lost is neither found nor used in place of a new one", async () => {
+  await addNode("server1");
+  await build(1, { args: same });
+  expect([await versionWithInputs("files"), await versionWithInputs("files", [], "bank")]).toEqual([1, undefined]);
+  images.get("server1")?.clear();
+  expect(await versionWithInputs("files")).toBeUndefined();
+  expect(await build(2, { args: same })).toMatchObject({ built: { image: imageOf(2) } });
+});
+
+test("after a build without the cache, older images are found only if they run", async () => {
+  await addNode("server1");
+  await build(1);
+  await build(2, { args: same });
+  await build(3, { args: same, noCache: true });
+  expect([await versionWithInputs("1"), await versionWithInputs("files")]).toEqual([undefined, 3]);
+  expect(await versionWithInputs("files", [imageOf(2)])).toBe(2);
+});
+
+test("builds on the node that has the cache", async () => {
+  await addNode("server1");
+  await build(1);
+  await addNode("server2", { freeMemoryBytes: 9e9 });
+  await build(2);
+  expect(nodesThatBuilt()).toEqual(["server1", "server1"]);
+});
+
+test("the tags that an earlier release has listed are still removed in their order", async () => {
+  await addNode("server1");
+  const listed = [1, 2, 3, 4, 5, 6].map(imageOf);
+  for (const image of listed) images.get("server1")?.add(image);
+  const data = { web: listed.map((image) => image.slice(-32)).join("\n") };
+  await client.create(configMapKind, {
+    metadata: { namespace: "kube-system", name: "wherry-built-images-shop" },
+    data,
+  });
+  await build(7);
+  expect(versionsOn("server1")).toEqual([2, 3, 4, 5, 6, 7]);
+});
+
+test("an old ReplicaSet keeps an image only if no release has used it", async () => {
+  await addNode("server1");
+  for (const version of [1, 2]) {
+    const labels = { "pod-template-hash": String(version) };
+    const ownerReferences = [{ apiVersion: "apps/v1", kind: "Deployment", name: "web", uid: "1" }];
+    const template = { metadata: { labels }, spec: { containers: [{ name: "web", image: imageOf(version) }] } };
+    await client.create(replicaSetKind, {
+      metadata: { namespace: "shop", name: `web-${version}`, labels, ownerReferences },
+      spec: { replicas: 0, selector: { matchLabels: labels }, template },
+    });
+  }
+  const metadata = { namespace: "shop", name: "record" };
+  await client.create(configMapKind, { metadata, data: { needed: imageOf(8), old: [2, 8].map(imageOf).join() } });
+  for (let version = 1; version <= 8; version++) await build(version);
+  expect(versionsOn("server1")).toEqual([1, 3, 4, 5, 6, 7, 8]);
+  await client.delete(configMapKind, metadata);
+  await cleanUp();
+  expect(versionsOn("server1")).toEqual([1, 3, 4, 5, 6, 7]);
+});
+
+test("a deleted namespace loses its cache at once, and its images when the trash no longer needs them", async () => {
+  client = new Client(new FakeApi(clock, new SeededRandom(1)));
+  await addNode("server1");
+  for (const version of [1, 2]) await build(version, { removesOldImages: false });
+  trash = [{ image: imageOf(2) }];
+  expect([await cleanUp(), versionsOn("server1"), keptCaches]).toEqual([false, [2], []]);
+  trash = [];
+  expect([await cleanUp(), versionsOn("server1")]).toEqual([true, []]);
+  expect((await client.listAll(configMapKind)).items).toEqual([]);
 });

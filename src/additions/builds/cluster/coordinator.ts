@@ -1,7 +1,9 @@
 /**
  * The server's part of a build: chooses a node, relays the build's events, and makes the image available to every node.
  */
+import { createHmac } from "node:crypto";
 import type { Client } from "../../../client/client.ts";
+import type { Clock } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
 import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import { type Node, nodeKind } from "../../../kinds/core/node.ts";
@@ -12,19 +14,39 @@ import { networkPolicyKind } from "../../../kinds/networking/network_policy.ts";
 import { callAll } from "../../rpc/call_all.ts";
 import type { NodeRpcClient } from "../../rpc/operation.ts";
 import { isBuildOf } from "../image_name.ts";
-import { type BuildJob, copyImage, prepareBuild, removeImages, runBuild } from "../operations.ts";
-import { type BuildEvent, BuildFailed, type BuildOutcome, type BuiltImage, buildFailedError } from "../protocol.ts";
+import { type BuildJob, checkImage, copyImage, type NodeBuild, prepareBuild, runBuild } from "../operations.ts";
+import {
+  type BuildEvent,
+  BuildFailed,
+  type BuildOutcome,
+  type BuiltImage,
+  buildFailedError,
+  type ImageQuery,
+} from "../protocol.ts";
 import { deniedAddresses } from "./denied_addresses.ts";
 import { egressPolicyOf } from "./egress.ts";
+import {
+  builtImageOf,
+  type FinishedBuild,
+  findByInputs,
+  findEquivalent,
+  type ImageList,
+  readImageList,
+  updateImageList,
+  withBuild,
+  withUnusedImage,
+} from "./image_list.ts";
 import { architectureOf, type Candidate, chooseNode, isReady } from "./placement.ts";
 import { readRegistryLogins } from "./registry_logins.ts";
-import { type ImageRepository, pruneImages, recordFailedBuildImage, recordImage } from "./retention.ts";
 
 export interface CoordinatorOptions {
   /** A client with the server's own permissions. */
   readonly client: Client;
   readonly nodeRpc: NodeRpcClient;
   readonly nodeName: string;
+  readonly clock: Clock;
+  /** Signs the digests of inputs. */
+  readonly signingKey: Uint8Array;
   /** The pod and Service CIDRs. */
   readonly networks: readonly string[];
   readonly clusterDns: string;
@@ -34,40 +56,102 @@ export interface CoordinatorOptions {
 }
 
 export interface BuildRun {
-  readonly job: Omit<BuildJob, "deniedAddresses" | "egress" | "registryLogins">;
+  readonly job: Omit<BuildJob, "deniedAddresses" | "egress" | "registryLogins" | "oldestBuildAtMs">;
   readonly signal: AbortSignal;
   send(event: BuildEvent): void;
 }
 
 const prepareTimeoutMs = 5000;
 const copyTimeoutMs = 30 * 60_000;
-const removeTimeoutMs = 30_000;
 
 /** Runs the build. Never throws: a failure is returned in the outcome. */
 export async function coordinateBuild(options: CoordinatorOptions, run: BuildRun): Promise<BuildOutcome> {
+  const { client } = options;
   const { namespace, spec } = run.job;
+  const { name, noCache = false } = spec;
+  const startedAtMs = options.clock.now();
   let storedImage = "";
   try {
-    const { items: nodes } = await options.client.listAll(nodeKind);
+    const [{ items: nodes }, list] = await Promise.all([client.listAll(nodeKind), readImageList(client, namespace)]);
     const ownNode = nodes.find(({ metadata }) => metadata.name === options.nodeName);
-    const node = chooseNode(await prepareNodes(options, run, nodes), ownNode && architectureOf(ownNode));
-    const built = await buildOnNode(options, run, node.metadata.name, nodes, (image) => {
+    const lastNode = list.findLast((one) => one.name === name)?.node;
+    const node = chooseNode(await prepareNodes(options, run, nodes), ownNode && architectureOf(ownNode), lastNode);
+    const nodeBuild = await buildOnNode(options, run, node.metadata.name, nodes, list, (image) => {
       storedImage = image;
     });
-    await copyToServers(options, run, built.image, node, nodes);
-    await recordImage(options.client, { namespace, name: spec.name, image: built.image }).catch((error: unknown) =>
-      run.send({ type: "warning", message: `cannot record the image for later removal: ${describeError(error)}` }),
+    const inputs = nodeBuild.inputs && signed(options, namespace, nodeBuild.inputs);
+    const build = {
+      name,
+      noCache,
+      built: nodeBuild.built,
+      inputs,
+      bases: nodeBuild.bases,
+      node: node.metadata.name,
+      startedAtMs,
+    };
+    const earlier = await findEarlierImage(options, run, build, nodes);
+    if (earlier === undefined) await copyToServers(options, run, nodeBuild, node, nodes);
+    const built = earlier ?? nodeBuild.built;
+    await updateImageList(client, namespace, (current) => withBuild(current, build, built)).catch((error: unknown) =>
+      run.send({ type: "warning", message: `cannot record the image for reuse and removal: ${describeError(error)}` }),
     );
     return { built };
   } catch (error) {
-    if (isBuildOf(storedImage, namespace, spec.name))
-      // Ignore an error here, because the build's own failure is the one to report.
-      await recordFailedBuildImage(options.client, { namespace, name: spec.name, image: storedImage }).catch(
-        () => undefined,
-      );
+    // Even an empty list is written, so that the cache is deleted with the namespace. An error is ignored, because the
+    // build's own failure is the one to report.
+    await updateImageList(client, namespace, (current) =>
+      isBuildOf(storedImage, namespace, name) ? withUnusedImage(current, name, storedImage) : current,
+    ).catch(() => undefined);
     const buildError = error instanceof BuildFailed ? error : buildFailedError("BuilderFailed", describeError(error));
     return { failure: buildError.failure };
   }
+}
+
+/** Returns the image that was built from these inputs, if the nodes still have it. */
+export async function findImage(options: CoordinatorOptions, namespace: string, { name, inputs, running }: ImageQuery) {
+  const list = await readImageList(options.client, namespace);
+  const built = builtImageOf(findByInputs(list, name, signed(options, namespace, inputs), running));
+  if (built === undefined) return undefined;
+  return (await isAvailable(options, built, (await options.client.listAll(nodeKind)).items)) ? built : undefined;
+}
+
+const signed = ({ signingKey }: CoordinatorOptions, namespace: string, inputs: string) =>
+  createHmac("sha256", signingKey).update(`inputs of ${namespace}: ${inputs}`).digest("hex").slice(0, 32);
+
+/**
+ * Without its cache, a build produces another image from the same inputs, which would restart the service. Returns the
+ * earlier image in that case.
+ */
+async function findEarlierImage(
+  options: CoordinatorOptions,
+  { job, send }: BuildRun,
+  build: FinishedBuild,
+  nodes: readonly Observed<Node>[],
+): Promise<BuiltImage | undefined> {
+  const list = await readImageList(options.client, job.namespace).catch(() => []);
+  const earlier = builtImageOf(findEquivalent(list, build));
+  if (earlier === undefined || earlier.image === build.built.image) return undefined;
+  if (!(await isAvailable(options, earlier, nodes))) return undefined;
+  send({ type: "log", text: "The files and base images are unchanged, so the earlier image is used\n" });
+  return earlier;
+}
+
+/** Whether a node from which others can fetch the image has it. If none of them responds, the list is believed. */
+async function isAvailable(
+  { nodeRpc, serverNames }: CoordinatorOptions,
+  { image, architecture }: BuiltImage,
+  nodes: readonly Observed<Node>[],
+): Promise<boolean> {
+  const servers = nodes.filter(
+    (node) => serverNames().includes(node.metadata.name) && architectureOf(node) === architecture,
+  );
+  const names = namesOf(servers.length > 0 ? servers : nodes);
+  let hasResponse = false;
+  for await (const response of callAll(nodeRpc, names, checkImage, { image }, { timeoutMs: prepareTimeoutMs })) {
+    if (response.ok && response.result.isPresent) return true;
+    hasResponse ||= response.ok;
+  }
+  return !hasResponse;
 }
 
 const namesOf = (nodes: readonly Observed<Node>[]) => nodes.map(({ metadata }) => metadata.name);
@@ -99,8 +183,9 @@ async function buildOnNode(
   { job, signal, send }: BuildRun,
   node: string,
   nodes: readonly Observed<Node>[],
+  list: ImageList,
   onStoring: (image: string) => void,
-): Promise<BuiltImage> {
+): Promise<NodeBuild> {
   const { items: services } = await client.listAll(serviceKind);
   const denied = deniedAddresses({ networks, apiAddresses: apiAddresses(), nodes, services });
   const { items: policies } = await client.listAll(networkPolicyKind, { namespace: job.namespace });
@@ -108,11 +193,12 @@ async function buildOnNode(
   const namespaceLabels = new Map(namespaces.map(({ metadata }) => [metadata.name, metadata.labels ?? {}]));
   const egress = egressPolicyOf(policies, clusterDns, namespaceLabels);
   const registryLogins = await readRegistryLogins(client, job.namespace, job.spec);
+  const oldestBuildAtMs = list.length === 0 ? undefined : Math.min(...list.map(({ builtAtMs = 0 }) => builtAtMs));
   const outcome = await nodeRpc
     .call(
       node,
       runBuild,
-      { ...job, deniedAddresses: denied, egress, registryLogins },
+      { ...job, deniedAddresses: denied, egress, registryLogins, oldestBuildAtMs },
       {
         signal,
         onProgress(progress) {
@@ -128,7 +214,7 @@ async function buildOnNode(
       throw buildFailedError("NodeLost", message);
     });
   if ("failure" in outcome) throw new BuildFailed(outcome.failure);
-  if (isBuildOf(outcome.built.image, job.namespace, job.spec.name)) return outcome.built;
+  if (isBuildOf(outcome.built.image, job.namespace, job.spec.name)) return outcome;
   throw buildFailedError("BuilderFailed", `the node ${node} returned an invalid image name`);
 }
 
@@ -136,7 +222,7 @@ async function buildOnNode(
 async function copyToServers(
   { nodeRpc, serverNames }: CoordinatorOptions,
   { signal, send }: BuildRun,
-  image: string,
+  { built: { image }, layers }: NodeBuild,
   source: Observed<Node>,
   nodes: readonly Observed<Node>[],
 ): Promise<void> {
@@ -150,7 +236,7 @@ async function copyToServers(
     nodeRpc,
     targets,
     copyImage,
-    { image, from: sourceName },
+    { image, from: sourceName, layers },
     { timeoutMs: copyTimeoutMs, signal },
   )) {
     if (response.ok) isOnServer = true;
@@ -170,33 +256,4 @@ async function copyToServers(
     type: "warning",
     message: `only ${sourceName} can run the image, because no server runs pods of its architecture`,
   });
-}
-
-/**
- * Removes the old, unused images of one repository. Do not make a client wait for this, because it may list all
- * workloads.
- */
-export async function removeOldImages(
-  { client, nodeRpc }: CoordinatorOptions,
-  repository: ImageRepository,
-): Promise<void> {
-  /**
-   * Removes the images from the nodes, except images whose ID is in `keptIds`. Returns the images that are now gone
-   * from every node.
-   */
-  const remove = async (images: readonly string[], keptIds: readonly string[]) => {
-    const { items: nodes } = await client.listAll(nodeKind);
-    const calls = callAll(
-      nodeRpc,
-      namesOf(nodes.filter(isReady)),
-      removeImages,
-      { images, keptIds },
-      { timeoutMs: removeTimeoutMs },
-    );
-    const results = (await Array.fromAsync(calls)).flatMap((response) => (response.ok ? [response.result] : []));
-    // If a node did not respond, report no image as removed, so that the removal is retried after the next build.
-    if (results.length < nodes.length) return [];
-    return images.filter((name) => !results.some(({ inUse }) => inUse.includes(name)));
-  };
-  await pruneImages({ client, remove }, repository);
 }

@@ -40,10 +40,15 @@ function problemOf({ node, status }: Candidate): string | undefined {
 const lacksResources = ({ status }: Candidate) => status.builds === 0 && status.freeMemoryBytes < minMemoryBytes;
 
 /**
- * Prefers nodes with the given `architecture`, then enough resources to start a build, then the shortest build queue,
- * then the most free memory. Throws BuildFailed with each node's problem if no node can build.
+ * Prefers nodes with the given `architecture`, then enough resources to start a build, then `lastNode`, which has the
+ * cache, then the shortest build queue, then the most free memory.
+ * Throws BuildFailed with each node's problem if no node can build.
  */
-export function chooseNode(candidates: readonly Candidate[], architecture: string | undefined): Observed<Node> {
+export function chooseNode(
+  candidates: readonly Candidate[],
+  architecture: string | undefined,
+  lastNode?: string,
+): Observed<Node> {
   const buildNodes = candidates.filter(({ node }) => isBuildNode(node));
   const eligible = buildNodes.length > 0 ? buildNodes : candidates;
   const architecturePenalty = ({ node }: Candidate) => Number(architectureOf(node) !== architecture);
@@ -53,6 +58,7 @@ export function chooseNode(candidates: readonly Candidate[], architecture: strin
       (a, b) =>
         architecturePenalty(a) - architecturePenalty(b) ||
         Number(lacksResources(a)) - Number(lacksResources(b)) ||
+        Number(b.node.metadata.name === lastNode) - Number(a.node.metadata.name === lastNode) ||
         a.status.builds - b.status.builds ||
         b.status.freeMemoryBytes - a.status.freeMemoryBytes,
     );

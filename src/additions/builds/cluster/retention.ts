@@ -1,9 +1,5 @@
-/**
- * Tracks each namespace's built images in a ConfigMap (the "record"), and removes old images that nothing refers to.
- */
-
+/** Removes the built images that nothing needs any more, and the caches of deleted namespaces. */
 import type { Client } from "../../../client/client.ts";
-import { retryOnConflict } from "../../../client/retry_on_conflict.ts";
 import { controllerRevisionKind } from "../../../kinds/apps/controller_revision.ts";
 import { daemonSetKind } from "../../../kinds/apps/daemon_set.ts";
 import { deploymentKind } from "../../../kinds/apps/deployment.ts";
@@ -12,147 +8,138 @@ import { statefulSetKind } from "../../../kinds/apps/stateful_set.ts";
 import { cronJobKind } from "../../../kinds/batch/cron_job.ts";
 import { jobKind } from "../../../kinds/batch/job.ts";
 import { configMapKind } from "../../../kinds/core/config_map.ts";
+import { namespaceKind } from "../../../kinds/core/namespace.ts";
+import { nodeKind } from "../../../kinds/core/node.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import { replicationControllerKind } from "../../../kinds/core/replication_controller.ts";
 import { secretKind } from "../../../kinds/core/secret.ts";
-import { mutableCopy } from "../../../kinds/kind.ts";
-import { isNotFound } from "../../../kinds/meta/status_error.ts";
-import { keptImagesConfigMap, keptImagesKey } from "../../wherry_api/deploy/kept_images.ts";
-import { builtImageName, builtImagesIn } from "../image_name.ts";
+import { fieldOf } from "../../../lib/record.ts";
+import { callAll } from "../../rpc/call_all.ts";
+import type { NodeRpcClient } from "../../rpc/operation.ts";
+import { keptImagesConfigMap } from "../../wherry_api/deploy/kept_images.ts";
+import { builtImagesIn } from "../image_name.ts";
+import { removeCaches, removeImages } from "../operations.ts";
+import { deleteImageList, type ImageList, readImageList, updateImageList } from "./image_list.ts";
+import { isReady } from "./placement.ts";
 
-/** How many of the newest images are kept for each repository, even if nothing refers to them. */
+/** How many of the newest images of each name are kept without a reference, if no release has used them. */
 const keptImageCount = 6;
+const removeTimeoutMs = 30_000;
 
 export interface RetentionOptions {
   readonly client: Client;
+  readonly nodeRpc: NodeRpcClient;
   /**
-   * Removes the images from the nodes, except those with one of `keptIds`. Returns the images that are now gone from
-   * every node.
+   * If the object records an app's releases or builds, returns the images and IDs in it that are still needed. The
+   * other images that it mentions belong to old releases.
    */
-  remove(images: readonly string[], keptIds: readonly string[]): Promise<readonly string[]>;
-}
-
-export interface ImageRepository {
-  readonly namespace: string;
-  readonly name: string;
-}
-
-export interface RecordedBuild extends ImageRepository {
-  readonly image: string;
-}
-
-/** Records the image of a successful build as the newest image in its repository. */
-export async function recordImage(client: Client, build: RecordedBuild): Promise<void> {
-  await updateRecord(client, build, (images) => [...images.filter((image) => image !== build.image), build.image]);
-}
-
-const oldImagesOf = (recorded: readonly string[]) => recorded.slice(0, -keptImageCount);
-
-/** Removes the repository's old, unused images. */
-export async function pruneImages({ client, remove }: RetentionOptions, repository: ImageRepository): Promise<void> {
-  const old = oldImagesOf((await readRecord(client, repository)).images);
-  const { unused, referencedIds } = await findUnused(client, repository.namespace, old);
-  if (unused.length === 0) return;
-  // Read the record again, because a concurrent build may have reproduced an old image and made it the newest.
-  const stillOld = oldImagesOf((await readRecord(client, repository)).images).filter((image) => unused.includes(image));
-  const removed = await remove(stillOld, referencedIds);
-  if (removed.length > 0)
-    await updateRecord(client, repository, (images) => [
-      ...oldImagesOf(images).filter((image) => !removed.includes(image)),
-      ...images.slice(-keptImageCount),
-    ]);
+  neededImagesOf(object: unknown): readonly string[] | undefined;
+  /** The namespace's objects that are in the trash. */
+  trashedObjects(namespace: string): Promise<readonly unknown[]>;
 }
 
 /**
- * Records the image of a failed build as the oldest image, so that it never pushes a successful build out of the newest
- * `keptImageCount`.
+ * Removes what the namespace no longer needs. Returns false if that should be repeated later, because a node has kept
+ * an image or did not respond, or because the trash still needs a deleted namespace's images.
  */
-export async function recordFailedBuildImage(client: Client, build: RecordedBuild): Promise<void> {
-  await updateRecord(client, build, (images) =>
-    images.includes(build.image) ? [...images] : [build.image, ...images],
+export async function removeUnneeded(options: RetentionOptions, namespace: string): Promise<boolean> {
+  const { client, nodeRpc } = options;
+  const list = await readImageList(client, namespace);
+  const { items: namespaces } = await client.listAll(namespaceKind);
+  const isNamespaceDeleted = !namespaces.some(({ metadata }) => metadata.name === namespace);
+  const { released, unneeded, keptIds } = await findUnneeded(options, namespace, list, isNamespaceDeleted);
+  // A concurrent build may have reproduced an image, and made it the newest.
+  const isUnchanged = (one: ImageList[number]) =>
+    list.some(({ image, builtAtMs }) => image === one.image && builtAtMs === one.builtAtMs);
+  const images = (await readImageList(client, namespace))
+    .filter((one) => unneeded.has(one.image) && isUnchanged(one))
+    .map(({ image }) => image);
+  const { items: nodes } = await client.listAll(nodeKind);
+  const readyNodes = nodes.filter(isReady).map(({ metadata }) => metadata.name);
+  const limits = { timeoutMs: removeTimeoutMs };
+  const request = { images, keptIds, isNamespaceDeleted };
+  const responses = await Array.fromAsync(
+    callAll(nodeRpc, images.length > 0 ? readyNodes : [], removeImages, request, limits),
   );
+  // An image stays in the list until every node has removed it.
+  const removed = images.filter(
+    (image) => responses.filter((one) => one.ok && !one.result.inUse.includes(image)).length === nodes.length,
+  );
+  if (list.length > 0)
+    await updateImageList(client, namespace, (current) =>
+      current
+        .filter((one) => !(removed.includes(one.image) && isUnchanged(one)))
+        .map((one) => (released.has(one.image) && isUnchanged(one) ? { ...one, needsReference: true } : one)),
+    );
+  if (!isNamespaceDeleted) return removed.length === images.length;
+  const keptNamespaceUids = namespaces.map(({ metadata }) => metadata.uid);
+  const cleaned = await Array.fromAsync(callAll(nodeRpc, readyNodes, removeCaches, { keptNamespaceUids }, limits));
+  if (removed.length < list.length || cleaned.filter(({ ok }) => ok).length < nodes.length) return false;
+  if ((await readImageList(client, namespace)).length === 0) await deleteImageList(client, namespace);
+  return true;
 }
 
 /**
- * Whether a previously built image may already be gone. True if the record no longer lists the image. Also true if the
- * image is listed but is old and unused, because some nodes may already have removed it.
+ * An image is needed if a recent release, a workload, any ConfigMap, or the namespace's Secrets or trash mention it. If
+ * no release has used it, the newest images and the revisions of workloads count too, for `kubectl rollout undo`.
  */
-export async function mayImageBePruned(client: Client, build: RecordedBuild): Promise<boolean> {
-  const { images } = await readRecord(client, build);
-  if (!oldImagesOf(images).includes(build.image)) return !images.includes(build.image);
-  return (await findUnused(client, build.namespace, [build.image])).unused.length > 0;
-}
-
-const findConfigMap = (client: Client, metadata: { readonly namespace: string; readonly name: string }) =>
-  client.get(configMapKind, metadata).catch((error: unknown) => {
-    if (!isNotFound(error)) throw error;
-  });
-
-/**
- * Reads the repository's recorded images, oldest first. The record is a ConfigMap in
- * kube-system, so that the namespace's users cannot influence which images are removed. It stores only the tags.
- */
-async function readRecord(client: Client, { namespace, name }: ImageRepository) {
-  const metadata = { namespace: "kube-system", name: `wherry-built-images-${namespace}` };
-  const record = await findConfigMap(client, metadata);
-  const tags = new Map(Object.entries(record?.data ?? {})).get(name)?.match(/\S+/g) ?? [];
-  return { metadata, record, images: tags.map((tag) => builtImageName(namespace, name, tag)) };
-}
-
-async function updateRecord(
-  client: Client,
-  repository: ImageRepository,
-  change: (images: readonly string[]) => string[],
-): Promise<void> {
-  return retryOnConflict(async () => {
-    const { metadata, record, images } = await readRecord(client, repository);
-    const tags = change(images).map((image) => image.split(":")[1]);
-    const data = { ...record?.data, [repository.name]: tags.join("\n") };
-    if (record) await client.update(configMapKind, { ...mutableCopy(record), data });
-    else await client.create(configMapKind, { metadata, data });
-  });
-}
-
-interface ImageUsage {
-  readonly unused: readonly string[];
-  /**
-   * The image IDs and digests that objects refer to. A rollback may refer to an image by ID instead of by name, and
-   * only a node can tell which image an ID belongs to.
-   */
-  readonly referencedIds: readonly string[];
-}
-
-/**
- * Finds out which of `images` are unused. An image is in use if it appears in any workload or ConfigMap, or in a Secret
- * in `namespace`.
- */
-async function findUnused(client: Client, namespace: string, images: readonly string[]): Promise<ImageUsage> {
-  const [unused, ids] = [new Set(images), new Set<string>()];
-  const scan = (text: string) => {
-    for (const name of builtImagesIn(text)) unused.delete(name);
+async function findUnneeded(
+  { client, neededImagesOf, trashedObjects }: RetentionOptions,
+  namespace: string,
+  list: ImageList,
+  isNamespaceDeleted: boolean,
+) {
+  const unneeded = new Set(list.map(({ image }) => image));
+  const released = new Set(list.filter((one) => one.needsReference).map(({ image }) => image));
+  // A rollback may refer to an image by its ID, and only a node can tell which image an ID belongs to.
+  const ids = new Set<string>();
+  const scanText = (text: string, isOldRevision = false) => {
+    for (const image of builtImagesIn(text)) if (!(isOldRevision && released.has(image))) unneeded.delete(image);
     for (const [, id = ""] of text.matchAll(/"image":"(?:[^"@]*@)?(sha256:[0-9a-f]{64})"/g)) ids.add(id);
   };
+  const scan = (object: unknown) => {
+    const text = JSON.stringify(object);
+    const needed = neededImagesOf(object);
+    if (fieldOf(object, "metadata", "name") === keptImagesConfigMap.name)
+      for (const id of text.match(/sha256:[0-9a-f]{64}/g) ?? []) ids.add(id);
+    if (needed === undefined) return scanText(text, isRevision(object));
+    for (const image of builtImagesIn(text)) released.add(image);
+    scanText(JSON.stringify(needed.map((image) => ({ image }))));
+  };
+  const scanAll = async (objects: () => Promise<readonly unknown[]>) => {
+    if (unneeded.size > 0) for (const object of await objects()) scan(object);
+  };
+  await scanAll(async () => (await client.listAll(configMapKind, { namespace })).items);
+  for (const images of isNamespaceDeleted ? [] : Map.groupBy(list, ({ name }) => name).values())
+    for (const { image } of images.slice(-keptImageCount)) if (!released.has(image)) unneeded.delete(image);
+  // The trash is read before and after the live objects, so that an object is seen even if it moves either way.
   const lists = [
-    // Scan all ConfigMaps, because they hold the apps' release histories. `keptImagesConfigMap` also lists the images
-    // of those releases, but it may be incomplete: it is updated with a delay and has a size limit.
-    () => client.listAll(configMapKind),
-    () => client.listAll(deploymentKind),
-    () => client.listAll(replicaSetKind),
-    () => client.listAll(replicationControllerKind),
-    () => client.listAll(statefulSetKind),
-    () => client.listAll(daemonSetKind),
-    () => client.listAll(controllerRevisionKind),
-    () => client.listAll(cronJobKind),
-    () => client.listAll(jobKind),
-    () => client.listAll(podKind),
+    () => trashedObjects(namespace),
+    ...[
+      () => client.listAll(configMapKind),
+      () => client.listAll(deploymentKind),
+      () => client.listAll(replicaSetKind),
+      () => client.listAll(replicationControllerKind),
+      () => client.listAll(statefulSetKind),
+      () => client.listAll(daemonSetKind),
+      () => client.listAll(controllerRevisionKind),
+      () => client.listAll(cronJobKind),
+      () => client.listAll(jobKind),
+      () => client.listAll(podKind),
+    ].map((listAll) => async () => (await listAll()).items),
+    async () =>
+      (await client.listAll(secretKind, { namespace })).items.flatMap(({ data = {} }) =>
+        Object.values(data).map((value) => builtImagesIn(Buffer.from(value, "base64").toString())),
+      ),
+    () => trashedObjects(namespace),
   ];
-  for (const list of lists) {
-    if (unused.size === 0) return { unused: [], referencedIds: [] };
-    for (const object of (await list()).items) scan(JSON.stringify(object));
-  }
-  const kept = await findConfigMap(client, keptImagesConfigMap);
-  for (const id of kept?.data?.[keptImagesKey]?.match(/sha256:[0-9a-f]{64}/g) ?? []) ids.add(id);
-  for (const { data = {} } of (await client.listAll(secretKind, { namespace })).items)
-    for (const value of Object.values(data)) scan(Buffer.from(value, "base64").toString());
-  return { unused: [...unused], referencedIds: [...ids] };
+  for (const objects of lists) await scanAll(objects);
+  return { released, unneeded, keptIds: [...ids] };
 }
+
+/** Whether the object is a ControllerRevision, or a ReplicaSet that a Deployment has scaled down. */
+const isRevision = (object: unknown) =>
+  fieldOf(object, "revision") !== undefined ||
+  (fieldOf(object, "spec", "replicas") === 0 &&
+    fieldOf(object, "metadata", "ownerReferences") !== undefined &&
+    fieldOf(object, "metadata", "labels", "pod-template-hash") !== undefined);

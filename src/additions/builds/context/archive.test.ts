@@ -1,8 +1,9 @@
 import { expect, test } from "bun:test";
 import type { LocalEntry } from "../../../env/local_files.ts";
 import { readTar, type TarHeader, tarEnd, tarHeader } from "../../../lib/tar.ts";
-import { maxContextBytes } from "../protocol.ts";
+import { BuildSpec, maxContextBytes } from "../protocol.ts";
 import { checkedArchive } from "./checked_archive.ts";
+import { InputsDigest } from "./inputs_digest.ts";
 import { packContext } from "./pack.ts";
 
 async function* streamOf(...chunks: Uint8Array[]): AsyncGenerator<Uint8Array> {
@@ -37,9 +38,52 @@ test("rejects an oversized context before reading it, and names its largest dire
   expect((await pack([directory("videos"), large], "videos")).fileCount).toBe(0);
 });
 
-test("fails if a file's size changes after it was listed", async () => {
-  const packed = await pack([{ ...entry("file", "log", "longer"), size: 2 }]);
-  await expect(Array.fromAsync(packed.archive())).rejects.toThrow("the file log changed");
+const megabytes = 2 ** 20;
+const packChanged = (listedBytes: number, bytes: number) => {
+  const chunks = Array.from({ length: bytes / megabytes }, () => new Uint8Array(megabytes));
+  return pack([
+    { ...entry("file", "log"), size: listedBytes, read: () => streamOf(...chunks) },
+    entry("file", "z", "z"),
+  ]);
+};
+
+test.each([
+  [1, 2, 2],
+  [2, 1, 1],
+  [9, 0, 0],
+  [6.5, 9, 6.5],
+  [1, 9, 5],
+])("a file that had %d MiB when it was listed, and now has %d, is sent with %d", async (listed, now, sent) => {
+  const archive = checkedArchive((await packChanged(listed * megabytes, now * megabytes)).archive(), ["context"]);
+  expect(await Array.fromAsync(readTar(archive), ({ size }) => size)).toEqual([0, sent * megabytes, 1]);
+});
+
+test("fails if a large file shrinks during the upload", async () => {
+  const packed = await packChanged(9 * megabytes, 6 * megabytes);
+  await expect(Array.fromAsync(packed.archive())).rejects.toThrow("the file log shrank");
+});
+
+test("leaves out the work directory of a restore, whatever .dockerignore says", async () => {
+  const paths = [".wherry-restore", "a/.wherry-restore"];
+  const files = paths.flatMap((path) => [directory(path), entry("file", `${path}/database`)]);
+  expect((await pack([directory("a"), ...files, entry("file", "a/code")], "!**")).fileCount).toBe(1);
+});
+
+test("a node and a client compute the same digest, which depends on everything but order and times", async () => {
+  const spec = BuildSpec.parse({ name: "web", dockerfile: "FROM scratch" });
+  const [a, b] = [entry("file", "a", "text\n"), { ...entry("symlink", "b"), target: "a" }];
+  const inputs = new InputsDigest();
+  await Array.fromAsync(checkedArchive((await pack([a, b])).archive(), ["context"], inputs));
+  const isSame = async (entries: LocalEntry[], changes = {}) =>
+    (await (await pack(entries)).inputsDigest({ ...spec, ...changes })) === inputs.of(spec);
+  const inGit = { ...a, blobId: "8e27be7d6154a1f68ea9160ef0e18691d20560dc", read: () => streamOf(), modifiedAt: 5 };
+  expect(await isSame([b, inGit], { noCache: true, pull: true, key: "other" })).toBe(true);
+  for (const changed of [entry("file", "a", "edit\n"), { ...a, mode: 0o755 }, { ...a, path: "c" }])
+    expect(await isSame([changed, b])).toBe(false);
+  expect(await isSame([a, { ...b, target: "c" }])).toBe(false);
+  const contexts = [{ name: "base", image: "busybox" }];
+  const fields = { dockerfile: "", args: { A: "" }, target: "a", labels: { a: "" }, secrets: { a: "" }, contexts };
+  for (const [name, value] of Object.entries(fields)) expect(await isSame([a, b], { [name]: value })).toBe(false);
 });
 
 const link = { ...entry("symlink", "context/link"), target: "../elsewhere" };

@@ -6,6 +6,7 @@ import { posix } from "node:path";
 import { describeError } from "../../../env/log.ts";
 import { readTar, type StreamedTarEntry, tarEnd, tarHeader, tarPadding } from "../../../lib/tar.ts";
 import { BuildFailed, buildFailedError, maxContextBytes, maxContextEntries } from "../protocol.ts";
+import { blobHash, type InputsDigest } from "./inputs_digest.ts";
 import { contextTooLargeError, tooManyEntriesError } from "./pack.ts";
 
 const maxPathLength = 4000;
@@ -24,6 +25,7 @@ const maxModifiedAt = 8 ** 11 - 1;
 export async function* checkedArchive(
   archive: AsyncIterable<Uint8Array>,
   roots: readonly string[],
+  inputs?: InputsDigest,
 ): AsyncGenerator<Uint8Array> {
   const typesByPath = new Map<string, StreamedTarEntry["type"]>();
   let totalBytes = 0;
@@ -45,8 +47,14 @@ export async function* checkedArchive(
       if (totalBytes > maxContextBytes) throw contextTooLargeError();
       if (typesByPath.size > maxContextEntries || totalPathLength > maxTotalPathLength) throw tooManyEntriesError();
       const time = modifiedAt > 0 ? Math.min(modifiedAt, maxModifiedAt) : 0;
-      yield tarHeader({ path, type, size, target, mode: entry.mode & 0o7777, modifiedAt: time });
-      if (type === "file") yield* entry.content;
+      const header = { path, type, size, target, mode: entry.mode & 0o7777, modifiedAt: time };
+      yield tarHeader(header);
+      const hash = blobHash(size);
+      for await (const chunk of type === "file" ? entry.content : []) {
+        hash.update(chunk);
+        yield chunk;
+      }
+      inputs?.add(header, hash.digest("hex"));
       yield tarPadding(size);
     }
   } catch (error) {

@@ -3,8 +3,15 @@ import { posix } from "node:path";
 import type { LocalEntry } from "../../../env/local_files.ts";
 import { formatBytes } from "../../../lib/byte_size.ts";
 import { tarEnd, tarHeader, tarPadding } from "../../../lib/tar.ts";
-import { buildFailedError, contextDirectory, maxContextBytes, maxContextEntries } from "../protocol.ts";
+import { restoreDirectoryName } from "../../wherry_api/storage/host_paths.ts";
+import { type BuildSpec, buildFailedError, contextDirectory, maxContextBytes, maxContextEntries } from "../protocol.ts";
 import { IgnoreRules } from "./dockerignore.ts";
+import { blobHash, InputsDigest } from "./inputs_digest.ts";
+
+export interface ContextEntry extends LocalEntry {
+  /** Git's hash of a file's content, if it is known. */
+  readonly blobId?: string;
+}
 
 export interface ContextFiles {
   /** The position of an additional context in the build's `contexts`. Absent for the main context. */
@@ -21,10 +28,10 @@ export interface ContextFiles {
 export interface PackedContext {
   readonly sizeBytes: number;
   readonly fileCount: number;
-  /**
-   * Reads the files and streams the tar archive. Throws BuildFailed if a file's size has changed since it was listed.
-   */
+  /** Reads the files and streams the tar archive. Throws BuildFailed if a large file has shrunk since it was listed. */
   archive(): AsyncIterable<Uint8Array>;
+  /** Returns the digest that a node computes for this build. Reads the files that have no `blobId`. */
+  inputsDigest(spec: BuildSpec): Promise<string>;
 }
 
 /**
@@ -46,6 +53,7 @@ export async function packContext(contexts: readonly ContextFiles[]): Promise<Pa
     sizeBytes,
     fileCount: entries.filter(({ type }) => type !== "directory").length,
     archive: () => archiveOf(entries),
+    inputsDigest: (spec) => inputsDigestOf(entries, spec),
   };
 }
 
@@ -71,12 +79,16 @@ function describeLargestTopLevelEntry(entries: readonly LocalEntry[]): string {
 
 /**
  * Yields the entries that .dockerignore does not exclude. An excluded directory is still yielded if something below it
- * is included.
+ * is included. The work directory of a restore is always left out, because it holds the app's replaced data.
  */
 export async function* includedEntries({ dockerignoreText, walk }: ContextFiles): AsyncGenerator<LocalEntry> {
   const rules = new IgnoreRules(dockerignoreText);
   const excludedDirectories = new Map<string, LocalEntry>();
-  for await (const entry of walk((path) => path === "" || !rules.excludes(path) || rules.mayIncludeBelow(path))) {
+  const isRestoreData = (path: string) => `/${path}/`.includes(`/${restoreDirectoryName}/`);
+  const shouldEnter = (path: string) =>
+    path === "" || (!isRestoreData(path) && (!rules.excludes(path) || rules.mayIncludeBelow(path)));
+  for await (const entry of walk(shouldEnter)) {
+    if (isRestoreData(entry.path)) continue;
     if (entry.path !== "" && rules.excludes(entry.path)) {
       if (entry.type === "directory") excludedDirectories.set(entry.path, entry);
       continue;
@@ -89,21 +101,50 @@ export async function* includedEntries({ dockerignoreText, walk }: ContextFiles)
   }
 }
 
-async function* archiveOf(entries: readonly LocalEntry[]): AsyncGenerator<Uint8Array> {
+async function inputsDigestOf(entries: readonly ContextEntry[], spec: BuildSpec): Promise<string> {
+  const digest = new InputsDigest();
   for (const entry of entries) {
-    yield tarHeader(entry);
-    if (entry.type !== "file") continue;
-    let readBytes = 0;
-    for await (const chunk of entry.read()) {
-      readBytes += chunk.length;
-      if (readBytes > entry.size) break;
-      yield chunk;
-    }
-    if (readBytes !== entry.size) {
-      const path = entry.path.slice(entry.path.indexOf("/") + 1);
-      throw buildFailedError("InvalidContext", `the file ${path} changed after the build was started. Build again`);
-    }
-    yield tarPadding(entry.size);
+    // A repository that uses SHA-256 has longer IDs.
+    const knownId = entry.blobId?.length === 40 ? entry.blobId : undefined;
+    const hash = blobHash(entry.size);
+    if (entry.type === "file" && knownId === undefined) for await (const chunk of entry.read()) hash.update(chunk);
+    digest.add(entry, knownId ?? hash.digest("hex"));
   }
+  return digest.of(spec);
+}
+
+async function* archiveOf(entries: readonly LocalEntry[]): AsyncGenerator<Uint8Array> {
+  for (const entry of entries)
+    if (entry.type === "file") yield* fileArchive(entry);
+    else yield tarHeader(entry);
   yield tarEnd;
+}
+
+const maxBufferedBytes = 4 * 2 ** 20;
+
+/**
+ * A file may change after it was listed, as a log does. A small file is sent as it is now. A large file is cut off at
+ * the size that was listed, because its header is sent before its end is read.
+ */
+async function* fileArchive(entry: LocalEntry): AsyncGenerator<Uint8Array> {
+  const buffered: Uint8Array[] = [];
+  let readBytes = 0;
+  let size: number | undefined;
+  for await (const chunk of entry.read()) {
+    buffered.push(chunk.subarray(0, size === undefined ? undefined : size - readBytes));
+    readBytes += chunk.length;
+    if (size === undefined && readBytes > maxBufferedBytes) {
+      size = Math.max(entry.size, readBytes);
+      yield tarHeader({ ...entry, size });
+    }
+    if (size === undefined) continue;
+    yield* buffered.splice(0);
+    if (readBytes >= size) break;
+  }
+  if (size === undefined) yield* [tarHeader({ ...entry, size: readBytes }), ...buffered];
+  else if (readBytes < size) {
+    const path = entry.path.slice(entry.path.indexOf("/") + 1);
+    throw buildFailedError("InvalidContext", `the file ${path} shrank during the upload. Build again. ${advice}`);
+  }
+  yield tarPadding(size ?? readBytes);
 }

@@ -25,8 +25,19 @@ export interface BuilderSettings {
   readonly registryLogins: readonly RegistryLogin[];
 }
 
-/** A built image that has no name yet. `digest` is a hash of its layers and settings. */
-export type BuildResult = Omit<BuiltImage, "image"> & { readonly digest: string };
+/** Returns an archive of an image without its lowest layers. The caller must verify the archive. */
+export type UpperLayers = (skippedLayerCount: number) => AsyncIterable<Uint8Array>;
+
+/** A built image that has no name yet. */
+export interface BuildResult extends Omit<BuiltImage, "image"> {
+  /** A hash of the layers and settings. */
+  readonly digest: string;
+  readonly layers?: readonly string[];
+  /** Reads from the cache, so it still works after the builder is removed. Absent if the cache cannot be read. */
+  readonly upperLayers?: UpperLayers | undefined;
+  /** Whether the cache is one that an earlier release has created in the containerd image store. */
+  readonly hasOutdatedCache?: boolean;
+}
 
 /** A running builder container. Once `remove` is called, pending calls and new calls fail. */
 export interface Builder {
@@ -45,10 +56,10 @@ export interface Builder {
   /** Exports the image of the last `build`. The caller must verify the archive. */
   exportBuiltImage(): Promise<AsyncIterable<Uint8Array>>;
   /**
-   * Deletes the built image and the cached copies of the context. Then shrinks the cache to `keepBytes` by deleting the
-   * least recently used entries.
+   * Deletes the built image, the cached copies of the context, and the layers that no build has used since
+   * `usedSinceMs`. Then shrinks the cache to `keepBytes` by deleting the least recently used entries.
    */
-  prune(keepBytes: number): Promise<void>;
+  prune(keepBytes: number, usedSinceMs: number | undefined): Promise<void>;
   /** Whether the kernel has killed one of the builder's processes for lack of memory. */
   wasOomKilled(): Promise<boolean>;
   /** Kills every process, and deletes the builder's files except for the cache. Safe to repeat. */

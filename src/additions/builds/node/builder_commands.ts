@@ -20,6 +20,8 @@ export const inputsRoot = "/run/inputs";
 export const dockerConfigDirectory = `${inputsRoot}/docker`;
 /** The name of the built image inside the builder. */
 export const resultTag = "wherry.invalid/result:build";
+/** A directory that exists only in a cache that uses the containerd image store. */
+export const containerdCacheMarker = "buildkit/containerd-overlayfs";
 
 /**
  * The network in which the Dockerfile's RUN steps execute. It uses a link-local range, so that it cannot overlap an
@@ -75,6 +77,11 @@ if [ -f /sys/fs/cgroup/cgroup.controllers ]; then
   done 2>/dev/null
 fi
 ionice -c 2 -n 7 -p $$ || true
+# In the containerd store, any prune makes BuildKit forget the steps that are based on a loaded image.
+if [ ! -d /var/lib/docker/${containerdCacheMarker} ]; then
+  mkdir -p /etc/docker
+  echo '{"features": {"containerd-snapshotter": false}}' >/etc/docker/daemon.json
+fi
 dockerd --host unix://${daemonSocket} --group 0 --log-level error --bip ${stepNetwork.gateway} \\
   --mtu "$(cat /sys/class/net/eth0/mtu)" --iptables=false --ip6tables=false --userland-proxy=false "$@" &
 daemon=$!

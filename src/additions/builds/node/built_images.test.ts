@@ -1,5 +1,7 @@
 import { expect, test } from "bun:test";
+import { sleep } from "../../../env/clock.ts";
 import { tarEnd, tarHeader } from "../../../lib/tar.ts";
+import type { LayeredImage } from "../../../node/container/runtime.ts";
 import { VirtualClock } from "../../../sim/clock.ts";
 import { FakeNodes } from "../../rpc/nodes.test_support.ts";
 import { builtImageName } from "../image_name.ts";
@@ -25,25 +27,31 @@ test("a server stops copying an image that would fill its disk", async () => {
     imageStatus: async () => undefined,
     saveImage: async () => archive(),
     removeImage: async () => true,
-    async loadImage(chunks: AsyncIterable<Uint8Array>) {
-      for await (const { length } of chunks) disk.availableBytes -= length;
+    async loadMissingLayers({ archive }: LayeredImage) {
+      for await (const { length } of await archive(0)) disk.availableBytes -= length;
     },
   };
-  const images = new BuiltImages(runtime, nodes.nodeRpc, async (bytes) => diskShortageError("server1", node, bytes));
-  const copy = images.copy(builtImageName("shop", "web", "0".repeat(32)), "agent", new AbortController().signal);
+  const images = new BuiltImages(runtime, nodes.nodeRpc, clock, async (bytes) =>
+    diskShortageError("server1", node, bytes),
+  );
+  const copy = images.copy(builtImageName("shop", "web", "0".repeat(32)), "agent", [], new AbortController().signal);
   await expect(clock.complete(copy, 60_000)).rejects.toThrow("the disk of the node server1 is nearly full");
 });
 
-test("a node does not remove the most recently stored image of a repository", async () => {
+test("a node does not remove the most recently stored image of a repository for ten minutes", async () => {
   const runtime = {
     imageStatus: async (id: string) => ({ id, tags: [], sizeBytes: 1, user: "" }),
     saveImage: () => Promise.reject(new Error("not used")),
     removeImage: async () => true,
-    loadImage: async () => {},
+    loadMissingLayers: async () => {},
   };
-  const images = new BuiltImages(runtime, new FakeNodes(new VirtualClock()).nodeRpc, async () => undefined);
+  const clock = new VirtualClock();
+  const images = new BuiltImages(runtime, new FakeNodes(clock).nodeRpc, clock, async () => undefined);
   const names = ["1", "2"].map((digit) => builtImageName("shop", "web", digit.repeat(32)));
-  for (const name of names) await images.copy(name, "agent", new AbortController().signal);
+  for (const name of names) await images.copy(name, "agent", [], new AbortController().signal);
   // `remove` returns the images that it kept.
   expect(await images.remove(names, [])).toEqual(names.slice(1));
+  expect(await images.remove(names, [], true)).toEqual([]);
+  await clock.complete(sleep(clock, 600_000), 700_000);
+  expect(await images.remove(names, [])).toEqual([]);
 });

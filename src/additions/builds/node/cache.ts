@@ -64,9 +64,9 @@ export class BuildCaches {
     await files.removeTree(`${directory}/${trashName}`);
   }
 
-  /** Deletes every cache. Returns true if there was at least one. */
-  async deleteAll(): Promise<boolean> {
-    const names = await this.#options.files.list(this.#options.directory);
+  /** Deletes the caches of all other namespaces. Returns true if there was at least one. */
+  async deleteAll(keptUids: readonly string[] = []): Promise<boolean> {
+    const names = (await this.#options.files.list(this.#options.directory)).filter((name) => !keptUids.includes(name));
     for (const name of names) await this.delete(name);
     return names.length > 0;
   }

@@ -4,21 +4,22 @@ import { describeError, type Log } from "../../../env/log.ts";
 import { childAbortController } from "../../../lib/abort.ts";
 import { wholeMebibytes } from "../../../lib/byte_size.ts";
 import { humanDuration } from "../../../lib/duration.ts";
-import { copyAndVerifyArchive } from "../../../lib/images/archive.ts";
 import type { ContainerRuntime } from "../../../node/container/runtime.ts";
 import type { ImageExchange } from "../../../node/images/exchange.ts";
 import { checkedArchive } from "../context/checked_archive.ts";
+import { InputsDigest } from "../context/inputs_digest.ts";
 import { builtImageName, builtImagePrefix } from "../image_name.ts";
-import type { BuildJob, Progress } from "../operations.ts";
-import { BuildFailed, type BuiltImage, buildFailedError, contextDirectory } from "../protocol.ts";
+import type { BuildJob, NodeBuild, Progress } from "../operations.ts";
+import { BuildFailed, buildFailedError, contextDirectory } from "../protocol.ts";
 import type { BuildSettings } from "../settings.ts";
 import { baseImagesToCopy } from "./base_images.ts";
 import { BuildLog } from "./build_log.ts";
-import type { Builder, BuilderHost } from "./builder.ts";
+import type { Builder, BuilderHost, UpperLayers } from "./builder.ts";
 import { buildKitFailure } from "./buildkit_failure.ts";
 import type { BuildCaches } from "./cache.ts";
 import type { ContextUpload } from "./context_upload.ts";
 import { loginSecretsOf } from "./docker_config.ts";
+import { ResolvedBases } from "./resolved_bases.ts";
 import {
   lowDiskError,
   memoryLimitOf,
@@ -32,11 +33,13 @@ export interface ExecuteOptions {
   readonly settings: BuildSettings;
   readonly builderHost: BuilderHost;
   readonly caches: Pick<BuildCaches, "open" | "delete" | "deleteAll" | "trim">;
-  readonly runtime: Pick<ContainerRuntime, "imageStatus" | "loadImage">;
+  readonly runtime: Pick<ContainerRuntime, "imageStatus" | "loadMissingLayers">;
   readonly images: Pick<ImageExchange, "offer" | "archive" | "fetch">;
   readonly clock: Clock;
   readonly log: Log;
   measureResources(): Promise<NodeResources>;
+  /** Called before an image is loaded into the node's Docker. */
+  onStoring(image: string, upperLayers: UpperLayers | undefined): void;
 }
 
 export interface BuildHandle {
@@ -51,7 +54,7 @@ export interface BuildHandle {
 const watchIntervalMs = 250;
 
 /** Runs the build, and throws BuildFailed if it fails. The builder is always removed before this function finishes. */
-export async function executeBuild(options: ExecuteOptions, build: BuildHandle): Promise<BuiltImage> {
+export async function executeBuild(options: ExecuteOptions, build: BuildHandle): Promise<NodeBuild> {
   const { nodeName, settings, builderHost, caches, clock } = options;
   const { job, stop } = build;
   const { registryLogins = [] } = job;
@@ -80,13 +83,16 @@ export async function executeBuild(options: ExecuteOptions, build: BuildHandle):
     if (job.egress !== undefined)
       buildLog.write(Buffer.from("The namespace's NetworkPolicies limit this build's connections and image pulls\n"));
     build.report({ type: "upload" });
-    await builder.unpack(checkedArchive(build.upload.read(), uploadedDirectories(job)));
+    const inputs = new InputsDigest();
+    await builder.unpack(checkedArchive(build.upload.read(), uploadedDirectories(job), inputs));
     // If the builder's Docker daemon fails to start, assume that the cache is corrupt. In that case `ready` throws, and
     // the flag stays false.
     isCacheUsable = false;
     await builder.ready();
     isCacheUsable = true;
-    return await buildAndStore(options, build, builder, buildLog);
+    const { discardsCache, ...stored } = await buildAndStore(options, build, builder, buildLog);
+    isCacheUsable = !discardsCache;
+    return { ...stored, inputs: inputs.of(job.spec) };
   } catch (error) {
     const wasStopped = stop.signal.aborted;
     const isOom = !wasStopped && (await builder.wasOomKilled().catch(() => false));
@@ -147,27 +153,40 @@ async function buildAndStore(
   { job, stop, report }: BuildHandle,
   builder: Builder,
   buildLog: BuildLog,
-): Promise<BuiltImage> {
+): Promise<NodeBuild & { readonly discardsCache: boolean }> {
   const { runtime, settings, log } = options;
+  const bases = new ResolvedBases();
   try {
     await removeStaleImages(options, builder);
     for (const name of baseImagesToCopy(job.spec, job.namespace))
-      await copyBaseImage(options, builder, name, stop.signal);
-    const result = await builder.build(job.spec, (bytes) => buildLog.write(bytes));
+      await copyBaseImage(options, builder, name, bases, stop.signal);
+    const result = await builder.build(job.spec, (bytes) => {
+      buildLog.write(bytes);
+      bases.readOutput(bytes);
+    });
     buildLog.end();
     if (result === undefined) throw new BuildFailed(buildKitFailure(buildLog.tail));
-    const { digest, ...details } = result;
+    const { digest, layers = [], upperLayers, hasOutdatedCache = false, ...details } = result;
     const image = builtImageName(job.namespace, job.spec.name, digest);
+    options.onStoring(image, upperLayers);
     report({ type: "storing", image });
-    if ((await runtime.imageStatus(image)) === undefined)
-      await runtime.loadImage(copyAndVerifyArchive(await builder.exportBuiltImage(), { renameTo: image }), stop.signal);
-    return { image, ...details };
+    const archive = async (skippedLayerCount: number) =>
+      skippedLayerCount > 0 && upperLayers ? upperLayers(skippedLayerCount) : builder.exportBuiltImage();
+    const isNew = (await runtime.imageStatus(image)) === undefined;
+    if (isNew) await runtime.loadMissingLayers({ name: image, layers, archive }, stop.signal);
+    return {
+      built: { image, ...details },
+      layers: [...layers],
+      bases: bases.digest(job.spec.dockerfile),
+      // An outdated cache stays until an image changes, because only it can reproduce the images that run now.
+      discardsCache: hasOutdatedCache && isNew,
+    };
   } finally {
     // Prune to half of the cache limit, because the cache directory also holds base images, which BuildKit does not
     // count.
     if (!stop.signal.aborted)
       await builder
-        .prune(Math.floor(settings.cacheBytes / 2))
+        .prune(Math.floor(settings.cacheBytes / 2), job.oldestBuildAtMs)
         .catch((error) => log.debug("cannot prune the build cache", { error: describeError(error) }));
   }
 }
@@ -176,17 +195,21 @@ async function buildAndStore(
  * Copies one of the node's images into the builder. Does nothing if the node's `ImageExchange` does not share the
  * image, or if the builder already has an identical copy.
  */
-async function copyBaseImage({ images, runtime }: ExecuteOptions, builder: Builder, name: string, signal: AbortSignal) {
+async function copyBaseImage(
+  { images, runtime }: ExecuteOptions,
+  builder: Builder,
+  name: string,
+  bases: ResolvedBases,
+  signal: AbortSignal,
+) {
   // Fetch a missing Wherry-built base image, because it may have been built on another node.
   if (name.startsWith(builtImagePrefix) && (await runtime.imageStatus(name)) === undefined)
     await images.fetch(name, signal, () => {});
   // `nodeImage.content` is the image's content digest.
   const nodeImage = await images.offer(name);
-  if (
-    nodeImage === undefined ||
-    (nodeImage.content !== undefined && nodeImage.content === (await builder.imageDigest(name)))
-  )
-    return;
+  if (nodeImage === undefined) return;
+  bases.add(nodeImage.digest ?? nodeImage.content ?? nodeImage.id);
+  if (nodeImage.content !== undefined && nodeImage.content === (await builder.imageDigest(name))) return;
   const archive = await images.archive(name, nodeImage.id, signal);
   if (archive !== undefined) await builder.loadImage(archive);
 }

@@ -74,7 +74,11 @@ beforeEach(() => {
       deleteAll: async () => [...caches].map((uid) => caches.delete(uid)).length > 0,
       trim: async () => {},
     },
-    runtime: { imageStatus: async (id) => ({ id, tags: [], sizeBytes: 1, user: "" }), loadImage: async () => {} },
+    runtime: {
+      imageStatus: async (id) => ({ id, tags: [], sizeBytes: 1, user: "" }),
+      loadMissingLayers: async () => {},
+    },
+    onStoring() {},
     images: {
       offer: async (tag) =>
         nodeImages.has(tag) ? { id: tag, tag, content: nodeImages.get(tag), isPublic: false } : undefined,

@@ -2,8 +2,8 @@
 import { describeError } from "../../../env/log.ts";
 import { childAbortController, untilAborted } from "../../../lib/abort.ts";
 import type { OperationContext } from "../../rpc/operation.ts";
-import type { BuildJob, NodeBuildStatus, Progress } from "../operations.ts";
-import { type BuildOutcome, type BuiltImage, buildFailedError, type ContextPiece } from "../protocol.ts";
+import type { BuildJob, NodeBuild, NodeBuildStatus, NodeOutcome, Progress } from "../operations.ts";
+import { buildFailedError, type ContextPiece } from "../protocol.ts";
 import { ContextUpload, uploadClosedError } from "./context_upload.ts";
 import { type BuildHandle, type ExecuteOptions, executeBuild, toBuildError } from "./execute.ts";
 import {
@@ -50,7 +50,7 @@ export class BuildQueue {
     };
   }
 
-  async run(job: BuildJob, { signal, report }: OperationContext<Progress>): Promise<BuildOutcome> {
+  async run(job: BuildJob, { signal, report }: OperationContext<Progress>): Promise<NodeOutcome> {
     const { nodeName, clock } = this.#options;
     this.#supersede(job.namespace, job.spec.key);
     const problem = this.#queueProblem(job.namespace);
@@ -67,7 +67,7 @@ export class BuildQueue {
       this.#running === build ? result : Promise.reject(stop.signal.reason),
     );
     try {
-      return { built: await Promise.race([result, cancelled]) };
+      return await Promise.race([result, cancelled]);
     } catch (error) {
       return { failure: toBuildError(nodeName, error).failure };
     } finally {
@@ -88,7 +88,7 @@ export class BuildQueue {
    * none and disk space is low, deletes the caches. Returns false if there was nothing to free.
    */
   async reclaim(resource: "memory" | "disk"): Promise<boolean> {
-    const { nodeName, caches } = this.#options;
+    const { nodeName } = this.#options;
     const build = this.#running;
     // Abort the running build, and wait until it has released its memory and files. For disk space, also wait if builds
     // are queued but none is running, because the caches are being trimmed or are about to be used.
@@ -97,13 +97,17 @@ export class BuildQueue {
       await this.#currentBuildDone;
       return true;
     }
-    if (resource === "memory") return false;
-    const deletion = this.#queueTail.then(() => caches.deleteAll());
+    return resource === "disk" && this.deleteCaches([]);
+  }
+
+  /** Deletes the caches of all other namespaces, once the builds that are queued now have finished. */
+  deleteCaches(keptNamespaceUids: readonly string[]): Promise<boolean> {
+    const deletion = this.#queueTail.then(() => this.#options.caches.deleteAll(keptNamespaceUids));
     this.#queueTail = deletion.catch(() => undefined);
     return deletion;
   }
 
-  #start(build: BuildHandle): Promise<BuiltImage> {
+  #start(build: BuildHandle): Promise<NodeBuild> {
     const { caches, settings, log } = this.#options;
     build.stop.signal.throwIfAborted();
     this.#running = build;

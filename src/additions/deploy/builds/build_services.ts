@@ -1,8 +1,9 @@
 /**
  * Builds the images of a project's services in the cluster. The CLI, the web console and Git sync all use this module.
  */
+import { sleep } from "../../../env/clock.ts";
 import { isAlreadyExists, isNotFound, StatusError } from "../../../kinds/meta/status_error.ts";
-import { type BuildRequest, buildImage } from "../../builds/client.ts";
+import { type BuildRequest, buildImage, findBuiltImage } from "../../builds/client.ts";
 import { type BuildEvent, BuildFailed, type BuiltImage } from "../../builds/protocol.ts";
 import type { ServiceBuild } from "../../compose/service_builds.ts";
 import { type Bundle, implicitNamespace } from "../bundle.ts";
@@ -28,11 +29,24 @@ export interface BuildServicesOptions {
   onEvent?(event: Exclude<BuildEvent, { type: "done" }>, build: PreparedService): void | Promise<void>;
   /** Replaces `build.context.archive()`, for example to show the upload's progress. */
   archiveOf?(build: PreparedService): AsyncIterable<Uint8Array>;
+  /** Builds every service again, without the list of images and without BuildKit's cache. */
+  readonly noCache?: boolean | undefined;
   /**
-   * A hook for caching builds. It either calls `run` to build the image, or returns the image of an earlier build with
-   * the same inputs.
+   * If set, a service is not built if the cluster has an image with the same inputs. Otherwise it is always built, so
+   * that a moved base image is noticed.
    */
-  withCache?(build: PreparedService, run: () => Promise<BuiltImage>): Promise<BuiltImage>;
+  readonly reuse?: Reuse | undefined;
+  /** Called before each build. It may throw, or return an image to use without building. */
+  beforeBuild?(build: PreparedService, inputsDigest: () => Promise<string>): Promise<BuiltImage | undefined>;
+}
+
+export interface Reuse {
+  /** The images to prefer if several have the same inputs. */
+  readonly running?: readonly string[];
+  /** Ignores the images that are not in `running`. */
+  readonly onlyRunning?: boolean;
+  /** Searches the list that an earlier release has stored for this entry point. */
+  findLegacy?(build: PreparedService): Promise<BuiltImage | undefined>;
 }
 
 export interface BuiltServices {
@@ -61,12 +75,14 @@ const maxLogLength = 256 * 1024;
  * ServiceBuildFailed if a build fails, and StatusError if the server rejects the request.
  */
 export async function buildServices(context: DeployContext, options: BuildServicesOptions): Promise<BuiltServices> {
-  const { bundle, builds, files, withCache = (_, run) => run() } = options;
+  const { bundle, builds, files, noCache = false } = options;
   let log = "";
   const rethrowFor = (service: string) => (error: unknown) => {
     throw error instanceof BuildFailed ? new ServiceBuildFailed(service, error, log) : error;
   };
   const run = async (build: PreparedService) => {
+    const known = await imageWithoutBuilding(context, options, build);
+    if (known !== undefined) return known;
     const onEvent: BuildRequest["onEvent"] = (event) => {
       if (event.type === "log") log = (log + event.text).slice(-maxLogLength);
       if (event.type === "warning") log += `Warning: ${event.message}\n`;
@@ -74,7 +90,11 @@ export async function buildServices(context: DeployContext, options: BuildServic
     };
     await onEvent({ type: "log", text: `Building ${build.spec.name}\n` });
     const archive = () => options.archiveOf?.(build) ?? build.context.archive();
-    return buildInNamespace(context, bundle, { spec: build.spec, archive, onEvent });
+    return buildInNamespace(context, bundle, {
+      spec: { ...build.spec, ...(noCache && { noCache }) },
+      archive,
+      onEvent,
+    });
   };
 
   const existing = new Map(Object.entries(options.existingImages ?? {}));
@@ -96,12 +116,27 @@ export async function buildServices(context: DeployContext, options: BuildServic
     const key = `${bundle.project}/${spec.name}`;
     const build = { ...buildWithoutBases, spec: { ...spec, key, contexts: [...spec.contexts, ...bases] } };
     const buildSectionKey = JSON.stringify([build.build, bases]);
-    const image =
-      imagesBySection.get(buildSectionKey) ?? (await withCache(build, () => run(build)).catch(rethrowFor(service)));
+    const image = imagesBySection.get(buildSectionKey) ?? (await run(build).catch(rethrowFor(service)));
     imagesBySection.set(buildSectionKey, image);
     images.set(service, image);
   }
   return { images: Object.fromEntries(images), log };
+}
+
+async function imageWithoutBuilding(
+  { api, clock, signal }: DeployContext,
+  { bundle, noCache, reuse, beforeBuild }: BuildServicesOptions,
+  build: PreparedService,
+): Promise<BuiltImage | undefined> {
+  let digest: Promise<string> | undefined;
+  // Yield to the event loop first, because hashing files that are in memory does no I/O.
+  const inputsDigest = () => (digest ??= sleep(clock, 0).then(() => build.context.inputsDigest(build.spec)));
+  if (reuse !== undefined && !noCache) {
+    const query = { name: build.spec.name, inputs: await inputsDigest(), running: [...(reuse.running ?? [])] };
+    const found = (await reuse.findLegacy?.(build)) ?? (await findBuiltImage(api, bundle.namespace, query, signal));
+    if (found !== undefined && (!reuse.onlyRunning || query.running.includes(found.image))) return found;
+  }
+  return beforeBuild?.(build, inputsDigest);
 }
 
 /** Returns the last path segment of a service's image repository, such as "shop-web". */

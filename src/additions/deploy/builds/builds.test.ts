@@ -30,7 +30,7 @@ async function requestedBuilds(files: Files, variables = {}, options: Partial<Bu
     bundle: { namespace: "shop", project: "shop", manifests: [], services: [], declared: [], notes: [] },
     builds,
     files: treeBuildFiles(treeOf(files)),
-    async withCache(build) {
+    async beforeBuild(build) {
       requested.push(build);
       return { image: `built-${build.service}`, architecture: "amd64", sizeBytes: 1, ports: [], volumes: [] };
     },
@@ -104,8 +104,8 @@ describe("a build section", () => {
   });
 
   test("reports the service's name and the cause if the build fails", async () => {
-    const withCache = () => Promise.reject(buildFailedError("StepFailed", "exit code 1"));
-    await expect(requestedBuilds(projectFiles({ web: { build: "." } }), {}, { withCache })).rejects.toMatchObject({
+    const beforeBuild = () => Promise.reject(buildFailedError("StepFailed", "exit code 1"));
+    await expect(requestedBuilds(projectFiles({ web: { build: "." } }), {}, { beforeBuild })).rejects.toMatchObject({
       failure: { reason: "StepFailed" },
       log: "cannot build web: exit code 1\n",
     });

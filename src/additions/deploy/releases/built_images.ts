@@ -4,7 +4,8 @@
  */
 import { fieldOf } from "../../../lib/record.ts";
 import { builtImagesIn } from "../../builds/image_name.ts";
-import { recordLabel, releasesKey } from "../record/keys.ts";
+import { buildTagsKey, buildTagsPrefix } from "../../wherry_api/deploy/built_images.ts";
+import { recordKey, recordLabel, releasesKey } from "../record/keys.ts";
 import { neededImages, parseReleases } from "./release.ts";
 
 /**
@@ -14,4 +15,25 @@ import { neededImages, parseReleases } from "./release.ts";
 export function builtImagesOfReleases(object: unknown): string[] {
   if (fieldOf(object, "metadata", "labels", recordLabel) === undefined) return [];
   return neededImages(parseReleases(fieldOf(object, "data", releasesKey))).flatMap(({ image }) => builtImagesIn(image));
+}
+
+/**
+ * Returns the images and image IDs that an app's record or its list of tags still needs. Returns undefined for any
+ * other object.
+ */
+export function neededImagesOf(object: unknown): string[] | undefined {
+  const data = (key: string) => fieldOf(object, "data", key);
+  if (fieldOf(object, "metadata", "labels", recordLabel) !== undefined)
+    return [
+      ...builtImagesIn(String(data(recordKey))),
+      ...neededImages(parseReleases(data(releasesKey))).flatMap(({ image, id }) => [image, id ?? image]),
+    ];
+  if (!String(fieldOf(object, "metadata", "name")).startsWith(buildTagsPrefix)) return undefined;
+  try {
+    const entries: unknown[] = JSON.parse(String(data(buildTagsKey)));
+    const byTag = Map.groupBy(entries, (entry) => `${fieldOf(entry, "service")} ${fieldOf(entry, "tag")}`);
+    return [...byTag.values()].flatMap(([newest]) => builtImagesIn(JSON.stringify(newest)));
+  } catch {
+    return undefined;
+  }
 }

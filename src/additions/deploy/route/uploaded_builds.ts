@@ -4,7 +4,7 @@
  */
 
 import { sha256 } from "@noble/hashes/sha2.js";
-import { sleep } from "../../../env/clock.ts";
+import { builtImagesIn } from "../../builds/image_name.ts";
 import type { BuiltImages } from "../../compose/context.ts";
 import { type BuildServicesOptions, buildServices, ServiceBuildFailed } from "../builds/build_services.ts";
 import type { PreparedBuild } from "../builds/prepare.ts";
@@ -17,10 +17,11 @@ import type { ApplyEvent, SavedBuild } from "./protocol.ts";
 export type UploadedProject = Pick<BuildServicesOptions, "bundle" | "builds" | "files">;
 
 export interface BuildPlan {
-  readonly project: UploadedProject;
+  readonly project: UploadedProject & Pick<BuildServicesOptions, "noCache" | "reuse">;
   /** The image of each service. A service that must be built has a placeholder. */
   readonly images: BuiltImages;
   readonly servicesToBuild: readonly string[];
+  /** The entries of an earlier release's list that are still in use. */
   readonly reused: readonly SavedBuild[];
 }
 
@@ -32,23 +33,28 @@ const emptyImageMetadata = { architecture: "", sizeBytes: 0, ports: [], volumes:
 /** Decides which services need a build, without building. Throws DeployError if a build's files are invalid. */
 export async function planBuilds(
   context: DeployContext,
-  project: UploadedProject,
-  earlierBuilds: readonly SavedBuild[],
-  rebuildsAll: boolean,
+  uploaded: UploadedProject,
+  legacyBuilds: readonly SavedBuild[],
+  noCache: boolean,
 ): Promise<BuildPlan> {
-  const reusable = rebuildsAll ? [] : await buildsStillInUse(context, project.bundle.namespace, earlierBuilds);
-  const reused: SavedBuild[] = [];
-  const withCache: BuildServicesOptions["withCache"] = async (build) => {
-    // Yield to the event loop explicitly. Hashing in-memory files does no I/O, so it would otherwise block the server.
-    await sleep(context.clock, 0);
-    const fingerprint = await fingerprintOf(build);
-    const match = reusable.find((one) => one.fingerprint === fingerprint);
-    if (match !== undefined) reused.push(match);
-    // If the service needs a build, return a placeholder image. Its tag is the fingerprint, so that any change to a
-    // build input also changes the digest of the deploy preview.
-    return match?.built ?? { ...emptyImageMetadata, image: `${placeholderImage}:${fingerprint.slice(0, 12)}` };
+  const running = await runningImages(context, uploaded.bundle.namespace);
+  // An image that no workload uses may have been removed.
+  const reused = noCache ? [] : legacyBuilds.filter(({ built }) => running.includes(built.image));
+  const findLegacy = async (build: PreparedBuild) => {
+    const fingerprint = reused.length === 0 ? undefined : await legacyFingerprintOf(build);
+    return reused.find((one) => one.fingerprint === fingerprint)?.built;
   };
-  const planned = await buildServices(context, { ...project, withCache }).catch((error: unknown) => {
+  const project = { ...uploaded, noCache, reuse: { running, findLegacy } };
+  const planned = await buildServices(context, {
+    ...project,
+    // A preview must stay valid after its build, so that the user can still confirm a hazard that the image reveals.
+    reuse: { ...project.reuse, onlyRunning: true },
+    // The placeholder's tag is the digest, so that any change to an input also changes the digest of the preview.
+    beforeBuild: async (_, inputsDigest) => ({
+      ...emptyImageMetadata,
+      image: `${placeholderImage}:${(await inputsDigest()).slice(0, 12)}`,
+    }),
+  }).catch((error: unknown) => {
     throw error instanceof ServiceBuildFailed ? new DeployError(error.message) : error;
   });
   const pending = Object.entries(planned.images).filter(([, { image }]) => image.startsWith(placeholderImage));
@@ -63,23 +69,20 @@ export async function planBuilds(
   };
 }
 
-async function fingerprintOf({ spec, context }: PreparedBuild): Promise<string> {
+async function legacyFingerprintOf({ spec, context }: PreparedBuild): Promise<string> {
   const hash = sha256.create().update(Buffer.from(JSON.stringify(spec)));
   for await (const chunk of context.archive()) hash.update(chunk);
   return hash.digest().toHex();
 }
 
-/** Returns the builds whose images are still used by a workload. Any other image may have been garbage-collected. */
-async function buildsStillInUse({ api }: DeployContext, namespace: string, builds: readonly SavedBuild[]) {
-  if (builds.length === 0) return [];
+async function runningImages({ api }: DeployContext, namespace: string): Promise<string[]> {
   const { objects } = await listWorkloads(api, namespace);
   const containers = objects.filter(isTopLevelWorkload).flatMap(({ object }) => containersOf(object));
-  return builds.filter(({ built }) => containers.some(({ image }) => image === built.image));
+  return [...new Set(containers.flatMap(({ image }) => builtImagesIn(String(image))))];
 }
 
 /** Runs the planned builds, and streams their log. Throws as `buildServices` does. */
 export async function runBuilds(context: DeployContext, plan: BuildPlan, send: (event: ApplyEvent) => void) {
-  const builds = [...plan.reused];
   let streamedLength = 0;
   const sendLog = (text: string) => {
     if (streamedLength > maxStreamedLength) return;
@@ -97,16 +100,8 @@ export async function runBuilds(context: DeployContext, plan: BuildPlan, send: (
         // queue.
         if (event.type === "placed" && event.ahead > 0) sendLog(`Waiting for other builds on ${event.node}\n`);
       },
-      withCache: async (build, run) => {
-        const fingerprint = await fingerprintOf(build);
-        const match = builds.find((one) => one.fingerprint === fingerprint);
-        if (match !== undefined) return match.built;
-        const built = await run();
-        builds.push({ fingerprint, built });
-        return built;
-      },
     });
-    return { ...result, builds };
+    return { ...result, builds: plan.reused };
   } catch (error) {
     if (error instanceof ServiceBuildFailed && streamedLength > maxStreamedLength)
       send({ type: "build", text: error.log.slice(-failureTailLength) });

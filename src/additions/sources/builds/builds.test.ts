@@ -1,4 +1,5 @@
 import { expect, test } from "bun:test";
+import { createHmac } from "node:crypto";
 import type { Clock } from "../../../env/clock.ts";
 import { readTar } from "../../../lib/tar.ts";
 import { packContext } from "../../builds/context/pack.ts";
@@ -7,7 +8,7 @@ import { CommitTree } from "../git/commit_tree.ts";
 import { withGitConcurrencyLimit } from "../git/limited_git.ts";
 import { appendToLog, finishLog, logPage } from "./build_log.ts";
 import { ContextFiles } from "./context_files.ts";
-import { findImage, markImagesApplied, withImage } from "./stored_builds.ts";
+import { findLegacyImage } from "./legacy_images.ts";
 
 const commit = { id: "", subject: "", author: "", time: "" };
 
@@ -72,16 +73,15 @@ test("a build releases its Git fetch slot, so that it does not block other fetch
   expect(await Promise.all(Array.from({ length: 5 }, build))).toHaveLength(5);
 });
 
-test("the image cache keeps the deployed image through many later builds, and ignores tampered entries", () => {
+test("finds an image in the list of an earlier release, unless its entry was edited", () => {
   const hmacKey = new Uint8Array(32);
-  const built = (image: string) => ({ image, architecture: "amd64", sizeBytes: 1, ports: [], volumes: [] });
-  let stored = markImagesApplied(withImage({ images: [] }, hmacKey, "inputs", built("applied")), {
-    web: built("applied"),
-  });
-  for (let index = 0; index < 60; index++) stored = withImage(stored, hmacKey, `${index}`, built(`${index}`));
-  expect([stored.images.length, findImage(stored, hmacKey, "inputs")?.built.image]).toEqual([51, "applied"]);
-  const edited = stored.images.map((entry) => ({ ...entry, built: built("other") }));
-  expect(findImage({ images: edited }, hmacKey, "inputs")).toBeUndefined();
+  const built = { image: "applied", architecture: "amd64", sizeBytes: 1, ports: [], volumes: [] };
+  const signed = '{"image":"applied","inputsDigest":"inputs","ports":[],"volumes":[]}';
+  const entry = { signature: createHmac("sha256", hmacKey).update(signed).digest("base64"), built, isApplied: true };
+  expect(findLegacyImage({ images: [entry] }, hmacKey, "inputs")).toEqual(built);
+  expect(findLegacyImage({ images: [entry] }, hmacKey, "other")).toBeUndefined();
+  const edited = { ...entry, built: { ...built, image: "other" } };
+  expect(findLegacyImage({ images: [edited] }, hmacKey, "inputs")).toBeUndefined();
 });
 
 test("a reader keeps its position when the start of the log is dropped", () => {

@@ -3,7 +3,7 @@
  * while the build context is uploaded.
  */
 import { type Clock, sleep } from "../../../env/clock.ts";
-import type { LocalEntry } from "../../../env/local_files.ts";
+import type { ContextEntry } from "../../builds/context/pack.ts";
 import { buildFailedError, maxRequestBytes } from "../../builds/protocol.ts";
 import type { BuildFiles } from "../../deploy/builds/build_files.ts";
 import { type CommitTree, outsideRepository } from "../git/commit_tree.ts";
@@ -25,11 +25,6 @@ const maxLfsPointerBytes = 1024;
 
 const unsupportedPathError = (path: string, reason: string) =>
   buildFailedError("InvalidContext", `${path} ${reason}. If the build does not need it, list it in .dockerignore`);
-
-export interface CommitEntry extends LocalEntry {
-  /** Git's hash of a file's content. */
-  readonly blobId?: string;
-}
 
 export class ContextFiles implements BuildFiles {
   readonly #fetched: FetchedCommit;
@@ -60,7 +55,7 @@ export class ContextFiles implements BuildFiles {
    * Yields the entries under `directory`. Every file's mtime is the current time, as in a fresh clone. Web servers
    * derive Last-Modified from the mtime, so that header never goes backwards from one build to the next.
    */
-  async *walk(directory: string, shouldEnter: (directory: string) => boolean): AsyncGenerator<CommitEntry> {
+  async *walk(directory: string, shouldEnter: (directory: string) => boolean): AsyncGenerator<ContextEntry> {
     const root = this.#resolve(directory);
     if (root === undefined) throw buildFailedError("InvalidContext", `the commit has no directory ${directory}`);
     const modifiedAt = Math.floor(this.#clock.now() / 1000);

@@ -1,4 +1,4 @@
-import { createHash } from "node:crypto";
+import { blobHash } from "../../builds/context/inputs_digest.ts";
 import type { Commit, FetchedCommit, TreeEntry } from "./git.ts";
 
 /**
@@ -12,7 +12,7 @@ export function commitInMemory(commit: Commit, files: Readonly<Record<string, st
   const entries = Object.entries(files).map(([path, text]): [string, TreeEntry] => {
     const type = text.startsWith("->") ? "symlink" : text === "submodule" ? "submodule" : "file";
     const bytes = Buffer.from(text.replace(/^->/, ""));
-    const id = createHash("sha1").update(bytes).digest("hex");
+    const id = blobHash(bytes.length).update(bytes).digest("hex");
     blobs.set(id, bytes);
     return [path, { type, id, size: bytes.length, isExecutable: text.startsWith("#!") }];
   });

@@ -9,7 +9,7 @@ import type { Bundle } from "../../deploy/bundle.ts";
 import { preview } from "../../deploy/preview.ts";
 import { appendToLog, type BuildLog } from "../builds/build_log.ts";
 import { ensureCommitImages } from "../builds/commit_images.ts";
-import { mayImageBeMissing } from "../builds/stored_builds.ts";
+import { mayImageBeMissing } from "../builds/legacy_images.ts";
 import { projectSwitchHazards, requireNoProblems } from "../commit_check.ts";
 import type { Commit, RemoteRef } from "../git/git.ts";
 import {
@@ -116,11 +116,10 @@ export class LoadJob {
       openCommit,
       bundle,
       rebuildId: source.rebuildId,
-      cache: state,
+      state,
       mayImageBeMissing: (image) => !isApplied && mayImageBeMissing(state.status, commit.id, image),
       beforeBuild: async (service) => {
-        // If `this.build` is set, the previous service's image has just been built. Trigger a poll of the source,
-        // because a poll also saves the list of built images. A new leader then does not have to rebuild them.
+        // If `this.build` is set, the previous service's image has just been built. A poll shows that progress.
         if (this.build !== undefined) state.context.triggerPoll(source);
         else if (isApplied || !(await isBuildable())) throw new BuildNotAllowed();
         this.#ensureBuildProgress(unbuiltCommit).services.push(service);

@@ -6,7 +6,13 @@
 import type { ContainerRuntime } from "../../../node/container/runtime.ts";
 import type { PodFiles } from "../../../node/host.ts";
 import { BackupError } from "../../backup/backup_error.ts";
-import { exactExcludePattern, isBelow, isSystemPath, isWithin } from "../../wherry_api/storage/host_paths.ts";
+import {
+  exactExcludePattern,
+  isBelow,
+  isSystemPath,
+  isWithin,
+  restoreDirectoryName,
+} from "../../wherry_api/storage/host_paths.ts";
 import type { StorageJob } from "./operations.ts";
 
 export interface PathEffects {
@@ -15,9 +21,6 @@ export interface PathEffects {
   readonly runtime: Pick<ContainerRuntime, "version">;
   readonly files: Pick<PodFiles, "resolve" | "kindOf" | "list" | "readFile">;
 }
-
-/** The name of the directory in which a restore keeps its temporary files and the data that it replaced. */
-const restoreDirectoryName = ".wherry-restore";
 
 export type InspectedPath =
   /** The resolved path to back up, with the patterns to exclude inside it. */

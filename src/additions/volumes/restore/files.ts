@@ -13,6 +13,8 @@ export interface RestoreFiles {
   mountsBelow(path: string): Promise<readonly string[]>;
   /** Creates the directory and its parents (default mode: 0700). */
   makeDirectory(path: string, mode?: number): Promise<void>;
+  /** Creates a file, unless something exists at `path`. */
+  createFile(path: string, text: string): Promise<void>;
   /** Deletes `path` recursively, if it exists. It never crosses into another file system. */
   remove(path: string): Promise<void>;
   /** Renames a path atomically and durably. */

@@ -8,6 +8,13 @@
  */
 export const builtImagePrefix = "wherry.invalid/";
 
+/** The ConfigMap in kube-system that lists a namespace's built images has this prefix and the namespace as its name. */
+export const imageListPrefix = "wherry-built-images-";
+
+/** The ConfigMap that stands in for a project's Docker tags has this prefix and the project as its name. */
+export const buildTagsPrefix = "wherry-builds.";
+export const buildTagsKey = "builds.json";
+
 interface Container {
   readonly image?: string | undefined;
   readonly ports?: readonly unknown[] | undefined;

@@ -19,3 +19,6 @@ export const isBelow = (path: string, directory: string): boolean => path !== di
 
 /** Returns an exclude pattern that matches exactly this path. `path` is relative to the directory being backed up. */
 export const exactExcludePattern = (path: string): string => `/${path.replace(/[\\*?[\]]/g, "\\$&")}`;
+
+/** The work directory of a restore, beside the restored path. Backups and build contexts leave it out. */
+export const restoreDirectoryName = ".wherry-restore";

@@ -28,10 +28,11 @@ export async function serveImage(options: HttpOptions, identity: Identity, reque
   if (id === null) {
     const imageMetadata = await images?.offer(name);
     if (imageMetadata === undefined) return pathNotFound();
-    const { isPublic, architecture, content, digest } = imageMetadata;
-    return jsonResponse(200, { id: imageMetadata.id, isPublic, architecture, content, digest });
+    const { isPublic, architecture, content, digest, layers } = imageMetadata;
+    return jsonResponse(200, { id: imageMetadata.id, isPublic, architecture, content, digest, layers });
   }
-  const chunks = (await images?.archive(name, id, request.signal))?.[Symbol.asyncIterator]();
+  const skippedLayerCount = Number(/^\d{1,4}$/.exec(query.get("skip") ?? "")?.[0] ?? 0);
+  const chunks = (await images?.archive(name, id, request.signal, skippedLayerCount))?.[Symbol.asyncIterator]();
   if (chunks === undefined) return pathNotFound();
   const body = new ReadableStream<Uint8Array>({
     async pull(controller) {

@@ -2,10 +2,10 @@ import { expect, test } from "bun:test";
 import type { CommandRunner } from "../../../env/command_runner.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { blobPathOf, classicFiles, digestOf, ociFiles, tarOf } from "../../../lib/images/archive.test_support.ts";
+import { countCommonLayers } from "../../../lib/images/layers.ts";
 import { readTar } from "../../../lib/tar.ts";
 import { type CliTestOptions, type Responder, wherry } from "../../cluster.test_support.ts";
 import { fakeApiServer } from "../../compose/fake_api_server.test_support.ts";
-import { countCommonLayers } from "../../images/layers.ts";
 import { progressText } from "../../images/progress.ts";
 import { unusedImages } from "../../images/unused.ts";
 

@@ -11,6 +11,7 @@ import { objectName } from "../../../additions/compose/names.ts";
 import type { ServiceBuild } from "../../../additions/compose/service_builds.ts";
 import type { ProjectRef } from "../../../additions/deploy/generated_values.ts";
 import { ignoreForbiddenOrNotFound, readRecord } from "../../../additions/deploy/record/store.ts";
+import { buildTagsKey, buildTagsPrefix } from "../../../additions/wherry_api/deploy/built_images.ts";
 import { type RestClient, resourcePath } from "../../../client/rest/api_connection.ts";
 import { findObject } from "../../../client/rest/object.ts";
 import { retryOnConflict } from "../../../client/retry_on_conflict.ts";
@@ -39,14 +40,13 @@ export interface BuildHistory {
   deployedImage(service: string): string | undefined;
 }
 
-const historyKey = "builds.json";
 const maxEntriesPerService = 6;
 
 /**
  * The name of the ConfigMap that stores the history. The ConfigMap has no project label, so `compose down` does not
- * delete it. An image is not garbage-collected while the history lists it.
+ * delete it. The newest image of each tag is not garbage-collected.
  */
-const configMapName = ({ name }: ProjectRef) => `wherry-builds.${objectName(name)}`;
+const configMapName = ({ name }: ProjectRef) => `${buildTagsPrefix}${objectName(name)}`;
 const pathOf = (project: ProjectRef) => resourcePath(configMapKind, project.namespace, configMapName(project));
 
 async function read(api: RestClient, project: ProjectRef) {
@@ -55,7 +55,7 @@ async function read(api: RestClient, project: ProjectRef) {
     readRecord(api, { type: "compose", name: project.name, namespace: project.namespace }),
   ]);
   const deployedImage = (service: string) => record?.services.find(({ name }) => name === objectName(service))?.image;
-  return { configMap, entries: parseEntries(fieldOf(configMap, "data", historyKey)), deployedImage };
+  return { configMap, entries: parseEntries(fieldOf(configMap, "data", buildTagsKey)), deployedImage };
 }
 
 export const readBuildHistory: (api: RestClient, project: ProjectRef) => Promise<BuildHistory> = read;
@@ -150,7 +150,7 @@ async function update(api: RestClient, project: ProjectRef, change: (history: Bu
     const json = JSON.stringify(change(history));
     if (json === JSON.stringify(history.entries)) return;
     const metadata = configMap?.metadata ?? { name: configMapName(project) };
-    const data = Object.assign({}, configMap?.data, { [historyKey]: json });
+    const data = Object.assign({}, configMap?.data, { [buildTagsKey]: json });
     const body = { apiVersion: "v1", kind: "ConfigMap", metadata, data };
     const path = configMap ? pathOf(project) : resourcePath(configMapKind, project.namespace);
     await api.json({ method: configMap ? "PUT" : "POST", path, body });

@@ -6,11 +6,27 @@ import {
   findUnpackFailure,
   scanArchive,
   sourceRepositoriesOf,
+  type VerifyOptions,
 } from "../../../lib/images/archive.ts";
-import { type ObservedImage, type RegistryCredentials, RuntimeError } from "../../container/runtime.ts";
+import { countCommonLayers, layerBlobsOf, skippedLayerPaths } from "../../../lib/images/layers.ts";
+import {
+  type LayeredImage,
+  type ObservedImage,
+  type RegistryCredentials,
+  RuntimeError,
+} from "../../container/runtime.ts";
+import { repositoryOf } from "../../images/pull_secrets.ts";
 import { dockerError, pullError, statusOf } from "../errors.ts";
+import { imageStoreOf } from "../image_store.ts";
 import { pauseArchive, pauseImage } from "../pause_image.ts";
-import { ImageSummaries, InspectedImage, observedImage, observedImageFromSummary, Progress } from "../responses.ts";
+import {
+  ImageSummaries,
+  Info,
+  InspectedImage,
+  observedImage,
+  observedImageFromSummary,
+  Progress,
+} from "../responses.ts";
 import { jsonLines } from "../streams.ts";
 import { type DockerConnection, slowRequestTimeoutMs } from "./connection.ts";
 
@@ -30,9 +46,13 @@ export class DockerImages {
   }
 
   async status(image: string): Promise<ObservedImage | undefined> {
+    const inspected = await this.#inspect(image);
+    return inspected && observedImage(inspected, this.#connection.reportsImageSources);
+  }
+
+  async #inspect(image: string) {
     try {
-      const inspected = InspectedImage.parse(await this.#connection.request("GET", `/images/${image}/json`));
-      return observedImage(inspected, this.#connection.reportsImageSources);
+      return InspectedImage.parse(await this.#connection.request("GET", `/images/${image}/json`));
     } catch (error) {
       if (statusOf(error) === 404) return undefined;
       throw dockerError(`inspect the image ${image}`, error);
@@ -93,19 +113,58 @@ export class DockerImages {
     }
   }
 
-  async save(tag: string, signal: AbortSignal): Promise<AsyncIterable<Uint8Array>> {
+  async save(tag: string, signal: AbortSignal, skippedLayerCount = 0): Promise<AsyncIterable<Uint8Array>> {
     try {
       const requestOptions = { signal, timeoutMs: slowRequestTimeoutMs };
-      return copyAndVerifyArchive(await this.#connection.stream("GET", `/images/${tag}/get`, requestOptions));
+      const layers = skippedLayerCount > 0 ? (await this.status(tag))?.layers : undefined;
+      const archive = await this.#connection.stream("GET", `/images/${tag}/get`, requestOptions);
+      return copyAndVerifyArchive(archive, { omittedLayers: skippedLayerPaths(layers ?? [], skippedLayerCount) });
     } catch (error) {
       throw dockerError(`save the image ${tag}`, error);
     }
   }
 
-  async load(archive: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void> {
+  async loadMissingLayers(image: LayeredImage, signal: AbortSignal): Promise<void> {
+    const { DriverStatus } = Info.parse(await this.#connection.request("GET", "/info"));
+    const needsBlobs = imageStoreOf(DriverStatus) === "containerd";
+    const base = await this.#closestImage(image, needsBlobs);
+    const load = async (skippedLayerCount: number) => {
+      const skippedBlobs = needsBlobs ? (base?.blobs.slice(0, skippedLayerCount) ?? []) : undefined;
+      const options = { renameTo: image.name, skippedLayerCount, skippedBlobs };
+      await this.load(await image.archive(skippedLayerCount), signal, options);
+    };
+    if (base === undefined) return load(0);
+    try {
+      await load(base.count);
+      // The containerd store accepts an image with missing blobs, so the image that supplied them must still exist.
+      if (!needsBlobs || (await this.#inspect(base.id)) !== undefined) return;
+    } catch (error) {
+      if (signal.aborted) throw error;
+    }
+    await load(0);
+  }
+
+  /** Finds the image that shares the most layers. It searches the same repository, or all images if that is empty. */
+  async #closestImage({ name, layers }: LayeredImage, needsBlobs: boolean) {
+    const images = layers.length === 0 ? [] : await this.list();
+    const siblings = images.filter(({ tags }) => tags.some((tag) => repositoryOf(tag) === repositoryOf(name)));
+    const candidates = [];
+    for (const { id } of siblings.length > 0 ? siblings : images) {
+      const { RootFS, Descriptor } = (await this.#inspect(id)) ?? {};
+      const blobs = layerBlobsOf(Descriptor?.annotations);
+      const count = countCommonLayers(layers, [RootFS?.Layers.slice(0, needsBlobs ? blobs.length : undefined) ?? []]);
+      if (count > 0) candidates.push({ id, count, blobs });
+    }
+    return candidates.sort((a, b) => b.count - a.count)[0];
+  }
+
+  async load(archive: AsyncIterable<Uint8Array>, signal: AbortSignal, options: VerifyOptions = {}): Promise<void> {
     const cancelUpload = new AbortController();
     try {
-      const verified = copyAndVerifyArchive(archive, { architecture: await this.#connection.architecture() });
+      const verified = copyAndVerifyArchive(archive, {
+        ...options,
+        architecture: await this.#connection.architecture(),
+      });
       await this.#upload(verified, {
         signal: AbortSignal.any([signal, cancelUpload.signal]),
         timeoutMs: loadTimeoutMs,

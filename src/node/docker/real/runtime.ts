@@ -12,6 +12,7 @@ import {
   type ContainerResources,
   type ContainerRuntime,
   type ImageAccounts,
+  type LayeredImage,
   type LogChunk,
   type ObservedImage,
   type RegistryCredentials,
@@ -528,8 +529,12 @@ class DockerRuntime implements ContainerRuntime {
     });
   }
 
-  saveImage(tag: string, signal: AbortSignal): Promise<AsyncIterable<Uint8Array>> {
-    return this.#images.save(tag, signal);
+  saveImage(tag: string, signal: AbortSignal, skippedLayerCount?: number): Promise<AsyncIterable<Uint8Array>> {
+    return this.#images.save(tag, signal, skippedLayerCount);
+  }
+
+  loadMissingLayers(image: LayeredImage, signal: AbortSignal): Promise<void> {
+    return this.#images.loadMissingLayers(image, signal);
   }
 
   loadImage(archive: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void> {

@@ -113,6 +113,7 @@ function variantsOf({ server }: AccessCluster, { method, path, listener }: Route
       return { ...perNamespace((namespace) => ({ query: `namespace=${namespace}` })), all: {} };
     case "builds/:namespace":
     case "builds/:namespace/context":
+    case "builds/:namespace/lookup":
       return perNamespace((namespace) => ({ path: path.replace(":namespace", namespace), body: {} }));
     case "deploy/inspect":
       return { "": { body: { files } } };

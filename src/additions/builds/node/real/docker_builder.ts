@@ -20,6 +20,7 @@ import type { BuildSpec } from "../../protocol.ts";
 import type { Builder, BuilderHost, BuilderSettings, BuildResult } from "../builder.ts";
 import {
   buildCommand,
+  containerdCacheMarker,
   contextsRoot,
   daemonSocket,
   dockerConfigDirectory,
@@ -31,6 +32,7 @@ import {
   unpackCommand,
 } from "../builder_commands.ts";
 import { portsAndVolumes } from "../image_config.ts";
+import { cachedImageArchive, readCachedConfig } from "./cached_image.ts";
 
 export interface DockerBuilderOptions {
   readonly dockerHost: string;
@@ -95,6 +97,7 @@ class DockerBuilder implements Builder {
   readonly #startedAtMs: number;
   #id = "";
   #pid = 0;
+  #cacheDirectory = "";
   #registryLogins: BuilderSettings["registryLogins"] = [];
   #attachStream: RuntimeStream | undefined;
   #builderConnection: DockerConnection | undefined;
@@ -113,6 +116,7 @@ class DockerBuilder implements Builder {
 
   async start(requestedSettings: BuilderSettings): Promise<Builder> {
     this.#registryLogins = requestedSettings.registryLogins;
+    this.#cacheDirectory = requestedSettings.cacheDirectory;
     try {
       const deniedAddresses = [...requestedSettings.deniedAddresses, ...(await this.#hostAddresses())];
       const settings = { ...requestedSettings, deniedAddresses };
@@ -234,8 +238,12 @@ class DockerBuilder implements Builder {
     const command = [...unpackCommand(inputsRoot), ...buildCommand(spec)];
     if (!(await this.#run(command, inputsArchive(spec, this.#registryLogins), onOutput))) return undefined;
     const image = InspectedImage.parse(await this.#builderDaemon.request("GET", `/images/${resultTag}/json`));
+    const config = await readCachedConfig(this.#cacheDirectory, image.Id);
     return {
       digest: contentDigestOf(image) ?? image.Id,
+      layers: image.RootFS?.Layers ?? [],
+      upperLayers: config && cachedImageArchive.bind(undefined, this.#cacheDirectory, config),
+      hasOutdatedCache: existsSync(`${this.#cacheDirectory}/${containerdCacheMarker}`),
       architecture: image.Architecture ?? "",
       sizeBytes: image.Size,
       ...portsAndVolumes(image.Config),
@@ -247,7 +255,7 @@ class DockerBuilder implements Builder {
     return this.#builderDaemon.stream("GET", `/images/${resultTag}/get`, limits);
   }
 
-  async prune(keepBytes: number): Promise<void> {
+  async prune(keepBytes: number, usedSinceMs: number | undefined): Promise<void> {
     await this.removeImage(resultTag);
     const prune = (path: string, query: Readonly<Record<string, unknown>>) =>
       this.#builderDaemon.request("POST", path, {
@@ -257,6 +265,10 @@ class DockerBuilder implements Builder {
       });
     await prune("/images/prune", {});
     await prune("/build/prune", { all: true, filters: { type: ["source.local"] } });
+    if (usedSinceMs !== undefined && usedSinceMs < this.#startedAtMs) {
+      const until = `${Math.ceil((this.#clock.now() - usedSinceMs) / 1000)}s`;
+      await prune("/build/prune", { all: true, filters: { type: ["regular"], until: [until] } });
+    }
     // Docker 28 renamed keep-storage to reserved-space.
     await prune("/build/prune", { all: true, "keep-storage": keepBytes, "reserved-space": keepBytes });
   }

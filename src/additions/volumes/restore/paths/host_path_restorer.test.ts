@@ -95,6 +95,7 @@ test("moves a replaced directory or file to the trash, from where it can be rest
     const { restore } = nodeWithBackup({ [name]: "saved" });
     expect(await restore({ path })).toEqual([{ [name]: "new" }]);
     expect(read(path)).toEqual({ [name]: "saved" });
+    expect(readFileSync(`${testRoot}/.wherry-restore/.gitignore`, "utf8")).toBe("*\n");
     expect(await restore({ path }, "0")).toEqual([{ [name]: "saved" }]);
     expect(read(path)).toEqual({ [name]: "new" });
   }

@@ -8,7 +8,12 @@ import { describeError, type Log } from "../../../../env/log.ts";
 import type { Random } from "../../../../env/random.ts";
 import { StatusError } from "../../../../kinds/meta/status_error.ts";
 import type { OperationContext, OperationHandlers } from "../../../rpc/operation.ts";
-import { exactExcludePattern, isSystemPath, isWithin } from "../../../wherry_api/storage/host_paths.ts";
+import {
+  exactExcludePattern,
+  isSystemPath,
+  isWithin,
+  restoreDirectoryName,
+} from "../../../wherry_api/storage/host_paths.ts";
 import type { Restic } from "../../backup/restic.ts";
 import { parentOf } from "../../paths.ts";
 import type { Trash } from "../../trash/trash.ts";
@@ -66,8 +71,8 @@ interface Stage {
   readonly root: string;
 }
 
-/** The name of the work directory, which contains the staged data and the trash. Backups exclude this name. */
-const workDirectoryName = ".wherry-restore";
+/** The work directory is often inside a project's Git work tree, and its data must not be committed. */
+const gitignore = { name: ".gitignore", text: "*\n" };
 /**
  * Entries that often exist in an otherwise empty directory, such as a new file system or a fresh Git clone. They do not
  * count as a workload's data.
@@ -122,6 +127,7 @@ export class HostPathRestorer {
         const kind = await files.kindOf(root);
         if (kind === undefined || kind === "symlink")
           throw nothingChangedError(`the backup of ${scope.path} has no data`);
+        await files.createFile(`${workDirectory}/${gitignore.name}`, gitignore.text);
         await files.sync(workDirectory);
         // Preserve the backup repository in case it is inside the target. No backup contains the repository itself, so
         // the restore would otherwise remove it.
@@ -240,7 +246,7 @@ export class HostPathRestorer {
     ];
     const workDirectories = [target, ...protectedPaths]
       .flatMap(pathAndAncestors)
-      .map((directory) => `${directory}/${workDirectoryName}`);
+      .map((directory) => `${directory}/${restoreDirectoryName}`);
     const pathsInTarget = [...new Set([...protectedPaths, ...workDirectories])].filter((path) =>
       path.startsWith(`${target}/`),
     );
@@ -263,7 +269,8 @@ export class HostPathRestorer {
     for (const protectedDirectory of await protectedDirectories())
       if (isWithin(target, await files.resolve(protectedDirectory)))
         throw unsafePathError(`is in ${protectedDirectory}, which belongs to Wherry or Docker`);
-    if (target.split("/").includes(workDirectoryName)) throw unsafePathError("is in the work directory of a restore");
+    if (target.split("/").includes(restoreDirectoryName))
+      throw unsafePathError("is in the work directory of a restore");
     return target;
   }
 
@@ -277,7 +284,7 @@ export class HostPathRestorer {
     for (const directory of candidates) {
       const kind = await files.kindOf(directory || "/");
       if (kind === undefined) continue;
-      const workDirectory = `${directory}/${workDirectoryName}`;
+      const workDirectory = `${directory}/${restoreDirectoryName}`;
       const existingKind = kind === "directory" ? await files.kindOf(workDirectory) : kind;
       if (existingKind === undefined || existingKind === "directory") return workDirectory;
       const nonDirectoryPath = kind === "directory" ? workDirectory : directory;
@@ -285,7 +292,7 @@ export class HostPathRestorer {
         `cannot restore ${target} on node ${nodeName}: ${nonDirectoryPath} is not a directory. Move it away`,
       );
     }
-    return `/${workDirectoryName}`;
+    return `/${restoreDirectoryName}`;
   }
 
   /**
@@ -296,7 +303,7 @@ export class HostPathRestorer {
     const { files, log } = this.#options;
     try {
       for (const directory of pathAndAncestors(target)) {
-        const workDirectory = `${directory}/${workDirectoryName}`;
+        const workDirectory = `${directory}/${restoreDirectoryName}`;
         if (
           (await files.kindOf(directory || "/")) !== "directory" ||
           (await files.kindOf(workDirectory)) !== "directory"
@@ -305,7 +312,7 @@ export class HostPathRestorer {
         await files.remove(stagePathIn(workDirectory, target));
         // Remove an empty work directory only if no other restore is running, because another restore may be about to
         // use it.
-        if ((await files.list(workDirectory)).length === 0 && this.#busyTargets.size === 1)
+        if ((await files.list(workDirectory)).every((name) => name === gitignore.name) && this.#busyTargets.size === 1)
           await files.remove(workDirectory);
       }
     } catch (error) {

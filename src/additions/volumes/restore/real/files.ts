@@ -1,5 +1,5 @@
 import { isUtf8 } from "node:buffer";
-import { chmod, chown, link, lstat, mkdir, readdir, rename, rmdir, utimes } from "node:fs/promises";
+import { chmod, chown, link, lstat, mkdir, readdir, rename, rmdir, utimes, writeFile } from "node:fs/promises";
 import { dirname } from "node:path";
 import { isMountPoint, mountsBelow, runCommand } from "../../../../env/real/fs/mounts.ts";
 import { resolvePath } from "../../../../env/real/fs/resolve_path.ts";
@@ -57,6 +57,12 @@ export const realRestoreFiles: RestoreFiles = {
 
   async makeDirectory(path, mode = 0o700) {
     await mkdir(encodePath(path), { recursive: true, mode });
+  },
+
+  async createFile(path, text) {
+    await writeFile(encodePath(path), text, { flag: "wx" }).catch((error: unknown) => {
+      if (!(error instanceof Error && "code" in error && error.code === "EEXIST")) throw error;
+    });
   },
 
   remove: (path) => realVolumeDirectories.remove(path),

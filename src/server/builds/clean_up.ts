@@ -1,0 +1,26 @@
+/** Connects the removal of built images to the releases and the trash, which decide what is still needed. */
+import { type RetentionOptions, removeUnneeded } from "../../additions/builds/cluster/retention.ts";
+import { neededImagesOf } from "../../additions/deploy/releases/built_images.ts";
+import { listDeletionRecords, readDeletionRecord } from "../../additions/volumes/trash/deletion_records.ts";
+import { describeError, type Log } from "../../env/log.ts";
+
+export interface CleanUpOptions extends Pick<RetentionOptions, "client" | "nodeRpc"> {
+  readonly log: Log;
+}
+
+/** Returns false if it should be repeated later. Never throws. */
+export async function cleanUpNamespace(options: CleanUpOptions, namespace: string, signal: AbortSignal) {
+  const { client, log } = options;
+  const trashedObjects = async () => {
+    const objects: unknown[] = [];
+    for (const summary of (await listDeletionRecords(client)).summaries)
+      if (summary.namespace === namespace)
+        objects.push(...(await readDeletionRecord(client, summary)).objects.map(({ object }) => object));
+    return objects;
+  };
+  return removeUnneeded({ ...options, neededImagesOf, trashedObjects }, namespace).catch((error: unknown) => {
+    if (!signal.aborted)
+      log.warn("cannot remove old images; retrying later", { namespace, error: describeError(error) });
+    return false;
+  });
+}
