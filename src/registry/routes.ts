@@ -90,6 +90,7 @@ export const routes: readonly Route[] = [
     ["POST /wherry/v1/deploy/release-log", "users", "`get` on the release's Secret", "Returns a release's logs"],
     ["POST /wherry/v1/deploy/preview-rollback", "users", callerRights, "Plans a rollback"],
     ["POST /wherry/v1/deploy/rollback", "users", callerRights, "Restores a release"],
+    ["POST /wherry/v1/deploy/trial", "users", callerRights, "Judges a release, and rolls it back if it fails"],
     ["POST /wherry/v1/deploy/follow", "users", "The user who started the run", "Streams the progress of a run"],
 
     ["POST /wherry/v1/builds/:namespace", "admins", "`create` on `builds.wherry` in the namespace", "Builds an image, and streams its log"],

@@ -1,7 +1,7 @@
 /** The tasks that run only on the leader. */
 
 import { createRecordInformer, publishKeptImages } from "../additions/deploy/releases/publish_images.ts";
-import { monitorTrials } from "../additions/deploy/releases/trial_monitor.ts";
+import { monitorTrials } from "../additions/deploy/trial/monitor.ts";
 import type { NodeRpcClient } from "../additions/rpc/operation.ts";
 import { DeletionRecorder } from "../additions/volumes/trash/deletion_recorder.ts";
 import { Client } from "../client/client.ts";

@@ -20,7 +20,8 @@ import { usesRollingUpdate } from "./plan/rolling_updates.ts";
 import { checkBundle, type Preview, type PreviewOptions } from "./preview.ts";
 import { type DeploymentRecord, recordLabel } from "./record/record.ts";
 import { isComposeWorkloadKind } from "./record/workloads.ts";
-import { type ReleaseOrigin, ReleaseRecorder, type StartedTrial } from "./releases/recorder.ts";
+import { type ReleaseOrigin, ReleaseRecorder } from "./releases/recorder.ts";
+import type { Trial } from "./trial/rules.ts";
 
 export interface ApplyBundleOptions extends PreviewOptions, Omit<ExecuteOptions, "onRecorded"> {
   /**
@@ -28,6 +29,8 @@ export interface ApplyBundleOptions extends PreviewOptions, Omit<ExecuteOptions,
    * no release history.
    */
   readonly release?: ReleaseOrigin | undefined;
+  /** Called with the number of the new release, before its first change. */
+  readonly onRelease?: ((release: number | undefined) => void) | undefined;
   /** Whether to wait until the rolling updates of Compose services have stopped their old pods. */
   readonly waitsForOldPodsToStop?: boolean | undefined;
   /**
@@ -55,11 +58,7 @@ export interface ApplyResult {
   readonly record: DeploymentRecord | undefined;
   /** The number of the new release. Undefined if none was recorded, for example because nothing has changed. */
   readonly release?: number | undefined;
-  /**
-   * The new release's trial: the period in which it is rolled back automatically if it fails. `awaitReleaseOrRollBack`
-   * waits for the trial to end.
-   */
-  readonly trial?: StartedTrial | undefined;
+  readonly trial?: Trial | undefined;
 }
 
 /**
@@ -112,7 +111,9 @@ async function checkAndExecute(
       await context.report({ type: "object", object: refOf(one), action: "created" });
     const report: DeployContext["report"] = (event) =>
       event.type === "object" && isCreated(keyOf(event.object)) ? undefined : context.report(event);
-    const onRecorded = async () => recorder?.start(checked);
+    const onRecorded = async () => {
+      if (await recorder?.start(checked)) options.onRelease?.(recorder?.trial?.release);
+    };
     const record = await execute({ ...lockedContext, report }, checked, { ...options, onRecorded });
     // Make sure that the release recorder has started. `execute` normally starts it through `onRecorded`, but not if an
     // image pull fails or nothing changes.

@@ -34,9 +34,3 @@ export const isConditionTrue = (object: AnyObject | undefined, type: string): bo
 
 export const hasJobFailed = (job: AnyObject | undefined): boolean => isConditionTrue(job, "Failed");
 export const isPodReady = (pod: AnyObject): boolean => isConditionTrue(pod, "Ready");
-
-/**
- * How long pods must stay ready for a deploy to count as successful. The wait is needed because a crash-looping
- * container without a probe is briefly ready between crashes.
- */
-export const minReadyDurationMs = 5000;

@@ -5,7 +5,7 @@ import type { Bundle } from "../deploy/bundle.ts";
 import { fieldThatStopsWorkload } from "../deploy/execute/stopped.ts";
 import { keyOf, type Manifest, pickObjectRefFields, podSpecOf, refOf } from "../deploy/manifest.ts";
 import type { Change } from "../deploy/preview.ts";
-import type { LiveWorkload } from "../deploy/releases/workloads.ts";
+import type { LiveWorkload } from "../deploy/readiness/workloads.ts";
 import { wherryCommand } from "../diagnosis/command_text.ts";
 import type { Drift, SourceStatus } from "./source.ts";
 

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { Cluster } from "../deploy/plan/cluster.test_support.ts";
-import type { LiveWorkload } from "../deploy/releases/workloads.ts";
-import { checkExpiringJobs } from "./expiring_jobs.ts";
+import type { LiveWorkload } from "../deploy/readiness/workloads.ts";
+import { checkExpiringJobs, failuresOfDeletedWorkloads } from "./expiring_jobs.ts";
 
 test.each([
   [[], 1],
@@ -19,3 +19,11 @@ test.each([
     expect(rollouts).toHaveLength(count);
   },
 );
+
+test("a Job that has failed permanently is still reported after it is deleted", () => {
+  const object = { apiVersion: "batch/v1", kind: "Job", namespace: "shop", name: "migrate" };
+  const failed = { object, isFailing: true, isFinal: true, message: "it has failed" };
+  expect(failuresOfDeletedWorkloads([failed], [])).toEqual([failed]);
+  expect(failuresOfDeletedWorkloads([failed], [{ ref: object, object: {} }])).toEqual([]);
+  expect(failuresOfDeletedWorkloads([{ ...failed, isFinal: undefined }], [])).toEqual([]);
+});

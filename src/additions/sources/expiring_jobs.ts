@@ -11,8 +11,8 @@ import type { Bundle } from "../deploy/bundle.ts";
 import { isFinished, isStopped } from "../deploy/execute/stopped.ts";
 import { keyOf, pickObjectRefFields, refOf } from "../deploy/manifest.ts";
 import type { Change } from "../deploy/preview.ts";
+import type { LiveWorkload } from "../deploy/readiness/workloads.ts";
 import type { RecordedObject } from "../deploy/record/record.ts";
-import type { LiveWorkload } from "../deploy/releases/workloads.ts";
 import type { AwaitedJob, Rollout } from "./source.ts";
 
 /**
@@ -87,4 +87,12 @@ export async function checkExpiringJobs(
     }
   }
   return { awaited, rollouts };
+}
+
+/** Returns the permanent failures in `earlier` whose workloads no longer exist. They must still be reported. */
+export function failuresOfDeletedWorkloads(
+  earlier: readonly Rollout[] = [],
+  workloads: readonly LiveWorkload[],
+): Rollout[] {
+  return earlier.filter(({ object, isFinal }) => isFinal && !workloads.some(({ ref }) => keyOf(ref) === keyOf(object)));
 }

@@ -13,7 +13,7 @@ import { type DeployContext, DeployError } from "../deploy/context.ts";
 import { readWithGeneratedValues } from "../deploy/generated_values.ts";
 import { withGenerated } from "../deploy/read/generated.ts";
 import { limits, type ReadResult } from "../deploy/read/input.ts";
-import { withEventLoopYield } from "../deploy/route/service.ts";
+import { withEventLoopYield } from "../deploy/route/event_loop.ts";
 import { withSettingsSecret } from "../deploy/shared_settings.ts";
 import type { Images } from "./builds/stored_builds.ts";
 import { NeedsApproval } from "./commit_check.ts";

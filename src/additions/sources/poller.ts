@@ -22,11 +22,6 @@ interface Loop {
 const storeRetryDelayMs = 5000;
 /** The maximum interval between workload health checks, regardless of the repository's poll interval. */
 const workloadCheckIntervalMs = 60_000;
-/**
- * The health check interval while a new commit is on "trial", meaning that it can still be rolled back. A container
- * that crashes and restarts immediately is reported as failing for only ten seconds. The interval must be shorter than
- * that, or a crash could be missed.
- */
 const trialCheckIntervalMs = 5000;
 
 export class Poller {

@@ -2,7 +2,9 @@
  * The API types for Git sources, shared by the server, the CLI and the web console. A source is a repository that
  * Wherry polls and deploys from. A "hazard" is a risky change in a commit that a user must confirm.
  */
+
 import { z } from "zod";
+import { StoredTrial } from "../deploy/releases/release.ts";
 import { tlsModes } from "../wherry_api/networking/tls_annotation.ts";
 import { CommitStatusSummary } from "./commit_status/commit_status.ts";
 import { failureReasons } from "./source_error.ts";
@@ -200,30 +202,11 @@ export type Rollout = z.infer<typeof Rollout>;
 const AwaitedJob = z.object({ object: SourceObject, uid: z.string(), missingSinceMs: z.number().optional() });
 export type AwaitedJob = z.infer<typeof AwaitedJob>;
 
-/**
- * A trial is the period after a deploy in which a failing workload causes a rollback (see deploy/releases/trial.ts). If
- * the next commit arrives before the workloads are healthy, the same trial continues.
- */
-const OpenTrial = z.object({
-  startedAt: z.string(),
-  /** The number of the previous release, which a rollback restores. */
-  fallback: z.number().optional(),
+/** The trial of the applied commit's release, with the objects of all namespaces (see deploy/trial/DESIGN.md). */
+const Trial = z.object({
+  ...StoredTrial.shape,
+  release: z.number().optional(),
   workloads: z.array(SourceObject),
-  /** Describes a change that may have migrated the data. Once it is set, the trial cannot end in a rollback. */
-  migration: z.string().optional(),
-});
-
-const Trial = OpenTrial.extend({
-  /**
-   * The previous commit's trial, if it was still running when this commit was deployed. If this commit is rolled back,
-   * that trial resumes.
-   */
-  interrupted: OpenTrial.optional(),
-  /**
-   * True if the workloads passed the trial, but the apply itself had errors. The trial then stays in the status, so
-   * that the next commit can continue it.
-   */
-  hasPassed: z.boolean().optional(),
   /** Why the applied commit failed. Cleared when the rollback finishes or the workloads recover. */
   failure: z
     .object({ message: z.string(), logLines: z.array(z.string()), notRolledBack: z.string().optional() })

@@ -5,8 +5,8 @@
 
 import { rfc3339 } from "../../env/clock.ts";
 import { restoreMembershipAnnotations } from "../deploy/record/restore_membership.ts";
-import { failuresOfDeletedWorkloads } from "../deploy/releases/workloads.ts";
 import type { BuildLog } from "./builds/build_log.ts";
+import { failuresOfDeletedWorkloads } from "./expiring_jobs.ts";
 import type { Commit } from "./git/git.ts";
 import { appliedObjects } from "./inventory.ts";
 import { adoptLegacyProject, withMissingUidsFilledIn } from "./legacy_project.ts";
@@ -17,7 +17,7 @@ import { authorizeSource } from "./source_user.ts";
 import type { StoredSource } from "./stored_source.ts";
 import { adoptAppliedCommit, applyCommit, recordInterruptedApply } from "./sync/apply_commit.ts";
 import { CommitLoader } from "./sync/commit_loader.ts";
-import { checkTrial, checkWorkloads, failureIfDegraded, measureDrift, withTrialFailure } from "./sync/health.ts";
+import { checkWorkloads, failureIfDegraded, measureDrift, withTrialFailure } from "./sync/health.ts";
 import { type SyncContext, SyncState } from "./sync/sync_state.ts";
 import { PollTrigger } from "./webhooks/poll_trigger.ts";
 
@@ -68,7 +68,7 @@ export class SourceSync {
    */
   get hasOpenTrial(): boolean {
     const { trial, unfinished } = this.#state.status;
-    return trial !== undefined && !trial.hasPassed && (trial.failure ?? unfinished) === undefined;
+    return trial !== undefined && (trial.failure ?? unfinished) === undefined;
   }
 
   /**
@@ -83,8 +83,7 @@ export class SourceSync {
     await this.#runAndStoreStatus(source, signal, async () => {
       await this.#adoptLegacyObjects(source, attempt);
       this.#state.failure = await this.#deploy(source, attempt);
-      const workloads = await checkWorkloads(this.#state, attempt);
-      await checkTrial(this.#state, source, attempt, workloads);
+      const workloads = await checkWorkloads(this.#state, source, attempt);
       await restoreMembershipAnnotations(attempt, this.#state.status.deployment, appliedObjects(this.#state.status));
       await measureDrift(this.#state, source, attempt, workloads);
       this.#hasPollFailed = false;
@@ -98,8 +97,7 @@ export class SourceSync {
     const attempt = createAttemptContext(this.#state.context, source.definition, signal);
     await this.#runAndStoreStatus(source, signal, async () => {
       const [wasProgressing, wasSettled] = [this.isProgressing, this.#isSettled];
-      const workloads = await checkWorkloads(this.#state, attempt);
-      await checkTrial(this.#state, source, attempt, workloads);
+      const workloads = await checkWorkloads(this.#state, source, attempt);
       // Check for drift when the workloads become healthy or stop rolling out. They may look healthy only because a
       // user has stopped or reverted them by hand, in which case they no longer match the commit.
       const hasSettled = this.#isSettled && (!wasSettled || this.#state.status.isDriftUnknown);

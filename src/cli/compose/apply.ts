@@ -1,7 +1,7 @@
 /** `wherry apply -f` for a Compose file: deploys as `compose up` does, but with kubectl's flags and output. */
 
-import { applyBundle } from "../../additions/deploy/apply.ts";
 import type { DeployEvent } from "../../additions/deploy/context.ts";
+import { deployApp } from "../../additions/deploy/deploy_app.ts";
 import { keyOf, type Manifest, podSpecOf, refOf } from "../../additions/deploy/manifest.ts";
 import type { ApplyObjectResult } from "../../additions/deploy/objects.ts";
 import { type Preview, preview } from "../../additions/deploy/preview.ts";
@@ -118,15 +118,21 @@ export async function applyProject(
   };
   const mustRecreate = (manifest: Manifest) => outdatedWorkloads.has(manifest.name) || isRebuilt(builtImages, manifest);
   const result = await withAllowFlagHints(
-    applyBundle({ ...context, report }, bundle, {
-      waitsForOldPodsToStop: true,
-      only: isSelected,
-      allow,
-      onPreviewed,
-      write,
-      mustRecreate,
-      release: { via: "cli" },
-    }),
+    deployApp(
+      { ...context, report },
+      {
+        bundle,
+        options: {
+          waitsForOldPodsToStop: true,
+          only: isSelected,
+          allow,
+          onPreviewed,
+          write,
+          mustRecreate,
+          release: { via: "cli" },
+        },
+      },
+    ),
     /* hazardExitCode */ 2,
   );
   if (converted.builds.length > 0) await markDeployedBuilds(context.api, target);

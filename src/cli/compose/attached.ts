@@ -23,12 +23,12 @@ const sigintExitCode = 130;
  * Calls `start` to apply the project, and streams the logs until the services exit or the user presses Ctrl-C. If
  * `start` fails, the services that have already started keep running, as in Docker Compose.
  */
-export async function runAttached(
+export async function runAttached<T>(
   cli: Cli,
   target: TargetProject,
   options: AttachOptions,
-  start: (signal: AbortSignal) => Promise<void>,
-): Promise<void> {
+  start: (signal: AbortSignal) => Promise<T>,
+): Promise<T> {
   const { services, abortOn, exitCodeFrom } = options;
   const { composeNameOf } = await findServices(cli, target, []);
   const previouslyStoppedIds = (await listContainers(cli, target))
@@ -64,8 +64,9 @@ export async function runAttached(
     if (interrupt.signal.aborted || containerThatCausedAbort !== undefined) return true;
     return isStarted && selected.size > 0 && haveAllExited(cli, target, selected, containers);
   };
-  const starting = start(AbortSignal.any([interrupt.signal, cancellation.signal])).then(() => {
+  const starting = start(AbortSignal.any([interrupt.signal, cancellation.signal])).then((result) => {
     isStarted = true;
+    return result;
   });
   const following = printer.follow(shouldStop, cancellation.signal);
   try {
@@ -78,7 +79,7 @@ export async function runAttached(
   }
   // Wait for `start` to finish before stopping the services. Otherwise it could start a service after the stop.
   await starting.catch(() => undefined);
-  if (!interrupt.signal.aborted && containerThatCausedAbort === undefined) return;
+  if (!interrupt.signal.aborted && containerThatCausedAbort === undefined) return starting;
   await cli.warn(
     containerThatCausedAbort
       ? "Aborting on container exit..."

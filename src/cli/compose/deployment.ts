@@ -9,10 +9,11 @@ import { projectOfNamespace } from "../../additions/compose/namespace.ts";
 import { type ConversionOptions, type ConvertedProject, projectToObjects } from "../../additions/compose/objects.ts";
 import type { Project } from "../../additions/compose/project.ts";
 import { inactiveGuests, withRunningGuests } from "../../additions/compose/selection.ts";
-import { type ApplyBundleOptions, type ApplyResult, applyBundle } from "../../additions/deploy/apply.ts";
+import type { ApplyBundleOptions } from "../../additions/deploy/apply.ts";
 import { type Bundle, composeBundle, implicitNamespace } from "../../additions/deploy/bundle.ts";
 import { deployedServiceNames } from "../../additions/deploy/compose/running_services.ts";
 import type { DeployContext } from "../../additions/deploy/context.ts";
+import { type App, type DeployResult, deployApp } from "../../additions/deploy/deploy_app.ts";
 import type { Manifest } from "../../additions/deploy/manifest.ts";
 import { belongsToAny } from "../../additions/deploy/plan/usage.ts";
 import { type Preview, preview } from "../../additions/deploy/preview.ts";
@@ -190,7 +191,7 @@ export async function checkNamespaceIsFree(cli: Cli, target: TargetWithFiles): P
 export async function checkDeployment(
   cli: Cli,
   deployment: ComposeDeployment,
-  options: DeployOptions = {},
+  options: Pick<DeployOptions, "allow" | "unchangedDependencies" | "prunes"> = {},
 ): Promise<Preview> {
   await checkNamespaceIsFree(cli, deployment.target);
   const context = await deployContext(cli);
@@ -213,15 +214,12 @@ const actionLabels = { created: "Created", configured: "Updated", unchanged: "Un
 
 export interface DeployOptions
   extends Pick<
-    ApplyBundleOptions,
-    | "allow"
-    | "unchangedDependencies"
-    | "waitsForOldPodsToStop"
-    | "prunes"
-    | "mustRecreate"
-    | "onPreviewed"
-    | "readyTimeoutMs"
-  > {
+      ApplyBundleOptions,
+      "allow" | "unchangedDependencies" | "prunes" | "mustRecreate" | "onPreviewed" | "readyTimeoutMs"
+    >,
+    Pick<App, "review" | "attach" | "trial"> {
+  /** Pulls and builds images, and returns the deployment with them. */
+  readonly build?: (() => Promise<ComposeDeployment>) | undefined;
   readonly signal?: AbortSignal | undefined;
   /** Reports only changes and errors. */
   readonly isQuiet?: boolean | undefined;
@@ -247,18 +245,17 @@ export async function composeContext(cli: Cli, recreated: ReadonlySet<string> = 
   return { ...context, report };
 }
 
-/** Applies the deployment. If a service does not start, prints the reason and returns a result with `isOk: false`. */
-export async function applyDeployment(
+/** Deploys the services. If one does not start, prints the reason and returns a result with `isOk: false`. */
+export async function deployServices(
   cli: Cli,
-  deployment: ComposeDeployment,
-  options: DeployOptions = {},
-): Promise<ApplyResult> {
-  const { allow, unchangedDependencies, prunes, signal, isQuiet } = options;
-  const { target } = deployment;
+  planned: ComposeDeployment,
+  { build, review, attach, trial, signal, isQuiet, ...options }: DeployOptions = {},
+): Promise<DeployResult> {
+  const { target } = planned;
   await checkNamespaceIsFree(cli, target);
-  // A quiet deploy prints no notes, so it must not record them as shown.
-  const bundle = isQuiet ? { ...deployment.bundle, fileNotes: undefined } : deployment.bundle;
-  const only = manifestFilter(deployment);
+  let deployment = planned;
+  let isSelected = manifestFilter(deployment);
+  const only = (manifest: Manifest) => isSelected(manifest);
   const recreated = new Set<string>();
   const context = await composeContext(cli, recreated);
   const report: DeployContext["report"] = (event) =>
@@ -270,22 +267,27 @@ export async function applyDeployment(
     return recreated.has(manifest.name);
   };
   const onPreviewed = async (result: Preview) => {
-    if (!isQuiet) await reportAllowedHazards(cli, result, allow);
+    if (!isQuiet) await reportAllowedHazards(cli, result, options.allow);
     await options.onPreviewed?.(result);
-    await releasePortReservations(cli, bundle.manifests.filter(only));
+    await releasePortReservations(cli, deployment.bundle.manifests.filter(only));
   };
-  const applying = applyBundle({ ...context, report, signal }, bundle, {
-    waitsForOldPodsToStop: options.waitsForOldPodsToStop ?? true,
-    readyTimeoutMs: options.readyTimeoutMs,
-    only,
-    allow,
-    unchangedDependencies,
-    prunes,
-    mustRecreate,
-    onPreviewed,
-    release: { via: "cli", buildLog: deployment.buildLog },
-  });
-  const result = await withAllowFlagHints(applying);
+  // A quiet deploy prints no notes, so it must not record them as shown.
+  const bundleOf = ({ bundle }: ComposeDeployment) => (isQuiet ? { ...bundle, fileNotes: undefined } : bundle);
+  const buildImages = async () => {
+    deployment = (await build?.()) ?? deployment;
+    isSelected = manifestFilter(deployment);
+    return { bundle: bundleOf(deployment), buildLog: deployment.buildLog };
+  };
+  const release = { via: "cli", buildLog: planned.buildLog } as const;
+  const result = await withAllowFlagHints(
+    deployApp(
+      { ...context, report, signal },
+      {
+        ...{ bundle: bundleOf(planned), review, build: build && buildImages, attach, trial },
+        options: { ...options, waitsForOldPodsToStop: trial === undefined, only, mustRecreate, onPreviewed, release },
+      },
+    ),
+  );
   if (deployment.converted.builds.length > 0) await markDeployedBuilds(context.api, target);
   return result;
 }

@@ -1,19 +1,18 @@
-/** Waits until a project's services are running or healthy. */
+/** Waits until a project's services are running or healthy, with Compose's conditions on top of the one judge. */
 
 import { objectName } from "../../additions/compose/names.ts";
 import { durationSeconds } from "../../additions/compose/units.ts";
-import { describeCrashLoopOrExit, isOnLostNode, lostNodeText } from "../../additions/deploy/execute/outcome.ts";
-import { isFinished, isStopped } from "../../additions/deploy/execute/stopped.ts";
-import { usesRollingUpdate } from "../../additions/deploy/plan/rolling_updates.ts";
-import { isStatusCurrent, replicaCountsOf } from "../../additions/deploy/workload_status.ts";
+import { refOf } from "../../additions/deploy/manifest.ts";
+import { readinessOf } from "../../additions/deploy/readiness/judge.ts";
+import { readSite } from "../../additions/deploy/readiness/site.ts";
+import { type LiveWorkload, readWorkloads } from "../../additions/deploy/readiness/workloads.ts";
+import { unattendedTimeoutMs } from "../../additions/deploy/trial/driver.ts";
+import { judgeTrial } from "../../additions/deploy/trial/rules.ts";
 import { sleep } from "../../env/clock.ts";
-import { jobKind } from "../../kinds/batch/job.ts";
 import { fieldOf } from "../../lib/record.ts";
 import type { Cli } from "../cli.ts";
-import { deployContext } from "../deploy_context.ts";
-import { type Container, healthOf, listContainers } from "./containers.ts";
-import { workloadNameOf } from "./lifecycle.ts";
-import { listObjects, type ProjectObject, type TargetProject, workloadKinds } from "./target.ts";
+import { containersOf, healthOf } from "./containers.ts";
+import { listObjects, type TargetProject, workloadKinds } from "./target.ts";
 
 export interface WaitGoal {
   /** "started" means that every container has started, even if it has exited since. */
@@ -22,6 +21,8 @@ export interface WaitGoal {
   readonly stableMs?: number | undefined;
   /** Keep waiting for an unhealthy container, because it may recover before the timeout. */
   readonly toleratesUnhealthy?: boolean | undefined;
+  /** Also wait until the services' domains answer, as a deploy does. */
+  readonly needsDomains?: boolean | undefined;
   readonly timeoutMs: number;
   readonly signal?: AbortSignal | undefined;
 }
@@ -34,7 +35,6 @@ export const stateForCondition: Readonly<Record<string, WaitGoal["state"]>> = {
   service_healthy: "healthy",
   service_completed_successfully: "completed",
 };
-const fatalWaitingReasons = /^(ImagePullBackOff|ErrImageNeverPull|InvalidImageName)$/;
 
 export function startPeriodMs({ definition }: TargetProject, name: string): number {
   const [, service] =
@@ -43,41 +43,19 @@ export function startPeriodMs({ definition }: TargetProject, name: string): numb
   return typeof period === "string" ? (durationSeconds(period, `services.${name}.healthcheck`) ?? 0) * 1000 : 0;
 }
 
-/** Whether all pods have the workload's current template. */
-function isRolledOut({ kind, object }: ProjectObject, podCount: number): boolean {
-  if (kind === jobKind) return podCount > 0;
-  const { desired, updated } = replicaCountsOf(object, kind.kind);
-  return isStatusCurrent(object) && updated === desired && podCount === desired;
-}
-
-function verdictOf(
-  target: TargetProject,
-  workload: ProjectObject,
-  allContainers: readonly Container[],
-  goal: WaitGoal,
-  nowMs: number,
-): Verdict {
-  const { kind, name, object } = workload;
-  if (isStopped(object)) return "met";
-  if (isFinished(object))
-    return goal.state === "started" || fieldOf(object, "status", "completionTime")
-      ? "met"
-      : { problem: `${name} failed` };
-  const containers = allContainers.filter(
-    (candidate) =>
-      workloadNameOf(candidate) === name &&
-      !candidate.pod.metadata.deletionTimestamp &&
-      candidate.pod.status.phase !== "Failed",
-  );
-  const stuckContainer = containers.find(({ reason }) => fatalWaitingReasons.test(reason));
-  if (stuckContainer !== undefined)
-    return { problem: `${stuckContainer.name} cannot start (${stuckContainer.reason})` };
-  const containerOnLostNode = containers.find(({ pod }) => isOnLostNode(pod));
-  if (containerOnLostNode !== undefined && goal.state !== "started")
-    return { problem: `${name}: ${lostNodeText(containerOnLostNode.pod)}` };
-  if (!isRolledOut(workload, new Set(containers.map(({ pod }) => pod)).size)) return "pending";
-  if (goal.state === "started") return containers.some(({ state }) => state === "created") ? "pending" : "met";
-  if (goal.state === "completed" && kind === jobKind) return "pending";
+function verdictOf(target: TargetProject, workload: LiveWorkload, goal: WaitGoal, nowMs: number): Verdict {
+  const { ref, currentPods = [] } = workload;
+  const { stage, hasOldPods, obstacle, failure } = readinessOf(workload, nowMs);
+  if (failure?.type === "final") return goal.state === "started" ? "met" : { problem: `${ref.name} failed` };
+  if (stage === "idle" || stage === "completed") return "met";
+  if (obstacle !== undefined && !obstacle.mayBeTransient)
+    return { problem: `${ref.name} cannot start: ${obstacle.problem}` };
+  if (obstacle?.isNodeLost && goal.state !== "started") return { problem: `${ref.name}: ${obstacle.problem}` };
+  const containers = containersOf(currentPods.filter(({ status }) => status.phase !== "Failed"));
+  if (goal.state === "started")
+    return stage === "pending" || containers.some(({ state }) => state === "created") ? "pending" : "met";
+  if (failure?.exitCode === 0 && hasOldPods) return { problem: `${ref.name} exited (0)` };
+  if (goal.state === "completed" && ref.kind === "Job") return "pending";
   const verdicts = containers.map((container): Verdict => {
     const { state, exitCode, restarts, sinceMs } = container;
     if (state === "exited" && exitCode === 0) return "met";
@@ -87,9 +65,8 @@ function verdictOf(
     if (health === "unhealthy" && !goal.toleratesUnhealthy) return { problem: `${container.name} is unhealthy` };
     return health === "healthy" || (health === "" && nowMs - sinceMs >= (goal.stableMs ?? 0)) ? "met" : "pending";
   });
-  return (
-    verdicts.find((candidate) => typeof candidate !== "string") ?? (verdicts.includes("pending") ? "pending" : "met")
-  );
+  const problem = verdicts.find((candidate) => typeof candidate !== "string");
+  return problem ?? (stage !== "ready" || verdicts.includes("pending") ? "pending" : "met");
 }
 
 /** Waits until the workloads reach the goal. Throws as soon as a workload fails, or when the timeout expires. */
@@ -100,34 +77,52 @@ export async function awaitWorkloads(
   goal: WaitGoal,
 ): Promise<void> {
   const { clock } = cli.env;
-  const deadlineMs = clock.monotonicMs() + goal.timeoutMs;
+  const { api } = await cli.session();
+  const { namespace } = target;
+  const [startedAtMs, deadlineMs] = [clock.now(), clock.monotonicMs() + goal.timeoutMs];
   const failureError = (problem: string, name: string) =>
-    new Error(`${problem}. For details, run: wherry why ${name} -n ${target.namespace}`);
+    new Error(`${problem}. For details, run: wherry why ${name} -n ${namespace}`);
+  const selected = (await listObjects(cli, target, workloadKinds)).filter(({ name }) => names.includes(name));
+  const refs = selected.map((one) => refOf({ ...one, namespace }));
+  const reported = new Set<string>();
   for (let round = 1; names.length > 0; round++) {
     goal.signal?.throwIfAborted();
-    // Read the pods after the workloads, so that the pods are at least as recent as the workloads' status.
-    const workloads = await listObjects(cli, target, workloadKinds);
-    const containers = await listContainers(cli, target);
+    const workloads = await readWorkloads(api, refs, clock.now());
     const pending = names.filter((name) => {
-      const workload = workloads.find((candidate) => candidate.name === name);
-      const verdict = workload
-        ? verdictOf(target, workload, containers, goal, clock.now())
-        : { problem: `${name} was removed` };
+      const workload = workloads.find(({ ref }) => ref.name === name);
+      const verdict = workload ? verdictOf(target, workload, goal, clock.now()) : { problem: `${name} was removed` };
       if (typeof verdict !== "string") throw failureError(verdict.problem, name);
       return verdict === "pending";
     });
-    if (pending[0] === undefined) return;
-    // Fail early if the new pod of a rolling update has crashed. The old pod keeps running, so `verdictOf` would report
-    // "pending" until the timeout.
-    for (const workload of workloads.filter((one) => pending.includes(one.name) && usesRollingUpdate(one))) {
-      const crashMessage = await describeCrashLoopOrExit(await deployContext(cli), {
-        ...workload,
-        namespace: target.namespace,
-      });
-      if (crashMessage !== undefined) throw failureError(crashMessage, workload.name);
+    if (goal.needsDomains) {
+      // Compose does not check published ports, so a closed port counts only if it keeps a pod from becoming ready.
+      const { domains, closedPorts } = await readSite(api, refs, workloads);
+      const hasClosedPort = (name: string) => closedPorts.some(({ workload }) => workload.name === name);
+      const judged = workloads.filter(({ ref }) => pending.includes(ref.name) && hasClosedPort(ref.name));
+      const { own, warnings } = judgeTrial(
+        { startedAt: "", workloads: refs },
+        { workloads: judged, closedPorts, issues: [], domains: pending.length === 0 ? domains : [] },
+        {
+          nowMs: clock.now(),
+          appliedAtMs: startedAtMs,
+          timeoutMs: Number.isFinite(goal.timeoutMs) ? goal.timeoutMs : unattendedTimeoutMs,
+        },
+      );
+      const [issue] = own;
+      if (issue?.isFailing) throw failureError(`${issue.object.name}: ${issue.message}`, issue.object.name);
+      if (issue && round > 10 && !reported.has(issue.message)) {
+        reported.add(issue.message);
+        await cli.warn(`waiting for ${issue.object.name}: ${issue.message}`);
+      }
+      if (issue !== undefined) pending.push(issue.object.name);
+      for (const warning of pending.length === 0 ? warnings : []) await cli.warn(`warning: ${warning}`);
     }
+    if (pending[0] === undefined) return;
     if (clock.monotonicMs() >= deadlineMs)
-      throw failureError(`${pending.join(", ")}: not ${goal.state} after ${goal.timeoutMs / 1000} s`, pending[0]);
+      throw failureError(
+        `${[...new Set(pending)].join(", ")}: not ${goal.state} after ${goal.timeoutMs / 1000} s`,
+        pending[0],
+      );
     await sleep(clock, Math.min(round, 4) * pollMs, goal.signal);
   }
 }

@@ -1,7 +1,8 @@
 /** Applies a named set of manifests for `wherry deploy`. Unlike `wherry apply`, this records a release. */
-import { applyBundle } from "../../additions/deploy/apply.ts";
+
 import { readInThisProcess, resolveBundle } from "../../additions/deploy/bundle.ts";
 import { fieldManagerForUser } from "../../additions/deploy/change_author.ts";
+import { deployApp } from "../../additions/deploy/deploy_app.ts";
 import { type Preview, preview } from "../../additions/deploy/preview.ts";
 import { currentUser } from "../../additions/deploy/releases/recorder.ts";
 import type { Cli } from "../cli.ts";
@@ -9,15 +10,16 @@ import { checkPreview, reportAllowedHazards } from "../compose/hazards.ts";
 import { deployContext } from "../deploy_context.ts";
 import { UsageError } from "../errors.ts";
 import type { DetectedFiles } from "./detect.ts";
-import { type AppliedApp, printChanges } from "./report.ts";
+import { type DeployedApp, printChanges } from "./report.ts";
 import type { DeployRequest } from "./settings.ts";
+import { trialOnServer } from "./trial.ts";
 
 /** Returns undefined after a dry run. */
 export async function deployManifests(
   cli: Cli,
   request: DeployRequest,
   { tree, paths, notes }: DetectedFiles,
-): Promise<AppliedApp | undefined> {
+): Promise<DeployedApp | undefined> {
   const { name, allow, prunes, host, port, tls, profiles, variables } = request;
   if ((host ?? port ?? tls ?? profiles ?? Object.keys(variables)[0]) !== undefined)
     throw new UsageError(
@@ -40,6 +42,6 @@ export async function deployManifests(
     return undefined;
   }
   const onPreviewed = (result: Preview) => reportAllowedHazards(cli, result, allow);
-  const result = await applyBundle(context, bundle, { ...options, onPreviewed, release: { via: "cli" } });
-  return { name, bundle, result };
+  const app = { bundle, options: { ...options, onPreviewed, release: { via: "cli" } } } as const;
+  return { name, result: await deployApp(context, { ...app, trial: trialOnServer(cli, request) }) };
 }

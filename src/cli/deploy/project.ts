@@ -1,16 +1,18 @@
 /** Checks, builds and applies a Compose project or a Dockerfile app for `wherry deploy`. */
+
 import type { BuiltImages } from "../../additions/compose/context.ts";
+import type { BuiltServices } from "../../additions/deploy/builds/build_services.ts";
 import type { Preview } from "../../additions/deploy/preview.ts";
 import { readRecord } from "../../additions/deploy/record/store.ts";
 import type { Cli } from "../cli.ts";
-import { buildInCluster, withFailureRecorded } from "../compose/builds/cluster.ts";
+import { buildInCluster } from "../compose/builds/cluster.ts";
 import { recordBuilds } from "../compose/builds/history.ts";
 import { listContainers } from "../compose/containers.ts";
 import {
-  applyDeployment,
   type ComposeDeployment,
   checkDataNotInUseOnHost,
   checkDeployment,
+  deployServices,
   planDeployment,
 } from "../compose/deployment.ts";
 import { warnOfDockerProject } from "../compose/import/docker_project.ts";
@@ -19,44 +21,51 @@ import { dockerHostsIfAllReachable, outdatedContainers } from "../compose/node_i
 import { projectExists, type TargetWithFiles } from "../compose/target.ts";
 import { planImages, prepareImages } from "../compose/up_images.ts";
 import { printableLines } from "../sources/source_details.ts";
-import { type AppliedApp, printChanges } from "./report.ts";
+import { type DeployedApp, printChanges } from "./report.ts";
 import type { DeployRequest } from "./settings.ts";
+import { trialOnServer } from "./trial.ts";
 
 /** Returns undefined after a dry run. */
 export async function deployProject(
   cli: Cli,
   target: TargetWithFiles,
   request: DeployRequest,
-): Promise<AppliedApp | undefined> {
+): Promise<DeployedApp | undefined> {
   const options = { allow: request.allow, prunes: request.prunes };
   // Plan once before building. The last argument gives the images of the services that must be built. A dry run passes
   // `undefined`, which means "use the images that are deployed now". A real deploy passes `{}` (no images), because the
   // new builds may expose different ports than the deployed images.
   const preBuildPlan = await planWithImages(cli, target, request.isDryRun ? undefined : {});
   await checkDataNotInUseOnHost(cli, preBuildPlan);
-  const preview = await checkDeployment(cli, preBuildPlan, options);
-  await checkNothingIsDropped(cli, target, request, preview);
-  await noteUnusedVariables(cli, preBuildPlan, request);
+  const review = async (preview: Preview) => {
+    await checkNothingIsDropped(cli, target, request, preview);
+    await noteUnusedVariables(cli, preBuildPlan, request);
+  };
   const { builds } = preBuildPlan.converted;
   if (request.isDryRun) {
+    const preview = await checkDeployment(cli, preBuildPlan, options);
+    await review(preview);
     const buildNotes = builds.map(({ service }) => `${service} would be built, and replaced if its image changes`);
     await printChanges(cli, { ...preview, notes: [...preview.notes, ...buildNotes] });
     return undefined;
   }
-  if (!(await projectExists(cli, target))) await warnOfDockerProject(cli, target.name);
-  const { images, log } = await withFailureRecorded(cli, preBuildPlan, buildInCluster(cli, preBuildPlan, builds));
-  const deployment = { ...(await planWithImages(cli, target, images)), buildLog: log || undefined };
-  const outdatedWorkloads = await pullAndFindOutdated(cli, deployment);
+  let images: BuiltServices["images"] = {};
+  let outdatedWorkloads: readonly string[] = [];
+  const build = async () => {
+    if (!(await projectExists(cli, target))) await warnOfDockerProject(cli, target.name);
+    const built = await buildInCluster(cli, preBuildPlan, builds);
+    images = built.images;
+    const deployment = { ...(await planWithImages(cli, target, images)), buildLog: built.log || undefined };
+    outdatedWorkloads = await pullAndFindOutdated(cli, deployment);
+    return deployment;
+  };
   const { api } = await cli.session();
-  const onPreviewed = () => recordBuilds(api, target, builds, images);
-  const result = await applyDeployment(cli, deployment, {
-    ...options,
-    onPreviewed,
+  const result = await deployServices(cli, preBuildPlan, {
+    ...{ ...options, review, build, trial: trialOnServer(cli, request), readyTimeoutMs: request.timeoutMs },
+    onPreviewed: () => recordBuilds(api, target, builds, images),
     mustRecreate: ({ name }) => outdatedWorkloads.includes(name),
-    waitsForOldPodsToStop: false,
-    readyTimeoutMs: request.timeoutMs,
   });
-  return { name: target.name, bundle: deployment.bundle, result, variables: target.definition.settings?.variables };
+  return { name: target.name, result, variables: target.definition.settings?.variables };
 }
 
 /**

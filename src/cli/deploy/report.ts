@@ -1,18 +1,18 @@
-/** Waits for the rollout of `wherry deploy`, and prints its outcome. */
-import type { ApplyResult } from "../../additions/deploy/apply.ts";
-import type { Bundle } from "../../additions/deploy/bundle.ts";
+/** Prints the outcome of `wherry deploy`. */
+import type { DeployResult } from "../../additions/deploy/deploy_app.ts";
 import type { Preview } from "../../additions/deploy/preview.ts";
 import { isComposeWorkloadKind } from "../../additions/deploy/record/workloads.ts";
-import { awaitReleaseOrRollBack, type ConcludeOptions } from "../../additions/deploy/releases/conclude.ts";
+import { continuationText, failureDetails } from "../../additions/deploy/trial/run.ts";
+import { SecretMasker } from "../../lib/secret_masker.ts";
 import type { Cli } from "../cli.ts";
-import { composeContext } from "../compose/deployment.ts";
 import { printableLines } from "../sources/source_details.ts";
 import { printAddresses } from "./addresses.ts";
 
-export interface AppliedApp extends Pick<ConcludeOptions, "variables"> {
+export interface DeployedApp {
   readonly name: string;
-  readonly bundle: Bundle;
-  readonly result: ApplyResult;
+  readonly result: DeployResult;
+  /** Their values are masked in log lines. */
+  readonly variables?: Readonly<Record<string, string>> | undefined;
 }
 
 export async function printChanges(cli: Cli, { changes, notes }: Preview): Promise<void> {
@@ -21,31 +21,22 @@ export async function printChanges(cli: Cli, { changes, notes }: Preview): Promi
 }
 
 /** Throws if the release has failed, whether or not it was rolled back. */
-export async function awaitRolloutAndReport(
-  cli: Cli,
-  { name, bundle, result, variables }: AppliedApp,
-  options: Pick<ConcludeOptions, "timeoutMs" | "rollsBack">,
-): Promise<void> {
-  for (const { object, reason } of result.preview.kept)
+export async function reportDeploy(cli: Cli, { name, result, variables }: DeployedApp): Promise<void> {
+  const { bundle, preview, release, conclusion } = result;
+  for (const { object, reason } of preview.kept)
     if (bundle.project === undefined || isComposeWorkloadKind(object))
       await cli.warn(`warning: ${object.kind} ${object.name} is no longer in the files. It is kept, because ${reason}`);
-  if (result.isOk) await cli.warn("Waiting for the pods to become ready");
-  // Strip control characters from progress lines, because they can include text from containers.
-  const context = await composeContext({ ...cli, warn: (line) => cli.warn(printableLines(line)) });
-  const conclusion = await awaitReleaseOrRollBack(context, bundle, result, { ...options, via: "cli", variables });
-  const releaseLabel = result.release === undefined ? name : `release ${result.release} of ${name}`;
-  if (conclusion.outcome === "deployed") {
-    await cli.warn(result.release === undefined ? `${name} is up to date` : `Deployed ${releaseLabel}`);
+  const releaseLabel = release === undefined ? name : `release ${release} of ${name}`;
+  if (conclusion?.outcome !== "failed") {
+    for (const warning of conclusion?.warnings ?? []) await cli.warn(printableLines(`warning: ${warning}`));
+    await cli.warn(release === undefined ? `${name} is up to date` : `Deployed ${releaseLabel}`);
+    if (conclusion?.continues && release !== undefined) await cli.warn(continuationText(conclusion.continues));
     return printAddresses(cli, bundle);
   }
-  const { message, logLines, rolledBackTo, noRollbackReason } = conclusion;
-  const lines = [`${releaseLabel} has failed: ${message}`];
-  if (logLines.length > 0) lines.push("Last log lines:", ...logLines.map((line) => `  ${line}`));
-  if (noRollbackReason !== undefined) lines.push(`It was not rolled back, because ${noRollbackReason}.`);
-  lines.push(
-    rolledBackTo === undefined
-      ? `To see the releases that you can roll back to, run: wherry releases ${name} -n ${bundle.namespace}`
-      : `Rolled back to the images and settings of release ${rolledBackTo}. Data in volumes was left as it is.`,
-  );
+  const masker = SecretMasker.forLogs(Object.values({ ...bundle.generated, ...variables }));
+  const logLines = conclusion.logLines.map((line) => masker.mask(line));
+  const lines = [`${releaseLabel} has failed: ${conclusion.message}`, ...failureDetails({ ...conclusion, logLines })];
+  if (conclusion.rolledBackTo === undefined)
+    lines.push(`To see the releases that you can roll back to, run: wherry releases ${name} -n ${bundle.namespace}`);
   throw new Error(printableLines(lines.join("\n")));
 }

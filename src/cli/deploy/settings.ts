@@ -21,6 +21,7 @@ export interface DeployRequest {
   /** True to delete objects that are no longer in the files (--remove-orphans). */
   readonly prunes?: boolean | undefined;
   readonly timeoutMs?: number | undefined;
+  readonly rollsBack?: boolean | undefined;
   readonly isDryRun?: boolean | undefined;
 }
 

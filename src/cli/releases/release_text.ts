@@ -8,10 +8,17 @@ import { ageOf } from "../../lib/duration.ts";
 import { alignTabs, kubectlDescribeTabStops, kubectlTableTabStops } from "../output/tab_writer.ts";
 import { printable } from "../output/table.ts";
 
-function descriptionOf({ restores: restoredRelease, source, commit, changes, isFailedBuild }: Release): string {
+function descriptionOf(release: Release): string {
+  const {
+    restores: restoredRelease,
+    source,
+    isAutomatic = source !== undefined,
+    commit,
+    changes,
+    isFailedBuild,
+  } = release;
   if (isFailedBuild) return commit === undefined ? "build failed" : `build failed: ${commit.subject}`;
-  if (restoredRelease !== undefined)
-    return `${source === undefined ? "rollback" : "automatic rollback"} to ${restoredRelease}`;
+  if (restoredRelease !== undefined) return `${isAutomatic ? "automatic rollback" : "rollback"} to ${restoredRelease}`;
   if (commit !== undefined) return commit.subject;
   const firstChangedObjects = changes.slice(0, 3).map(({ object }) => object);
   return (

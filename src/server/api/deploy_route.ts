@@ -11,6 +11,7 @@ import {
   parseRequest,
   parseRollbackRequest,
   parseStartRequest,
+  parseTrialRequest,
 } from "../../additions/deploy/route/request.ts";
 import { type Run, RunRegistry } from "../../additions/deploy/route/runs.ts";
 import { DeployService, type DeployServiceOptions } from "../../additions/deploy/route/service.ts";
@@ -58,6 +59,7 @@ export function deployRoute(options: Omit<DeployServiceOptions, "findSource">) {
         async (body) => jsonResponse(200, await service.previewRollback(caller, parseRollbackRequest(body))),
       ],
       ["rollback", (body) => streamRunEvents(() => service.rollBack(caller, parseRollbackRequest(body)))],
+      ["trial", (body) => streamRunEvents(() => service.trial(caller, parseTrialRequest(body)))],
       ["follow", reattachToRun],
     ]).get(action);
     if (handle === undefined) return pathNotFound();

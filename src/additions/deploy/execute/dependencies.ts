@@ -1,12 +1,10 @@
-import type { AnyObject } from "../../../client/rest/object.ts";
 import { humanDuration } from "../../../lib/duration.ts";
-import { fieldOf } from "../../../lib/record.ts";
 import type { DeployContext } from "../context.ts";
-import type { Manifest } from "../manifest.ts";
+import { type Manifest, refOf } from "../manifest.ts";
 import { dependenciesOf } from "../plan/usage.ts";
+import { readinessOf } from "../readiness/judge.ts";
 import { isComposeWorkloadKind } from "../record/workloads.ts";
 import { waitForObject } from "../wait.ts";
-import { hasJobFailed, isStatusCurrent, replicaCountsOf } from "../workload_status.ts";
 import { awaitOutcome, type Workload, workloadOutcome } from "./outcome.ts";
 
 export interface UnmetDependency {
@@ -91,8 +89,10 @@ async function waitForCondition(
       // - It existed at an earlier check (`hasReportedWait` is true). Then it was deleted, which counts as a failure.
       // - It was missing from the start. Then the dependency runs in another service's pod, which is applied later, so
       //   there is nothing to wait for.
-      isFailed = live === undefined ? hasReportedWait : hasJobFailed(live);
-      if (live === undefined || isFailed || isMet(live, needsCompletion)) return true;
+      const readiness = live && readinessOf({ ref: refOf(dependency), object: live }, clock.now());
+      isFailed = readiness === undefined ? hasReportedWait : readiness.failure?.type === "final";
+      if (readiness === undefined || isFailed || readiness.stage === "completed") return true;
+      if (readiness.hasReadyPod && !(needsCompletion && dependency.kind.kind === "Job")) return true;
       if (!hasReportedWait)
         await context.report({ type: "progress", text: `waiting for ${name}, which ${dependent} depends on` });
       hasReportedWait = true;
@@ -101,16 +101,4 @@ async function waitForCondition(
   );
   if (!isSettled) return timeoutResult(needsCompletion ? "complete" : "healthy");
   return isFailed ? { failedService: name } : "met";
-}
-
-function isMet(workload: AnyObject, needsCompletion: boolean): boolean {
-  const count = (key: string) => Number(fieldOf(workload, "status", key) ?? 0);
-  if (workload.kind === "Job")
-    return (
-      count("succeeded") >= Number(fieldOf(workload, "spec", "completions") ?? 1) ||
-      (!needsCompletion && count("ready") > 0)
-    );
-  const { total, updated, available } = replicaCountsOf(workload);
-  // `total - updated` is the number of old pods. If more pods than that are available, at least one of them is new.
-  return isStatusCurrent(workload) && available > total - updated;
 }

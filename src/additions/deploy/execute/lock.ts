@@ -2,6 +2,7 @@
  * A lock that prevents concurrent deploys of the same project or manifest set. It is a Lease that exists only while a
  * deploy runs.
  */
+
 import { type ApiRequest, resourcePath } from "../../../client/rest/api_connection.ts";
 import { type AnyObject, anyObject, findObject } from "../../../client/rest/object.ts";
 import { rfc3339Micro, sleep } from "../../../env/clock.ts";
@@ -11,6 +12,7 @@ import { fieldOf } from "../../../lib/record.ts";
 import { objectName } from "../../compose/names.ts";
 import { type DeployContext, DeployError } from "../context.ts";
 import { describeRbacDenial } from "../failure_text.ts";
+import { ignoreForbiddenOrNotFound } from "../record/store.ts";
 
 export interface LockId {
   readonly namespace: string;
@@ -81,6 +83,19 @@ export async function withLock<T>(
   }
 }
 
+const leaseNameOf = ({ name }: LockId) => `wherry-deploy-${objectName(name)}`;
+
+/** Waits until the lock is free or has expired. A holder's waits are limited, so this ends with its deploy. */
+export async function waitUntilUnlocked({ api, clock, signal }: DeployContext, id: LockId): Promise<void> {
+  const path = resourcePath(leaseKind, id.namespace, leaseNameOf(id));
+  for (let last = { version: "", atMs: 0 }; ; await sleep(clock, pollMs, signal)) {
+    signal?.throwIfAborted();
+    const version = (await findObject(api, path).catch(ignoreForbiddenOrNotFound))?.metadata?.resourceVersion;
+    if (version !== last.version) last = { version: version ?? "", atMs: clock.monotonicMs() };
+    if (version === undefined || clock.monotonicMs() - last.atMs >= expiryMs) return;
+  }
+}
+
 class Lock {
   readonly #context: DeployContext;
   readonly #id: LockId;
@@ -96,7 +111,7 @@ class Lock {
   constructor(context: DeployContext, lockId: LockId) {
     this.#context = context;
     this.#id = lockId;
-    this.#leaseName = `wherry-deploy-${objectName(lockId.name)}`;
+    this.#leaseName = leaseNameOf(lockId);
     this.#path = resourcePath(leaseKind, lockId.namespace, this.#leaseName);
   }
 

@@ -2,32 +2,20 @@
  * Waits until a service is fully rolled out. A deploy publishes a new port or route only after the rollout. Publishing
  * it earlier would expose the previous version, which may lack a protection such as authentication.
  */
-import { resourcePath } from "../../../client/rest/api_connection.ts";
-import { type AnyObject, findObject } from "../../../client/rest/object.ts";
+
+import type { AnyObject } from "../../../client/rest/object.ts";
 import type { DeployContext } from "../context.ts";
 import { type CheckedPlan, liveObject } from "../dry_run.ts";
 import { keyOf, type Manifest, refOf } from "../manifest.ts";
+import { hasFailed, readinessOf } from "../readiness/judge.ts";
 import { waitForObject } from "../wait.ts";
-import { isStatusCurrent, replicaCountsOf } from "../workload_status.ts";
-import { awaitOutcome, describeCrashLoopOrExit, hasExitedContainer, workloadOutcome } from "./outcome.ts";
+import { awaitOutcome, judgeWorkload } from "./outcome.ts";
 
 const [progressMessageDelayMs, defaultTimeoutMs] = [5000, 5 * 60_000];
-/**
- * How long to tolerate crashes of the new version before giving up on the rollout. A service may crash at first, for
- * example until its database is up.
- */
-const crashGraceMs = 30_000;
 const replacementTimeoutMs = 30_000;
 
-/**
- * Whether all pods have the current version. Terminating pods do not count, because they get no new connections. Always
- * true for a Job, because a changed Job is deleted and re-created.
- */
-function hasOnlyCurrentPods(workload: AnyObject | undefined): boolean {
-  if (workload === undefined || workload.kind === "Job") return true;
-  const { total, updated } = replicaCountsOf(workload);
-  return isStatusCurrent(workload) && total === updated;
-}
+const hasOnlyCurrentPods = (workload: Manifest, object: AnyObject | undefined) =>
+  object === undefined || !readinessOf({ ref: refOf(workload), object }, 0).hasOldPods;
 
 /**
  * Matches the fields that can change without affecting how the pods behave: the replica count, and the pod annotations
@@ -42,7 +30,7 @@ export function isUpToDate({ observed, decisions, preview }: CheckedPlan, worklo
   if (change === undefined || change.action === "replace" || decision?.mustRestart) return false;
   return (
     change.fields.every(({ path }) => ignoredFieldPattern.test(path)) &&
-    hasOnlyCurrentPods(liveObject(observed, workload))
+    hasOnlyCurrentPods(workload, liveObject(observed, workload))
   );
 }
 
@@ -56,19 +44,16 @@ export async function waitForRollout(
   timeoutMs = defaultTimeoutMs,
 ): Promise<void> {
   const { name, namespace } = workload;
-  const deadlineMs = context.clock.monotonicMs() + timeoutMs;
-  if (await waitForObject(context, workload, progressMessageDelayMs, hasOnlyCurrentPods)) return;
+  const [appliedAtMs, deadlineMs] = [context.clock.now(), context.clock.monotonicMs() + timeoutMs];
+  const isDone = (object: AnyObject | undefined) => hasOnlyCurrentPods(workload, object);
+  if (await waitForObject(context, workload, progressMessageDelayMs, isDone)) return;
   await context.report({ type: "progress", text: `waiting for the new version of ${name} before it is published` });
-  const outcome = await awaitOutcome(context, () => workloadOutcome(context, workload), deadlineMs);
-  // A string outcome is "ok" or "pending", which means that no problem was found so far.
-  if (typeof outcome === "string")
-    do {
-      const waitMs = Math.min(crashGraceMs, Math.max(1000, deadlineMs - context.clock.monotonicMs()));
-      if (await waitForObject(context, workload, waitMs, hasOnlyCurrentPods)) return;
-    } while (
-      context.clock.monotonicMs() < deadlineMs &&
-      (await describeCrashLoopOrExit(context, workload)) === undefined
-    );
+  const check = async () => {
+    const { hasOldPods, failure, obstacle } = (await judgeWorkload(context, workload)) ?? {};
+    if (!hasOldPods) return "ok";
+    return failure && hasFailed(failure, appliedAtMs) ? { problem: failure.message } : (obstacle ?? "pending");
+  };
+  if ((await awaitOutcome(context, check, deadlineMs)) === "ok") return;
   throw new Error(
     `it was not applied, because it would publish the previous version of ${name}. For details, run: wherry why ${name} -n ${namespace}`,
   );
@@ -76,10 +61,10 @@ export async function waitForRollout(
 
 /** Waits up to 30 s for a rolling update to stop the old pods. Reports a note if they are still running. */
 export async function waitForOldPodsToStop(context: DeployContext, workload: Manifest): Promise<void> {
-  const { kind, namespace, name } = workload;
+  const { namespace, name } = workload;
   const check = async () => {
-    if (hasOnlyCurrentPods(await findObject(context.api, resourcePath(kind, namespace, name)))) return "ok";
-    return (await hasExitedContainer(context, workload)) ? { problem: "has exited" } : "pending";
+    const { hasOldPods, failure } = (await judgeWorkload(context, workload)) ?? {};
+    return !hasOldPods ? "ok" : failure?.type === "exited" ? { problem: "has exited" } : "pending";
   };
   const outcome = await awaitOutcome(context, check, context.clock.monotonicMs() + replacementTimeoutMs);
   if (outcome === "ok") return;

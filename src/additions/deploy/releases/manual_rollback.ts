@@ -1,12 +1,13 @@
 /** A rollback that a user requests, with `wherry rollback` or in the console. */
+
 import type { RestClient } from "../../../client/rest/api_connection.ts";
 import type { ApplyResult } from "../apply.ts";
 import { throwIfImportInProgress } from "../compose/import_record.ts";
 import type { DeployContext } from "../context.ts";
+import { refOf } from "../manifest.ts";
 import { type Preview, type PreviewOptions, preview } from "../preview.ts";
 import type { DeploymentRecord, RecordedObject } from "../record/record.ts";
-import { updateRelease } from "./ledger.ts";
-import { waitAndListUnready } from "./readiness.ts";
+import { defaultTrialTimeoutMs, runTrial } from "../trial/run.ts";
 import type { ReleaseOrigin } from "./recorder.ts";
 import { applyRollback, prepareRollback, type Rollback, type RollbackRequest } from "./rollback.ts";
 import { kindAndName } from "./scope.ts";
@@ -66,7 +67,7 @@ export function previewManualRollback(context: DeployContext, { rollback, option
 export async function runManualRollback(
   context: DeployContext,
   { rollback, source, options }: ManualRollback,
-  { origin, timeoutMs = 300_000, onPreviewed }: RunOptions,
+  { origin, timeoutMs = defaultTrialTimeoutMs, onPreviewed }: RunOptions,
 ): Promise<ApplyResult> {
   const result = await applyRollback(context, rollback, origin, {
     ...options,
@@ -78,12 +79,13 @@ export async function runManualRollback(
   await reportOrphans(context, result.preview);
   if (!result.isOk || timeoutMs === 0) return result;
   const { id, bundle } = rollback;
-  const [unready] = await waitAndListUnready(context, bundle.manifests.filter(rollback.options.only), timeoutMs);
-  if (unready === undefined) return result;
-  if (result.release !== undefined) await updateRelease(context.api, id, result.release, { outcome: "failed" });
-  throw new Error(
-    `the release was applied, but ${unready.name} is not ready. For details, run: wherry why ${unready.name} -n ${id.namespace}`,
-  );
+  const objects = bundle.manifests.filter(rollback.options.only).map(refOf);
+  const request = { id, release: result.release, objects, timeoutMs, rollsBack: false };
+  const { conclusion } = await runTrial(context, request, origin);
+  if (conclusion.outcome === "failed")
+    throw new Error(`the release was applied, but it does not serve. ${conclusion.message}`);
+  for (const text of conclusion.warnings) await context.report({ type: "note", text });
+  return result;
 }
 
 async function pauseSource({ report }: DeployContext, source: OwningSource): Promise<void> {

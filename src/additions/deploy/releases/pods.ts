@@ -1,4 +1,5 @@
 /** Finds the pods of a workload's current version, and the images that they run. */
+
 import type { RestClient } from "../../../client/rest/api_connection.ts";
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { daemonSetKind } from "../../../kinds/apps/daemon_set.ts";
@@ -8,6 +9,7 @@ import { statefulSetKind } from "../../../kinds/apps/stateful_set.ts";
 import { cronJobKind } from "../../../kinds/batch/cron_job.ts";
 import { jobKind } from "../../../kinds/batch/job.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
+import { equalJson } from "../../../lib/json/fields.ts";
 import { fieldOf, listAt } from "../../../lib/record.ts";
 import { hasCompleted } from "../../wherry_api/deploy/compose_settings.ts";
 import { refOf } from "../manifest.ts";
@@ -50,12 +52,18 @@ export function currentPodsOf(objects: readonly LiveObject[], workload: LiveObje
   if (!isStatusCurrent(object)) return [];
   if (isKind(workload, "StatefulSet"))
     return pods.filter(({ metadata }) => metadata?.labels?.["controller-revision-hash"] === status("updateRevision"));
+  const generation = object.metadata?.annotations?.["deprecated.daemonset.template.generation"];
   if (isKind(workload, "DaemonSet"))
-    return status("updatedNumberScheduled") === status("currentNumberScheduled") ? pods : [];
-  const revisionOf = ({ metadata }: AnyObject) => metadata?.annotations?.["deployment.kubernetes.io/revision"];
+    return pods.filter(({ metadata }) => metadata?.labels?.["pod-template-generation"] === generation);
+  // Compare the templates too, because the revision changes only when the old pods of the Recreate strategy are gone.
+  const versionOf = (one: AnyObject) => [
+    one.metadata?.annotations?.["deployment.kubernetes.io/revision"],
+    fieldOf(one, "spec", "template", "spec"),
+    fieldOf(one, "spec", "template", "metadata", "annotations") ?? {},
+  ];
   const replicaSet = objects.find(
     (one) =>
-      isKind(one, "ReplicaSet") && isOwnedBy(one.object, object) && revisionOf(one.object) === revisionOf(object),
+      isKind(one, "ReplicaSet") && isOwnedBy(one.object, object) && equalJson(versionOf(one.object), versionOf(object)),
   );
   return pods.filter((pod) => replicaSet !== undefined && isOwnedBy(pod, replicaSet.object));
 }

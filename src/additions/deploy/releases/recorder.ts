@@ -1,7 +1,5 @@
-/**
- * Records one deploy as a release, an entry in the app's deploy history. A new release is "on trial" until its changed
- * workloads have stayed ready (see trial.ts). If recording fails, the user gets a note and the deploy continues.
- */
+/** Records one deploy as a release. If recording fails, the user gets a note and the deploy continues. */
+
 import type { RestClient } from "../../../client/rest/api_connection.ts";
 import { rfc3339 } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
@@ -12,26 +10,29 @@ import type { DeployContext, DeployEvent } from "../context.ts";
 import type { CheckedPlan } from "../dry_run.ts";
 import { formatEventLog } from "../event_log.ts";
 import { describeRbacDenial } from "../failure_text.ts";
-import { type ObjectRef, refOf } from "../manifest.ts";
+import { refOf } from "../manifest.ts";
 import { deploymentIdOf } from "../plan/comparison.ts";
 import type { PlanOptions } from "../plan/plan.ts";
 import { observe } from "../record/observe.ts";
 import type { DeploymentId } from "../record/record.ts";
 import { ignoreForbiddenOrNotFound, readRecord, writeRecord } from "../record/store.ts";
+import { interruptTrial, planTrial } from "../trial/open.ts";
+import type { Trial } from "../trial/rules.ts";
 import { deleteUnlistedContent, type ReleaseContent, writeContent } from "./content.ts";
-import { lastWriteTime, readReleases, updateReleases } from "./ledger.ts";
+import { lastWriteTime, readReleases, updateRelease, updateReleases } from "./ledger.ts";
 import { listWorkloads, withImageIds, withPodStates } from "./pods.ts";
-import { appliedReleases, maxTrialWorkloads, type Release, withCurrentRelease } from "./release.ts";
-import { kindAndName } from "./scope.ts";
+import { appliedReleases, maxTrialWorkloads, type Release, type StoredTrial, withCurrentRelease } from "./release.ts";
 import { changeSummary, type Snapshot, snapshotOf } from "./snapshot.ts";
-import { describeNewImageWithVolume, servingWorkloads, type Trial, watchedWorkloads } from "./trial.ts";
-import { checkTrial } from "./trial_outcome.ts";
 
 /** Describes where a deploy comes from. */
-export interface ReleaseOrigin extends Pick<Release, "source" | "commit" | "restores"> {
+export interface ReleaseOrigin extends Pick<Release, "source" | "commit" | "restores" | "isAutomatic"> {
   readonly via: "cli" | "console" | "git";
   /** The user who deploys (default: the user of the context's client). */
   readonly user?: string | undefined;
+  /** For an automatic rollback, the trial that the restored release had not passed yet. */
+  readonly resumes?: StoredTrial | undefined;
+  /** True if the app was changed since its newest release, which is then no safe fallback. */
+  readonly followsUnrecordedDeploy?: boolean | undefined;
   /** The output of the builds, with secrets masked. Only its end is stored. */
   readonly buildLog?: string | undefined;
   readonly request?: ReleaseContent["request"];
@@ -48,17 +49,9 @@ export interface ReleaseOrigin extends Pick<Release, "source" | "commit" | "rest
  */
 const maxLogLength = 15_000;
 
-export interface StartedTrial extends Trial {
-  /** How far the server's clock is ahead of the deploying client's. */
-  readonly clockOffsetMs: number;
-}
-
 export class ReleaseRecorder {
-  /**
-   * The new release's trial, set by `start`. It stays undefined for a deploy from Git, because a Git source runs its
-   * own trials.
-   */
-  trial: StartedTrial | undefined;
+  /** The new release's trial, set by `start`. */
+  trial: Trial | undefined;
   /** The deploy's events, which become the release's log. */
   readonly events: DeployEvent[] = [];
   readonly #context: DeployContext;
@@ -75,12 +68,13 @@ export class ReleaseRecorder {
     this.#manifestFilter = manifestFilter;
   }
 
-  /** Adds the release to the list as "unfinished". The deployment record must exist. Later calls do nothing. */
-  async start(checked: CheckedPlan): Promise<void> {
+  /** Adds the release as "unfinished", and returns whether this call did. The deployment record must exist. */
+  async start(checked: CheckedPlan): Promise<boolean> {
     const id = checked.plan.record?.id;
-    if (id === undefined || this.#hasStarted) return;
+    if (id === undefined || this.#hasStarted) return false;
     this.#hasStarted = true;
     await this.#runAndReportFailure(() => this.#start(id, checked));
+    return this.trial !== undefined;
   }
 
   /** Stores the outcome, the objects and the log. Returns the release's number, or undefined if there is no release. */
@@ -106,7 +100,10 @@ export class ReleaseRecorder {
           // Take image IDs from the pods only if this release is still current. Otherwise, the pods may belong to a
           // newer deploy.
           const isCurrent = one === appliedReleases(releases)[0];
-          return { ...one, outcome, isSaved, images: isCurrent ? withImageIds(one.images, objects) : one.images };
+          const images = isCurrent ? withImageIds(one.images, objects) : one.images;
+          const trial = outcome === "deployed" && isCurrent && one.onTrial === undefined ? undefined : one.trial;
+          // The trial may have failed the release already.
+          return { ...one, outcome: one.outcome === "failed" ? "failed" : outcome, isSaved, images, trial };
         }),
       );
       await deleteUnlistedContent(api, id).catch(ignoreForbiddenOrNotFound);
@@ -114,9 +111,10 @@ export class ReleaseRecorder {
     return number;
   }
 
-  async #start(id: DeploymentId, { observed, preview, isNoOp, decisions }: CheckedPlan): Promise<void> {
+  async #start(id: DeploymentId, checked: CheckedPlan): Promise<void> {
+    const { observed, preview, changesNothing } = checked;
     const { api } = this.#context;
-    const { restores: restoredReleaseNumber, source: gitSource } = this.#origin;
+    const { restores: restoredReleaseNumber, resumes, followsUnrecordedDeploy } = this.#origin;
     // Return silently if the user may not read ConfigMaps. The deploy has already reported that it cannot store its
     // record.
     const previousReleases = await readReleases(api, id).catch(ignoreForbiddenOrNotFound);
@@ -126,15 +124,13 @@ export class ReleaseRecorder {
     // were not recorded, the next rollback would choose the same release again instead of an older one.
     const staysOnSameRelease =
       restoredReleaseNumber === undefined || restoredReleaseNumber === (latest?.restores ?? latest?.number);
-    if (isNoOp && staysOnSameRelease && latest?.outcome === "deployed") return;
+    if (changesNothing && staysOnSameRelease && latest?.outcome === "deployed") return;
     const snapshot = snapshotOf(this.#bundle, observed, this.#manifestFilter);
-    await checkTrial(this.#context, id).catch(ignoreForbiddenOrNotFound);
-    const [previous] = appliedReleases(await readReleases(api, id));
-    // Also monitor restarted workloads. The preview lists them as unchanged, but their tags may point to new images.
-    const restarted = [...decisions].flatMap(([step, { mustRestart }]) =>
-      step.type === "apply" && mustRestart ? refOf(step.manifest) : [],
-    );
-    const workloads = watchedWorkloads([...this.#stillOnTrial(previous), ...restarted], preview.changes);
+    const isRollback = restoredReleaseNumber !== undefined;
+    const { trial, workloads } = await planTrial(this.#context, id, checked, {
+      objects: this.#bundle.manifests.filter((one) => !isRollback || this.#manifestFilter?.(one) !== false).map(refOf),
+      resumes: resumes ?? (isRollback || followsUnrecordedDeploy ? null : undefined),
+    });
     const onTrial = workloads
       .flatMap(({ namespace, apiVersion, kind, name }) =>
         namespace === id.namespace ? { apiVersion, kind, name } : [],
@@ -143,7 +139,7 @@ export class ReleaseRecorder {
     const entry = {
       ...(await originFields(this.#context, this.#origin)),
       outcome: "unfinished" as const,
-      onTrial: gitSource === undefined && onTrial.length > 0 ? onTrial : undefined,
+      onTrial: onTrial.length > 0 ? onTrial : undefined,
       images: [...snapshot.images],
       changes: changeSummary(id.namespace, preview.changes),
     };
@@ -154,34 +150,13 @@ export class ReleaseRecorder {
         onTrial: undefined,
       })),
     ]);
-    const [newRelease, replacedRelease] = appliedReleases(releases ?? []);
+    const [newRelease] = appliedReleases(releases ?? []);
     if (newRelease === undefined) return;
     this.#currentRelease = { id, number: newRelease.number, snapshot };
-    if (gitSource !== undefined) return;
-    // An automatic rollback may restore only the directly preceding release, and only if that release worked. A failed
-    // release may have migrated data, which makes older releases unsafe.
-    const fallback = replacedRelease?.outcome === "deployed" ? replacedRelease : undefined;
-    const startedAt = (await lastWriteTime(api, id)) ?? newRelease.at;
-    this.trial = {
-      startedAt,
-      workloads,
-      servers: servingWorkloads(workloads, observed.objects),
-      fallback: fallback?.number,
-      migration: fallback && describeNewImageWithVolume(workloads, fallback, observed.objects),
-      clockOffsetMs: Date.parse(startedAt) - this.#context.clock.now(),
-    };
-  }
-
-  /**
-   * Returns the bundle's workloads that have not yet passed the previous release's trial. For a rollback, omits the
-   * workloads that are not restored, such as Jobs.
-   */
-  #stillOnTrial(previous: Release | undefined): ObjectRef[] {
-    const workloadKeys = (previous?.onTrial ?? []).map(kindAndName);
-    return this.#bundle.manifests
-      .filter((one) => this.#origin.restores === undefined || this.#manifestFilter?.(one) !== false)
-      .map(refOf)
-      .filter((one) => workloadKeys.includes(kindAndName(one)));
+    // With a client's clock that is ahead, a migration would seem to precede the trial.
+    const started = { ...trial, startedAt: trial.startedAt || ((await lastWriteTime(api, id)) ?? newRelease.at) };
+    await updateRelease(api, id, newRelease.number, { trial: started });
+    this.trial = { ...started, release: newRelease.number, workloads };
   }
 
   async #runAndReportFailure(work: () => Promise<void>): Promise<void> {
@@ -197,11 +172,12 @@ export class ReleaseRecorder {
 
 const nextNumber = ([newest]: readonly Release[]) => (newest?.number ?? 0) + 1;
 
-async function originFields({ api, clock }: DeployContext, { user, via, source, restores, commit }: ReleaseOrigin) {
+async function originFields({ api, clock }: DeployContext, origin: ReleaseOrigin) {
+  const { user, via, source, restores, isAutomatic, commit } = origin;
   return {
     at: rfc3339(clock.now()),
     user: (user ?? (await currentUser(api))).slice(0, 300),
-    ...{ via, source, restores },
+    ...{ via, source, restores, isAutomatic },
     commit: commit && { id: commit.id, subject: commit.subject.slice(0, 300), author: commit.author.slice(0, 300) },
   };
 }
@@ -250,7 +226,7 @@ export async function recordPodStates({ api, clock, report, signal }: DeployCont
     await updateReleases(api, id, (releases) =>
       withCurrentRelease(releases, (current) => withPodStates(current, objects)),
     );
-    await checkTrial({ api, clock }, id);
+    await interruptTrial({ api, clock }, id);
   } catch (error) {
     signal?.throwIfAborted();
     if (!isForbidden(error))

@@ -28,6 +28,25 @@ const TrialWorkload = z.object({
   name: boundedString(253).check(z.regex(/^[a-z0-9][a-z0-9.-]*$/)),
 });
 
+const TrialWorkloads = z.array(TrialWorkload).check(z.maxLength(maxTrialWorkloads));
+
+/** What a trial needs to know about the time before its deploy. See ../trial/DESIGN.md. */
+export const StoredTrial = z.object({
+  /** By the server's clock, as RFC 3339. */
+  startedAt: boundedString(40),
+  /** The number of the release that a rollback restores. */
+  fallback: z.optional(z.int()),
+  /** Describes a change that may have migrated the data. If it is set, the trial cannot end in a rollback. */
+  migration: z.optional(boundedString(1000)),
+  /** The workloads that served on a port, as KIND/NAME. Such a workload is no one-shot step, even if it exits with 0. */
+  servers: z.optional(z.array(boundedString(400)).check(z.maxLength(maxTrialWorkloads))),
+  /** The one-shot steps that only run again with the same inputs, as KIND/NAME. */
+  reruns: z.optional(z.array(boundedString(400)).check(z.maxLength(maxTrialWorkloads))),
+  /** Whether each of the app's domains answered. */
+  domains: z.optional(z.record(z.string(), z.boolean())),
+});
+export type StoredTrial = z.infer<typeof StoredTrial>;
+
 export const Release = z.object({
   number: z.int().check(z.minimum(1), z.maximum(1e9)),
   /** When the deploy started, as RFC 3339. */
@@ -40,14 +59,15 @@ export const Release = z.object({
   commit: z.optional(z.object({ id: boundedString(64), subject: boundedString(300), author: boundedString(300) })),
   /** The number of the original release that this release restores. Set only for a rollback. */
   restores: z.optional(z.int()),
+  /** True for a rollback that a failed trial has started. */
+  isAutomatic: z.optional(z.boolean()),
   outcome: z.enum(["unfinished", "deployed", "failed"]),
   /** True if an image build failed. Nothing was applied in that case. */
   isFailedBuild: z.optional(z.boolean()),
-  /**
-   * The workloads that are still "on trial": they are monitored until they stay ready (see trial.ts). Not set for a
-   * deploy from Git, because the Git source tracks these workloads in its own status.
-   */
-  onTrial: z.optional(z.array(TrialWorkload).check(z.maxLength(maxTrialWorkloads))),
+  /** The workloads, Services and routes that are still on trial. Only the current release has any. */
+  onTrial: z.optional(TrialWorkloads),
+  /** Kept until this release or a later one passes, because a rollback to this release resumes its trial. */
+  trial: z.optional(StoredTrial),
   /**
    * Why a workload in `onTrial` failed. Set only if the release was applied completely. The text never contains log
    * output.

@@ -1,19 +1,17 @@
 /** Builds and applies a deploy request, and saves its files for later editing. */
 
 import { describeError } from "../../../env/log.ts";
-import { applyBundle, requireApproved } from "../apply.ts";
-import { ServiceBuildFailed } from "../builds/build_services.ts";
 import type { DeployContext, DeployEvent } from "../context.ts";
+import { deployApp, type FollowTrial } from "../deploy_app.ts";
 import { describeRbacDenial } from "../failure_text.ts";
 import { refOf } from "../manifest.ts";
-import { checkBundle, type Preview, preview } from "../preview.ts";
-import { awaitReleaseOrRollBack, type Conclusion } from "../releases/conclude.ts";
-import { type ReleaseOrigin, recordFailedBuild } from "../releases/recorder.ts";
+import type { Preview } from "../preview.ts";
+import { continuationText, defaultTrialTimeoutMs, failureDetails } from "../trial/run.ts";
 import { addToHistory } from "./history.ts";
 import type { LoadedRequest } from "./load_request.ts";
 import type { ApplyEvent, DeployRequest } from "./protocol.ts";
 import { saveFiles, withoutOneTimeOptions } from "./saved_files.ts";
-import { runBuilds } from "./uploaded_builds.ts";
+import { type BuildPlan, runBuilds } from "./uploaded_builds.ts";
 
 export interface RequestToApply extends LoadedRequest {
   readonly request: DeployRequest;
@@ -21,9 +19,8 @@ export interface RequestToApply extends LoadedRequest {
   /** The digest of the preview that the user saw. */
   readonly digest: string | undefined;
   readonly send: (event: ApplyEvent) => void;
+  readonly follow: FollowTrial;
 }
-
-const rolloutTimeoutMs = 300_000;
 
 /** Returns whether the deploy succeeded. Throws if it is rejected, or if a build fails. */
 export async function applyRequest(context: DeployContext, loaded: RequestToApply): Promise<boolean> {
@@ -49,10 +46,8 @@ export async function applyRequest(context: DeployContext, loaded: RequestToAppl
 }
 
 async function buildAndApply(context: DeployContext, loaded: RequestToApply): Promise<boolean> {
-  const { savedFilesRef, user, options } = loaded;
-  const origin = { via: "console", user } as const;
-  const { bundle, digest, builds, buildLog } = await withBuiltImages(context, loaded, origin);
-  const request = withoutOneTimeOptions({ ...loaded.request, host: loaded.host, builds });
+  const { savedFilesRef, user, bundle, buildPlan, digest, follow } = loaded;
+  const request = withoutOneTimeOptions({ ...loaded.request, host: loaded.host, builds: buildPlan?.reused });
   const onChecked = async ({ changes }: Preview) => {
     if (savedFilesRef === undefined) return;
     const orphans = changes.filter(({ action }) => action === "orphan").map(({ object }) => object);
@@ -62,58 +57,28 @@ async function buildAndApply(context: DeployContext, loaded: RequestToApply): Pr
       return context.report({ type: "note", text });
     });
   };
-  // `request` contains the user's files. Store it in the release record only if that record is in the namespace where
-  // the files are saved. A record in another namespace would expose the files to users who may not read them.
-  const release = { ...origin, buildLog, request: savedFilesRef?.namespace === bundle.namespace ? request : undefined };
-  const hasBuilds = loaded.buildPlan !== undefined;
-  const result = await applyBundle(context, bundle, {
-    waitsForOldPodsToStop: !hasBuilds,
-    ...options,
-    digest,
-    onChecked,
-    release,
+  // A record in another namespace would expose the files to users who may not read them.
+  const release = {
+    via: "console",
+    user,
+    request: savedFilesRef?.namespace === bundle.namespace ? request : undefined,
+  } as const;
+  const build = async (plan: BuildPlan) => {
+    const { images, log, builds } = await runBuilds(context, plan, loaded.send);
+    Object.assign(request, { builds });
+    return { bundle: await loaded.bundleWith(images), buildLog: log };
+  };
+  const { conclusion } = await deployApp(context, {
+    bundle,
+    options: { ...loaded.options, digest, onChecked, release },
+    build: buildPlan?.servicesToBuild.length ? () => build(buildPlan) : undefined,
+    trial: { timeoutMs: defaultTrialTimeoutMs, rollsBack: true, follow },
   });
-  if (!hasBuilds) return result.isOk;
-  // Like `wherry deploy`, wait until the built code runs, and roll back if it does not.
-  const { variables } = request;
-  const conclusion = await awaitReleaseOrRollBack(context, bundle, result, {
-    ...origin,
-    variables,
-    timeoutMs: rolloutTimeoutMs,
-  });
-  if (conclusion.outcome === "failed") await context.report({ type: "error", text: describeFailure(conclusion) });
-  return conclusion.outcome === "deployed";
-}
-
-function describeFailure(failure: Extract<Conclusion, { outcome: "failed" }>): string {
-  const { message, logLines, rolledBackTo, noRollbackReason } = failure;
-  const lines = [message, ...logLines.map((line) => `  ${line}`)];
-  if (rolledBackTo !== undefined) lines.push(`The app was rolled back to release ${rolledBackTo}.`);
-  if (noRollbackReason !== undefined) lines.push(`The deploy was not rolled back, because ${noRollbackReason}.`);
-  return lines.join("\n");
-}
-
-/**
- * Runs the request's builds, and returns the bundle with the built images, together with its preview digest. The user
- * approved a preview that had placeholders for these images. This function checks that the approved preview is still up
- * to date, both before and after the builds.
- */
-async function withBuiltImages(context: DeployContext, loaded: RequestToApply, origin: ReleaseOrigin) {
-  const { bundle, digest, options, buildPlan } = loaded;
-  if (!buildPlan?.servicesToBuild.length) return { bundle, digest, builds: buildPlan?.reused, buildLog: undefined };
-  const requireCurrentPreview = async () => requireApproved(await checkBundle(context, bundle, options), digest);
-  await requireCurrentPreview();
-  const { images, log, builds } = await runBuilds(context, buildPlan, loaded.send).catch(async (error: unknown) => {
-    if (error instanceof ServiceBuildFailed && error.failure.reason !== "Superseded")
-      await recordFailedBuild(context, bundle, { ...origin, buildLog: error.log });
-    throw error;
-  });
-  const built = { bundle: await loaded.bundleWith(images), builds, buildLog: log };
-  if (digest === undefined) return { ...built, digest };
-  // Preview the bundle with the built images first, and only then recheck the preview that the user approved. In this
-  // order, no change to the cluster goes unnoticed. A change before the recheck fails the recheck. A later change makes
-  // `finalPreview.digest` stale, so applying the bundle fails.
-  const finalPreview = await preview(context, built.bundle, options);
-  await requireCurrentPreview();
-  return { ...built, digest: finalPreview.digest };
+  if (conclusion?.outcome === "failed") {
+    await context.report({ type: "error", text: [conclusion.message, ...failureDetails(conclusion)].join("\n") });
+    return false;
+  }
+  for (const text of conclusion?.warnings ?? []) await context.report({ type: "note", text });
+  if (conclusion?.continues) await context.report({ type: "progress", text: continuationText(conclusion.continues) });
+  return true;
 }

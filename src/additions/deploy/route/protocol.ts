@@ -11,6 +11,7 @@ import type { RemovalRequest } from "../plan/plan.ts";
 import type { Preview } from "../preview_types.ts";
 import type { Variable } from "../read/input.ts";
 import type { DeploymentId } from "../record/record.ts";
+import type { Conclusion } from "../trial/run.ts";
 
 export const deployPath = "/wherry/v1/deploy";
 /** The maximum request size. A request must fit into the Secret in which it is saved. */
@@ -140,6 +141,8 @@ export type ApplyEvent =
   | { readonly type: "build"; readonly text: string }
   /** Nothing was changed, because these hazards are not confirmed. */
   | { readonly type: "error"; readonly text: string; readonly hazards: readonly Hazard[] }
+  /** Only in the response to `trial`. */
+  | { readonly type: "conclusion"; readonly conclusion: Conclusion }
   | { readonly type: "done"; readonly isOk: boolean };
 
 /**

@@ -3,6 +3,7 @@ import { badRequest } from "../../../kinds/meta/status_error.ts";
 import { BuiltImage } from "../../builds/protocol.ts";
 import { tlsModes } from "../../wherry_api/networking/tls_annotation.ts";
 import type { DeployInput } from "../read/input.ts";
+import type { TrialRequest } from "../trial/run.ts";
 import type {
   DeployRequest,
   ProjectRequest,
@@ -72,6 +73,13 @@ const WorkloadRef = z.strictObject({
   namespace: ShortString.optional(),
   name: ShortString,
 });
+const Trial = z.strictObject({
+  id: Release.shape.id.optional(),
+  release: z.int().positive().optional(),
+  objects: z.array(WorkloadRef).max(1000),
+  timeoutMs: z.number().positive().max(86_400_000),
+  rollsBack: z.boolean(),
+});
 const Removal = z
   .strictObject({
     namespace: Namespace,
@@ -100,6 +108,7 @@ export const parseRequest = (body: Uint8Array): DeployRequest => parse(Request, 
 export const parseRemoveRequest = (body: Uint8Array): RemoveRequest => parse(Removal, body);
 export const parseProjectRequest = (body: Uint8Array): ProjectRequest => parse(Project, body);
 export const parseStartRequest = (body: Uint8Array): StartRequest => parse(Start, body);
+export const parseTrialRequest = (body: Uint8Array): TrialRequest => parse(Trial, body);
 export const parseReleaseRequest = (body: Uint8Array): ReleaseRequest => parse(Release, body);
 export const parseRollbackRequest = (body: Uint8Array): ReleaseRollbackRequest => parse(Rollback, body);
 

@@ -38,7 +38,7 @@ async function startCluster(sim: Simulation) {
       if (event.type === "done") return event.isOk ? "ok" : "failed";
       return event.type === "object"
         ? `${event.action} ${event.object.kind}/${event.object.name}`
-        : `${event.type}: ${event.text}`;
+        : `${event.type}: ${"text" in event ? event.text : ""}`;
     });
   };
   const preview = async (request: DeployRequest, user?: string) => {

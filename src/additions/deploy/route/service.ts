@@ -2,13 +2,14 @@
 
 import type { RestClient } from "../../../client/rest/api_connection.ts";
 import { findObject } from "../../../client/rest/object.ts";
-import { type Clock, sleep } from "../../../env/clock.ts";
+import type { Clock } from "../../../env/clock.ts";
 import { describeError, type Log } from "../../../env/log.ts";
 import type { Random } from "../../../env/random.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { readInThisProcess } from "../bundle.ts";
 import { fieldManagerForUser } from "../change_author.ts";
 import { type DeployContext, DeployError, HazardError } from "../context.ts";
+import type { FollowTrial } from "../deploy_app.ts";
 import { describeRbacDenial } from "../failure_text.ts";
 import { readWithPlaceholders } from "../generated_values.ts";
 import { type Preview, preview } from "../preview.ts";
@@ -23,7 +24,9 @@ import {
 } from "../releases/manual_rollback.ts";
 import { applyRemoval, previewRemoval } from "../remove.ts";
 import { startProject, stopProject } from "../stop_start.ts";
+import type { TrialRequest } from "../trial/run.ts";
 import { applyRequest } from "./apply_request.ts";
+import { withEventLoopYield } from "./event_loop.ts";
 import { type LoadOptions, loadRequest } from "./load_request.ts";
 import type {
   ApplyEvent,
@@ -41,6 +44,7 @@ import type {
 import { toDeployInput } from "./request.ts";
 import { Run } from "./runs.ts";
 import { joinDigest, splitDigest } from "./seed.ts";
+import { Trials } from "./trials.ts";
 
 export interface DeployServiceOptions {
   readonly clock: Clock;
@@ -66,11 +70,13 @@ const applyTimeoutMs = 30 * 60_000;
 
 export class DeployService {
   readonly #options: DeployServiceOptions;
+  readonly #trials: Trials;
   /** The user name of each in-flight request. */
   readonly #inFlightUsers: string[] = [];
 
   constructor(options: DeployServiceOptions) {
     this.#options = options;
+    this.#trials = new Trials(options);
   }
 
   inspect(caller: Caller, request: DeployRequest): Promise<Inspection> {
@@ -113,11 +119,15 @@ export class DeployService {
   }
 
   apply(caller: Caller, request: DeployRequest): Run {
+    this.#trials.requireRoom(caller.name);
     return this.#runInBackground(caller, async (context, send) => {
       const { digest, seed } = splitDigest(request.digest, this.#options.random);
       const loaded = await this.#load(context, request, { seed });
       const user = caller.name;
-      const isOk = await applyRequest(context, { ...loaded, request, user, digest, send });
+      const variables = { ...loaded.bundle.generated, ...request.variables };
+      const follow: FollowTrial = (trial) =>
+        this.#trials.start({ api: caller.api, report: send }, trial, { via: "console", user, variables });
+      const isOk = await applyRequest(context, { ...loaded, request, user, digest, send, follow });
       const fields = {
         area: "deploy",
         user,
@@ -128,6 +138,20 @@ export class DeployService {
       this.#options.log.info("applied a user's files", fields);
       return isOk;
     });
+  }
+
+  /** The stream ends without a conclusion if the server stops, and the client then repeats the request. */
+  trial({ name: user, api }: Caller, request: TrialRequest): Run {
+    this.#trials.requireRoom(user);
+    return new Run(this.#options.clock, (send) =>
+      this.#trials.start({ api, report: send }, request, { via: "cli", user }).then(
+        (conclusion) => send({ type: "conclusion", conclusion }),
+        (error: unknown) => {
+          if (!this.#options.signal.aborted)
+            send({ type: "error", text: describeRbacDenial(error) ?? describeError(error) });
+        },
+      ),
+    );
   }
 
   previewRemoval(caller: Caller, request: RemoveRequest): Promise<Preview> {
@@ -272,20 +296,6 @@ export class DeployService {
       }
     };
   }
-}
-
-/**
- * Wraps the client so that each request first yields to the event loop. In-process requests do no I/O, so hundreds of
- * them in a row would otherwise block the event loop and stall Raft.
- */
-export function withEventLoopYield(api: RestClient, clock: Clock, stop: AbortSignal): RestClient {
-  const withStopSignal = (signal: AbortSignal | undefined) =>
-    signal === undefined ? stop : AbortSignal.any([stop, signal]);
-  return {
-    server: api.server,
-    json: (request, signal) => sleep(clock, 0).then(() => api.json(request, withStopSignal(signal))),
-    stream: (request, signal) => api.stream(request, withStopSignal(signal)),
-  };
 }
 
 function inspectionOf({

@@ -1,15 +1,9 @@
-/**
- * Applies a commit of a Git source, and stores the result in the source's status. Terms:
- * - record: the stored list of an app's objects.
- * - hazard: a risky change that a user must approve.
- * - trial: the period after an apply in which a failure causes a rollback.
- * - revision: a token that changes when the source is edited or a sync is requested.
- */
+/** Applies a commit of a Git source, and stores the result in the source's status. */
 
 import { rfc3339 } from "../../../env/clock.ts";
 import { SecretMasker } from "../../../lib/secret_masker.ts";
-import { applyBundle } from "../../deploy/apply.ts";
 import { DeployError, HazardError } from "../../deploy/context.ts";
+import { deployApp } from "../../deploy/deploy_app.ts";
 import { gitSyncHolderIdentity, LockLostError } from "../../deploy/execute/lock.ts";
 import { deploymentIdOf } from "../../deploy/plan/comparison.ts";
 import { type Preview, preview } from "../../deploy/preview.ts";
@@ -17,7 +11,6 @@ import { writeRecordFromBundle } from "../../deploy/record/adopt.ts";
 import { readRecord } from "../../deploy/record/store.ts";
 import { listStopIds, requireNoNewStop, StoppedError } from "../../deploy/releases/stops.ts";
 import { urlsOf } from "../../deploy/urls.ts";
-import { nextTrial } from "../auto_rollback.ts";
 import { logPage } from "../builds/build_log.ts";
 import { markImagesApplied } from "../builds/stored_builds.ts";
 import { projectSwitchHazards, requireConfirmed, requireNoProblems } from "../commit_check.ts";
@@ -92,8 +85,7 @@ export async function applyCommit(
   requireNoProblems(previewResult, switchHazards);
   const nextStep = `Nothing was changed. To accept that, run: wherry source approve ${name} ${shortCommit(commit)}`;
   requireConfirmed([...switchHazards, ...previewResult.hazards], allow, nextStep);
-  const onChecked = async ({ changes }: Preview) => {
-    const trial = await nextTrial(attempt, { name, status: state.status }, deploymentIdOf(bundle), changes);
+  const onChecked = async () => {
     // Check again, because a user may have stopped a service between the first check and taking the deploy lock.
     if (isRetry) await requireNoNewStop(attempt.api, bundle, unfinished.stops);
     else state.update({ unfinished: { commitId: commit.id, revision, stops: await listStopIds(attempt.api, bundle) } });
@@ -101,13 +93,17 @@ export async function applyCommit(
     // Clear `applied.revision`, so that the previous commit no longer counts as applied. If this apply is interrupted,
     // the cluster holds a mix of both commits.
     const applied = previousApply && { ...previousApply, revision: "" };
-    state.update({ applying: commit, applied, trial, error: undefined, deployment: deploymentIdOf(bundle) });
+    state.update({ applying: commit, applied, error: undefined, deployment: deploymentIdOf(bundle) });
     await state.store(source);
   };
   const holder = gitSyncHolderIdentity(name, shortCommit(commit));
-  const release = releaseOrigin(source, commit, buildLogForRelease(state, commit));
-  const applyOptions = { ...options, onChecked, release };
-  const result = await applyBundle({ ...attempt, holder }, bundle, applyOptions).catch((cause) => {
+  const release = {
+    ...releaseOrigin(source, commit, buildLogForRelease(state, commit)),
+    followsUnrecordedDeploy: previousApply !== undefined && !previousApply.hasRelease,
+  };
+  // The images were built in the background, and the polls follow the trial, so that both survive a leader change.
+  const app = { bundle, options: { ...options, onChecked, release } };
+  const result = await deployApp({ ...attempt, holder }, app).catch((cause) => {
     if (cause instanceof HazardError) requireConfirmed(cause.hazards, [], nextStep);
     // A DeployError here means that the apply created the namespace, and admission then rejected the objects in it.
     // Each retry would create and delete that namespace again, so cache the commit as invalid.
@@ -132,6 +128,9 @@ export async function applyCommit(
     objects: nextInventory(objects, changes, result.record?.objects ?? []),
     unfinished: undefined,
     rollouts: undefined,
+    // A commit that changes nothing leaves the open trial as it is.
+    trial:
+      result.trial === undefined ? state.status.trial : result.trial.workloads.length > 0 ? result.trial : undefined,
     awaitedJobs: expiringJobs(bundle, changes, result.record?.objects ?? [], state.status.awaitedJobs),
     removed: driftOf(name, bundle, changes, []).removed,
     notes: [...loaded.notes, ...notes]

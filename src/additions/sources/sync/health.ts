@@ -2,27 +2,22 @@
  * Checks the commit that a Git source last applied: whether its workloads are healthy, and whether the cluster has
  * drifted from it. Rolls back a failing commit.
  */
+
 import { rfc3339 } from "../../../env/clock.ts";
 import { SecretMasker } from "../../../lib/secret_masker.ts";
 import { applyBundle } from "../../deploy/apply.ts";
 import { readStoredValues } from "../../deploy/generated_values.ts";
 import { keyOf, pickObjectRefFields } from "../../deploy/manifest.ts";
 import { preview } from "../../deploy/preview.ts";
-import { lastLogLines } from "../../deploy/releases/last_log_lines.ts";
-import { verdictOf } from "../../deploy/releases/trial.ts";
-import {
-  failuresOfDeletedWorkloads,
-  hostAndPortConflicts,
-  type LiveWorkload,
-  readWorkloads,
-  rolloutIssuesOf,
-} from "../../deploy/releases/workloads.ts";
+import type { LiveWorkload } from "../../deploy/readiness/workloads.ts";
+import { advanceTrial, unattendedTimeoutMs } from "../../deploy/trial/driver.ts";
+import { lastLogLines } from "../../deploy/trial/last_log_lines.ts";
+import { rollBackTrial } from "../../deploy/trial/rollback.ts";
 import { wherryCommand } from "../../diagnosis/command_text.ts";
-import { markTrialReleases, rollBack } from "../auto_rollback.ts";
 import { requireNoProblems } from "../commit_check.ts";
 import { matchesAppliedCommit } from "../commit_match.ts";
 import { driftOf } from "../drift.ts";
-import { checkExpiringJobs } from "../expiring_jobs.ts";
+import { checkExpiringJobs, failuresOfDeletedWorkloads } from "../expiring_jobs.ts";
 import { appliedObjects, inventoryAfterRollback } from "../inventory.ts";
 import { type AttemptContext, failureOf } from "../load_commit.ts";
 import type { Failure, Trial } from "../source.ts";
@@ -31,70 +26,53 @@ import { objectText } from "../source_text.ts";
 import type { StoredSource } from "../stored_source.ts";
 import type { SyncState } from "./sync_state.ts";
 
-export async function checkWorkloads(state: SyncState, { api }: AttemptContext): Promise<LiveWorkload[]> {
-  const nowMs = state.context.clock.now();
-  const appliedAt = state.status.applied?.at ?? "";
-  const workloads = await readWorkloads(api, appliedObjects(state.status), nowMs);
-  const failures = failuresOfDeletedWorkloads(state.status.rollouts, workloads);
-  const unresolvedJobs = (state.status.awaitedJobs ?? []).filter(
-    ({ object }) => !failures.some((one) => keyOf(one.object) === keyOf(object)),
-  );
-  const jobs = await checkExpiringJobs(api, unresolvedJobs, workloads, nowMs);
-  const portConflicts = await hostAndPortConflicts(api, appliedObjects(state.status));
-  const rolloutIssues = [
-    ...failures,
-    ...jobs.rollouts,
-    ...portConflicts,
-    ...rolloutIssuesOf(workloads, appliedAt, nowMs),
-  ].slice(0, 100);
-  state.update({
-    rollouts: rolloutIssues.length === 0 ? undefined : rolloutIssues,
-    awaitedJobs: jobs.awaited.length === 0 ? undefined : jobs.awaited,
-  });
-  return workloads;
-}
-
-/**
- * Checks a newly applied commit that is still on trial. During its trial period, a commit can be rolled back
- * automatically (see deploy/releases/trial.ts). Ends the trial if the workloads are healthy, and rolls the commit back
- * if they fail.
- */
-export async function checkTrial(
+/** Judges the applied commit, and rolls it back if it has failed its trial. */
+export async function checkWorkloads(
   state: SyncState,
   source: StoredSource,
   attempt: AttemptContext,
-  workloads: readonly LiveWorkload[],
-): Promise<void> {
-  const { name, definition } = source;
-  const { applied, unfinished, rollouts = [] } = state.status;
-  let { trial } = state.status;
-  if (trial === undefined || trial.hasPassed || applied === undefined || unfinished !== undefined) return;
-  // The verdict is "passed", "undecided", or the rollout that is failing.
-  const verdict = verdictOf(trial, rollouts, workloads, state.context.clock.now() - Date.parse(applied.at));
-  if (typeof verdict === "object" && trial.failure === undefined) {
-    const message = `${objectText(verdict.object, definition.namespace)}: ${verdict.message}`;
+): Promise<readonly LiveWorkload[]> {
+  const { definition } = source;
+  const { applied, unfinished, deployment: id } = state.status;
+  let trial = unfinished === undefined ? state.status.trial : undefined;
+  const judgement = await advanceTrial(attempt, {
+    ...{ id, trial, objects: appliedObjects(state.status), timeoutMs: unattendedTimeoutMs },
+    appliedAtMs: applied === undefined ? 0 : Date.parse(applied.at),
+    findMoreIssues: (workloads) => findJobIssues(state, attempt, workloads),
+    runsAsReleased: async (workloads) => {
+      if (trial?.failure !== undefined) await measureDrift(state, source, attempt, workloads);
+      return matchesAppliedCommit(state.status);
+    },
+  });
+  const { own, others, closedPorts, workloads } = judgement;
+  // A sync does not wait for a published port. The trial does.
+  const issues = [...own.filter((one) => one.isFailing || !closedPorts.includes(one)), ...others].slice(0, 100);
+  state.update({ rollouts: issues.length === 0 ? undefined : issues });
+  if (trial === undefined) return workloads;
+  const [issue] = own;
+  if (issue?.isFailing && trial.failure === undefined) {
+    const message = `${objectText(issue.object, definition.namespace)}: ${issue.message}`;
     const { variables } = await readValuesToMask(state, source, attempt);
-    trial = { ...trial, failure: { message, logLines: await lastLogLines(attempt, verdict.object, variables) } };
-    await markTrialReleases(attempt, { name, status: state.status }, "failed");
-    // Store the failure before starting the rollback. If the leader changes during the rollback, the next leader then
-    // sees the failure and finishes the rollback.
+    trial = { ...trial, failure: { message, logLines: await lastLogLines(attempt, issue.object, variables) } };
+    // If the leader changes during the rollback, the next leader finds the failure and finishes the rollback.
     state.update({ trial });
     await state.store(source);
   }
   const { failure } = trial;
-  // If an earlier rollback attempt was not possible, `notRolledBack` contains the reason. Do not try again then.
   if (failure !== undefined && failure.notRolledBack === undefined && definition.spec.autoRollback)
-    return rollBackTrial(state, source, attempt, trial, failure);
-  if (verdict !== "passed") return;
-  // If the apply itself had errors, keep the trial in the status, so that the next commit can continue it.
-  if (applied.error !== undefined && applied.error.reason !== "RolledBack")
-    return state.update({ trial: { ...trial, hasPassed: true } });
-  if (failure !== undefined) {
-    await measureDrift(state, source, attempt, workloads);
-    if (matchesAppliedCommit(state.status))
-      await markTrialReleases(attempt, { name, status: state.status }, "deployed");
-  }
-  state.update({ trial: undefined });
+    await rollBack(state, source, attempt, trial, failure);
+  else if (judgement.state === "passed") state.update({ trial: undefined });
+  return workloads;
+}
+
+async function findJobIssues(state: SyncState, { api, clock }: AttemptContext, workloads: readonly LiveWorkload[]) {
+  const failures = failuresOfDeletedWorkloads(state.status.rollouts, workloads);
+  const unresolvedJobs = (state.status.awaitedJobs ?? []).filter(
+    ({ object }) => !failures.some((one) => keyOf(one.object) === keyOf(object)),
+  );
+  const { awaited, rollouts } = await checkExpiringJobs(api, unresolvedJobs, workloads, clock.now());
+  state.update({ awaitedJobs: awaited.length === 0 ? undefined : awaited });
+  return [...failures, ...rollouts];
 }
 
 /**
@@ -107,18 +85,22 @@ async function readValuesToMask(state: SyncState, source: StoredSource, { api }:
   return state.valuesToMask(source);
 }
 
-async function rollBackTrial(
+async function rollBack(
   state: SyncState,
   source: StoredSource,
   attempt: AttemptContext,
   trial: Trial,
   failure: NonNullable<Trial["failure"]>,
 ) {
-  const { name } = source;
-  const { applied, objects, history = [] } = state.status;
-  if (applied === undefined) return;
+  const { name, definition } = source;
+  const { applied, objects, deployment: id, history = [] } = state.status;
+  if (applied === undefined || id === undefined) return;
   const secrets = await readValuesToMask(state, source, attempt);
-  const outcome = await rollBack(attempt, source, state.status, state.previewOptions(source));
+  const outcome = await rollBackTrial(attempt, {
+    ...{ id, trial, owner: { type: "source", name }, options: state.previewOptions(source) },
+    origin: { via: "git", user: definition.user.name, source: name },
+    belongsToTrial: (release) => release.source === name,
+  });
   attempt.signal.throwIfAborted();
   if ("obstacle" in outcome) {
     const whyNotRolledBack = SecretMasker.forMessages(secrets.variables).mask(outcome.obstacle).slice(0, 1000);
@@ -144,7 +126,7 @@ async function rollBackTrial(
   state.appliedCommit = undefined;
   state.update({
     // If this commit interrupted the previous commit's trial, resume that trial.
-    trial: trial.interrupted,
+    trial: result.trial?.fallback === undefined ? undefined : result.trial,
     rollouts: undefined,
     drift: [],
     objects: inventoryAfterRollback(objects, changes, result.record?.objects ?? []),

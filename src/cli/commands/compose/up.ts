@@ -2,21 +2,21 @@ import { InvalidArgumentError, Option } from "@commander-js/extra-typings";
 import { z } from "zod";
 import { objectName } from "../../../additions/compose/names.ts";
 import { withDependencies } from "../../../additions/compose/selection.ts";
+import type { ApplyResult } from "../../../additions/deploy/apply.ts";
 import { isStopped } from "../../../additions/deploy/execute/stopped.ts";
 import type { Manifest } from "../../../additions/deploy/manifest.ts";
 import type { Cli } from "../../cli.ts";
 import { planAnonymousVolumeRenewal } from "../../compose/anonymous_volumes.ts";
-import { runAttached } from "../../compose/attached.ts";
+import { type AttachOptions, runAttached } from "../../compose/attached.ts";
 import { builderOption } from "../../compose/builds/builder.ts";
-import { withFailureRecorded } from "../../compose/builds/cluster.ts";
 import { listContainers } from "../../compose/containers.ts";
 import { checkServicesExist } from "../../compose/definition.ts";
 import {
-  applyDeployment,
   type ComposeDeployment,
   checkDataNotInUseOnHost,
   checkDeployment,
   composeContext,
+  deployServices,
   planDeployment,
   withReplicas,
 } from "../../compose/deployment.ts";
@@ -65,7 +65,7 @@ function upCommand() {
   )
     .argument("[service...]", "Services to start, with their dependencies (default: all)")
     .option("-d, --detach", "Exit when the containers have started. Without it, Ctrl-C stops the services")
-    .option("--wait", "Like -d, but wait until the services are running or healthy")
+    .option("--wait", "Like -d, but wait until the services are running or healthy, and their domains answer")
     .option("--wait-timeout <seconds>", "How long --wait waits (default: no limit)", parseCount)
     .option("--build", "Build the images first (default: only those that are missing)")
     .option("--no-build", "Do not build images")
@@ -205,17 +205,21 @@ export function define(cli: Cli) {
       requestedServices.includes(name) ? flags.forceRecreate : flags.alwaysRecreateDeps,
     );
     const workloadsToRecreate = new Set([...workloadsOf(servicesToRecreate), ...workloadsWithNewVolumes]);
-    // Validate the deployment before pulling or building, so that a rejected deployment neither changes image tags nor
-    // makes the user wait for a build.
     const hasImageWork = imagePlan.pulls.length + imagePlan.builds.length > 0;
-    if (hasImageWork) await checkDeployment(cli, deployment, options);
-    await printNotes();
-    const deploymentWithImages = await withFailureRecorded(
-      cli,
-      deployment,
-      prepareImages(cli, deployment, imagePlan, flags),
-    );
-    const start = async (signal?: AbortSignal) => {
+    let deploymentWithImages = deployment;
+    const build = async () => {
+      await printNotes();
+      deploymentWithImages = await prepareImages(cli, deployment, imagePlan, flags);
+      return deploymentWithImages;
+    };
+    if (!hasImageWork) await printNotes();
+    let signal: AbortSignal | undefined;
+    const onPreviewed = async () => {
+      for (const { container } of await outdatedContainers(hosts, await listContainers(cli, target)))
+        workloadsToRecreate.add(workloadNameOf(container) ?? "");
+      await stopOrStartServices(cli, target, resumeRequest, signal);
+    };
+    const start = async (apply: (signal?: AbortSignal) => Promise<ApplyResult>) => {
       if (volumeRenewal !== undefined) {
         await checkDeployment(cli, deploymentWithImages, options);
         await performRemoval(await composeContext(cli), volumeRenewal);
@@ -223,42 +227,33 @@ export function define(cli: Cli) {
           `note: the earlier anonymous volumes are in the trash: see wherry undelete --list -n ${target.namespace}`,
         );
       }
-      const onPreviewed = async () => {
-        for (const { container } of await outdatedContainers(hosts, await listContainers(cli, target)))
-          workloadsToRecreate.add(workloadNameOf(container) ?? "");
-        await stopOrStartServices(cli, target, resumeRequest, signal);
-      };
-      const mustRecreate = ({ name }: Manifest) => workloadsToRecreate.has(name);
-      const { isOk } = await applyDeployment(cli, deploymentWithImages, {
-        ...options,
-        mustRecreate,
-        onPreviewed,
-        signal,
-      });
-      if (!isOk) throw new ExitError(1);
+      const result = await apply(signal);
+      if (!result.isOk) throw new ExitError(1);
+      return result;
     };
-    if (flags.detach || flags.wait) {
-      await start();
-      const timeoutMs = (flags.waitTimeout || Number.POSITIVE_INFINITY) * 1000;
-      if (flags.wait) await awaitWorkloads(cli, target, workloadNames, { state: "healthy", timeoutMs });
-      return;
-    }
     const abortsOnExit = flags.abortOnContainerExit || flags.exitCodeFrom !== undefined;
     const isShown = (name: string) => !unloggedServices.includes(name) && project.services[name]?.attach !== false;
     const hasColor = flags.color && flags.ansi !== "never" && terminal.outputIsTerminal && !environment.NO_COLOR;
-    await runAttached(
-      cli,
-      target,
-      {
-        services: workloadNames,
-        loggedServices: [...loggedServices.filter(isShown), ...(flags.exitCodeFrom ? [flags.exitCodeFrom] : [])].map(
-          objectName,
-        ),
-        logs: { hasPrefix: flags.logPrefix, hasColor, hasTimestamps: flags.timestamps === true },
-        abortOn: flags.abortOnContainerFailure ? "failure" : abortsOnExit ? "exit" : undefined,
-        exitCodeFrom: flags.exitCodeFrom && objectName(flags.exitCodeFrom),
-      },
-      start,
-    );
+    const shownServices = [...loggedServices.filter(isShown), ...(flags.exitCodeFrom ? [flags.exitCodeFrom] : [])];
+    const attachOptions: AttachOptions = {
+      services: workloadNames,
+      loggedServices: shownServices.map(objectName),
+      logs: { hasPrefix: flags.logPrefix, hasColor, hasTimestamps: flags.timestamps === true },
+      abortOn: flags.abortOnContainerFailure ? "failure" : abortsOnExit ? "exit" : undefined,
+      exitCodeFrom: flags.exitCodeFrom && objectName(flags.exitCodeFrom),
+    };
+    const startAttached: typeof start = (apply) =>
+      runAttached(cli, target, attachOptions, (interrupt) => {
+        signal = interrupt;
+        return start(apply);
+      });
+    await deployServices(cli, deployment, {
+      ...{ ...options, onPreviewed, build: hasImageWork ? build : undefined },
+      attach: flags.detach || flags.wait ? start : startAttached,
+      mustRecreate: ({ name }: Manifest) => workloadsToRecreate.has(name),
+    });
+    const timeoutMs = (flags.waitTimeout || Number.POSITIVE_INFINITY) * 1000;
+    if (flags.wait)
+      await awaitWorkloads(cli, target, workloadNames, { state: "healthy", timeoutMs, needsDomains: true });
   });
 }

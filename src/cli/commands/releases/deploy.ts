@@ -6,7 +6,7 @@ import { detectAppType } from "../../deploy/detect.ts";
 import { findProject } from "../../deploy/find_project.ts";
 import { deployManifests } from "../../deploy/manifests.ts";
 import { deployProject } from "../../deploy/project.ts";
-import { awaitRolloutAndReport } from "../../deploy/report.ts";
+import { reportDeploy } from "../../deploy/report.ts";
 import type { DeployRequest } from "../../deploy/settings.ts";
 import { withDomainFlags } from "../../domain_flags.ts";
 import { UsageError } from "../../errors.ts";
@@ -15,11 +15,9 @@ import { rejectEmptyNamespace } from "../../global_flags.ts";
 import { absolutePath } from "../../path.ts";
 import { readVariableFlags } from "../../variable_flags.ts";
 
-const defaultTimeoutMs = 300_000;
-
 export function define(cli: Cli) {
   const command = new Command()
-    .description("Build and deploy a directory, wait until it runs, and print its URL. Needs no local Docker")
+    .description("Build and deploy a directory, wait until it serves, and print its URL. Needs no local Docker")
     .argument("[dir]", "Directory with a Compose file, a Dockerfile or manifests (default: .)")
     .option("--name <name>", "Name of the app; required for manifests (default: the project's or the directory's name)")
     .option("-f, --file <path>", "Compose file, Dockerfile or manifests to use, relative to DIR; repeatable", collect);
@@ -29,8 +27,8 @@ export function define(cli: Cli) {
     .option("--profile <name>", 'Compose profile to enable, or "" for none; repeatable', collect)
     .option("--remove-orphans", "Remove what is no longer in the files, except volumes")
     .addOption(allowOption)
-    .option("--no-auto-rollback", "Leave a release whose pods fail in place")
-    .option("--timeout <duration>", "How long the pods may take to become ready (default: 5m)", parseDurationMs)
+    .option("--no-auto-rollback", "Leave a release that fails in place")
+    .option("--timeout <duration>", "How long the app may take to serve (default: 5m)", parseDurationMs)
     .option("--dry-run", "Print what would change, and build and change nothing")
     .addHelpText(
       "after",
@@ -52,6 +50,7 @@ export function define(cli: Cli) {
         profiles: flags.profile?.filter((profile) => profile !== ""),
         prunes: flags.removeOrphans,
         timeoutMs: flags.timeout,
+        rollsBack: flags.autoRollback,
         isDryRun: flags.dryRun,
       };
       const detected = await detectAppType(cli, directory, { files: request.files });
@@ -59,10 +58,6 @@ export function define(cli: Cli) {
         detected.type === "manifests"
           ? await withAllowFlagHints(deployManifests(cli, request, detected))
           : await deployProject(cli, await findProject(cli, request, detected), request);
-      if (applied !== undefined)
-        await awaitRolloutAndReport(cli, applied, {
-          timeoutMs: flags.timeout ?? defaultTimeoutMs,
-          rollsBack: flags.autoRollback,
-        });
+      if (applied !== undefined) await reportDeploy(cli, applied);
     });
 }

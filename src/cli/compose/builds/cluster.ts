@@ -5,7 +5,6 @@ import {
   buildServices,
   ServiceBuildFailed,
 } from "../../../additions/deploy/builds/build_services.ts";
-import { recordFailedBuild } from "../../../additions/deploy/releases/recorder.ts";
 import { diskBuildFiles } from "../../builds/disk_files.ts";
 import { archiveWithProgress, showBuildEvent } from "../../builds/show_build.ts";
 import type { Cli } from "../../cli.ts";
@@ -33,17 +32,6 @@ export async function buildInCluster(
     });
   } catch (error) {
     if (isQuiet && error instanceof ServiceBuildFailed) await cli.env.terminal.writeError(error.log);
-    throw error;
-  }
-}
-
-/** Awaits the builds of a deploy. If one of them fails, the deploy is recorded as a failed release. */
-export async function withFailureRecorded<T>(cli: Cli, { bundle }: ComposeDeployment, work: Promise<T>): Promise<T> {
-  try {
-    return await work;
-  } catch (error) {
-    if (error instanceof ServiceBuildFailed && error.failure.reason !== "Superseded")
-      await recordFailedBuild(await deployContext(cli), bundle, { via: "cli", buildLog: error.log });
     throw error;
   }
 }

@@ -6,7 +6,7 @@ import { describeError } from "../../../env/log.ts";
 import { isConflict } from "../../../kinds/meta/status_error.ts";
 import type { Cli } from "../../cli.ts";
 import { findServices, listOneOffContainers } from "../containers.ts";
-import { applyDeployment, type ComposeDeployment, composeContext, ensureNamespace } from "../deployment.ts";
+import { type ComposeDeployment, composeContext, deployServices, ensureNamespace } from "../deployment.ts";
 import { reportStep } from "../lifecycle.ts";
 import { LogPrinter } from "../log_lines.ts";
 import { awaitWorkloads, startTimeoutMs } from "../readiness.ts";
@@ -145,7 +145,7 @@ export async function startServices(
   { expected }: ImportRecord,
   { signal, allow, waitMs = startTimeoutMs }: ImportOptions,
 ): Promise<void> {
-  if (!(await applyDeployment(cli, deployment, { signal, allow, isQuiet: true })).isOk)
+  if (!(await deployServices(cli, deployment, { signal, allow, isQuiet: true })).isOk)
     throw new Error("a service did not start");
   await awaitWorkloads(cli, deployment.target, expected, {
     state: "healthy",

@@ -18,10 +18,10 @@ import { ExitError, UsageError } from "../../errors.ts";
 import { dockerName, serviceSpec } from "../canonical_form.ts";
 import { listContainers } from "../containers.ts";
 import {
-  applyDeployment,
   type ComposeDeployment,
   checkDataNotInUseOnHost,
   checkDeployment,
+  deployServices,
   manifestFilter,
   planDeployment,
 } from "../deployment.ts";
@@ -68,7 +68,7 @@ export async function prepareRun(cli: Cli, target: TargetWithFiles, project: Pro
     await cli.warn(
       `note: no ports are published, as in Docker, because ${service} has no network that is not internal`,
     );
-  const { isOk } = await applyDeployment(cli, deployment, { ...options, isQuiet: true });
+  const { isOk } = await deployServices(cli, deployment, { ...options, isQuiet: true });
   if (!isOk) throw new ExitError(1);
   for (const [dependency, condition] of Object.entries(dependencies)) {
     const state = stateForCondition[condition] ?? "started";

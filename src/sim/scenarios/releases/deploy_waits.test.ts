@@ -9,7 +9,7 @@ const healthcheck = (script: string) => ({
   timeout: "10m",
 });
 
-scenario("rerunning an interrupted deploy detects that the new version crashes", async (shop, cluster) => {
+scenario("rerunning an interrupted deploy rolls back the new version that crashes", async (shop, cluster) => {
   await cluster.writeProjectFiles(projectDir, composeFile(service("web")));
   await shop.mustRun("deploy");
   await cluster.writeProjectFiles(projectDir, composeFile(service("web", { command: "sim sleep 4500 exit 1" })));
@@ -18,7 +18,7 @@ scenario("rerunning an interrupted deploy detects that the new version crashes",
   expect(await shop.releaseOutcomes()).toEqual(["2 deployed", "1 deployed"]);
   const { code, stderr } = await shop.run("deploy --timeout 20s");
   expect(code, stderr).toBe(1);
-  expect(stderr).toContain("this deploy did not change web");
+  expect(stderr).toContain("Rolled back to the images and settings of release 1");
 });
 
 scenario(

@@ -81,3 +81,54 @@ scenario(
     expect(await shop.releaseOutcomes()).toEqual(["4 failed", "3 deployed", "2 failed", "1 deployed"]);
   },
 );
+
+const level = (value: string, more: object = {}) =>
+  composeFile(
+    service("web", { ports: ["8080:80"], environment: { PROJECT: "shop", SERVICE: "web", LEVEL: value }, ...more }),
+  );
+
+for (const seconds of [30, 55])
+  scenario(
+    `deploy returns when the app serves, and a crash after ${seconds} s is still rolled back`,
+    async (shop, cluster) => {
+      await cluster.writeProjectFiles(projectDir, level("1"));
+      await shop.mustRun("deploy");
+      await cluster.writeProjectFiles(projectDir, level("2", { command: `sim sleep ${seconds * 1000} exit 1` }));
+      const startMs = cluster.nowMs();
+      expect(await shop.mustRun("deploy")).toMatch(/trial continues.*goes back to release 1/);
+      expect(cluster.nowMs() - startMs).toBeLessThan(10_000);
+      await cluster.sleep(90_000);
+      expect(await shop.levelEnvByService()).toEqual({ web: "1" });
+      expect(await shop.mustRun("releases shop")).toMatch(/3 +deployed .*automatic rollback to 1\n2 +failed/);
+    },
+  );
+
+for (const killedAfterMs of [300, 3500, 20_000])
+  scenario(`a deploy that is killed after ${killedAfterMs} ms is still rolled back`, async (shop, cluster) => {
+    await cluster.writeProjectFiles(projectDir, level("1"));
+    await shop.mustRun("deploy");
+    await cluster.writeProjectFiles(projectDir, level("2", { ports: ["8081:80"], command: "sim exit 1" }));
+    await cluster.wherry(projectDir, ["deploy"], killedAfterMs);
+    await cluster.sleep(100_000);
+    expect(await shop.releaseOutcomes()).toEqual(["3 deployed", "2 failed", "1 deployed"]);
+    expect(await cluster.respondingService({ address: "node", port: 8080 })).toBe("shop/web");
+  });
+
+scenario("a waiting deploy follows its trial across a restart of the server", async (shop, cluster) => {
+  await deploy(shop, "1");
+  const deploying = deploy(shop, "2", crashInstruction);
+  await cluster.sleep(15_000);
+  await cluster.restartServer();
+  expect(await deploying).toContain("Rolled back");
+});
+
+scenario("two late crashes in a row are rolled back to the last release that passed", async (shop, cluster) => {
+  await cluster.writeProjectFiles(projectDir, level("1"));
+  await shop.mustRun("deploy");
+  for (const value of ["2", "3"]) {
+    await cluster.writeProjectFiles(projectDir, level(value, { command: "sim sleep 25000 exit 1" }));
+    await shop.mustRun("deploy");
+  }
+  await cluster.sleep(200_000);
+  expect(await shop.levelEnvByService()).toEqual({ web: "1" });
+});

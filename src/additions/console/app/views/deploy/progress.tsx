@@ -4,7 +4,6 @@ import { useCluster } from "../../cluster.ts";
 import { Card, HealthBadge } from "../../components.tsx";
 import { linkTo } from "../../hooks.ts";
 import type { App } from "../../model/apps.ts";
-import { type UnfinishedWorkload, unfinishedWorkloads } from "../../model/deploy/rollouts.ts";
 import { linkToProject } from "../../model/projects.ts";
 import { Icon, Notice } from "../../ui/index.ts";
 import { LogText } from "../releases/log_text.tsx";
@@ -71,12 +70,7 @@ export function Progress({
           {isRunning ? wording.running : texts.connectionLost(remainingCount)}
         </Notice>
       )}
-      {hasSucceeded === true && (
-        <Result
-          successText={wording.succeeded}
-          unfinished={preview.project === undefined ? unfinishedWorkloads(objects, apps) : []}
-        />
-      )}
+      {hasSucceeded === true && <Notice tone="good">{wording.succeeded}</Notice>}
       {(errors.length > 0 || hasSucceeded === false) && (
         <Notice tone="bad">
           <strong>{wording.failed}</strong>
@@ -109,23 +103,6 @@ export function Progress({
         {wording.back}
       </button>
     </>
-  );
-}
-
-interface ResultProps {
-  readonly unfinished: readonly UnfinishedWorkload[];
-  readonly successText: string;
-}
-
-function Result({ unfinished, successText }: ResultProps) {
-  if (unfinished.length === 0) return <Notice tone="good">{successText}</Notice>;
-  return (
-    <Notice tone={unfinished.some(({ state }) => state === "failing") ? "bad" : "info"}>
-      <strong>{texts.applied}</strong>
-      {unfinished.map(({ name, state, reason }, index) => (
-        <p key={index}>{texts.unfinished[state](name, reason === undefined ? "" : `: ${reason}`)}</p>
-      ))}
-    </Notice>
   );
 }
 

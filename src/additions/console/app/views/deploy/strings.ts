@@ -118,12 +118,6 @@ export const strings = {
     buildLog: "Build log",
     running: "Deploying… This continues if you close the page.",
     succeeded: "Deployed.",
-    applied: "The objects are applied.",
-    unfinished: {
-      failing: (name: string, reason: string) => `${name} is failing${reason}.`,
-      pending: (name: string, reason: string) => `Waiting for ${name}${reason}.`,
-      unknown: (name: string) => `The state of ${name} is unknown.`,
-    },
     failed: "The deployment did not succeed.",
     connectionLost: (remainingCount: number | undefined) =>
       remainingCount === undefined

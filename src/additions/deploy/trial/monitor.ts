@@ -1,7 +1,6 @@
 /**
- * Monitors each new release during its "trial", which lasts until its pods have proven stable (see trial.ts). The
- * monitor runs on the leader, because `compose up` and the console do not wait for the pods. It only updates the
- * release's outcome, and never rolls back.
+ * The leader's part in trials, for releases that nobody follows: those of `compose up`, and those whose server has
+ * restarted. It only marks them. It never rolls back, because it does not have the deploying user's identity.
  */
 import type { Informer } from "../../../client/informer.ts";
 import type { RestClient } from "../../../client/rest/api_connection.ts";
@@ -10,7 +9,7 @@ import { describeError, type Log } from "../../../env/log.ts";
 import type { ConfigMap } from "../../../kinds/core/config_map.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { releasesKey } from "../record/keys.ts";
-import { appliedReleases, isOnTrial, parseReleases } from "./release.ts";
+import { appliedReleases, isOnTrial, parseReleases } from "../releases/release.ts";
 
 export interface MonitorOptions {
   /** The ConfigMaps of the deployment records. */
@@ -46,7 +45,8 @@ export async function monitorTrials(options: MonitorOptions, signal: AbortSignal
   const update = (record: Observed<ConfigMap>) => {
     const { uid } = record.metadata;
     const [release] = appliedReleases(parseReleases(record.data?.[releasesKey]));
-    if (release === undefined || !isOnTrial(release)) trialsByUid.delete(uid);
+    const isFollowedBySource = release?.source !== undefined && release.restores === undefined;
+    if (release === undefined || !isOnTrial(release) || isFollowedBySource) trialsByUid.delete(uid);
     else if (trialsByUid.get(uid)?.number !== release.number)
       trialsByUid.set(uid, { record, number: release.number, atMs: clock.now() });
     changed.resolve();
@@ -72,9 +72,10 @@ export async function monitorTrials(options: MonitorOptions, signal: AbortSignal
 async function tryCheckTrial(options: MonitorOptions, trial: OpenTrial): Promise<void> {
   try {
     const { parseRecord } = await import("../record/store.ts");
-    const { checkTrial } = await import("./trial_outcome.ts");
+    const { advanceCurrentTrial, unattendedTimeoutMs } = await import("./driver.ts");
     const id = parseRecord(trial.record)?.id;
-    if (id !== undefined) await checkTrial(options, id, trial);
+    const timing = { appliedAtMs: trial.atMs, timeoutMs: unattendedTimeoutMs };
+    if (id !== undefined) await advanceCurrentTrial(options, id, timing, trial.number);
   } catch (error) {
     options.log.debug("cannot check the pods of a release; retrying", { error: describeError(error) });
   }

@@ -1,10 +1,5 @@
-/**
- * Rolls back a release that has failed its trial, the period in which its new pods are monitored (see trial.ts). The
- * rollback is skipped if the release may have migrated data.
- */
-import { anyObject } from "../../../client/rest/object.ts";
-import { configMapKind } from "../../../kinds/core/config_map.ts";
-import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
+/** Rolls back a release that has failed its trial, unless it may have migrated data. */
+
 import { isForbidden } from "../../../kinds/meta/status_error.ts";
 import type { ApplyResult } from "../apply.ts";
 import { type DeployContext, DeployError } from "../context.ts";
@@ -14,45 +9,19 @@ import { keyOf, type Manifest, refOf } from "../manifest.ts";
 import type { PreviewOptions } from "../preview.ts";
 import type { DeploymentId, Owner } from "../record/record.ts";
 import { ignoreForbiddenOrNotFound } from "../record/store.ts";
-import { readContent } from "./content.ts";
-import { readReleases } from "./ledger.ts";
-import { listWorkloads } from "./pods.ts";
-import type { ReleaseOrigin } from "./recorder.ts";
-import { appliedReleases, type Release } from "./release.ts";
-import { applyRollback, prepareRollback } from "./rollback.ts";
-import { listStopIds } from "./stops.ts";
-import { describeMigrationRisk, findPendingOneShotStep, type Trial } from "./trial.ts";
+import { readReleases } from "../releases/ledger.ts";
+import { listWorkloads } from "../releases/pods.ts";
+import type { ReleaseOrigin } from "../releases/recorder.ts";
+import { appliedReleases, type Release } from "../releases/release.ts";
+import { applyRollback, prepareRollback } from "../releases/rollback.ts";
+import { listStopIds } from "../releases/stops.ts";
+import { describePossibleMigration } from "./evidence.ts";
+import { findPendingOneShotStep } from "./migration.ts";
+import type { Trial } from "./rules.ts";
 
 /** The applied releases, newest first. Empty if the caller may not read them. */
 export const readAppliedReleases = async ({ api }: DeployContext, id: DeploymentId) =>
   appliedReleases((await readReleases(api, id).catch(ignoreForbiddenOrNotFound)) ?? []);
-
-/**
- * Lists the namespace's workloads, PVCs and ConfigMaps, which `describeMigrationRisk` inspects for signs of a data
- * migration.
- */
-export async function listMigrationEvidence({ api }: DeployContext, { namespace }: DeploymentId) {
-  const live = await listWorkloads(api, namespace);
-  await live.list([persistentVolumeClaimKind, configMapKind].map((kind) => ({ kind, namespace })));
-  return live;
-}
-
-/** Describes an event during the trial that may have migrated data. Returns undefined if there was no such event. */
-export async function describePossibleMigration(
-  context: DeployContext,
-  id: DeploymentId,
-  trial: Trial,
-  releases: readonly Release[],
-) {
-  const fallback = releases.find(({ number }) => number === trial.fallback);
-  if (trial.migration !== undefined || fallback === undefined) return trial.migration;
-  const live = await listMigrationEvidence(context, id);
-  const unreadableListing = live.unreadable.find(({ kind }) => ["Pod", "PersistentVolumeClaim"].includes(kind.kind));
-  if (unreadableListing !== undefined)
-    return `the deploying user may not list ${unreadableListing.kind.plural} to rule out a migration`;
-  const content = await readContent(context.api, id, fallback.number).catch(ignoreForbiddenOrNotFound);
-  return describeMigrationRisk(trial, fallback, content?.objects.map(anyObject) ?? [], live.objects);
-}
 
 export type RollbackOutcome =
   | { readonly result: ApplyResult; readonly release: number }
@@ -107,7 +76,8 @@ export async function rollBackTrial(
       requireTrialIsCurrent(await readAppliedReleases(context, id));
       await context.report({ type: "progress", text: `rolling back to release ${number}` });
     };
-    return { result: await applyRollback(context, rollback, origin, { ...options, onChecked }), release: number };
+    const automatic = { ...origin, isAutomatic: true, resumes: fallback.trial };
+    return { result: await applyRollback(context, rollback, automatic, { ...options, onChecked }), release: number };
   } catch (error) {
     if (error instanceof LockLostError) return { obstacle: "another command has interrupted the rollback" };
     if (isForbidden(error)) return { obstacle: describeRbacDenial(error) ?? "the deploying user lacks a right" };

@@ -12,7 +12,7 @@ import type { ObjectRef } from "../manifest.ts";
 import { referencesObject } from "../plan/usage.ts";
 import { decodedDataOf } from "../record/variables.ts";
 import { findByKindAndName } from "../record/workloads.ts";
-import { containerStatuses, currentPodsOf, listWorkloads } from "./pods.ts";
+import { containerStatuses, currentPodsOf, listWorkloads } from "../releases/pods.ts";
 
 const [maxLines, maxLineLength, timeoutMs] = [10, 300, 5000];
 

@@ -3,21 +3,33 @@ import { deploymentKind } from "../../../kinds/apps/deployment.ts";
 import { cronJobKind } from "../../../kinds/batch/cron_job.ts";
 import { jobKind } from "../../../kinds/batch/job.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
+import type { AnyKind } from "../../../kinds/kind.ts";
 import { refOf } from "../manifest.ts";
 import { withLastApplied } from "../patch/last_applied.ts";
-import { describeMigrationRisk, findPendingOneShotStep } from "./trial.ts";
+import type { LiveObject } from "../plan/plan.ts";
+import type { Release } from "../releases/release.ts";
+import { describeMigrationRisk, findPendingOneShotStep } from "./migration.ts";
 
 const [before, startedAt, after] = ["2026-01-01T09:00:00Z", "2026-01-01T10:00:00Z", "2026-01-01T10:00:05Z"];
 const volumes = [{ name: "data", persistentVolumeClaim: { claimName: "data" } }];
 const volumeMounts = [{ name: "data", mountPath: "/data" }];
 
-const podSpec = ({ image = "app:1", hasVolume = false, init = undefined }) => ({
+interface Options {
+  image?: string;
+  hasVolume?: boolean;
+  init?: object;
+  createdAt?: string;
+  phase?: string;
+  hasStarted?: boolean;
+}
+
+const podSpec = ({ image = "app:1", hasVolume = false, init }: Options) => ({
   containers: [{ name: "app", image, ...(hasVolume && { volumeMounts }) }],
   ...(init && { initContainers: [{ name: "init", image: "init:1", ...init }] }),
   ...(hasVolume && { volumes }),
 });
 
-function live(kind, name, fields, metadata = {}) {
+function live(kind: AnyKind, name: string, fields: object, metadata = {}) {
   const object = { apiVersion: kind.apiVersion, kind: kind.kind, ...fields };
   return {
     kind,
@@ -27,10 +39,10 @@ function live(kind, name, fields, metadata = {}) {
   };
 }
 
-const workload = (kind, options = {}, fields = {}) =>
+const workload = (kind: AnyKind, options = {}, fields = {}) =>
   live(kind, "app", { spec: { template: { spec: podSpec(options) } }, ...fields }, { creationTimestamp: after });
 
-function pod({ createdAt = after, phase = "Running", hasStarted = true, ...options } = {}) {
+function pod({ createdAt = after, phase = "Running", hasStarted = true, ...options }: Options = {}) {
   const state = hasStarted ? { running: {} } : { waiting: {} };
   const status = {
     phase,
@@ -41,7 +53,8 @@ function pod({ createdAt = after, phase = "Running", hasStarted = true, ...optio
   return live(podKind, "app-1", { spec: podSpec(options), status }, metadata);
 }
 
-const fallback = (more = {}) => ({
+const fallback = (more = {}): Release => ({
+  ...{ number: 1, at: before, user: "admin", via: "cli", outcome: "deployed", changes: [] },
   images: [
     { workload: "Deployment/app", container: "app", image: "app:1" },
     { workload: "Deployment/app", container: "init", image: "init:1" },
@@ -49,7 +62,11 @@ const fallback = (more = {}) => ({
   ...more,
 });
 const deployment = (options = {}) => [workload(deploymentKind, options), pod(options)];
-const trialOf = ([first], more = {}) => ({ startedAt, workloads: [refOf(first)], ...more });
+const trialOf = (objects: LiveObject[], more = {}) => ({
+  startedAt,
+  workloads: objects.slice(0, 1).map(refOf),
+  ...more,
+});
 const hasRun = "the one-shot step app has run";
 
 test.each([
@@ -76,12 +93,21 @@ test.each([
 test("a server that exits with 0 is no migration, and a former one-shot step that crashes is one", () => {
   const exited = deployment({ phase: "Succeeded" });
   expect(
-    describeMigrationRisk(trialOf(exited, { servers: [refOf(exited[0])] }), fallback(), [], exited),
+    describeMigrationRisk(trialOf(exited, { servers: ["Deployment/app"] }), fallback(), [], exited),
   ).toBeUndefined();
   const running = deployment();
   expect(describeMigrationRisk(trialOf(running), fallback({ completed: ["Deployment/app"] }), [], running)).toBe(
     hasRun,
   );
+});
+
+test("a step that runs again with the same inputs is a migration only if its image is new", () => {
+  const earlier = fallback({ images: [{ workload: "Job/app", container: "app", image: "app:1" }] });
+  const riskWith = (image: string) => {
+    const objects = [workload(jobKind), pod({ image })];
+    return describeMigrationRisk(trialOf(objects, { reruns: ["Job/app"] }), earlier, [], objects);
+  };
+  expect([riskWith("app:1"), riskWith("app:2")]).toEqual([undefined, hasRun]);
 });
 
 test("a Job that has disappeared may have run", () => {

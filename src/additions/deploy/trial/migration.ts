@@ -1,53 +1,19 @@
-/**
- * A trial monitors the workloads that a deploy has changed, until they are ready or have failed. See "Trials" in
- * DESIGN.md. A "one-shot step" is a workload that runs to completion, such as a migration Job. This module does no I/O.
- */
+/** Decides whether a deploy may have migrated data, which makes an automatic rollback unsafe. */
+
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
 import { fieldOf, listAt } from "../../../lib/record.ts";
-import { hasProblem } from "../../diagnosis/diagnosis.ts";
-import { keyOf, type ObjectRef, refOf } from "../manifest.ts";
+import { type ObjectRef, refOf } from "../manifest.ts";
 import { lastApplied } from "../patch/last_applied.ts";
 import type { LiveObject } from "../plan/plan.ts";
 import { podTemplateOf, referencesObject, writableVolumeKeys } from "../plan/usage.ts";
-import type { Change } from "../preview.ts";
 import { imageVolumeClaims } from "../record/services.ts";
 import { containersOf, findByKindAndName, isKind, projectOf } from "../record/workloads.ts";
+import { containerStatuses, imageIdOf, isOneShotWorkload, podsOf } from "../releases/pods.ts";
+import type { Release } from "../releases/release.ts";
+import { kindAndName } from "../releases/scope.ts";
 import { isPodReady } from "../workload_status.ts";
-import { containerStatuses, imageIdOf, isOneShotWorkload, podsOf } from "./pods.ts";
-import type { Release } from "./release.ts";
-import { kindAndName } from "./scope.ts";
-import type { LiveWorkload, RolloutIssue } from "./workloads.ts";
-
-export interface Trial {
-  /** The start time by the server's clock, as RFC 3339. */
-  readonly startedAt: string;
-  /** The number of the release that a rollback restores. */
-  readonly fallback?: number | undefined;
-  readonly workloads: readonly ObjectRef[];
-  /**
-   * The workloads that were serving on a port before the deploy. If such a workload exits with 0, that does not make it
-   * a one-shot step.
-   */
-  readonly servers?: readonly ObjectRef[] | undefined;
-  /** Describes a change that may have migrated the data. If it is set, the trial cannot end in a rollback. */
-  readonly migration?: string | undefined;
-}
-
-/** The minimum duration of a trial, because a container can crash soon after it has become ready. */
-const minTrialMs = 60_000;
-const workloadKinds: readonly string[] = ["Deployment", "StatefulSet", "DaemonSet", "Job", "CronJob", "Pod"];
-
-/**
- * Returns the workloads to monitor: those that the new deploy changes, plus `previousWorkloads`, which an earlier trial
- * was still monitoring.
- */
-export function watchedWorkloads(previousWorkloads: readonly ObjectRef[], changes: readonly Change[]): ObjectRef[] {
-  const changed = changes
-    .filter(({ object, action }) => workloadKinds.includes(object.kind) && /^(create|change|replace)$/.test(action))
-    .map(({ object }) => object);
-  return [...new Map([...previousWorkloads, ...changed].map((one) => [keyOf(one), one])).values()];
-}
+import type { Trial } from "./rules.ts";
 
 /** Returns the workloads that have a ready pod with a port. */
 export function servingWorkloads(workloads: readonly ObjectRef[], objects: readonly LiveObject[]): ObjectRef[] {
@@ -56,22 +22,6 @@ export function servingWorkloads(workloads: readonly ObjectRef[], objects: reado
     const workload = findByKindAndName(objects, kind, namespace, name);
     return workload !== undefined && podsOf(objects, workload).some(isServing);
   });
-}
-
-/** Returns the failing rollout, if any. Otherwise returns "passed", or "undecided" if the trial must continue. */
-export function verdictOf(
-  trial: Pick<Trial, "workloads">,
-  rollouts: readonly RolloutIssue[],
-  workloads: readonly LiveWorkload[],
-  ageMs: number,
-): RolloutIssue | "passed" | "undecided" {
-  const watched = new Set(trial.workloads.map(keyOf));
-  const pending = rollouts.filter(({ object }) => watched.has(keyOf(object)));
-  // A crash-looping container can look ready between two crashes. So also check the workload's health state, which
-  // stays "degraded" during that time.
-  const isUnstable = workloads.some(({ ref, health }) => watched.has(keyOf(ref)) && health && hasProblem(health.state));
-  const hasPassed = pending.length === 0 && !isUnstable && ageMs >= minTrialMs;
-  return pending.find(({ isFailing }) => isFailing) ?? (hasPassed ? "passed" : "undecided");
 }
 
 /**
@@ -92,6 +42,10 @@ export function describeMigrationRisk(
     const startedContainers = pods.flatMap((pod) =>
       startedContainerNames(pod).map((container) => ({ pod, container })),
     );
+    const isOnlyRerun =
+      trial.reruns?.includes(kindAndName({ kind, name })) &&
+      !startedContainers.some(({ pod, container }) => workload && hasNewImage(fallback, workload, pod, container));
+    if (isOnlyRerun) continue;
     if (kind === "Job") {
       // A Job may have run without leaving a trace, because its pods or the Job itself may have been deleted. So assume
       // that the Job has run if it is gone, or if it was created during the trial and has no pods.
@@ -102,7 +56,7 @@ export function describeMigrationRisk(
     if (workload === undefined) continue;
     if (kind === "CronJob" && isSinceTrialStart(fieldOf(workload.object, "status", "lastScheduleTime")))
       return `the CronJob ${name} has run`;
-    const wasServing = trial.servers?.some((one) => keyOf(one) === keyOf(refOf(workload)));
+    const wasServing = trial.servers?.includes(kindAndName({ kind, name }));
     // A Deployment also counts as a one-shot step if its pod has Succeeded. This can happen with a Compose service
     // whose `restart` policy is unset or `on-failure`, because Wherry does not restart it after it exits with 0.
     const isOneShot = (pod: AnyObject) =>
@@ -131,6 +85,7 @@ export function findPendingOneShotStep(
   return trial.workloads.find(({ kind, namespace, name }) => {
     const workload = findByKindAndName(objects, kind, namespace, name);
     if (workload === undefined || !isOneShotWorkload(workload, fallback)) return false;
+    if (trial.reruns?.includes(kindAndName({ kind, name }))) return false;
     const hasFinished = (pod: AnyObject) => ["Succeeded", "Failed"].includes(String(fieldOf(pod, "status", "phase")));
     const pods = podsOf(objects, workload);
     return pods.length === 0 || !pods.every(hasFinished);

@@ -1,0 +1,100 @@
+/** The one deploy sequence. `wherry deploy`, the Compose commands, the console and Git sources all run it. */
+import { type ApplyBundleOptions, type ApplyResult, applyBundle, requireApproved } from "./apply.ts";
+import { ServiceBuildFailed } from "./builds/build_services.ts";
+import type { Bundle } from "./bundle.ts";
+import type { DeployContext } from "./context.ts";
+import { refOf } from "./manifest.ts";
+import { deploymentIdOf } from "./plan/comparison.ts";
+import { checkBundle, type Preview, preview } from "./preview.ts";
+import { type ReleaseOrigin, recordFailedBuild } from "./releases/recorder.ts";
+import type { Conclusion, TrialRequest } from "./trial/run.ts";
+
+export interface BuiltBundle {
+  /** The objects with the new images. */
+  readonly bundle: Bundle;
+  readonly buildLog?: string | undefined;
+}
+
+/** An app that an entry point has read, and what that entry point contributes to its deploy. */
+export interface App {
+  /** The objects, with placeholders or the current images for the services that must be built. */
+  readonly bundle: Bundle;
+  readonly options: ApplyBundleOptions & { readonly release: ReleaseOrigin };
+  /** Gets the plan before anything is built or changed, and throws to reject it. */
+  readonly review?: ((plan: Preview) => Promise<void>) | undefined;
+  /** Pulls and builds the images. Undefined if there is nothing to do. */
+  readonly build?: (() => Promise<BuiltBundle>) | undefined;
+  /** Runs the apply, for a command that follows the logs meanwhile. */
+  readonly attach?: ((apply: (signal?: AbortSignal) => Promise<ApplyResult>) => Promise<ApplyResult>) | undefined;
+  /** Undefined if the caller does not wait. The leader, or the Git source, then follows the trial. */
+  readonly trial?: (Pick<TrialRequest, "timeoutMs" | "rollsBack"> & { readonly follow: FollowTrial }) | undefined;
+}
+
+/** Starts the trial where it outlives the caller, and resolves when the app serves or has failed. */
+export type FollowTrial = (request: TrialRequest, signal: AbortSignal) => Promise<Conclusion>;
+
+export interface DeployResult extends ApplyResult {
+  readonly bundle: Bundle;
+  /** Undefined if the caller does not wait. */
+  readonly conclusion: Conclusion | undefined;
+}
+
+/** Throws, and changes no workload, if the plan is rejected or a build fails. */
+export async function deployApp(context: DeployContext, app: App): Promise<DeployResult> {
+  if (app.review !== undefined || app.build !== undefined) await plan(context, app);
+  const { bundle, options } = await build(context, app);
+  const trial = prepareTrial(app, bundle);
+  try {
+    const apply = (signal = context.signal) =>
+      applyBundle({ ...context, signal }, bundle, { ...options, onRelease: trial.start });
+    const result = await (app.attach?.(apply) ?? apply());
+    return { ...result, bundle, conclusion: await trial.conclude(result) };
+  } finally {
+    trial.detach();
+  }
+}
+
+async function plan(context: DeployContext, { bundle, options, review }: App): Promise<void> {
+  const checked = await checkBundle(context, bundle, options);
+  await review?.(requireApproved(checked, options.digest).preview);
+}
+
+async function build(
+  context: DeployContext,
+  { bundle, options, build }: App,
+): Promise<Pick<App, "bundle" | "options">> {
+  if (build === undefined) return { bundle, options };
+  const built = await build().catch(async (error: unknown) => {
+    if (error instanceof ServiceBuildFailed && error.failure.reason !== "Superseded")
+      await recordFailedBuild(context, bundle, { ...options.release, buildLog: error.log });
+    throw error;
+  });
+  const release = { ...options.release, buildLog: built.buildLog };
+  if (options.digest === undefined) return { bundle: built.bundle, options: { ...options, release } };
+  // The user has approved a plan with placeholders. A change in the cluster before the second line fails that check,
+  // and a later one makes the new digest stale, so none goes unnoticed.
+  const { digest } = await preview(context, built.bundle, options);
+  requireApproved(await checkBundle(context, bundle, options), options.digest);
+  return { bundle: built.bundle, options: { ...options, release, digest } };
+}
+
+/** The trial starts before the release's first change, so that it is decided even if the caller is gone by then. */
+function prepareTrial({ trial, options }: App, bundle: Bundle) {
+  const detached = new AbortController();
+  let following: Promise<Conclusion> | undefined;
+  const start = (release: number | undefined) => {
+    if (trial === undefined) return;
+    const { timeoutMs, rollsBack } = trial;
+    const objects = bundle.manifests.filter((one) => options.only?.(one) !== false).map(refOf);
+    following = trial.follow({ id: deploymentIdOf(bundle), release, objects, timeoutMs, rollsBack }, detached.signal);
+    // `conclude` reports the error, unless the apply has thrown one first.
+    following.catch(() => undefined);
+  };
+  const conclude = async ({ isOk }: ApplyResult): Promise<Conclusion | undefined> => {
+    if (following === undefined && isOk) start(undefined);
+    const conclusion = await following;
+    const isIncomplete = trial !== undefined && !isOk && conclusion?.outcome !== "failed";
+    return isIncomplete ? { outcome: "failed", message: "it was not applied completely", logLines: [] } : conclusion;
+  };
+  return { start, conclude, detach: () => detached.abort() };
+}

@@ -1,0 +1,112 @@
+/**
+ * The one driver of trials. A step observes the app, judges it, and stores a verdict in the release. It keeps no state,
+ * so the deploy route, a Git source and the leader can each take a step at any time.
+ */
+
+import type { DeployContext } from "../context.ts";
+import { ingressOrServiceOutcome } from "../execute/ingress_service_outcome.ts";
+import { transientProblemGraceMs } from "../execute/outcome.ts";
+import { type ObjectRef, pickObjectRefFields } from "../manifest.ts";
+import { noSite, readSite } from "../readiness/site.ts";
+import { type LiveWorkload, readWorkloads } from "../readiness/workloads.ts";
+import type { DeploymentId } from "../record/record.ts";
+import { ignoreForbiddenOrNotFound } from "../record/store.ts";
+import { readReleases, updateReleases } from "../releases/ledger.ts";
+import { appliedReleases, isOnTrial, maxFailureLength, type Release } from "../releases/release.ts";
+import {
+  failureText,
+  includesRef,
+  type Judgement,
+  judgeTrial,
+  type RolloutIssue,
+  type Trial,
+  trialOfRelease,
+} from "./rules.ts";
+
+type Context = Pick<DeployContext, "api" | "clock">;
+
+/** The time limit if no user has set one. It equals a Deployment's default progress deadline. */
+export const unattendedTimeoutMs = 600_000;
+
+export interface TrialStep {
+  /** Undefined if the deploy has no record. */
+  readonly id: DeploymentId | undefined;
+  /** Undefined if no trial is open. Only the workloads are then judged. */
+  readonly trial: Trial | undefined;
+  /** The app's objects. Those on trial are judged too. */
+  readonly objects: readonly ObjectRef[];
+  readonly appliedAtMs: number;
+  readonly timeoutMs: number;
+  readonly findMoreIssues?: (workloads: readonly LiveWorkload[]) => Promise<RolloutIssue[]>;
+  /** Whether a release that has failed still runs, so that its healthy pods show that it has recovered. */
+  readonly runsAsReleased?: (workloads: readonly LiveWorkload[]) => Promise<boolean>;
+}
+
+export async function advanceTrial(
+  { api, clock }: Context,
+  step: TrialStep,
+): Promise<Judgement & { readonly workloads: readonly LiveWorkload[] }> {
+  const { id, trial } = step;
+  const objects = [...step.objects, ...(trial?.workloads ?? []).filter((one) => !includesRef(step.objects, one))];
+  const workloads = await readWorkloads(api, objects, clock.now());
+  const issues = [...((await step.findMoreIssues?.(workloads)) ?? [])];
+  const isFailing = clock.now() >= step.appliedAtMs + transientProblemGraceMs;
+  for (const object of objects) {
+    const outcome = await ingressOrServiceOutcome(api, object);
+    if (typeof outcome !== "string")
+      issues.push({ object: pickObjectRefFields(object), isFailing, message: outcome.problem });
+  }
+  const site = trial === undefined ? noSite : await readSite(api, objects, workloads);
+  const judgement = judgeTrial(trial, { ...site, workloads, issues }, { ...step, nowMs: clock.now() });
+  if (id !== undefined && trial !== undefined && (judgement.state === "failed" || judgement.state === "passed")) {
+    const [issue] = judgement.own;
+    const isActive = (ref: ObjectRef) =>
+      !/^(Deployment|StatefulSet|DaemonSet|Job|Pod)$/.test(ref.kind) ||
+      workloads.some((one) => includesRef([ref], one.ref) && one.health?.state !== "stopped");
+    // A failed release must not recover merely because its failing workload was stopped, deleted or reverted.
+    const mayRecover = !issue && trial.workloads.every(isActive) && (await step.runsAsReleased?.(workloads)) !== false;
+    await updateReleases(api, id, (releases) => withVerdict(releases, trial, issue, mayRecover)).catch(
+      ignoreForbiddenOrNotFound,
+    );
+  }
+  return { ...judgement, workloads };
+}
+
+/**
+ * Stores a failure, or a pass if `issue` is undefined. Changes nothing if a newer release has been applied, because the
+ * verdict may then describe that release's pods.
+ */
+export function withVerdict(
+  releases: readonly Release[],
+  { release: number, fallback }: Trial,
+  issue: RolloutIssue | undefined,
+  mayRecover: boolean,
+): readonly Release[] {
+  const [current] = appliedReleases(releases);
+  if (current === undefined || current.number !== number || !current.onTrial?.length) return releases;
+  if (issue === undefined) {
+    if (!isOnTrial(current) || (current.failure !== undefined && !mayRecover)) return releases;
+    const passed = { outcome: "deployed", onTrial: undefined, failure: undefined } as const;
+    return releases.map((one) => ({ ...one, ...(one === current && passed), trial: undefined }));
+  }
+  const failure = failureText(issue).slice(0, maxFailureLength);
+  // The releases since the fallback share the trial, and none of them has passed it.
+  const isAffected = (one: Release) => one === current || (one.trial && one.number > (fallback ?? current.number));
+  return releases.map((one) => {
+    if (!isAffected(one)) return one;
+    // Only a release that was applied completely gets `failure`, which lets it recover and be restored.
+    return { ...one, outcome: "failed", failure: one.outcome === "deployed" ? failure : one.failure };
+  });
+}
+
+/** Takes a step in the trial of the current release, if it has one. */
+export async function advanceCurrentTrial(
+  context: Context,
+  id: DeploymentId,
+  timing: Pick<TrialStep, "appliedAtMs" | "timeoutMs">,
+  number?: number,
+): Promise<Judgement | undefined> {
+  const [release] = appliedReleases(await readReleases(context.api, id));
+  if (release === undefined || !isOnTrial(release) || release.number !== (number ?? release.number)) return undefined;
+  return advanceTrial(context, { id, trial: trialOfRelease(id.namespace, release), objects: [], ...timing });
+}

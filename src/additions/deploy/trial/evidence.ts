@@ -1,0 +1,30 @@
+/** Reads what migration.ts needs from the cluster. */
+import { anyObject } from "../../../client/rest/object.ts";
+import { configMapKind } from "../../../kinds/core/config_map.ts";
+import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
+import type { DeployContext } from "../context.ts";
+import type { DeploymentId } from "../record/record.ts";
+import { ignoreForbiddenOrNotFound } from "../record/store.ts";
+import { readContent } from "../releases/content.ts";
+import { listWorkloads } from "../releases/pods.ts";
+import type { Release } from "../releases/release.ts";
+import { describeMigrationRisk } from "./migration.ts";
+import type { Trial } from "./rules.ts";
+
+/** Describes an event during the trial that may have migrated data. Returns undefined if there was no such event. */
+export async function describePossibleMigration(
+  context: Pick<DeployContext, "api">,
+  id: DeploymentId,
+  trial: Trial,
+  releases: readonly Release[],
+) {
+  const fallback = releases.find(({ number }) => number === trial.fallback);
+  if (trial.migration !== undefined || fallback === undefined) return trial.migration;
+  const live = await listWorkloads(context.api, id.namespace);
+  await live.list([persistentVolumeClaimKind, configMapKind].map((kind) => ({ kind, namespace: id.namespace })));
+  const unreadableListing = live.unreadable.find(({ kind }) => ["Pod", "PersistentVolumeClaim"].includes(kind.kind));
+  if (unreadableListing !== undefined)
+    return `the deploying user may not list ${unreadableListing.kind.plural} to rule out a migration`;
+  const content = await readContent(context.api, id, fallback.number).catch(ignoreForbiddenOrNotFound);
+  return describeMigrationRisk(trial, fallback, content?.objects.map(anyObject) ?? [], live.objects);
+}

@@ -1,0 +1,80 @@
+/** Opens the trial of a new release, and ends that of the release whose pods are about to go. */
+import type { DeployContext } from "../context.ts";
+import type { CheckedPlan } from "../dry_run.ts";
+import { type ObjectRef, refOf } from "../manifest.ts";
+import { readSite } from "../readiness/site.ts";
+import { readWorkloads } from "../readiness/workloads.ts";
+import type { DeploymentId } from "../record/record.ts";
+import { readReleases, updateRelease } from "../releases/ledger.ts";
+import { appliedReleases, maxTrialWorkloads, type StoredTrial } from "../releases/release.ts";
+import { kindAndName } from "../releases/scope.ts";
+import { advanceCurrentTrial } from "./driver.ts";
+import { describePossibleMigration } from "./evidence.ts";
+import { describeNewImageWithVolume, servingWorkloads } from "./migration.ts";
+import { includesRef, openTrial, trialOfRelease, watchedObjects } from "./rules.ts";
+
+type Context = Pick<DeployContext, "api" | "clock">;
+
+/**
+ * Judges the current release without a grace period, and stores any sign of a migration while its pods still show it.
+ * Returns false if the release is on trial and does not serve.
+ */
+export async function interruptTrial(context: Context, id: DeploymentId): Promise<boolean> {
+  const judgement = await advanceCurrentTrial(context, id, { appliedAtMs: 0, timeoutMs: Number.POSITIVE_INFINITY });
+  const releases = appliedReleases(await readReleases(context.api, id));
+  const [current] = releases;
+  if (current?.trial !== undefined && current.trial.migration === undefined) {
+    const migration = await describePossibleMigration(context, id, trialOfRelease(id.namespace, current), releases);
+    if (migration) await updateRelease(context.api, id, current.number, { trial: { ...current.trial, migration } });
+  }
+  return judgement === undefined || judgement.own.length === 0;
+}
+
+export interface OpeningOptions {
+  /** The objects that the deploy applies. */
+  readonly objects: readonly ObjectRef[];
+  /** For a rollback: the trial that it resumes, or null if nothing may follow it. */
+  readonly resumes: StoredTrial | null | undefined;
+}
+
+/** Returns the new release's trial, without its start time if it does not continue an earlier one. */
+export async function planTrial(
+  context: Context,
+  id: DeploymentId,
+  { observed, preview, decisions }: CheckedPlan,
+  { objects, resumes }: OpeningOptions,
+): Promise<{ readonly trial: StoredTrial; readonly workloads: ObjectRef[] }> {
+  const { api, clock } = context;
+  const isPreviousServing = await interruptTrial(context, id);
+  const releases = appliedReleases(await readReleases(api, id));
+  const [previous] = releases;
+  // The preview lists a restarted workload as unchanged, but its tag may point to a new image.
+  const restarted = [...decisions].flatMap(([step, { mustRestart }]) =>
+    step.type === "apply" && mustRestart ? refOf(step.manifest) : [],
+  );
+  const changed = watchedObjects(restarted, preview.changes);
+  // A release that serves is watched further only if its own failure could still be rolled back.
+  const canRollBack = previous?.trial?.fallback !== undefined && previous.trial.migration === undefined;
+  const isSettled = previous?.outcome === "deployed" && isPreviousServing && changed.length > 0 && !canRollBack;
+  const unproven = previous && !isSettled ? trialOfRelease(id.namespace, previous).workloads : [];
+  const workloads = [...changed, ...unproven.filter((one) => includesRef(objects, one) && !includesRef(changed, one))];
+  if (resumes) return { trial: resumes, workloads };
+  const isNeeded = previous !== undefined && workloads.length > 0;
+  const site = isNeeded && (await readSite(api, objects, await readWorkloads(api, objects, clock.now())));
+  const checked = (site ? site.domains : []).filter(({ check }) => check.result !== "notChecked");
+  // A domain that is down only while its service is stopped or failing must answer after this deploy.
+  const known = checked.filter(({ check }) => check.cause !== "noPods").slice(0, maxTrialWorkloads);
+  const names = (refs: readonly ObjectRef[]) => refs.slice(0, maxTrialWorkloads).map(kindAndName);
+  const fresh = {
+    startedAt: "",
+    servers: names(servingWorkloads(workloads, observed.objects)),
+    reruns: names(preview.changes.flatMap(({ object, rerun }) => (rerun === "sameInputs" ? object : []))),
+    domains: Object.fromEntries(known.map(({ name, check }) => [name, check.result === "answered"])),
+  };
+  if (resumes === null) return { trial: fresh, workloads };
+  const trial = openTrial(previous, fresh, { isPreviousServing, changesPods: changed.length > 0 });
+  // If a tag has moved, a pod may already run a newer image than the fallback did, and may have migrated its data.
+  const fallback = releases.find(({ number }) => number === trial.fallback);
+  const migration = trial.migration ?? (fallback && describeNewImageWithVolume(workloads, fallback, observed.objects));
+  return { trial: { ...trial, migration }, workloads };
+}

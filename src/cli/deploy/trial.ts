@@ -1,0 +1,60 @@
+/** Hands a release's trial to the server, and follows it until the app serves or has failed. */
+import type { App, FollowTrial } from "../../additions/deploy/deploy_app.ts";
+import { type ApplyEvent, deployPath, operationIdParameter } from "../../additions/deploy/route/protocol.ts";
+import { type Conclusion, defaultTrialTimeoutMs, runTrial, withRetries } from "../../additions/deploy/trial/run.ts";
+import { readLines } from "../../client/rest/watch.ts";
+import { nameSuffix } from "../../env/random.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
+import type { Cli } from "../cli.ts";
+import { composeContext } from "../compose/deployment.ts";
+import { printableLines } from "../sources/source_details.ts";
+
+export function trialOnServer(
+  cli: Cli,
+  flags: { readonly timeoutMs?: number | undefined; readonly rollsBack?: boolean | undefined },
+): App["trial"] {
+  const { timeoutMs = defaultTrialTimeoutMs, rollsBack = true } = flags;
+  return { timeoutMs, rollsBack, follow: followTrial(cli) };
+}
+
+const followTrial =
+  (cli: Cli): FollowTrial =>
+  async (request, signal) => {
+    // Progress lines can include text from containers.
+    const context = { ...(await composeContext({ ...cli, warn: (line) => cli.warn(printableLines(line)) })), signal };
+    const query = [[operationIdParameter, nameSuffix(cli.env.random, 16)]] as const;
+    const shown = new Set<string>();
+    /** Returns undefined if the connection was lost. Repeating the request attaches to the trial, or restarts it. */
+    const follow = async (stream: AsyncIterable<Uint8Array>): Promise<Conclusion | undefined> => {
+      for await (const line of readLines(stream)) {
+        if (line === "" || shown.has(line)) continue;
+        shown.add(line);
+        const event: ApplyEvent = JSON.parse(line);
+        if (event.type === "conclusion") return event.conclusion;
+        if (event.type !== "build" && event.type !== "done") await context.report(event);
+      }
+      return undefined;
+    };
+    for (let attempt = 0; attempt < maxAttempts; attempt++) {
+      const stream = await withRetries(context, () =>
+        context.api
+          .stream({ method: "POST", path: `${deployPath}/trial`, query, body: request }, signal)
+          .catch((error: unknown) =>
+            error instanceof StatusError && error.code < 500 ? error : Promise.reject(error),
+          ),
+      );
+      if (stream instanceof StatusError) {
+        const cause = stream.code === 404 ? "the server has an earlier release" : stream.message;
+        await cli.warn(`note: the release is watched only while this command runs, because ${cause}`);
+        break;
+      }
+      const conclusion = await follow(stream).catch(() => undefined);
+      signal.throwIfAborted();
+      if (conclusion !== undefined) return conclusion;
+    }
+    const { conclusion } = await runTrial(context, request, { via: "cli" });
+    return conclusion.outcome === "deployed" ? { ...conclusion, continues: undefined } : conclusion;
+  };
+
+/** After that many lost connections, the command judges the release itself. */
+const maxAttempts = 5;
