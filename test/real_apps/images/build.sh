@@ -1,0 +1,79 @@
+#!/bin/bash
+# Builds images of real applications from packages (Debian, conda-forge, npm and PyPI) into the local Docker, so that no
+# image registry is needed. Needs root, Debian and debootstrap; Gitea also needs micromamba, and Python needs pip.
+#
+#   build.sh [NAME...]    builds the images of NAME.sh in this directory (default: all), unless they exist
+#
+# The images follow the official ones: user, VOLUME, EXPOSE, STOPSIGNAL, variables, and an entrypoint that runs chown.
+# Their names start with PREFIX, so that they replace no image of yours. WORK is a scratch directory.
+set -euo pipefail
+PREFIX=${PREFIX:-localhost:5000}
+WORK=${WORK:-/var/tmp/real-images}
+BASE=$WORK/base
+ROOT=$WORK/root
+here=$(dirname "$(realpath "$0")")
+export DOCKER_BUILDKIT=0 DEBIAN_FRONTEND=noninteractive
+
+have() { docker image inspect "$PREFIX/$1" >/dev/null 2>&1; }
+need() { command -v "$1" >/dev/null || { echo "cannot build the images: install $1" >&2; exit 1; }; }
+unmount() { ! mountpoint -q "$ROOT" || umount -R "$ROOT"; }
+
+base() {
+  mkdir -p "$WORK"
+  if [ ! -e "$WORK/base.done" ]; then
+    need debootstrap
+    rm -rf "$BASE"
+    local mirror
+    # shellcheck disable=SC2016 # apt-get expands $(REPO_URI)
+    mirror=$(apt-get indextargets --no-release-info --format '$(REPO_URI)' | awk '/\/debian\/?$/ && !/docker/ && !n++')
+    debootstrap --variant=minbase --include=curl,ca-certificates,procps bookworm "$BASE" "$mirror" \
+      >"$WORK/debootstrap.log"
+    printf 'path-exclude=/usr/share/%s/*\n' doc man locale info >"$BASE/etc/dpkg/dpkg.cfg.d/small"
+    echo force-unsafe-io >>"$BASE/etc/dpkg/dpkg.cfg.d/small"
+    printf '#!/bin/sh\nexit 101\n' >"$BASE/usr/sbin/policy-rc.d"
+    chmod +x "$BASE/usr/sbin/policy-rc.d"
+    cp /etc/hosts /etc/resolv.conf "$BASE/etc/"
+    chroot "$BASE" apt-get update -qq
+    rm -rf "$BASE"/usr/share/{doc,man,locale,info}/* "$BASE"/var/cache/apt/archives/*.deb
+    touch "$WORK/base.done"
+  fi
+  have debian:12 ||
+    tar -C "$BASE" --exclude=./{var/lib/apt/lists,var/cache/apt,etc/hosts,etc/resolv.conf,etc/apt/sources.list} -c . |
+    docker import -c 'CMD ["bash"]' - "$PREFIX/debian:12" >/dev/null
+}
+
+# A layer is what is written to $ROOT between `begin` and `finish TAG FROM`, which reads further Dockerfile lines.
+begin() {
+  base
+  rm -rf "$WORK"/{upper,work}
+  mkdir -p "$WORK"/{upper,work} "$ROOT"
+  mount -t overlay overlay -o "lowerdir=$BASE,upperdir=$WORK/upper,workdir=$WORK/work" "$ROOT"
+  mount -t proc proc "$ROOT/proc"
+}
+
+packages() {
+  chroot "$ROOT" apt-get install -y -qq --no-install-recommends "$@" >"$WORK/apt.log" 2>&1 ||
+    { tail "$WORK/apt.log" >&2; exit 1; }
+}
+
+script() { install -D /dev/stdin "$ROOT$1"; }
+
+finish() {
+  unmount
+  rm -rf "$WORK"/upper/var/{cache,log}/apt "$WORK/context"
+  mkdir "$WORK/context"
+  find "$WORK/upper" -type c -delete # overlayfs whiteouts
+  tar -C "$WORK/upper" --numeric-owner -cf "$WORK/context/layer.tar" .
+  { echo "FROM $PREFIX/$2"; echo "ADD layer.tar /"; cat; } >"$WORK/context/Dockerfile"
+  docker build -q -t "$PREFIX/$1" "$WORK/context" >/dev/null 2>"$WORK/build.log" || { cat "$WORK/build.log" >&2; exit 1; }
+  rm -rf "$WORK"/{context,upper,work}
+  echo "built $PREFIX/$1"
+}
+
+all=(postgres mariadb wordpress gitea node-red python)
+[ $# -gt 0 ] || set -- "${all[@]}"
+for name; do
+  [[ " ${all[*]} " == *" $name "* ]] || { echo "unknown image \"$name\": choose from ${all[*]}" >&2; exit 2; }
+done
+trap unmount EXIT
+for name; do . "$here/$name.sh"; done

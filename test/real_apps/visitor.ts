@@ -1,0 +1,46 @@
+import { join } from "node:path";
+import type { DockerInNamespace } from "../e2e/support/docker_in_namespace.ts";
+
+export interface Page {
+  /** 0 if there was no response. */
+  readonly status: number;
+  readonly body: string;
+}
+
+/** Uses a site through its domain with curl, which keeps cookies and follows redirects as a browser does. */
+export class Visitor {
+  readonly origin: string;
+  readonly #host: DockerInNamespace;
+  readonly #flags: readonly string[];
+
+  constructor(host: DockerInNamespace, domain: string) {
+    this.origin = `https://${domain}`;
+    this.#host = host;
+    const cookies = join(host.directory, "cookies");
+    this.#flags = [
+      ...["--silent", "--insecure", "--location", "--noproxy", "*", "--max-time", "50"],
+      ...["--resolve", `${domain}:443:192.0.2.10`, "--cookie", cookies, "--cookie-jar", cookies],
+      ...["--referer", `${this.origin}/`, "--write-out", "%{http_code}"],
+    ];
+  }
+
+  async request(path: string, flags: readonly string[] = [], input = ""): Promise<Page> {
+    const { stdout } = await this.#host.client("curl", [...this.#flags, ...flags, this.origin + path], { input });
+    return { status: Number(stdout.slice(-3)), body: stdout.slice(0, -3) };
+  }
+
+  /** Resolves to the body, and rejects unless the status is 2xx. */
+  async read(path: string, flags: readonly string[] = [], input = ""): Promise<string> {
+    const { status, body } = await this.request(path, flags, input);
+    if (status < 200 || status > 299) throw new Error(`${path} responded with ${status}: ${body.slice(0, 500)}`);
+    return body;
+  }
+
+  submit(path: string, fields: Readonly<Record<string, string>>): Promise<string> {
+    return this.read(path, ["--data", new URLSearchParams(fields).toString()]);
+  }
+
+  postJson(path: string, body: object, flags: readonly string[] = []): Promise<string> {
+    return this.read(path, [...flags, "--header", "content-type: application/json", "--data", JSON.stringify(body)]);
+  }
+}
