@@ -1,0 +1,119 @@
+import { expect, test } from "bun:test";
+import type { DomainCheck } from "../../wherry_api/networking/checks.ts";
+import { deploymentWith, nowMs, type PodState, webRef } from "../readiness/workloads.test_support.ts";
+import type { Release } from "../releases/release.ts";
+import { withVerdict } from "./driver.ts";
+import { judgeTrial, type Observation, openTrial } from "./rules.ts";
+
+const route = { apiVersion: "networking.k8s.io/v1", kind: "Ingress", namespace: "shop", name: "web" };
+
+function domain(result: DomainCheck["result"], more: Partial<DomainCheck> = {}): Partial<Observation> {
+  const check = { route: { ...route, createdAt: "" }, host: "shop.test", path: "/", reason: result, result, ...more };
+  return { domains: [{ name: "shop.test/", check, route, workload: webRef }] };
+}
+
+const closedPort = (isLoopback = false) => ({ closedPorts: [{ workload: webRef, message: "closed", isLoopback }] });
+const error = (status: number) => domain("serverError", { status });
+const ready = (seconds: number): PodState => ({ readyFor: seconds });
+
+interface Row {
+  pod?: PodState;
+  site?: Partial<Observation>;
+  /** Whether the domain answered before the deploy. Undefined if it is new. */
+  before?: boolean;
+  isUnchanged?: boolean;
+}
+
+function judge(seconds: number, { pod = ready(seconds), site, before, isUnchanged }: Row) {
+  const trial = {
+    startedAt: "",
+    workloads: isUnchanged ? [] : [webRef],
+    domains: before === undefined ? undefined : { "shop.test/": before },
+  };
+  const observation = { workloads: [deploymentWith([pod])], issues: [], domains: [], closedPorts: [], ...site };
+  const timing = { nowMs, appliedAtMs: nowMs - seconds * 1000, timeoutMs: 300_000 };
+  const { state, others, warnings } = judgeTrial(trial, observation, timing);
+  const blame = others.map(({ isFailing }) => (isFailing ? "another failure" : "another issue"));
+  return [state, ...blame, ...warnings.map(() => "a warning")].join(", ");
+}
+
+test.each<[string, number, Row, string]>([
+  ["an app that answers", 10, { site: domain("answered") }, "serving"],
+  ["an app that answers", 60, { site: domain("answered") }, "passed"],
+  ["a domain that cannot be checked", 60, { site: domain("notChecked") }, "passed"],
+  ["a slow start", 290, { pod: {} }, "starting"],
+  ["a slow start that has just ended", 130, { pod: ready(10) }, "serving"],
+  ["a pod that is never ready", 300, { pod: {} }, "failed"],
+  ["a crash while the database starts", 20, { pod: { crashedAgo: 0 } }, "starting"],
+  ["an early crash that did not recur", 55, { pod: { crashedAgo: 40, readyFor: 39 } }, "serving"],
+  ["an early crash that did not recur", 80, { pod: { crashedAgo: 65, readyFor: 64 } }, "passed"],
+  ["a crash loop", 45, { pod: { crashedAgo: 0 } }, "failed"],
+  ["the first crash after 30 s", 59, { pod: { crashedAgo: 28, readyFor: 27 } }, "starting"],
+  ["a late crash, seen only after the restart", 80, { pod: { crashedAgo: 16, readyFor: 15 } }, "failed"],
+  ["a server that has exited with 0", 45, { pod: { hasCompleted: true } }, "failed"],
+  ["an unchanged service that crashes", 60, { pod: { crashedAgo: 0 }, isUnchanged: true }, "passed, another failure"],
+  ["a domain that refuses connections", 290, { site: domain("unreachable") }, "starting"],
+  ["a domain that refuses connections", 300, { site: domain("unreachable") }, "failed"],
+  ["a domain that reaches SSH", 45, { site: domain("unreachable", { cause: "notHttp" }) }, "failed"],
+  ["a domain that is not served", 10, { site: domain("notServed") }, "starting"],
+  ["a domain that is not served", 45, { site: domain("notServed") }, "failed"],
+  ["a domain that was not served before", 60, { site: domain("notServed"), before: false }, "passed, another failure"],
+  ["500 after a release that answered", 10, { site: error(500), before: true }, "starting"],
+  ["500 after a release that answered", 45, { site: error(500), before: true }, "failed"],
+  ["503 from an app that starts", 290, { site: error(503), before: true }, "starting"],
+  ["503 from an app that never starts", 300, { site: error(503), before: true }, "failed"],
+  ["500 on a new domain", 10, { site: error(500) }, "starting"],
+  ["500 on a new domain", 60, { site: error(500) }, "passed, a warning"],
+  ["500 as before", 60, { site: error(500), before: false }, "passed, a warning"],
+  ["a published port that is closed", 290, { site: closedPort() }, "starting"],
+  ["a published port that is closed", 300, { site: closedPort() }, "failed"],
+  ["a port on 127.0.0.1", 45, { pod: {}, site: closedPort(true) }, "failed"],
+  ["a closed port of an unchanged service", 300, { site: closedPort(), isUnchanged: true }, "passed"],
+])("the trial of %s is judged after %d s", (_, seconds, row, expected) => {
+  expect(judge(seconds, row)).toBe(expected);
+});
+
+const release = (number: number, outcome: Release["outcome"], more: Partial<Release> = {}): Release => ({
+  ...{ number, outcome, at: "", user: "admin", via: "cli", images: [], changes: [] },
+  ...more,
+});
+const open = { onTrial: [webRef], trial: { startedAt: "earlier", fallback: 1 } };
+const first = { onTrial: [webRef], trial: { startedAt: "earlier" } };
+
+test.each<[string, Release | undefined, boolean, number | undefined, string]>([
+  ["no release", undefined, true, undefined, "now"],
+  ["a release that has passed", release(2, "deployed"), true, 2, "now"],
+  ["a release that serves on trial", release(2, "deployed", open), true, 2, "now"],
+  ["a release that does not serve yet", release(2, "deployed", open), false, 1, "earlier"],
+  ["a first release that does not serve yet", release(1, "deployed", first), false, 1, "now"],
+  ["a failed release", release(2, "failed", open), false, 1, "earlier"],
+  ["an interrupted release", release(2, "unfinished", open), true, 1, "earlier"],
+  ["a failed release of an earlier Wherry", release(2, "failed"), false, undefined, "now"],
+])("the fallback after %s is chosen", (_, previous, isPreviousServing, fallback, startedAt) => {
+  const trial = openTrial(previous, { startedAt: "now" }, { isPreviousServing, changesPods: true });
+  expect([trial.fallback, trial.startedAt]).toEqual([fallback, startedAt]);
+});
+
+test("a deploy that replaces no pod continues the open trial, and keeps its sign of a migration", () => {
+  const previous = release(2, "deployed", { ...open, trial: { ...open.trial, migration: "it has run" } });
+  const trial = openTrial(previous, { startedAt: "now" }, { isPreviousServing: true, changesPods: false });
+  expect(trial).toMatchObject({ fallback: 1, migration: "it has run" });
+});
+
+const issue = { object: webRef, isFailing: true, message: "it has crashed" };
+const passed = release(1, "deployed");
+const crashed = release(3, "failed", { ...open, failure: "it has crashed" });
+
+test.each<[string, Release[], typeof issue | undefined, boolean, string]>([
+  ["a failure", [release(3, "deployed", open), passed], issue, true, "failed deployed"],
+  ["a shared trial", [release(3, "deployed", open), release(2, "deployed", open)], issue, true, "failed failed"],
+  ["a replaced release", [release(4, "deployed", open), release(3, "deployed")], issue, true, "deployed deployed"],
+  ["a recovery", [crashed], undefined, true, "deployed"],
+  ["a failed release that was stopped", [crashed], undefined, false, "failed"],
+  ["an incomplete release whose pods run", [release(3, "failed", open)], undefined, true, "failed"],
+  ["an interrupted release whose pods run", [release(3, "unfinished", open)], undefined, true, "unfinished"],
+])("the verdict on %s is stored", (_, releases, failure, mayRecover, expected) => {
+  const trial = { ...open.trial, release: 3, workloads: [webRef] };
+  const outcomes = withVerdict(releases, trial, failure, mayRecover).map(({ outcome }) => outcome);
+  expect(outcomes.join(" ")).toBe(expected);
+});
