@@ -159,6 +159,7 @@ async function runCli(): Promise<number> {
     workingDirectory: process.cwd(),
     memoryBytes: (await import("node:os")).totalmem(),
     version,
+    isNodeLockHeld: async () => (await import("./server/process/host.ts")).isNodeLockHeld(),
     runningNodeDataDir: async () => (await import("./server/process/host.ts")).runningNodeDataDir(),
     listeningPorts: async () => (await import("./env/real/net/listening_ports.ts")).readListeningPorts(),
     onSignal: (signals, callback) => {

@@ -46,6 +46,8 @@ export interface CliEnv {
    * a node that belongs to root or to the current user is considered.
    */
   runningNodeDataDir(): Promise<string | undefined>;
+  /** Whether a node seems to run on this host, whichever user it belongs to. */
+  isNodeLockHeld?(): Promise<boolean>;
   /** Inspects this host's files and free space before a cluster is restored here. */
   readonly restoreFiles?: Pick<RestoreFiles, "freeBytes" | "list" | "kindOf" | "resolve">;
   /** The ports on which this host's processes listen. */

@@ -61,7 +61,7 @@ ui.test("a pasted Compose file is checked, previewed, deployed and edited again"
   await ui.checkLayout("deploy file");
   await ui.button("Use start.sh").click();
   await ui.button("Preview").click();
-  await shows(ui.card("Changes in the namespace shop"), "ConfigMap shop-start-sh");
+  await shows(ui.card("Changes in the namespace shop"), "Secret shop-start-sh");
   expect(await page.textContent("main")).not.toMatch(new RegExp(`s3cret-word|${btoa("s3cret-wo")}`));
   expect(await ui.kubectl(["get", "namespaces"])).not.toContain("shop");
   await ui.checkLayout("deploy preview");

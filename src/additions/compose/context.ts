@@ -1,5 +1,6 @@
 import type { TlsMode } from "../wherry_api/networking/tls_annotation.ts";
 import type { Project } from "./project.ts";
+import type { RoutePort } from "./route_port.ts";
 import type { ServiceSpec } from "./service_spec.ts";
 
 /** A Kubernetes object that was generated from a Compose file. */
@@ -52,6 +53,15 @@ export interface Domain {
   readonly tls: TlsMode;
 }
 
+/** What earlier deploys decided where the files leave a choice. The conversion keeps these decisions. */
+export interface EarlierChoices {
+  readonly routes: readonly RoutePort[];
+  /** The sources of the bind mounts that became the app's data, such as "./data". */
+  readonly dataSources: readonly string[];
+  /** The bind mounts that are copied, as "SERVICE:SOURCE:PATH" with the service's object name. */
+  readonly copiedMounts: readonly string[];
+}
+
 /** The state shared by all steps that convert a Compose project to Kubernetes objects. */
 export interface ConversionContext {
   readonly project: Project;
@@ -60,6 +70,11 @@ export interface ConversionContext {
   /** The images that the cluster has built, by service. A built image overrides the service's `image` setting. */
   readonly builtImages: ReadonlyMap<string, ServiceImage>;
   readonly domain: Domain | undefined;
+  readonly earlier: EarlierChoices;
+  /** See `ServiceInfo.blockedRouteReason`. The keys are the services' object names. */
+  readonly blockedRoutes: Map<string, string>;
+  /** The text of the copied files that are not private. It is searched for ports, such as "app:9000". */
+  readonly fileTexts: string[];
   /** The Kubernetes object name of each service. */
   readonly objectNames: ReadonlyMap<string, string>;
   /** The labels on every generated object, which identify the project. */

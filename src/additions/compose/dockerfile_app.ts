@@ -2,9 +2,10 @@
 import { posix } from "node:path";
 import { ComposeError } from "./compose_error.ts";
 import type { BuiltImages } from "./context.ts";
-import { type DomainOptions, likelyHttpPort } from "./domain.ts";
+import type { DomainOptions } from "./domain.ts";
 import { normalisedProjectName } from "./namespace.ts";
 import type { Project, Source } from "./project.ts";
+import { likelyHttpPort } from "./route_port.ts";
 
 export interface DockerfileApp extends DomainOptions {
   readonly name: string;
@@ -27,7 +28,7 @@ export function dockerfileProject(app: DockerfileApp): Project {
   const { dir: directory, base: dockerfile } = posix.parse(app.dockerfile.path);
   const { variables = {} } = app;
   const ports = app.port === undefined ? exposedPorts(app) : [app.port];
-  const port = likelyHttpPort(ports);
+  const port = likelyHttpPort(ports) ?? ports[0];
   const web = {
     build: { context: directory, dockerfile },
     restart: "unless-stopped",

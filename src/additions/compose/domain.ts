@@ -2,10 +2,12 @@
  * Chooses the service and port that receive a domain's traffic. This applies to domains that are set outside the
  * Compose file, for example with `--host`.
  */
+import { mayServeHttp } from "../wherry_api/deploy/image_ports.ts";
 import type { TlsMode } from "../wherry_api/networking/tls_annotation.ts";
 import { ComposeError } from "./compose_error.ts";
 import type { ConversionContext, Domain } from "./context.ts";
-import { isLoopback } from "./ports.ts";
+import { mainServiceOf } from "./pod_groups.ts";
+import { chooseRoutePort, declaredTcpPorts } from "./route_port.ts";
 import { isHostname } from "./routes.ts";
 import { isRunToCompletionDependency, type ServiceSpec } from "./service_spec.ts";
 
@@ -18,13 +20,7 @@ export interface DomainOptions {
   readonly tls?: TlsMode | undefined;
 }
 
-type DomainContext = Pick<ConversionContext, "specs" | "builtImages" | "note">;
-
-const commonHttpPorts = [80, 8080, 3000, 8000, 5000];
-
-/** Returns the port that most likely serves HTTP. */
-export const likelyHttpPort = (ports: readonly number[]): number | undefined =>
-  commonHttpPorts.find((port) => ports.includes(port)) ?? ports[0];
+type DomainContext = Pick<ConversionContext, "specs" | "builtImages" | "objectNames" | "earlier" | "note">;
 
 export function resolveDomain(
   context: DomainContext,
@@ -46,13 +42,7 @@ export function resolveDomain(
     throw new ComposeError(
       `the domain ${host} is for the service ${JSON.stringify(service)}, which the project does not have. Use --host SERVICE=${host} with one of: ${[...context.specs.keys()].join(", ")}`,
     );
-  return { service, host, tls: tls ?? "auto", port: port ?? defaultPort(context, service, spec) };
-}
-
-function declaredTcpPorts({ ports = [], expose = [] }: ServiceSpec): number[] {
-  const published = ports.filter(({ protocol }) => protocol === "tcp").map(({ target }) => target);
-  const exposed = expose.filter((text) => !text.endsWith("/udp")).map((text) => Number.parseInt(text, 10));
-  return [...new Set([...published, ...exposed])];
+  return { service, host, tls: tls ?? "auto", port: port ?? defaultPort(context, service, spec, host) };
 }
 
 /**
@@ -76,24 +66,14 @@ function guessHttpService(specs: DomainContext["specs"], host: string): string {
   );
 }
 
-/**
- * Chooses the domain's port from the ports that the service declares, or else from the ports that its image exposes.
- * Returns undefined if the service declares no ports and the image's ports are not known yet. In that case, the node
- * that runs the pod reports the image's ports later.
- */
-function defaultPort({ builtImages, note }: DomainContext, service: string, spec: ServiceSpec): number | undefined {
-  const declared = declaredTcpPorts(spec);
+function defaultPort(context: DomainContext, service: string, spec: ServiceSpec, host: string): number | undefined {
+  const { specs, builtImages, objectNames, earlier } = context;
   const imagePorts = builtImages.get(service)?.ports?.flatMap(({ port, protocol }) => (protocol === "TCP" ? port : []));
-  const ports = declared.length > 0 ? declared : imagePorts;
-  if (ports === undefined) return undefined;
-  // A port that is published only on loopback, such as a debugger's, is the last choice.
-  const nonLoopbackPorts = declaredTcpPorts({ ...spec, ports: spec.ports?.filter((one) => !isLoopback(one)) });
-  const port = likelyHttpPort(nonLoopbackPorts) ?? likelyHttpPort(ports);
-  if (port === undefined)
-    throw new ComposeError(
-      `the domain needs a port, but the image of ${service} exposes none. Add EXPOSE to the Dockerfile, or use --port`,
-    );
-  if (ports.length > 1)
-    note(`${service} has the ports ${ports.join(", ")}. The domain uses ${port}; choose another with --port`);
-  return port;
+  const routes = earlier.routes.filter(({ workload }) => workload === objectNames.get(mainServiceOf(specs, service)));
+  const deployed = routes.find(({ route }) => route === `${host}/`) ?? routes.find(({ isDomain }) => isDomain);
+  const port = chooseRoutePort(context, { service, spec, imagePorts }, deployed, "use --port");
+  if (port !== undefined || imagePorts === undefined || imagePorts.some(mayServeHttp)) return port;
+  throw new ComposeError(
+    `the domain needs a port, but the image of ${service} exposes ${imagePorts.length === 0 ? "none" : `only ${imagePorts.join(", ")}`}. Add EXPOSE to the Dockerfile, or use --port`,
+  );
 }

@@ -11,21 +11,11 @@ export interface FileVolume {
   readonly digest: string;
 }
 
-/** Copies local files into a ConfigMap. Uses a Secret instead if any file is readable only by its Unix owner. */
-export function filesToVolume(
-  context: ConversionContext,
-  name: string,
-  volumeName: string,
-  files: readonly LocalFile[],
-): FileVolume {
-  const isSecret = files.some(({ mode }) => (mode & 0o077) === 0);
-  return filesToSecretOrConfigMap(context, { name, volumeName, isSecret }, files);
-}
-
 interface FileTarget {
   readonly name: string;
   readonly volumeName: string;
-  readonly isSecret: boolean;
+  /** True if the files are known to hold secrets, so their text must not influence other objects. */
+  readonly isPrivate: boolean;
   /**
    * If true, the files keep their modes. By default they are made world-readable, because the mounted copies are owned
    * by root and the container may run as another user.
@@ -34,47 +24,38 @@ interface FileTarget {
 }
 
 /**
- * Copies local files into a Secret or a ConfigMap, depending on `isSecret`, and returns the volume that mounts them.
+ * Copies local files into a Secret, and returns the volume that mounts them. A ConfigMap is never used, because any
+ * file may hold a password, and the `view` role can read ConfigMaps.
  */
-export function filesToSecretOrConfigMap(
-  { addObject, labels }: ConversionContext,
-  { name, volumeName, isSecret, keepsMode = false }: FileTarget,
+export function filesToSecret(
+  { addObject, labels, fileTexts }: ConversionContext,
+  { name, volumeName, isPrivate, keepsMode = false }: FileTarget,
   files: readonly LocalFile[],
 ): FileVolume {
   const data: Record<string, string> = {};
-  const binaryData: Record<string, string> = {};
   const items = files.map(({ path, mode, bytes }, index) => {
     const key = keyOf(path, index);
-    const text = isSecret ? undefined : textOf(bytes);
-    if (text !== undefined) data[key] = text;
-    else binaryData[key] = Buffer.from(bytes).toString("base64");
+    data[key] = Buffer.from(bytes).toString("base64");
+    if (!isPrivate) fileTexts.push(textOf(bytes) ?? "");
     const worldReadableMode = (mode & 0o111) === 0 ? 0o444 : 0o555;
     return { key, path: path === "" ? key : path, mode: keepsMode ? mode & 0o777 : worldReadableMode };
   });
-  const metadata = { name, labels };
-  if (isSecret) addObject({ apiVersion: "v1", kind: "Secret", metadata, type: "Opaque", data: binaryData });
-  else
-    addObject({
-      apiVersion: "v1",
-      kind: "ConfigMap",
-      metadata,
-      ...(Object.keys(data).length > 0 ? { data } : {}),
-      ...(Object.keys(binaryData).length > 0 ? { binaryData } : {}),
-    });
-  const hash = sha256.create();
-  for (const { path, mode, bytes } of files)
-    hash.update(Buffer.from(`${path}\0${mode & 0o111}\0${bytes.length}\0`)).update(bytes);
+  addObject({ apiVersion: "v1", kind: "Secret", metadata: { name, labels }, type: "Opaque", data });
   return {
-    volume: {
-      name: volumeName,
-      ...(isSecret ? { secret: { secretName: name, items } } : { configMap: { name, items } }),
-    },
+    volume: { name: volumeName, secret: { secretName: name, items } },
     subPath: files.length === 1 && files[0]?.path === "" ? items[0]?.path : undefined,
-    digest: bytesToHex(hash.digest()).slice(0, 16),
+    digest: digestOfFiles(files),
   };
 }
 
-/** Converts a file path to a ConfigMap or Secret key, which may contain only letters, digits, "-", "_" and ".". */
+export function digestOfFiles(files: readonly LocalFile[]): string {
+  const hash = sha256.create();
+  for (const { path, mode, bytes } of files)
+    hash.update(Buffer.from(`${path}\0${mode & 0o111}\0${bytes.length}\0`)).update(bytes);
+  return bytesToHex(hash.digest()).slice(0, 16);
+}
+
+/** Converts a file path to a Secret key, which may contain only letters, digits, "-", "_" and ".". */
 function keyOf(path: string, index: number): string {
   // The path is empty if the mount is a single file.
   if (path === "") return "content";

@@ -10,7 +10,7 @@ interface Host {
   readonly node?: string;
   /** The contents of the host's files, by path. */
   readonly fileContents?: Readonly<Record<string, string>>;
-  /** The paths that are too large to copy into a ConfigMap. */
+  /** The paths that are too large to copy into a Secret. */
   readonly oversizedPaths?: Readonly<Record<string, "file" | "directory">>;
   readonly environment?: Readonly<Record<string, string>>;
   readonly profiles?: readonly string[];

@@ -54,8 +54,10 @@ export const Mount = z.object({
    */
   identity: z.optional(DataIdentity),
   backing: Backing,
-  /** True if the source directory or file is too large to copy, so its content is missing in the cluster. */
+  /** True if the source is too large to copy. The planner accepts that only for a mount that is already deployed. */
   omitsFiles: z.optional(z.boolean()),
+  /** A digest of configuration files that are mounted in place, so that a rollback can tell that they have changed. */
+  digest: z.optional(z.string()),
 });
 export type Mount = z.infer<typeof Mount>;
 
@@ -81,6 +83,10 @@ export interface ServiceInfo {
   readonly fromEnvFiles?: readonly string[] | undefined;
   /** The VOLUME paths of the image. They are known only if the cluster has built the image. */
   readonly imageVolumes?: readonly string[] | undefined;
+  /** Why the service's labels get no Ingress, if the reason is known not to be a restriction of access. */
+  readonly blockedRouteReason?: string | undefined;
+  /** The paths of volumes into which a Dockerfile app's image has files copied. */
+  readonly volumesOverCode?: readonly string[] | undefined;
   /** `deploy.update_config.order`, if the file sets it. */
   readonly updateOrder?: string | undefined;
 }

@@ -179,14 +179,14 @@ secrets: {password: {file: ./password.txt}}
     expect(sources(pod("db"))).toEqual([
       { persistentVolumeClaim: { claimName: "data" } },
       {
-        configMap: {
-          name: expect.stringMatching(/^app-conf-\w{6}$/),
+        secret: {
+          secretName: expect.stringMatching(/^app-conf-\w{6}$/),
           items: [{ key: "0-a_b.conf", path: "a/b.conf", mode: 0o444 }],
         },
       },
       {
-        configMap: {
-          name: expect.stringMatching(/^app-init-sql-\w{6}$/),
+        secret: {
+          secretName: expect.stringMatching(/^app-init-sql-\w{6}$/),
           items: [{ key: "content", path: "content", mode: 0o444 }],
         },
       },

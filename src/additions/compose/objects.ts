@@ -1,7 +1,13 @@
-import { isRecord } from "../../lib/record.ts";
 import { composeProjectLabel } from "../wherry_api/storage/image_volumes.ts";
 import { ComposeError } from "./compose_error.ts";
-import type { BuiltImages, ComposedObject, ConversionContext, Domain, LocalDirectories } from "./context.ts";
+import type {
+  BuiltImages,
+  ComposedObject,
+  ConversionContext,
+  Domain,
+  EarlierChoices,
+  LocalDirectories,
+} from "./context.ts";
 import { withCoolifyExtensions } from "./coolify.ts";
 import { type DomainOptions, resolveDomain } from "./domain.ts";
 import { parseEnvFile } from "./env_file.ts";
@@ -38,6 +44,7 @@ export interface ConvertedProject {
 }
 
 export interface ConversionOptions extends DomainOptions {
+  readonly earlier?: EarlierChoices | undefined;
   /**
    * If true, the conversion accepts unsupported settings that would lose data or weaken security. Set it only if the
    * objects will not be applied.
@@ -57,7 +64,12 @@ export interface ConversionOptions extends DomainOptions {
 export async function projectToObjects(
   originalProject: Project,
   effects: { readonly files: ProjectFiles; readonly directories: LocalDirectories },
-  { isLenient = false, images = {}, ...domainOptions }: ConversionOptions = {},
+  {
+    isLenient = false,
+    images = {},
+    earlier = { routes: [], dataSources: [], copiedMounts: [] },
+    ...domainOptions
+  }: ConversionOptions = {},
 ): Promise<ConvertedProject> {
   const project = withCoolifyExtensions(originalProject);
   const notes = new Set([...project.notes, ...ignoredProjectKeyNotes(project)]);
@@ -79,7 +91,10 @@ export async function projectToObjects(
     directories: effects.directories,
     specs,
     builtImages,
-    domain: resolveDomain({ specs, builtImages, note }, domainOptions),
+    domain: resolveDomain({ specs, builtImages, objectNames: names, earlier, note }, domainOptions),
+    earlier,
+    blockedRoutes: new Map(),
+    fileTexts: [],
     objectNames: names,
     labels: { [composeProjectLabel]: objectName(project.name) },
     addObject: (object) => void supportingObjects.set(`${object.kind}/${object.metadata.name}`, object),
@@ -90,10 +105,7 @@ export async function projectToObjects(
   const workloads: [string, ServiceSpec, Workload][] = [];
   for (const [service, spec] of inDependencyOrder(specs))
     workloads.push([service, spec, await workloadOf(context, effects.files, service, spec)]);
-  const configText = [
-    ...workloads.map(([, , workload]) => workload.configText),
-    ...[...supportingObjects.values()].map(configMapText),
-  ].join("\n");
+  const configText = [...workloads.map(([, , workload]) => workload.configText), ...context.fileTexts].join("\n");
   const networkObjects = workloads.flatMap(([service, spec]) => networkObjectsOf(context, service, spec, configText));
   if (rejections.size > 0 && !isLenient)
     throw new ComposeError(
@@ -103,7 +115,12 @@ export async function projectToObjects(
     project: objectName(project.name),
     dedicatedNamespace: projectNamespace(project.name),
     objects: [...supportingObjects.values(), ...networkObjects, ...workloads.map(([, , { object }]) => object)],
-    services: workloads.flatMap(([, , { services }]) => services),
+    services: workloads
+      .flatMap(([, , { services }]) => services)
+      .map((one) => {
+        const blockedRouteReason = context.blockedRoutes.get(one.name);
+        return blockedRouteReason === undefined ? one : { ...one, blockedRouteReason };
+      }),
     declared: [...names.values(), ...Object.keys(project.inactiveServices ?? {}).map(objectName)],
     notes: mergeSimilarNotes([...notes]),
     builds: serviceBuilds(context),
@@ -133,14 +150,6 @@ function mergeSimilarNotes(notes: readonly string[]): string[] {
   return [...counts.values()].map(({ first, count }) =>
     count === 1 ? first : `${first} (also applies to ${count - 1} other service${count === 2 ? "" : "s"})`,
   );
-}
-
-/**
- * Returns the text of a ConfigMap, or "" for other kinds. The text is searched for references to service ports, such as
- * "app:9000" in a proxy's configuration file.
- */
-function configMapText(object: ComposedObject): string {
-  return isRecord(object.data) && object.kind === "ConfigMap" ? Object.values(object.data).join("\n") : "";
 }
 
 /** Returns the services that have their own pod, in dependency order. Throws ComposeError for a dependency cycle. */

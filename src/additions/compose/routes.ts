@@ -1,10 +1,12 @@
 /** Turns the routing labels of Traefik and caddy-docker-proxy, and Coolify's domain variables, into Ingresses. */
+
 import { type TlsMode, tlsAnnotation } from "../wherry_api/networking/tls_annotation.ts";
 import { ComposeError } from "./compose_error.ts";
 import type { ComposedObject, ConversionContext } from "./context.ts";
 import { declaredRoute, domainOf } from "./coolify.ts";
 import { objectName } from "./names.ts";
 import { mainServiceOf } from "./pod_groups.ts";
+import { chooseRoutePort } from "./route_port.ts";
 import type { ServiceSpec } from "./service_spec.ts";
 
 type Labels = ReadonlyMap<string, string>;
@@ -12,11 +14,13 @@ type Labels = ReadonlyMap<string, string>;
 export interface Route {
   readonly hosts: readonly string[];
   readonly path: string;
-  /** If undefined, the lowest port that the image exposes is used. */
+  /** If undefined, `chooseRoutePort` chooses it, or else the node takes it from the image. */
   readonly port: number | undefined;
   readonly tls: TlsMode | undefined;
   /** Why the route cannot become an Ingress. */
   readonly unsupportedReason: string | undefined;
+  /** True if the route is unsupported only because of middlewares that are known not to restrict access. */
+  readonly isHarmless?: boolean;
   /** True if the Service targets `port` by name instead of by number. See `namedDomainPort`. */
   readonly isPortNamed?: boolean;
 }
@@ -32,6 +36,9 @@ function labelsOf({ labels, deploy }: ServiceSpec): Labels {
   );
 }
 
+const unrestrictingMiddlewares =
+  /^(compress|redirect(scheme|regex)|headers|(strip|add)prefix(regex)?|replacepath(regex)?|retry|buffering|errors)\b/;
+
 function traefikRoutes(labels: Labels, labelsOfAllServices: readonly Labels[]): Route[] {
   if (labels.get("traefik.enable") === "false") return [];
   const keys = [...labels.keys()];
@@ -41,15 +48,13 @@ function traefikRoutes(labels: Labels, labelsOfAllServices: readonly Labels[]): 
    * Only two kinds of middleware can be ignored: HTTPS redirects, which Wherry's ingress proxy performs anyway, and
    * compression, which is optional.
    */
-  const canIgnoreMiddleware = (middleware: string) => {
+  const canIgnoreMiddleware = (middleware: string) => hasOnlyTypes(middleware, /^(compress|redirectscheme)\b/);
+  const hasOnlyTypes = (middleware: string, types: RegExp) => {
     const prefix = `traefik.http.middlewares.${middleware.replace(/@docker$/, "")}.`;
     const middlewareKeys = labelsOfAllServices.flatMap((each) =>
       [...each.keys()].filter((key) => key.startsWith(prefix)),
     );
-    return (
-      middlewareKeys.length > 0 &&
-      middlewareKeys.every((key) => /^(compress|redirectscheme)\b/.test(key.slice(prefix.length)))
-    );
+    return middlewareKeys.length > 0 && middlewareKeys.every((key) => types.test(key.slice(prefix.length)));
   };
   const routes = routers.map((router): Route => {
     const option = (name: string) => labels.get(`traefik.http.routers.${router}.${name}`);
@@ -64,14 +69,14 @@ function traefikRoutes(labels: Labels, labelsOfAllServices: readonly Labels[]): 
       labels.get(`traefik.http.services.${serviceName ?? [...services][0]}.loadbalancer.${name}`);
     const entryPoints = listOf(option("entrypoints"));
     const isSecure = option("tls") === "true" || entryPoints.some((name) => /^(websecure|https)$/.test(name));
-    const unsupportedMiddleware = listOf(option("middlewares")?.toLowerCase()).find(
-      (name) => !canIgnoreMiddleware(name),
-    );
+    const middlewares = listOf(option("middlewares")?.toLowerCase());
+    const restrictingMiddleware = middlewares.find((name) => !hasOnlyTypes(name, unrestrictingMiddlewares));
+    const otherMiddleware = middlewares.find((name) => !canIgnoreMiddleware(name));
     const customEntryPoint = entryPoints.find((name) => !/^(web|websecure|https?)$/.test(name));
     const unsupportedReasons = [
       (hosts.length === 0 || !hosts.every(isHostname)) && `the rule of the router ${router} is not supported`,
-      unsupportedMiddleware !== undefined &&
-        `the middleware ${unsupportedMiddleware} is not supported, and it may restrict access`,
+      restrictingMiddleware !== undefined &&
+        `the middleware ${restrictingMiddleware} is not supported, and it may restrict access`,
       customEntryPoint !== undefined && `the entry point ${customEntryPoint} may not be public`,
       option("tls.options") !== undefined && "tls.options is not supported, and it may require client certificates",
       serviceName !== undefined &&
@@ -81,7 +86,11 @@ function traefikRoutes(labels: Labels, labelsOfAllServices: readonly Labels[]): 
     ];
     const tls = option("tls.certresolver") ? "auto" : isSecure ? "internal" : undefined;
     const port = Number(backendOption("server.port")) || undefined;
-    return { hosts, path, port, tls, unsupportedReason: unsupportedReasons.find((text) => text !== false) };
+    const unsupportedReason = unsupportedReasons.find((text) => text !== false);
+    if (unsupportedReason !== undefined || otherMiddleware === undefined)
+      return { hosts, path, port, tls, unsupportedReason };
+    const harmlessReason = `the middleware ${otherMiddleware} is not supported`;
+    return { hosts, path, port, tls, unsupportedReason: harmlessReason, isHarmless: true };
   });
   const unsupportedKey = keys.find((key) => /^traefik\.(tcp|udp)\.routers\.|^traefik\.(.+\.)?frontend\./.test(key));
   const usesDefaultRouter = routes.length === 0 && labels.get("traefik.enable") === "true";
@@ -180,6 +189,7 @@ export const targetsPortByName = ({ port, isPortNamed }: Pick<Route, "port" | "i
 export function routesOf(context: ConversionContext, service: string, spec: ServiceSpec): Route[] {
   const { specs, objectNames, note } = context;
   const domain = context.domain?.service === service ? context.domain : undefined;
+  const name = objectNames.get(mainServiceOf(specs, service));
   const parsedRoutes = routesInFile(context, service, spec);
   if (domain !== undefined) {
     const { host, port, tls } = domain;
@@ -192,16 +202,16 @@ export function routesOf(context: ConversionContext, service: string, spec: Serv
     throw new ComposeError(
       `services.${proxyService}.ports: the domain ${domain.host} needs the ports 80 and 443. Publish another port, or list the container's port under expose instead`,
     );
-  const declaredPorts = new Set([
-    ...(spec.ports ?? []).map(({ target }) => target),
-    ...(spec.expose ?? []).map((text) => Number.parseInt(text, 10)),
-  ]);
   // A route without a port can fall back to a port that the image exposes, but only for the main service of a pod.
   // (Compose services that share a network namespace run in one pod.) The node does not report the exposed ports of the
   // other services' images.
   const canUseImagePort = mainServiceOf(specs, service) === service;
   const routes = parsedRoutes.map((route) => {
-    const port = route.port ?? (declaredPorts.size > 0 ? Math.min(...declaredPorts) : undefined);
+    const deployed = context.earlier.routes.find(
+      (one) => one.workload === name && route.hosts.some((host) => one.route === host + route.path),
+    );
+    const isChosen = route.port !== undefined || route.isPortNamed !== undefined;
+    const port = isChosen ? route.port : chooseRoutePort(context, { service, spec }, deployed, "name it in the route");
     const proxyConflict =
       proxyService &&
       `the service ${proxyService} publishes port 80 or 443, and it cannot see the labels of pods. Remove it`;
@@ -220,7 +230,8 @@ export function routesOf(context: ConversionContext, service: string, spec: Serv
     throw new ComposeError(
       `services.${service}: the domain ${domain.host} cannot be added, because ${unsupportedRoutes[0]?.unsupportedReason}`,
     );
-  const name = objectNames.get(mainServiceOf(specs, service));
+  if (unsupportedRoutes.every(({ isHarmless }) => isHarmless))
+    context.blockedRoutes.set(objectNames.get(service) ?? service, unsupportedRoutes[0]?.unsupportedReason ?? "");
   const portFlag = (port: number | undefined) =>
     port === undefined && canUseImagePort ? "" : ` --port ${port ?? "PORT"}`;
   for (const { hosts, port, tls, unsupportedReason } of unsupportedRoutes)

@@ -102,7 +102,9 @@ export function networkObjectsOf(
   };
   const usesImagePort = routes.some(([, memberRoutes]) => memberRoutes.some(targetsPortByName));
   if (usesImagePort && context.domain?.service !== service)
-    note(`services.${service}.labels: no port is given, so requests go to the lowest port that the image exposes`);
+    note(
+      `services.${service}.labels: no port is given, so requests go to the lowest port that the image exposes, except ports such as SSH's`,
+    );
   const publicPorts = [...loadBalancerPorts, ...hostPorts.filter((port) => !isLoopback(port))].map(
     ({ target, protocol }) => ({
       port: target,

@@ -94,7 +94,7 @@ const sections = {
     ["name", "external", "driver_opts"],
     "the volume becomes a PersistentVolumeClaim of the default storage class",
   ],
-  configs: [configAndSecretKeys, "it becomes a plain ConfigMap"],
+  configs: [configAndSecretKeys, "it becomes a plain Secret"],
   secrets: [configAndSecretKeys, "it becomes a plain Secret"],
   networks: [["name", "internal", "external"], singleNetworkAdvice],
 } as const;

@@ -12,6 +12,7 @@ import {
   filesAnnotation,
   selectorOf,
 } from "./context.ts";
+import { copyDestinations } from "./copy_destinations.ts";
 import { warnIfUsesDockerDns } from "./docker_dns.ts";
 import { Environment, hasCredential } from "./environment.ts";
 import { hostAccessMarkerVolume } from "./host_access.ts";
@@ -74,6 +75,10 @@ export async function workloadOf(
     const { hasValueByVariable, defaulted, missingEnvFiles, fromEnvFiles } = environment;
     const updateOrder = podServiceSpec.deploy?.update_config?.order;
     const imageVolumes = context.builtImages.get(podService)?.volumes?.map(cleanPath);
+    const copiedPaths = copyDestinations(context.project.dockerfile?.text ?? "");
+    const volumesOverCode = [...new Set([...(imageVolumes ?? []), ...mountRecords.map(({ path }) => path)])].filter(
+      (path) => copiedPaths.some((copied) => `${copied}/`.startsWith(`${path}/`)),
+    );
     const info: ServiceInfo = {
       name: context.objectNames.get(podService) ?? podService,
       workload: name,
@@ -84,6 +89,7 @@ export async function workloadOf(
       ...(fromEnvFiles && { fromEnvFiles }),
       ...(imageVolumes && { imageVolumes }),
       ...(updateOrder && { updateOrder }),
+      ...(volumesOverCode.length > 0 && { volumesOverCode }),
     };
     services.push(info);
     const containerInputs = {

@@ -17,6 +17,8 @@ export interface Manifest extends Target {
   readonly object: AnyObject;
   /** The object as it was read, before its namespace was set. */
   readonly originalObject: AnyObject;
+  /** Annotations to write outside the last applied configuration, so that later applies keep them. */
+  readonly addedAnnotations?: Readonly<Record<string, string>> | undefined;
   /** The line in `source` of each field path, such as "spec.replicas". The path "" is the object itself. */
   readonly lines?: Readonly<Record<string, number>> | undefined;
 }

@@ -2,7 +2,7 @@
  * Plans and applies all or some of a Compose project's services. Every command that deploys a project uses this module.
  */
 
-import type { BuiltImages } from "../../additions/compose/context.ts";
+import type { BuiltImages, EarlierChoices } from "../../additions/compose/context.ts";
 import type { DomainOptions } from "../../additions/compose/domain.ts";
 import { objectName } from "../../additions/compose/names.ts";
 import { projectOfNamespace } from "../../additions/compose/namespace.ts";
@@ -11,6 +11,7 @@ import type { Project } from "../../additions/compose/project.ts";
 import { inactiveGuests, withRunningGuests } from "../../additions/compose/selection.ts";
 import type { ApplyBundleOptions } from "../../additions/deploy/apply.ts";
 import { type Bundle, composeBundle, implicitNamespace } from "../../additions/deploy/bundle.ts";
+import { findEarlierChoices } from "../../additions/deploy/compose/earlier_choices.ts";
 import { deployedServiceNames } from "../../additions/deploy/compose/running_services.ts";
 import type { DeployContext } from "../../additions/deploy/context.ts";
 import { type App, type DeployResult, deployApp } from "../../additions/deploy/deploy_app.ts";
@@ -79,11 +80,11 @@ export async function planDeployment(
     options.images ?? (builds.length > 0 ? currentImages(await readBuildHistory(api, target), builds) : {});
   const { settings, projectForImages } = target.definition;
   const domain = savedDomain(target.definition, projectWithGuests);
-  const converted = await convertProject(cli, projectForImages?.(images) ?? projectWithGuests, {
-    ...options,
-    ...domain,
-    images,
-  });
+  const convert = (earlier?: EarlierChoices) =>
+    convertProject(cli, projectForImages?.(images) ?? projectWithGuests, { ...options, ...domain, images, earlier });
+  const guessed = await convert();
+  const earlier = await findEarlierChoices(api, async () => target, guessed);
+  const converted = earlier === undefined ? guessed : await convert(earlier);
   const hostService = converted.domain?.service ?? settings?.hostService;
   const objects = [
     ...(settings ? [settingsSecret(target.name, { ...settings, hostService })] : []),

@@ -4,6 +4,7 @@ import { findLocalNode } from "../../additions/installation/local_node.ts";
 import { readList } from "../../client/rest/object.ts";
 import { DiskError } from "../../env/disk.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
+import { fieldOf } from "../../lib/record.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
 
@@ -30,25 +31,35 @@ const maxFiles = 500;
 export function localDirectories(cli: Cli): LocalDirectories {
   const { files } = cli.env;
   let nodeName: Promise<string | undefined> | undefined;
+  const findNodeName = () => {
+    nodeName ??= localNodeName(cli);
+    return nodeName;
+  };
+  const readFiles = async (path: string): Promise<LocalFile[] | "tooLarge"> => {
+    const found: LocalFile[] = [];
+    let size = 0;
+    for await (const entry of files.walk(path)) {
+      if (entry.type !== "file") continue;
+      size += entry.size;
+      if (size > maxBytes || found.length >= maxFiles) return "tooLarge";
+      const chunks: Uint8Array[] = [];
+      for await (const chunk of entry.read()) chunks.push(chunk);
+      found.push({ path: entry.path, mode: entry.mode, bytes: Buffer.concat(chunks) });
+    }
+    return found;
+  };
   return {
-    nodeName: () => {
-      nodeName ??= localNodeName(cli);
-      return nodeName;
-    },
+    nodeName: findNodeName,
     read: async (path) => {
       const kind = await files.kindOf(path);
       if (kind === undefined) return undefined;
-      const found: LocalFile[] = [];
-      let size = 0;
-      for await (const entry of files.walk(path)) {
-        if (entry.type !== "file") continue;
-        size += entry.size;
-        if (size > maxBytes || found.length >= maxFiles) return { kind, files: "tooLarge" };
-        const chunks: Uint8Array[] = [];
-        for await (const chunk of entry.read()) chunks.push(chunk);
-        found.push({ path: entry.path, mode: entry.mode, bytes: Buffer.concat(chunks) });
+      try {
+        return { kind, files: await readFiles(path) };
+      } catch (error) {
+        // A database's directory is often readable only by the container's user. On a node, it need not be copied.
+        if (fieldOf(error, "code") !== "EACCES" || (await findNodeName()) === undefined) throw error;
+        return { kind, files: "tooLarge" };
       }
-      return { kind, files: found };
     },
   };
 }
@@ -60,7 +71,7 @@ export function localDirectories(cli: Cli): LocalDirectories {
 export async function localNodeName(cli: Cli): Promise<string | undefined> {
   const { disk, hostInspector } = cli.env;
   const dataDir = await cli.env.runningNodeDataDir();
-  if (dataDir === undefined) return undefined;
+  if (dataDir === undefined && (await cli.env.isNodeLockHeld?.()) !== true) return undefined;
   const nodes = await cli.session().then(
     ({ api }) => readList(api, nodeKind, undefined).catch(() => []),
     () => [],
@@ -72,6 +83,8 @@ export async function localNodeName(cli: Cli): Promise<string | undefined> {
     () => "",
   );
   const localNodes = nodes.filter(({ status }) => status.nodeInfo?.bootID === bootId);
+  // A user other than root cannot verify the node's process, so only the cluster's own word counts.
+  if (dataDir === undefined) return unverifiedNodeName(localNodes.map(({ metadata }) => metadata.name));
   const names = (localNodes.length > 0 ? localNodes : nodes).map(({ metadata }) => metadata.name);
   if (names.length === 1) return names[0];
   const { dockerHost, settings } = await findLocalNode(cli.env, { dataDir });
@@ -80,7 +93,16 @@ export async function localNodeName(cli: Cli): Promise<string | undefined> {
   const { hostName } = await hostInspector.inspect({ dataDir, dockerHost });
   const defaultName = hostName.toLowerCase().replaceAll("_", "-");
   if (names.length === 0 || names.includes(defaultName)) return defaultName;
-  throw new UsageError(
+  throw ambiguousNodeError(names);
+}
+
+function unverifiedNodeName(names: readonly string[]): string | undefined {
+  if (names.length > 1) throw ambiguousNodeError(names);
+  return names[0];
+}
+
+function ambiguousNodeError(names: readonly string[]): UsageError {
+  return new UsageError(
     `the Compose file mounts directories of this host, but it is not clear which node this host is (${names.join(", ")}). Use named volumes instead, or apply the file from a host that is not a node`,
   );
 }

@@ -12,7 +12,7 @@ import {
   needsHostAccess,
   readComposeSettings,
 } from "../../additions/wherry_api/deploy/compose_settings.ts";
-import { imagePortName } from "../../additions/wherry_api/deploy/image_ports.ts";
+import { imagePortName, mayServeHttp } from "../../additions/wherry_api/deploy/image_ports.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { integerValue, parseQuantity } from "../../kinds/machinery/quantity.ts";
@@ -152,15 +152,15 @@ export function imagePortsMessage(pod: Observed<Pod>, containers: readonly Obser
 }
 
 /**
- * Replaces the placeholder `imagePortName` in the startup probe with the lowest port that the image exposes. If the
- * image exposes no port, the probe is dropped.
+ * Replaces the placeholder `imagePortName` in the startup probe with the port that it stands for. If the image
+ * exposes no such port, the probe is dropped.
  */
 function withResolvedStartupProbePort(spec: AnyContainer, labels: ObservedContainer["labels"]): AnyContainer {
   const { startupProbe, ...withoutProbe } = spec;
   const exposedPorts = labels[imagePortsLabel] ?? "";
   if (startupProbe?.tcpSocket?.port !== imagePortName || spec.ports?.some(({ name }) => name === imagePortName))
     return spec;
-  const port = Number(exposedPorts.split(",")[0]);
+  const port = exposedPorts.split(",").map(Number).find(mayServeHttp) ?? 0;
   return port > 0 ? { ...spec, startupProbe: { ...startupProbe, tcpSocket: { port } } } : withoutProbe;
 }
 

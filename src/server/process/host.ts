@@ -223,6 +223,13 @@ export async function runningNodeDataDir(name = networkLockSocket): Promise<stri
 }
 
 /**
+ * Whether some process claims to be a node in this network namespace. The claim is not verified, because a user other
+ * than root cannot verify it.
+ */
+export const isNodeLockHeld = async (name = networkLockSocket): Promise<boolean> =>
+  (await readHolderMessage(name, 20_000)) !== "";
+
+/**
  * Checks that process `pid` really has the socket open. The pid comes from the lock holder's message, which could be
  * false.
  */

@@ -1,21 +1,27 @@
-/** Converts a Compose bind mount to a hostPath volume, a copy of the files in a ConfigMap or Secret, or a PVC. */
+/** Converts a Compose bind mount to a hostPath volume, a copy of the files in a Secret, or a PVC. */
 import { sha256 } from "@noble/hashes/sha2.js";
 import { bytesToHex } from "@noble/hashes/utils.js";
-import type { ConversionContext } from "../context.ts";
+import type { ConversionContext, LocalFile } from "../context.ts";
 import { warnIfUsesDockerDns } from "../docker_dns.ts";
 import { slowDigest } from "../environment.ts";
-import { filesToVolume } from "../files_as_objects.ts";
+import { digestOfFiles, filesToSecret } from "../files_as_objects.ts";
 import { isSystemPath } from "../mounts.ts";
 import { objectName } from "../names.ts";
 import type { VolumeSpec } from "../service_spec.ts";
 import type { Fields, MountCollector } from "./collected.ts";
 import { addClaim } from "./docker_volumes.ts";
-import { anonymousVolumeIdentity, pathIdentity, type ServiceNames, uniqueObjectName } from "./identity.ts";
+import { anonymousVolumeIdentity, cleanPath, pathIdentity, type ServiceNames, uniqueObjectName } from "./identity.ts";
+
+/** Files that exist only so that Git keeps an empty data directory. */
+export const placeholderFilePattern = /(^|\/)\.(gitkeep|keep|gitignore)$/;
 
 /**
- * Converts a bind mount. The result depends on where the deploy command runs:
- * - On a cluster node, the source is usually mounted in place with a hostPath volume.
- * - On any other host, small files are copied to the cluster, and an empty or large directory is replaced by a PVC.
+ * Converts a bind mount to one of three things:
+ * - A path on a server, mounted in place, if the deploy runs on that server.
+ * - The app's files, copied into a Secret.
+ * - The app's data, in a PVC, if the directory is empty or missing.
+ *
+ * A mount keeps the kind that it got first (`context.earlier`). If it is too large to copy, the planner rejects it.
  */
 export async function mountBind(
   context: ConversionContext,
@@ -45,17 +51,21 @@ export async function mountBind(
   }
   const localSource =
     inlineContent !== undefined && localNode === undefined ? undefined : await context.directories.read(source);
-  if (localSource === undefined && inlineContent !== undefined) {
-    const file = { path: "", mode: inlineContent.startsWith("#!") ? 0o700 : 0o600, bytes: Buffer.from(inlineContent) };
+  const mountCopy = (copied: readonly LocalFile[]) => {
+    const name = copiedFilesObjectName(context, source);
+    const isPrivate = copied.some(({ mode }) => (mode & 0o077) === 0);
     collector.recordMount(volume, identity, { type: "copy" });
-    // The inline content may contain secrets from interpolated variables. The file's owner-only mode makes
-    // `filesToVolume` store it in a Secret instead of a ConfigMap.
-    return collector.mountCopiedFiles(
-      filesToVolume(context, copiedFilesObjectName(context, source), collector.nextVolumeName(), [file]),
-      target,
-    );
-  }
+    const copy = filesToSecret(context, { name, volumeName: collector.nextVolumeName(), isPrivate }, copied);
+    return collector.mountCopiedFiles(copy, target);
+  };
+  if (localSource === undefined && inlineContent !== undefined)
+    return mountCopy([
+      { path: "", mode: inlineContent.startsWith("#!") ? 0o700 : 0o600, bytes: Buffer.from(inlineContent) },
+    ]);
   const files = localSource?.files === "tooLarge" ? undefined : localSource?.files;
+  const wasCopied =
+    identity.type === "path" &&
+    context.earlier.copiedMounts.includes(`${names.name}:${identity.source}:${cleanPath(target)}`);
   for (const file of files ?? []) warnIfUsesDockerDns(context, where, file.bytes);
   const isFile = localSource?.kind === "file";
   if (localSource === undefined && options?.create_host_path === false) context.reject(`${where} does not exist`);
@@ -65,7 +75,9 @@ export async function mountBind(
   const isSpecialFile = isFile && files?.length === 0;
   const mustMountInPlace =
     !isFile || isSpecialFile || files === undefined || isApplicationData || !collector.mayRunOnOtherNodes;
-  if (localNode !== undefined && mustMountInPlace) {
+  // A writable mount leaves its copy, because a copy is read-only.
+  const staysCopy = wasCopied && readOnly === true && files !== undefined && files.length > 0;
+  if (localNode !== undefined && mustMountInPlace && !staysCopy) {
     collector.pod.node = localNode;
     collector.pod.needsExclusiveAccess ||= readOnly !== true;
     // Record a read-only file's digest, so that a changed file restarts the pod. A restart is needed because editors
@@ -74,35 +86,45 @@ export async function mountBind(
     const content = isFile && readOnly === true ? files?.[0]?.bytes : undefined;
     if (content !== undefined) collector.pod.digests.push(await slowDigest(content, target));
     const type = isSpecialFile ? {} : { type: isFile ? "File" : "DirectoryOrCreate" };
-    collector.recordMount(volume, identity, { type: "hostPath", path: source, node: localNode });
+    const isConfiguration =
+      files !== undefined && files.length > 0 && (isFile ? !isApplicationData : readOnly === true);
+    const digest = isConfiguration ? await serverFilesDigest(files, target) : undefined;
+    collector.recordMount(volume, identity, { type: "hostPath", path: source, node: localNode }, { digest });
     return collector.add({ hostPath: { path: source, ...type } }, mountFields);
   }
-  if (files !== undefined && files.length > 0) {
+  const hasContent = files?.some(({ path }) => wasCopied || !placeholderFilePattern.test(path)) === true;
+  const isWritten = [...context.specs.values()].some(({ volumes }) =>
+    volumes?.some((one) => one.source === source && one.read_only !== true),
+  );
+  const staysData =
+    !isFile && isWritten && identity.type === "path" && context.earlier.dataSources.includes(identity.source);
+  if (staysData && (hasContent || localSource?.files === "tooLarge"))
+    context.note(
+      `${where} stays the volume that holds the app's data, so the files of this directory are not deployed`,
+    );
+  if (files !== undefined && hasContent && !staysData) {
     if (readOnly !== true)
       context.note(`${where} is copied to the cluster with its current content, and is mounted read-only`);
     if (files.some(({ mode }) => (mode & 0o004) === 0))
       context.note(
         `${where} is copied to the cluster, so it is owned by root and readable by all users of the container`,
       );
-    collector.recordMount(volume, identity, { type: "copy" });
-    return collector.mountCopiedFiles(
-      filesToVolume(context, copiedFilesObjectName(context, source), collector.nextVolumeName(), files),
-      target,
-    );
+    return mountCopy(files);
   }
-  if (localSource?.kind === "file") {
-    collector.recordMount(volume, identity, { type: "none" }, { omitsFiles: true });
-    return context.note(`${where} is too large to copy to the cluster, and is not mounted: add it to the image`);
-  }
+  if (isFile) return collector.recordMount(volume, identity, { type: "none" }, { omitsFiles: true });
   const claim = claimForSource(context, names, volume);
   addClaim(context, claim.name);
   collector.pod.needsExclusiveAccess = true;
   const backing = { type: "claim", name: claim.name } as const;
   collector.recordMount(volume, claim.isSeparate ? anonymousVolumeIdentity(names, target) : identity, backing, {
-    omitsFiles: localSource?.files === "tooLarge",
+    omitsFiles: localSource?.files === "tooLarge" && !staysData,
   });
   collector.add({ persistentVolumeClaim: { claimName: claim.name } }, mountFields);
 }
+
+/** Returns the value of `Mount.digest`. */
+export const serverFilesDigest = (files: readonly LocalFile[], mountPath: string): Promise<string> =>
+  slowDigest(digestOfFiles(files), cleanPath(mountPath));
 
 export function propagationOf(
   { specs, note }: ConversionContext,
@@ -154,7 +176,7 @@ function claimForSource(context: ConversionContext, { service }: ServiceNames, {
 }
 
 /**
- * Returns the name of the ConfigMap or Secret for copied files. The name is derived from the path within the project,
+ * Returns the name of the Secret for copied files. The name is derived from the path within the project,
  * so that services that mount the same files share one object.
  */
 function copiedFilesObjectName({ project: { name, directory } }: ConversionContext, path: string): string {

@@ -65,7 +65,7 @@ export class MountCollector {
     { target, read_only: readOnly, volume }: VolumeSpec,
     identity: DataIdentity,
     backing: Backing,
-    { omitsFiles = false } = {},
+    { omitsFiles = false, digest }: Pick<Mount, "omitsFiles" | "digest"> = {},
   ): void {
     this.mountRecords.push({
       path: cleanPath(target),
@@ -74,14 +74,15 @@ export class MountCollector {
       identity,
       backing,
       ...(omitsFiles ? { omitsFiles } : {}),
+      ...(digest === undefined ? {} : { digest }),
     });
   }
 
-  /** Mounts files that were copied into a ConfigMap or Secret. */
+  /** Mounts files that were copied into a Secret. */
   async mountCopiedFiles({ volume, subPath, digest }: FileVolume, mountPath: string): Promise<void> {
     this.pod.volumes.push(volume);
     this.mounts.push({ name: volume.name, mountPath, ...(subPath === undefined ? {} : { subPath }), readOnly: true });
-    // Use a slow hash for a Secret, so that its contents cannot be guessed from the pod annotation.
-    this.pod.digests.push(volume.secret === undefined ? digest : await slowDigest(digest, mountPath));
+    // Use a slow hash, so that the contents cannot be guessed from the pod annotation.
+    this.pod.digests.push(await slowDigest(digest, mountPath));
   }
 }

@@ -2,7 +2,7 @@
 import { ComposeError } from "../compose_error.ts";
 import type { ConversionContext } from "../context.ts";
 import { warnIfUsesDockerDns } from "../docker_dns.ts";
-import { filesToSecretOrConfigMap } from "../files_as_objects.ts";
+import { filesToSecret } from "../files_as_objects.ts";
 import type { ConfigOrSecretRef } from "../service_spec.ts";
 import type { YamlMapping } from "../short_syntax.ts";
 import { mountBind } from "./binds.ts";
@@ -35,7 +35,7 @@ export async function mountConfigOrSecret(
     localContent?.kind === "file" && localContent.files !== "tooLarge" ? localContent.files[0] : undefined;
   const isWorldReadable = (bits: number) => (bits & 0o004) !== 0;
   // Docker Compose bind-mounts the original file, which preserves the file's owner and mode. Wherry normally mounts a
-  // root-owned copy from a Secret or ConfigMap. It prefers the original file in two cases:
+  // root-owned copy from a Secret. It prefers the original file in two cases:
   // - The file cannot be copied.
   // - The file is not world-readable, so its owner matters, and the pod runs only on this node.
   const needsOriginal =
@@ -61,9 +61,11 @@ export async function mountConfigOrSecret(
     );
   if (sourceFile === undefined)
     context.note(`services.${service}.${section}: unlike with Compose, ${source} is read-only`);
-  const copy = filesToSecretOrConfigMap(
+  // The suffix keeps a config apart from a secret of the same name.
+  const secretName = isSecret ? name : `${name}.config`;
+  const copy = filesToSecret(
     context,
-    { name, volumeName: collector.nextVolumeName(), isSecret, keepsMode },
+    { name: secretName, volumeName: collector.nextVolumeName(), isPrivate: isSecret, keepsMode },
     [{ path: "", mode: fileMode, bytes: content }],
   );
   await collector.mountCopiedFiles(copy, mountPath);

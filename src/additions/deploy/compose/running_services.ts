@@ -2,6 +2,7 @@
  * Finds the services of a Compose project that exist in the cluster. A "guest" is a service that runs in another
  * service's pod. A guest is inactive if the current Compose profiles do not select it.
  */
+
 import type { RestClient } from "../../../client/rest/api_connection.ts";
 import { daemonSetKind } from "../../../kinds/apps/daemon_set.ts";
 import { deploymentKind } from "../../../kinds/apps/deployment.ts";
@@ -11,6 +12,7 @@ import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
 import type { Reader } from "../read/input.ts";
 import { LiveObjects } from "../record/live_objects.ts";
 import { recordedServicesOf } from "../record/services.ts";
+import { findEarlierChoices } from "./earlier_choices.ts";
 import { findProjectNamespace } from "./project_namespace.ts";
 
 /**
@@ -25,21 +27,24 @@ export async function deployedServiceNames(api: RestClient, project: string, nam
 }
 
 /**
- * Wraps `reader`, so that a deploy does not remove inactive guests that are already deployed. If the project has such
- * guests, it is read a second time with them enabled. `namespace` is the namespace that the user chose, if any.
+ * Wraps `reader`, which cannot see the cluster, so that a deploy keeps the inactive guests that are already deployed and
+ * the choices of earlier deploys. The project is read again if they make a difference. `namespace` is the namespace that
+ * the user chose, if any.
  */
 export function withRunningGuestsPreserved(api: RestClient, reader: Reader, namespace: string | undefined): Reader {
-  return async (input) => {
-    const firstRead = await reader(input);
-    const { project, inactiveGuests = [] } = firstRead;
-    if (project === undefined || inactiveGuests.length === 0) return firstRead;
-    const deployedNames = await deployedServiceNames(
-      api,
-      project,
-      namespace || (await findProjectNamespace(api, project)),
-    );
-    return inactiveGuests.some((name) => deployedNames.includes(objectName(name)))
-      ? reader({ ...input, running: deployedNames })
-      : firstRead;
+  return async (firstInput) => {
+    let [input, read] = [firstInput, await reader(firstInput)];
+    const { project: name, inactiveGuests = [] } = read;
+    if (name === undefined) return read;
+    const findProject = async () => ({ name, namespace: namespace || (await findProjectNamespace(api, name)) });
+    const running =
+      inactiveGuests.length === 0 ? [] : await deployedServiceNames(api, name, (await findProject()).namespace);
+    if (inactiveGuests.some((guest) => running.includes(objectName(guest)))) {
+      input = { ...input, running };
+      read = await reader(input);
+    }
+    const converted = { objects: read.objects.map(({ object }) => object), services: read.services ?? [] };
+    const earlier = await findEarlierChoices(api, findProject, converted);
+    return earlier === undefined ? read : reader({ ...input, earlier });
   };
 }

@@ -223,22 +223,19 @@ class Execution {
   async #write(manifest: Manifest, { isNew }: { readonly isNew: boolean }): Promise<ApplyObjectResult> {
     const { api, manager } = this.#context;
     const { plan, observed } = this.#checkedPlan;
-    const annotations = appliedByAnnotationToAdd(
-      plan.record?.id,
-      manifest,
-      isNew ? undefined : liveObject(observed, manifest),
-    );
+    const live = isNew ? undefined : liveObject(observed, manifest);
+    const annotations = { ...manifest.addedAnnotations, ...appliedByAnnotationToAdd(plan.record?.id, manifest, live) };
     // Ignore the server's warnings, because the preview has already reported them.
     const options = { manager, annotations, resetsEnvSources: true, prunesStringData: true, warn: () => undefined };
     // Use create instead of apply, so that the request fails if another project has just taken this name. The deploy
     // lock cannot prevent that race, because each project has its own lock.
     if (isNew && this.#checkedPlan.isComposeProject) {
       const created =
-        this.#options.write === undefined &&
+        (this.#options.write === undefined || manifest.addedAnnotations !== undefined) &&
         (await createObject(api, manifest, options).catch((error: unknown) =>
           isAlreadyExists(error) ? undefined : Promise.reject(error),
         ));
-      if (created) return { object: created, operation: "created" };
+      if (created && this.#options.write === undefined) return { object: created, operation: "created" };
       const existingObject = await findObject(api, resourcePath(manifest.kind, manifest.namespace, manifest.name));
       const projectOf = ({ metadata }: AnyObject) => metadata?.labels?.[composeProjectLabel];
       if (existingObject !== undefined && projectOf(existingObject) !== projectOf(manifest.object))

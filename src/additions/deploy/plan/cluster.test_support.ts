@@ -3,6 +3,7 @@
  * pods. A "record" is the ConfigMap that lists a deployed app's objects, and a "hazard" is a risky change that the user
  * must confirm.
  */
+
 import type { ApiRequest, RestClient } from "../../../client/rest/api_connection.ts";
 import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { type AnyObject, anyObject } from "../../../client/rest/object.ts";
@@ -14,6 +15,7 @@ import { projectToObjects } from "../../compose/objects.ts";
 import { readProject } from "../../compose/project.ts";
 import { composeProjectLabel, imageVolumeKey } from "../../wherry_api/deploy/compose_label.ts";
 import { type Bundle, composeBundle, readInThisProcess, resolveBundle } from "../bundle.ts";
+import { findEarlierChoices } from "../compose/earlier_choices.ts";
 import { keyOf } from "../manifest.ts";
 import { lastAppliedAnnotation, withLastApplied } from "../patch/last_applied.ts";
 import { appliedByAnnotation, appliedByAnnotationToAdd } from "../record/membership.ts";
@@ -29,6 +31,8 @@ export interface AppVersion extends PlanOptions {
   readonly volumes?: string;
   readonly networks?: string;
   readonly images?: BuiltImages;
+  /** The domain, as with `--host`. */
+  readonly host?: string;
   readonly manifests?: readonly string[];
   readonly name?: string;
   readonly namespace?: string;
@@ -110,7 +114,7 @@ export class Cluster {
     const { source, name = "shop" } = version;
     const bundle = version.manifests
       ? { ...(await this.#manifestBundleOf(version)), name }
-      : await composeBundleOf(version);
+      : await composeBundleOf(this.api, version);
     return { ...bundle, owner: source === undefined ? undefined : { type: "source", name: source } };
   }
 
@@ -136,6 +140,7 @@ export class Cluster {
         ...(live?.metadata?.annotations?.[appliedByAnnotation] && {
           [appliedByAnnotation]: live.metadata.annotations[appliedByAnnotation],
         }),
+        ...step.manifest.addedAnnotations,
         ...applied.metadata?.annotations,
         ...appliedByAnnotationToAdd(plan.record?.id, step.manifest, live),
       };
@@ -166,7 +171,7 @@ export class Cluster {
   }
 }
 
-async function composeBundleOf(version: AppVersion): Promise<Bundle> {
+async function composeBundleOf(api: RestClient, version: AppVersion): Promise<Bundle> {
   const { name = "shop", namespace = "shop", directory = "/app", files = {}, environment = {}, node } = version;
   const { services, volumes = "data: {}", networks = "" } = version;
   const text = `name: ${name}\nservices: {${services}}\nvolumes: {${volumes}}\nnetworks: {${networks}}`;
@@ -188,11 +193,10 @@ async function composeBundleOf(version: AppVersion): Promise<Bundle> {
     profiles: [],
     files: reader,
   });
-  const converted = await projectToObjects(
-    parsed,
-    { files: reader, directories: { nodeName: async () => node, read } },
-    version,
-  );
+  const effects = { files: reader, directories: { nodeName: async () => node, read } };
+  const guessed = await projectToObjects(parsed, effects, version);
+  const earlier = await findEarlierChoices(api, async () => ({ name, namespace }), guessed);
+  const converted = earlier === undefined ? guessed : await projectToObjects(parsed, effects, { ...version, earlier });
   return { ...composeBundle(converted, namespace, "compose.yaml"), projectName: name };
 }
 

@@ -7,13 +7,15 @@ import { dnsAliasesOf } from "../../../kinds/core/service/annotations.ts";
 import type { Bundle } from "../bundle.ts";
 import { keyOf, refOf } from "../manifest.ts";
 import { isKind, projectOf, targetKey } from "../record/workloads.ts";
+import { bindMountNotes, hiddenCodeNotes, tooLargeProblems } from "./bind_mounts.ts";
 import { type Comparison, serviceChanges } from "./comparison.ts";
-import { dataHazards, emptyVolumeNotes, reusedVolumeNotes } from "./hazards/data.ts";
+import { withRunningConfigMaps } from "./copied_files.ts";
+import { dataHazards, reusedVolumeNotes } from "./hazards/data.ts";
 import { volumeOnOtherNodeHazards } from "./hazards/data_node.ts";
 import { emptiedValueHazards } from "./hazards/emptied_values.ts";
 import { missingConfigHazards, routedServiceHazards } from "./hazards/in_use.ts";
 import { ownerHazards } from "./hazards/owner.ts";
-import { restrictionHazards } from "./hazards/restriction.ts";
+import { blockedRouteHazards, restrictionHazards } from "./hazards/restriction.ts";
 import { planDataHandover } from "./hazards/writer.ts";
 import { oneOffHazardsForDeploy } from "./hazards/writer_one_off.ts";
 import { planPortHandover } from "./hazards/writer_ports.ts";
@@ -22,14 +24,14 @@ import { newNotes } from "./new_notes.ts";
 import { nextRecord } from "./next_record.ts";
 import type { ClusterSnapshot, KeptObject, LiveObject, Plan, PlanOptions } from "./plan.ts";
 import { removalSteps } from "./removal_steps.ts";
+import { withKeptRestrictions } from "./restricted_routes.ts";
 import { reuseExistingVolumes } from "./reuse_volumes.ts";
 import { withRollingUpdates } from "./rolling_updates.ts";
 import { orderedSteps } from "./steps.ts";
 
 /** Plans how to deploy a bundle (a set of manifests and settings) to the observed cluster. */
 export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, options: PlanOptions = {}): Plan {
-  const { bundle: bundleWithExistingVolumes, notes } = reuseExistingVolumes(observed, originalBundle);
-  const bundle = withRollingUpdates(observed, bundleWithExistingVolumes);
+  const { bundle, notes } = fitToCluster(observed, originalBundle);
   const comparison = compare(observed, bundle, originalBundle, options);
   // Leftovers are the app's live objects that are not in the new files. They are split into four groups. The first
   // three are removed automatically, but `orphans` are removed only if pruning is enabled.
@@ -62,6 +64,7 @@ export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, op
     ...handovers.flatMap((one) => one.hazards),
     ...emptiedValueHazards(comparison),
     ...restrictionHazards(comparison, deleted),
+    ...blockedRouteHazards(comparison, deleted),
     ...missingConfigHazards(comparison, deleted),
     ...routedServiceHazards(comparison, deleted),
   ];
@@ -72,16 +75,35 @@ export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, op
       const keptReason = removalPlan.kept.find((other) => keyOf(other.object) === keyOf(object))?.reason;
       return { object, reason: whyNotPruned(comparison, one) ?? keptReason ?? "orphans are removed only on request" };
     });
+  const problems = tooLargeProblems(comparison);
   const lasting = newNotes(observed, bundle, [...notes, ...dnsNameConflictNotes(comparison)]);
   const record = nextRecord(comparison, orphans, deleted);
   return {
     steps,
-    hazards: hazards.filter((one, index) => hazards.findIndex(({ id }) => id === one.id) === index),
-    problems: [],
-    notes: [...lasting.notes, ...emptyVolumeNotes(comparison), ...reusedVolumeNotes(comparison)],
+    // No confirmation could make a plan with a problem run.
+    hazards:
+      problems.length > 0 ? [] : hazards.filter((one, index) => hazards.findIndex(({ id }) => id === one.id) === index),
+    problems,
+    notes: [
+      ...lasting.notes,
+      ...bindMountNotes(comparison),
+      ...hiddenCodeNotes(comparison),
+      ...reusedVolumeNotes(comparison),
+    ],
     kept,
     record: record && { ...record, notes: lasting.digests },
   };
+}
+
+/** Rewrites the manifests so that they keep what is deployed: data, restrictions and unchanged pods. */
+function fitToCluster(observed: ClusterSnapshot, original: Bundle): { bundle: Bundle; notes: string[] } {
+  const withFinalTemplates = (input: Bundle) => {
+    const { bundle, notes } = reuseExistingVolumes(observed, input);
+    return { bundle: withRollingUpdates(observed, bundle), notes };
+  };
+  const fitted = withFinalTemplates(withRunningConfigMaps(observed, original, (one) => withFinalTemplates(one).bundle));
+  const { bundle, notes } = withKeptRestrictions(observed, fitted.bundle);
+  return { bundle, notes: [...fitted.notes, ...notes] };
 }
 
 function compare(

@@ -21,7 +21,7 @@ export interface Leftovers {
   readonly obsoleteServicesAndIngresses: readonly LiveObject[];
   /** The NetworkPolicies that a redeployed Compose service no longer needs. */
   readonly obsoletePolicies: readonly LiveObject[];
-  /** Old versions of the Secrets that hold the services' environment variables. */
+  /** Old versions of the Secrets with the services' variables, and ConfigMaps whose files have moved to Secrets. */
   readonly oldEnvSecrets: readonly LiveObject[];
   /** All other objects that were removed from the files. */
   readonly orphans: readonly LiveObject[];
@@ -61,7 +61,9 @@ export function leftoversOf(comparison: Comparison): Leftovers {
     (one) => isKind(one, "NetworkPolicy") && isGeneratedFor(one.name, /^(.+)-networks$/),
   );
   const oldEnvSecrets = projectObjects.filter(
-    ({ object }) => object.metadata?.labels?.[composeEnvironmentLabel] !== undefined,
+    (one) =>
+      one.object.metadata?.labels?.[composeEnvironmentLabel] !== undefined ||
+      (isKind(one, "ConfigMap") && recorded.has(targetKey(one))),
   );
   // A user can enable a profile for one command, so its services stay, as in Compose. A source's profiles are fixed.
   const inactiveProfileWorkloads = workloads.filter(

@@ -2,13 +2,16 @@
  * Computes the deployment record to store after a plan succeeds. The record lists a deployment's objects and services.
  * It also maps each Compose volume (`identity`) to the PVC that holds its data (`backing`).
  */
+
 import { keyOf, refOf } from "../manifest.ts";
 import type { DeploymentRecord, RecordedData, RecordedObject, RecordedService } from "../record/record.ts";
+import { mergeRoutePorts, routePortsOf } from "../record/route_ports.ts";
 import { imageVolumeClaims, isSameBacking, serviceKey, withImageVolumes } from "../record/services.ts";
-import { targetKey } from "../record/workloads.ts";
+import { projectOf, targetKey } from "../record/workloads.ts";
 import { type Comparison, deploymentIdOf, isDeclaredInComposeFiles } from "./comparison.ts";
 import { displacedDeployment } from "./hazards/owner.ts";
 import type { LiveObject } from "./plan.ts";
+import { restrictedRoutesToKeep } from "./restricted_routes.ts";
 import { isSameIdentity } from "./reuse_volumes.ts";
 import { usesRollingUpdatesByDefault } from "./rolling_updates.ts";
 
@@ -29,11 +32,28 @@ export function nextRecord(
     id,
     owner: bundle.owner ?? { type: "user" },
     ...(usesRollingUpdatesByDefault(comparison.observed, bundle) && { overlapsVersions: true }),
+    ...routesAfter(comparison),
     objects: sortedByKey(objectsAfter(comparison, orphans, deleted), keyOf),
     services: sortedByKey(services, serviceKey),
     data: sortedByKey(volumeMappingsAfter(comparison, services), ({ backing }) =>
       backing.type === "claim" ? backing.name : "",
     ),
+  };
+}
+
+function routesAfter({ observed, bundle, manifestsToApply }: Comparison) {
+  const restrictedRoutes = restrictedRoutesToKeep(observed, bundle);
+  const portsIn = (objects: readonly LiveObject[]) =>
+    routePortsOf(
+      objects.flatMap((one) => (bundle.project !== undefined && projectOf(one) === bundle.project ? [one.object] : [])),
+    );
+  const earlier = mergeRoutePorts(portsIn(observed.objects), observed.record?.routePorts);
+  const ports = mergeRoutePorts(portsIn(manifestsToApply), earlier).filter(({ workload }) =>
+    isDeclaredInComposeFiles(bundle, workload),
+  );
+  return {
+    ...(restrictedRoutes.length > 0 && { restrictedRoutes: sortedByKey(restrictedRoutes, ({ route }) => route) }),
+    ...(ports.length > 0 && { routePorts: sortedByKey(ports, ({ route }) => route) }),
   };
 }
 

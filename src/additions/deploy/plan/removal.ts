@@ -340,5 +340,6 @@ function nextRecord(scope: Scope, deleted: readonly LiveObject[]): DeploymentRec
     request.project === undefined ? !deletedKeys.has(keyOf(one)) : remainingKeys.has(keyOf(one)),
   );
   const isEmpty = services.length === 0 && recorded.every((one) => isSettingsSecret(scope, one));
-  return isEmpty ? undefined : { ...record, objects: recorded, services };
+  const keepsRestrictions = record.restrictedRoutes !== undefined && !request.forgets;
+  return isEmpty && !keepsRestrictions ? undefined : { ...record, objects: recorded, services };
 }

@@ -77,7 +77,7 @@ async function convert(input: DeployInput, project: Project, source: string, fil
   const { objects, notes, builds, domain, services, declared } = await projectToObjects(
     project,
     { files, directories: files },
-    { images, host: input.host, port: input.port, tls: input.tls },
+    { images, earlier: input.earlier, host: input.host, port: input.port, tls: input.tls },
   );
   const isBuiltHere = ({ service }: ServiceBuild) => Object.hasOwn(images, service);
   return {

@@ -3,7 +3,7 @@
  * must be JSON-serializable, because a server runs the reader in a child process.
  */
 import type { AnyObject } from "../../../client/rest/object.ts";
-import type { BuiltImages, Domain } from "../../compose/context.ts";
+import type { BuiltImages, Domain, EarlierChoices } from "../../compose/context.ts";
 import type { DomainOptions } from "../../compose/domain.ts";
 import type { ServiceInfo } from "../../compose/mounts.ts";
 import type { ServiceBuild } from "../../compose/service_builds.ts";
@@ -47,6 +47,7 @@ export interface DeployInput extends DomainOptions {
   readonly profiles?: readonly string[] | undefined;
   /** The project's services that already exist in the cluster. See `ReadResult.inactiveGuests`. */
   readonly running?: readonly string[] | undefined;
+  readonly earlier?: EarlierChoices | undefined;
   /** The project name, as set by `docker compose -p`. */
   readonly project?: string | undefined;
   /** The project's name if its files do not give one. */

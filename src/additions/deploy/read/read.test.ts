@@ -11,7 +11,7 @@ const composeFileWith = (lines: string) => ({ "compose.yaml": `services:\n  web:
 const configMap = (name: string) => `apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: ${name}\n`;
 const variable = (expression: string) => `$\{${expression}}`;
 
-test("converts mounted files to a ConfigMap, or to a Secret if they contain a private key", async () => {
+test("converts mounted files to Secrets", async () => {
   const files = {
     "nginx.conf": "events {}",
     "tls/a.pem": "-----BEGIN PRIVATE KEY-----",
@@ -23,7 +23,7 @@ test("converts mounted files to a ConfigMap, or to a Secret if they contain a pr
     ...files,
   });
   expect(result.objects.slice(0, 3).map(({ object }) => object.kind)).toEqual([
-    "ConfigMap",
+    "Secret",
     "Secret",
     "PersistentVolumeClaim",
   ]);

@@ -1,5 +1,6 @@
 import type { LocalDirectories, LocalFile } from "../../compose/context.ts";
 import type { ProjectFiles } from "../../compose/project.ts";
+import { placeholderFilePattern } from "../../compose/volumes/binds.ts";
 import { DeployError } from "../context.ts";
 import type { FileTree, TreeFile } from "./input.ts";
 import { decodeUtf8 } from "./text.ts";
@@ -9,13 +10,10 @@ const virtualParent = "/.deploy";
 const virtualRoot = `${virtualParent}/files`;
 
 /**
- * The limits on mounted files that are copied into a ConfigMap or Secret. The CLI has the same limits. The size limit
+ * The limits on mounted files that are copied into a Secret. The CLI has the same limits. The size limit
  * is low because the files are stored a second time in the last-applied annotation, which may not exceed 256 KiB.
  */
 const [maxCopiedBytes, maxCopiedFiles] = [150_000, 500];
-
-/** Files that exist only so that Git keeps an empty data directory. */
-const placeholderFilePattern = /(^|\/)\.(gitkeep|keep|gitignore)$/;
 
 export const toVirtualPath = (path: string) => `${virtualRoot}/${path}`;
 
@@ -93,7 +91,7 @@ function toRelativePath(path: string): string {
 
 /**
  * Builds a file entry with a guessed mode, because uploads and Git do not preserve read permissions. A file that looks
- * private is made readable only by its owner, which makes the converter copy it into a Secret.
+ * private is made readable only by its owner.
  */
 function localFile(path: string, projectPath: string, { bytes, isExecutable }: TreeFile): LocalFile {
   const isPrivate =

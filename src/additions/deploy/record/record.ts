@@ -2,8 +2,10 @@
  * The schema of a deployment record: the stored description of what was last deployed for a Compose project or a named
  * set of manifests. See "The record" in ../DESIGN.md.
  */
+
 import * as z from "zod/mini";
 import { Backing, DataIdentity, Mount } from "../../compose/mounts.ts";
+import { RoutePort } from "../../compose/route_port.ts";
 
 export { recordKey, recordLabel } from "./keys.ts";
 
@@ -107,6 +109,17 @@ export const remembersVariables = ({
 }: RecordedService) =>
   !isRemoved && (fromEnvFiles.length > 0 || interpolated.some((name) => !defaulted.includes(name)));
 
+/** A route that had restricted access when a deploy dropped it. */
+export const RestrictedRoute = z.object({
+  route: z.string(),
+  ingress: z.string(),
+  /** The types of restriction, such as "allow-list". */
+  types: z.array(z.string()),
+  /** The proxy's annotations that were added to the Ingress by hand. */
+  annotations: z.record(z.string(), z.string()),
+});
+export type RestrictedRoute = z.infer<typeof RestrictedRoute>;
+
 export const DeploymentRecord = z.object({
   version: z.literal(1),
   id: DeploymentId,
@@ -117,6 +130,9 @@ export const DeploymentRecord = z.object({
   isReleased: z.optional(z.boolean()),
   /** True if the rule of plan/rolling_updates.ts applies to all services. Only apps of earlier releases lack it. */
   overlapsVersions: z.optional(z.boolean()),
+  restrictedRoutes: z.optional(z.array(RestrictedRoute)),
+  /** The ports of a project's routes, for when their Ingress is gone. */
+  routePorts: z.optional(z.array(RoutePort)),
   /** Short digests of the notes that applied to the last deploy. */
   notes: z.optional(z.array(z.string())),
   objects: z.array(RecordedObject),

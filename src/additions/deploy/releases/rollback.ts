@@ -1,7 +1,9 @@
 /** Deploys a stored release again, with the caller's permissions. */
+
 import { describeError } from "../../../env/log.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
 import { fieldOf, isRecord } from "../../../lib/record.ts";
+import type { LocalDirectories } from "../../compose/context.ts";
 import { type ApplyBundleOptions, type ApplyResult, applyBundle } from "../apply.ts";
 import { type Bundle, resolveBundle } from "../bundle.ts";
 import { fieldManagerForUser } from "../change_author.ts";
@@ -13,6 +15,7 @@ import type { LiveObject, PlanOptions } from "../plan/plan.ts";
 import { belongsToAny, podTemplateOf } from "../plan/usage.ts";
 import type { Preview } from "../preview.ts";
 import type { DeploymentId, Owner } from "../record/record.ts";
+import { readRecord } from "../record/store.ts";
 import { findByKindAndName, isKind, isTopLevelWorkload } from "../record/workloads.ts";
 import { parseRequest } from "../route/request.ts";
 import { saveFiles } from "../route/saved_files.ts";
@@ -24,6 +27,7 @@ import { isOneShotWorkload, listWorkloads } from "./pods.ts";
 import { currentUser, type ReleaseOrigin } from "./recorder.ts";
 import { defaultRollbackTarget, type Release } from "./release.ts";
 import { isAllowedInRelease, kindAndName } from "./scope.ts";
+import { changedServerFileNotes } from "./server_files.ts";
 import { deleteStuckPods } from "./stuck_pods.ts";
 
 export interface RollbackRequest {
@@ -39,6 +43,8 @@ export interface RollbackRequest {
   readonly runsJobs?: boolean | undefined;
   /** Whether to use the images that the tags point to now, instead of the images that the release ran. */
   readonly usesTags?: boolean | undefined;
+  /** The caller's disk, to find mounted files that have changed since the last deploy. */
+  readonly directories?: LocalDirectories | undefined;
   /**
    * Selects the workloads that are pinned to the exact images that the release ran, and that are restarted if the
    * rollback changes their ConfigMaps or Secrets (default: all workloads).
@@ -80,6 +86,10 @@ export async function prepareRollback(
   await live.list([{ kind: persistentVolumeClaimKind, namespace }]);
   const skippedJobs = request.runsJobs ? [] : storedBundle.manifests.filter((one) => isOneShotWorkload(one, release));
   const notes = skippedNotes(skippedJobs, content);
+  if (services.some(({ mounts }) => mounts.some(({ backing }) => backing.type === "hostPath"))) {
+    const current = { record: await readRecord(api, id), workloads: live.objects, directories: request.directories };
+    notes.push(...(await changedServerFileNotes(content, release.number, current)));
+  }
   if (release.failure !== undefined) notes.push(`release ${release.number} failed when it ran: ${release.failure}`);
   // Restart the workloads whose ConfigMaps or Secrets change. A Compose project does not need this, because its pod
   // templates change whenever its variables or files do.

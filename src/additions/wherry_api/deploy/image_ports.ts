@@ -5,8 +5,14 @@
 
 /** A pod condition whose message lists the TCP ports in ascending order: "80,443". */
 export const imagePortsCondition = "compose.wherry.io/ImagePorts";
-/** The `targetPort` name that refers to the image's lowest exposed TCP port. Traefik picks the same port by default. */
+/** The `targetPort` name for the image's lowest exposed TCP port that may serve HTTP. */
 export const imagePortName = "image-port";
+
+/** SSH, mail, DNS, databases and Node.js's debugger. */
+const otherProtocolPorts = [22, 2222, 25, 465, 587, 1025, 53, 3306, 5432, 6379, 27017, 9229];
+
+/** Whether a domain may get this port without the owner naming it. */
+export const mayServeHttp = (port: number): boolean => !otherProtocolPorts.includes(port);
 
 interface PodView {
   readonly status: {
@@ -26,9 +32,14 @@ export interface ImagePort {
  */
 export function imagePortsOf({ status }: PodView): ImagePort[] {
   const message = status.conditions?.find(({ type }) => type === imagePortsCondition)?.message ?? "";
-  return message
+  const ports = message
     .split(",")
     .map(Number)
-    .filter((port) => Number.isInteger(port) && port >= 1 && port <= 65535)
-    .map((containerPort, at) => ({ ...(at === 0 ? { name: imagePortName } : {}), containerPort, protocol: "TCP" }));
+    .filter((port) => Number.isInteger(port) && port >= 1 && port <= 65535);
+  const namedPort = ports.find(mayServeHttp);
+  return ports.map((containerPort) => ({
+    ...(containerPort === namedPort ? { name: imagePortName } : {}),
+    containerPort,
+    protocol: "TCP",
+  }));
 }

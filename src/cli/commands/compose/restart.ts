@@ -5,6 +5,7 @@ import { findServices } from "../../compose/containers.ts";
 import { allowOption } from "../../compose/hazards.ts";
 import { warnAboutSharedPods } from "../../compose/lifecycle.ts";
 import { composeCommand, stopTimeoutOption } from "../../compose/project_flags.ts";
+import { noteStaleCopies } from "../../compose/stale_copies.ts";
 import { stopOrStartServices } from "../../compose/stop_start.ts";
 import { findTarget } from "../../compose/target.ts";
 
@@ -23,6 +24,7 @@ export function define(cli: Cli) {
       await warnAboutSharedPods(cli, services);
       const { timeout: graceSeconds, allow } = flags;
       const workloads = services.selectedWorkloads;
+      await noteStaleCopies(cli, target, workloads);
       await stopOrStartServices(cli, target, { action: "restart", workloads, graceSeconds, allow });
     });
 }

@@ -234,16 +234,11 @@ const cases: HazardTestCase[] = [
   [
     "a bind mount's source directory was missing, and now contains a file",
     [withBindMount, { ...withBindMount, files: { "data/README": "x" } }],
-    dataLossHazard,
+    [],
   ],
   [
-    "a copied directory becomes too large to copy",
-    [withHtmlDirectory("small"), withHtmlDirectory("tooLarge")],
-    dataLossHazard,
-  ],
-  [
-    "a copied directory becomes too large to copy, without a record",
-    [withHtmlDirectory("small"), dropDeploymentRecords, withHtmlDirectory("tooLarge")],
+    "a bind mount's source directory was missing, and now contains a file, without a record",
+    [withBindMount, dropDeploymentRecords, { ...withBindMount, files: { "data/README": "x" } }],
     dataLossHazard,
   ],
   ["a copied directory changes", [withHtmlDirectory("small"), withHtmlDirectory("other")], []],

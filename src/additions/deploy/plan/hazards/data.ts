@@ -202,7 +202,6 @@ function describeOutcome(
       ? "start with an empty volume there"
       : "no longer have that data there";
   const { backing, omitsFiles, subPath } = mount;
-  if (backing.type === "none") return "lose it, because the file is too large to copy to the cluster";
   if (backing.type === "copy") return "see only a read-only copy of the project's files there";
   if (omitsFiles) return "start with an empty volume, because the files are too large to copy to the cluster";
   const isNew =
@@ -393,22 +392,4 @@ export function reusedVolumeNotes({ changes, observed, bundle }: Comparison): st
         `${next.name} reuses the claim of its anonymous volume at ${path}. Unlike with Compose, only "down -v" removes that claim`,
     );
   });
-}
-
-/**
- * Returns a note for each bind mount that is replaced by a new, empty PVC. Existing PVCs need no note, because they
- * already hold the data.
- */
-export function emptyVolumeNotes({ changes, observed, bundle }: Comparison): string[] {
-  const notes = new Map<string, string>();
-  for (const { next } of changes)
-    for (const { identity, backing, omitsFiles } of next.mounts) {
-      if (identity?.type !== "path" || backing.type !== "claim" || notes.has(backing.name)) continue;
-      if (findByKindAndName(observed.objects, claimKind, bundle.namespace, backing.name)) continue;
-      const text = omitsFiles
-        ? "is too large to copy to the cluster, so its volume starts empty: fill it with wherry cp"
-        : "is not among the files, and is not mounted from the server: a volume that starts empty replaces it";
-      notes.set(backing.name, `services.${next.name}.volumes: ${identity.source} ${text}`);
-    }
-  return [...notes.values()];
 }

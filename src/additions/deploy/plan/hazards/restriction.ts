@@ -2,7 +2,8 @@
  * Detects a deploy that would remove a NetworkPolicy, an IP allow-list or Ingress authentication from a service that
  * stays reachable.
  */
-import { fieldOf, isRecord, listAt } from "../../../../lib/record.ts";
+import type { AnyObject } from "../../../../client/rest/object.ts";
+import { listAt } from "../../../../lib/record.ts";
 import { keyOf, type Manifest } from "../../manifest.ts";
 import { lastApplied } from "../../patch/last_applied.ts";
 import {
@@ -18,6 +19,7 @@ import { isKind, isTopLevelWorkload, targetKey } from "../../record/workloads.ts
 import { type Comparison, hazard } from "../comparison.ts";
 import type { Hazard } from "../hazard.ts";
 import type { LiveObject } from "../plan.ts";
+import { closedRoutes, containsRoute, manualAnnotationsOf, restrictedRoutesToKeep } from "../restricted_routes.ts";
 import { podTemplateOf, selects } from "../usage.ts";
 
 /**
@@ -25,7 +27,12 @@ import { podTemplateOf, selects } from "../usage.ts";
  * objects that the deploy deletes.
  */
 export function restrictionHazards(comparison: Comparison, deleted: readonly LiveObject[]): Hazard[] {
-  return [...ingressHazards(comparison), ...serviceHazards(comparison), ...networkPolicyHazards(comparison, deleted)];
+  return [
+    ...ingressHazards(comparison),
+    ...returningRouteHazards(comparison),
+    ...serviceHazards(comparison),
+    ...networkPolicyHazards(comparison, deleted),
+  ];
 }
 
 /** Returns the live objects of the given kind that are in the new files or were part of the previous deploy. */
@@ -36,11 +43,11 @@ function objectsOfThisDeploy({ observed, bundle }: Comparison, kind: string): Li
 
 /** Returns the annotations that the object will have after the apply. An apply preserves manually added annotations. */
 function annotationsAfter(manifest: Manifest, live: LiveObject | undefined): Record<string, string> {
-  const applied = fieldOf(live && lastApplied(live.object), "metadata", "annotations");
-  const manualAnnotations = Object.entries(live?.object.metadata?.annotations ?? {}).filter(
-    ([key]) => !(isRecord(applied) && key in applied),
-  );
-  return { ...Object.fromEntries(manualAnnotations), ...manifest.object.metadata?.annotations };
+  return {
+    ...manualAnnotationsOf(live?.object),
+    ...manifest.addedAnnotations,
+    ...manifest.object.metadata?.annotations,
+  };
 }
 
 function ingressHazards(comparison: Comparison): Hazard[] {
@@ -69,6 +76,42 @@ function ingressHazards(comparison: Comparison): Hazard[] {
       ];
     }),
   );
+}
+
+/** Reports a new route that serves what an earlier, restricted one did. A Gateway route cannot have a restriction. */
+function returningRouteHazards({ observed, bundle, manifestsToApply, liveOf }: Comparison): Hazard[] {
+  return manifestsToApply
+    .filter((one) => isKind(one, "Ingress") || /^(HTTP|GRPC)Route$/.test(one.kind.kind))
+    .flatMap((manifest) => {
+      const isIngress = isKind(manifest, "Ingress");
+      const routesIn = (object: AnyObject = {}) =>
+        isIngress ? routesOf(object) : listAt(object, "spec", "hostnames").map((host) => `${host}/`);
+      const live = liveOf(manifest);
+      const added = routesIn(manifest.object).filter((route) => !routesIn(live?.object).includes(route));
+      const typesAfter = isIngress ? accessRestrictionTypes(annotationsAfter(manifest, live)) : [];
+      const lost = (isIngress ? closedRoutes(observed) : restrictedRoutesToKeep(observed, bundle)).find(
+        ({ route, types }) =>
+          added.some((one) => containsRoute(route, one) || containsRoute(one, route)) &&
+          types.some((type) => !typesAfter.includes(type)),
+      );
+      if (lost === undefined) return [];
+      const message = `${lost.route} would be reachable without the restriction that it had in the Ingress ${lost.ingress} (${lost.types.join(", ")})`;
+      const remedy = `To keep the restriction, serve that route as before, from the Ingress ${lost.ingress}`;
+      return [hazard("restriction", [manifest.kind.kind.toLowerCase(), manifest.name], message, remedy)];
+    });
+}
+
+/**
+ * Reports a working route that an unsupported but harmless option would close. If the option may restrict access, the
+ * route closes without a question, because it must not stay public.
+ */
+export function blockedRouteHazards({ bundle }: Comparison, deleted: readonly LiveObject[]): Hazard[] {
+  return bundle.services.flatMap(({ name, blockedRouteReason }) => {
+    const ingress = deleted.find((one) => isKind(one, "Ingress") && one.name.startsWith(`${name}-routes`));
+    if (blockedRouteReason === undefined || ingress === undefined) return [];
+    const message = `${routesOf(ingress.object).join(", ")} would no longer be served, because ${blockedRouteReason}`;
+    return [hazard("in-use", ["route", name], message, `Remove it from the labels of ${name}`)];
+  });
 }
 
 function serviceHazards({ manifestsToApply, liveOf }: Comparison): Hazard[] {

@@ -1,0 +1,74 @@
+/** Reads what earlier deploys of a project decided, so that the conversion keeps a route's port and a mount's kind. */
+import type { RestClient } from "../../../client/rest/api_connection.ts";
+import type { AnyObject } from "../../../client/rest/object.ts";
+import { daemonSetKind } from "../../../kinds/apps/daemon_set.ts";
+import { deploymentKind } from "../../../kinds/apps/deployment.ts";
+import { podKind } from "../../../kinds/core/pod.ts";
+import { serviceKind } from "../../../kinds/core/service.ts";
+import { ingressKind } from "../../../kinds/networking/ingress.ts";
+import type { EarlierChoices } from "../../compose/context.ts";
+import type { ServiceInfo } from "../../compose/mounts.ts";
+import { objectName } from "../../compose/names.ts";
+import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
+import type { ProjectRef } from "../generated_values.ts";
+import { LiveObjects } from "../record/live_objects.ts";
+import { mergeRoutePorts, routePortsOf } from "../record/route_ports.ts";
+import { readRecord } from "../record/store.ts";
+import { readSettings } from "../saved_settings.ts";
+
+interface Converted {
+  readonly objects: readonly AnyObject[];
+  readonly services: readonly ServiceInfo[];
+}
+
+/**
+ * `converted` is the result of a conversion without earlier choices. Returns undefined if it agrees with them, so that
+ * most deploys convert only once.
+ */
+export async function findEarlierChoices(
+  api: RestClient,
+  findProject: () => Promise<ProjectRef>,
+  { objects, services }: Converted,
+): Promise<EarlierChoices | undefined> {
+  const binds = services.flatMap(({ name, mounts }) =>
+    mounts.flatMap(({ identity, path, backing, omitsFiles }) =>
+      identity?.type === "path"
+        ? { key: `${name}:${identity.source}:${path}`, source: identity.source, backing, omitsFiles }
+        : [],
+    ),
+  );
+  const hasRoutes = objects.some(({ kind }) => kind === "Ingress");
+  if (!hasRoutes && binds.length === 0) return undefined;
+  const { name, namespace } = await findProject();
+  const live = new LiveObjects(api);
+  const labelSelector = `${composeProjectLabel}=${objectName(name)}`;
+  const kinds = hasRoutes ? [ingressKind, serviceKind, deploymentKind, daemonSetKind, podKind] : [];
+  const [record] = await Promise.all([
+    readRecord(api, { type: "compose", name, namespace }),
+    live.list(kinds.map((kind) => ({ kind, namespace, labelSelector }))),
+  ]);
+  const mounts = (record?.services ?? []).flatMap((service) => service.mounts.map((mount) => ({ service, ...mount })));
+  const copiedMounts = mounts.flatMap(({ service, identity, path, backing }) =>
+    backing.type === "copy" && identity?.type === "path" ? `${service.name}:${identity.source}:${path}` : [],
+  );
+  const dataSources = mounts.flatMap(({ identity, backing, isWritable, omitsFiles }) =>
+    identity?.type === "path" && backing.type === "claim" && isWritable && !omitsFiles ? identity.source : [],
+  );
+  const deployedRoutes = mergeRoutePorts(routePortsOf(live.objects.map(({ object }) => object)), record?.routePorts);
+  const newRoutes = routePortsOf(objects);
+  const changesPort =
+    hasRoutes &&
+    deployedRoutes.some(({ route, port }) =>
+      port === undefined ? newRoutes.length > 0 : !newRoutes.some((one) => one.route === route && one.port === port),
+    );
+  const changesKind = binds.some(
+    ({ key, source, backing, omitsFiles }) =>
+      (copiedMounts.includes(key) && backing.type !== "copy") ||
+      (dataSources.includes(source) && (backing.type === "copy" || omitsFiles)),
+  );
+  if (!changesPort && !changesKind) return undefined;
+  // A port from --port was no guess, and --no-port asks for one.
+  const settings = changesPort ? await readSettings(api, { name, namespace }) : undefined;
+  const routes = deployedRoutes.filter(({ isDomain, port }) => !isDomain || port !== settings?.port);
+  return { routes, dataSources, copiedMounts };
+}

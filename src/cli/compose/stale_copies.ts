@@ -1,0 +1,62 @@
+/** `compose restart` reads no files, but Docker Compose's containers see a changed secret or config after a restart. */
+
+import { resolvePath } from "../../additions/compose/project.ts";
+import { encodedFilesOf } from "../../additions/deploy/plan/copied_files.ts";
+import { withoutTrailingSlash } from "../../additions/deploy/record/services.ts";
+import { ignoreForbiddenOrNotFound, readRecord } from "../../additions/deploy/record/store.ts";
+import { containersOf } from "../../additions/deploy/record/workloads.ts";
+import { resourcePath } from "../../client/rest/api_connection.ts";
+import { findObject } from "../../client/rest/object.ts";
+import { configMapKind } from "../../kinds/core/config_map.ts";
+import { secretKind } from "../../kinds/core/secret.ts";
+import { fieldOf, listAt } from "../../lib/record.ts";
+import type { Cli } from "../cli.ts";
+import { localDirectories } from "./files.ts";
+import type { ProjectObject, TargetProject } from "./target.ts";
+
+/** Names each mounted file that differs from the copy in the cluster. */
+export async function noteStaleCopies(
+  cli: Cli,
+  target: TargetProject,
+  workloads: readonly ProjectObject[],
+): Promise<void> {
+  const { name, namespace, definition } = target;
+  if (definition === undefined) return;
+  const { api } = await cli.session();
+  const directories = localDirectories(cli);
+  const { services = [] } = (await readRecord(api, { type: "compose", name, namespace })) ?? {};
+  for (const service of services)
+    for (const { identity, backing, path } of service.mounts) {
+      const workload = workloads.find((one) => one.name === service.workload);
+      if (workload === undefined || backing.type !== "copy" || identity?.type !== "path") continue;
+      const container = containersOf({ ...workload.object, kind: workload.kind.kind }).find(
+        (one) => one.name === service.name,
+      );
+      const mount = listAt(container, "volumeMounts").find(
+        (one) => withoutTrailingSlash(fieldOf(one, "mountPath")) === path,
+      );
+      const volume = listAt(workload.object, "spec", "template", "spec", "volumes").find(
+        (one) => fieldOf(one, "name") === fieldOf(mount, "name"),
+      );
+      const secretName = fieldOf(volume, "secret", "secretName");
+      const [kind, objectName] = secretName
+        ? [secretKind, secretName]
+        : [configMapKind, fieldOf(volume, "configMap", "name")];
+      const copy = await findObject(api, resourcePath(kind, namespace, String(objectName))).catch(
+        ignoreForbiddenOrNotFound,
+      );
+      const local = await directories
+        .read(resolvePath(definition.fullProject.directory, identity.source, "~"))
+        .catch(() => undefined);
+      if (copy === undefined || local === undefined) continue;
+      const deployed = Object.values(encodedFilesOf({ ...copy, kind: kind.kind }))
+        .sort()
+        .join();
+      const current =
+        local.files === "tooLarge" ? [] : local.files.map(({ bytes }) => Buffer.from(bytes).toString("base64"));
+      if (current.sort().join() !== deployed)
+        await cli.warn(
+          `note: ${identity.source} has changed, but ${service.name} restarts with the deployed copy. To update it, run: wherry compose up -d`,
+        );
+    }
+}
