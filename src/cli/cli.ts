@@ -87,6 +87,8 @@ export interface GlobalFlags {
   readonly namespace?: string | undefined;
   /** True for -n "". `namespace` is then undefined, as in kubectl. */
   readonly hasEmptyNamespace?: boolean | undefined;
+  /** True if the command takes --allow and is not a dry run. */
+  readonly asksAboutHazards?: boolean | undefined;
   readonly kubeconfig?: string | undefined;
   readonly context?: string | undefined;
   readonly cluster?: string | undefined;

@@ -1,4 +1,6 @@
 import type { DeployContext, DeployEvent } from "../additions/deploy/context.ts";
+import { type Hazard, hazardText } from "../additions/deploy/plan/hazard.ts";
+import { acceptsHazards, type Question } from "./hazard_prompt.ts";
 import type { Cli } from "./cli.ts";
 import { localNodeName } from "./compose/files.ts";
 
@@ -12,9 +14,12 @@ export async function deployContext(cli: Cli): Promise<DeployContext> {
     api,
     clock: cli.env.clock,
     report: (event) => printEvent(cli, event),
+    confirm: (hazards) => acceptsHazards(cli, hazards.map(questionOf)),
     hasFiles: async (node, path) => ((await localNodeName(cli)) === node ? hasFiles(cli, path) : undefined),
   };
 }
+
+export const questionOf = (hazard: Hazard): Question => ({ id: hazard.id, text: hazardText(hazard) });
 
 async function hasFiles({ env: { files } }: Cli, path: string): Promise<boolean> {
   try {

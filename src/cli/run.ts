@@ -104,7 +104,8 @@ async function execute(
   // Silence Commander's own output. Help is rendered below, and errors are printed by reportError().
   command.configureOutput({ writeOut: () => undefined, writeErr: () => undefined });
   command.hook("preAction", (current) => {
-    flags = readGlobalFlags(current.opts());
+    const isDryRun = ![undefined, false, "none"].some((value) => value === current.getOptionValue("dryRun"));
+    flags = { ...readGlobalFlags(current.opts()), asksAboutHazards: commandFlags.has("--allow") && !isDryRun };
   });
   try {
     // Commander's own error gives only the number of excess arguments, so report their values instead.

@@ -8,7 +8,7 @@ export interface Terminal {
   writeError(text: string | Uint8Array): Promise<void>;
   readonly outputIsTerminal: boolean;
   readonly inputIsTerminal: boolean;
-  /** Yields standard input as it arrives. It can be read only once. */
+  /** Yields standard input as it arrives. Unless it is a terminal, it can be read only once. */
   input(): AsyncIterable<Uint8Array>;
   /** Undefined if the output is not a terminal. */
   size(): TerminalSize | undefined;

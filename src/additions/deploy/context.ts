@@ -16,6 +16,8 @@ export interface DeployContext {
   report(event: DeployEvent): void | Promise<void>;
   /** Whether a path on a node is a file or a directory with entries. Undefined if the node is not this host. */
   readonly hasFiles?: ((node: string, path: string) => Promise<boolean | undefined>) | undefined;
+  /** Asks the user about hazards that nothing has confirmed, if they are the only obstacle. */
+  readonly confirm?: ((hazards: readonly Hazard[]) => Promise<boolean>) | undefined;
   /** Aborts the deploy. Objects that were already applied are not rolled back. */
   readonly signal?: AbortSignal | undefined;
 }

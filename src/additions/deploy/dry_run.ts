@@ -133,13 +133,14 @@ class DryRun {
       ...this.#requiredPermissions,
       ...(project === undefined ? [] : permissionsToMonitorStartup(applied)),
     ];
-    const unconfirmed = plan.hazards.filter(({ id }) => !this.#options.allow?.includes(id));
-    const problems = [
-      ...plan.problems,
-      ...unconfirmed.map(hazardText),
+    const failedChecks = [
       ...results.flatMap((one) => one.problems ?? []),
       ...(await describeMissingPermissions(this.#context.api, permissions)),
     ];
+    const open = plan.hazards.filter(({ id }) => !this.#options.allow?.includes(id));
+    const mayAsk = open.length > 0 && plan.problems.length + failedChecks.length === 0;
+    const unconfirmed = mayAsk && (await this.#context.confirm?.(open)) ? [] : open;
+    const problems = [...plan.problems, ...unconfirmed.map(hazardText), ...failedChecks];
     const changes = this.#changesOf(results);
     const decisions = new Map<Step, Decision>();
     for (const [step, { decision }] of resultsByStep) if (decision !== undefined) decisions.set(step, decision);

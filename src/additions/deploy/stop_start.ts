@@ -1,5 +1,4 @@
 /** Stops, starts and restarts the services of a Compose project, without needing its Compose files. */
-import type { RestClient } from "../../client/rest/api_connection.ts";
 import { type DeployContext, DeployError, HazardError } from "./context.ts";
 import { waitForDependencies } from "./execute/dependencies.ts";
 import { stopHolderIdentity, withLock } from "./execute/lock.ts";
@@ -33,11 +32,11 @@ export interface RunOptions {
  * Plans the request without changing anything. Throws DeployError if the plan has a problem or an unconfirmed hazard (a
  * risky change).
  */
-export async function planRunStateOrThrow(api: RestClient, request: RunRequest): Promise<RunPlan> {
+export async function planRunStateOrThrow({ api, confirm }: Pick<DeployContext, "api" | "confirm">, request: RunRequest): Promise<RunPlan> {
   const plan = planRunState(await observeRunState(api, request), request);
   const unconfirmed = plan.hazards.filter(({ id }) => !request.allow?.includes(id));
   const problems = [...plan.problems, ...unconfirmed.map(hazardText)];
-  if (problems.length === 0) return plan;
+  if (problems.length === 0 || (plan.problems.length === 0 && (await confirm?.(unconfirmed)))) return plan;
   const message = `nothing was changed:\n  ${problems.join("\n  ")}`;
   throw unconfirmed.length > 0 ? new HazardError(message, unconfirmed) : new DeployError(message);
 }
@@ -54,7 +53,7 @@ export function changeRunState(
   const { namespace, project: name, graceSeconds } = request;
   const isStop = request.action === "stop";
   const work = async (context: DeployContext) => {
-    const { groups, awaitableWorkloads, notes } = await planRunStateOrThrow(context.api, request);
+    const { groups, awaitableWorkloads, notes } = await planRunStateOrThrow(context, request);
     for (const text of notes) await context.report({ type: "note", text });
     if (isStop) await recordPodStates(context, { type: "compose", name, namespace });
     const workloadsToStart = groups.flat().flatMap(({ type, target }) => (type === "start" ? [target] : []));

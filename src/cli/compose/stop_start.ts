@@ -47,7 +47,7 @@ async function checkNoDockerWriters(
 export async function checkCanStopOrStart(cli: Cli, target: TargetProject, request: ServiceRequest): Promise<void> {
   if (request.workloads.length === 0) return;
   await checkNoDockerWriters(cli, target, request);
-  await withAllowFlagHints(planRunStateOrThrow((await cli.session()).api, toRunRequest(target, request)));
+  await withAllowFlagHints(planRunStateOrThrow(await deployContext(cli), toRunRequest(target, request)));
 }
 
 /** Stops or starts the services, and waits until they have stopped or their containers have started. */

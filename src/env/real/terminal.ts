@@ -24,7 +24,7 @@ export function realTerminal(): Terminal {
     outputIsTerminal: process.stdout.isTTY === true,
     inputIsTerminal: process.stdin.isTTY === true,
     async *input() {
-      for await (const chunk of process.stdin)
+      for await (const chunk of process.stdin.iterator({ destroyOnReturn: process.stdin.isTTY !== true }))
         yield typeof chunk === "string" ? new TextEncoder().encode(chunk) : chunk;
     },
     size() {

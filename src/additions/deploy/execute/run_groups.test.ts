@@ -9,7 +9,7 @@ test("if a service fails to stop during a restart, its dependencies keep running
   const services = [service("app", "depends_on: [db]"), service("db"), service("cache")].join(", ");
   await planAfter([{ services }], cluster);
   const request = { namespace: "shop", project: "shop", action: "restart", graceSeconds: 1 } as const;
-  const { groups } = await planRunStateOrThrow(cluster.api, request);
+  const { groups } = await planRunStateOrThrow(cluster, request);
   await simulate(1, async ({ clock }) => {
     const completedSteps: string[] = [];
     const running = runStopsThenStarts(

@@ -89,7 +89,7 @@ test.each(cases)("checks for two writers on one volume when starting %s", async 
   const cluster = new Cluster();
   await planAfter(history, cluster);
   const hazardIdsWhenAllowing = (allow: string[]) =>
-    planRunStateOrThrow(cluster.api, { ...shop, action: "start", workloads: names, allow }).then(
+    planRunStateOrThrow(cluster, { ...shop, action: "start", workloads: names, allow }).then(
       (): string[] => [],
       (error: unknown) => (error instanceof HazardError ? error.hazards.map(({ id }) => id) : Promise.reject(error)),
     );
@@ -117,7 +117,7 @@ const planCases: [string, ScenarioStep[], Omit<RunRequest, keyof typeof shop>, s
 test.each(planCases)("plans the steps for: %s", async (_, history, request, expected) => {
   const cluster = new Cluster();
   await planAfter(history, cluster);
-  const { groups } = await planRunStateOrThrow(cluster.api, { ...shop, ...request });
+  const { groups } = await planRunStateOrThrow(cluster, { ...shop, ...request });
   expect(groups.map((group) => group.map(({ type, target }) => `${type} ${target.name}`).join())).toEqual(expected);
 });
 
@@ -131,6 +131,6 @@ test("rejects restarting a finished Job whose volume is now used by its renamed 
     [{ services: service("db", 'volumes: ["data:/data"], restart: "no"') }, finish, withVolume("pg")],
     cluster,
   );
-  const restart = planRunStateOrThrow(cluster.api, { ...shop, action: "restart", workloads: ["db"] });
+  const restart = planRunStateOrThrow(cluster, { ...shop, action: "restart", workloads: ["db"] });
   await expect(restart).rejects.toThrow("db would start beside pg");
 });

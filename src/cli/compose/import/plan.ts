@@ -5,6 +5,7 @@ import { formatBytes } from "../../../lib/byte_size.ts";
 import type { Cli } from "../../cli.ts";
 import { serviceSpec } from "../canonical_form.ts";
 import { type ComposeDeployment, checkDeployment, planDeployment, withReplicas } from "../deployment.ts";
+import { acceptsHazards } from "../../hazard_prompt.ts";
 import { allowHint, unconfirmedHazards } from "../hazards.ts";
 import type { TargetWithFiles } from "../target.ts";
 import { serviceNamesIn } from "../workload_fields.ts";
@@ -154,7 +155,8 @@ export async function planImport(
     [...new Map(findings.hazards.map((item) => [item.id, item])).values()],
     allow,
   );
-  problems.push(...remainingHazards.map(({ text }) => text));
+  if (problems.length > 0 || !(await acceptsHazards(cli, remainingHazards)))
+    problems.push(...remainingHazards.map(({ text }) => text));
   if (problems.length > 0)
     throw new Error(
       `cannot import ${target.name}, and nothing was changed:\n  ${problems.join("\n  ")}${allowHint(remainingHazards)}`,

@@ -26,6 +26,8 @@ import {
   planDeployment,
 } from "../deployment.ts";
 import { localNodeName } from "../files.ts";
+import { questionOf } from "../../deploy_context.ts";
+import { acceptsHazards } from "../../hazard_prompt.ts";
 import { allowHint, unconfirmedHazards } from "../hazards.ts";
 import { dockerHostsIfAllReachable } from "../node_images.ts";
 import { awaitWorkloads, stateForCondition } from "../readiness.ts";
@@ -104,7 +106,8 @@ async function planRun(cli: Cli, fullDeployment: ComposeDeployment, request: Run
     hazards.push(secondWriterHazard(service, writableMount.path));
   const remainingHazards = unconfirmedHazards(hazards, allow);
   if (
-    remainingHazards.length + plan.problems.length > 0 ||
+    plan.problems.length > 0 ||
+    (remainingHazards.length > 0 && !(await acceptsHazards(cli, remainingHazards.map(questionOf)))) ||
     serviceWorkload === undefined ||
     plannedWorkload === undefined
   )

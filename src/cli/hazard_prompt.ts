@@ -1,0 +1,49 @@
+/** Asks on a terminal whether to accept hazards, in place of the --allow flags. */
+import type { Terminal } from "../env/terminal.ts";
+import type { Cli, CliEnv, GlobalFlags } from "./cli.ts";
+import { printableLines } from "./sources/source_details.ts";
+
+export interface Question {
+  readonly id: string;
+  readonly text: string;
+}
+
+/** A command checks its plan several times, such as before and after a build, but asks about each hazard only once. */
+const answersByCommand = new WeakMap<GlobalFlags, Map<string, boolean>>();
+
+/** Whether the user accepts all the hazards. False without a terminal, in a dry run, and if --allow does not exist. */
+export async function acceptsHazards({ env, flags }: Cli, hazards: readonly Question[]): Promise<boolean> {
+  if (!flags.asksAboutHazards || !isInteractive(env)) return false;
+  const answers = answersByCommand.get(flags) ?? new Map<string, boolean>();
+  answersByCommand.set(flags, answers);
+  if ([...answers.values()].includes(false)) return false;
+  const unanswered = hazards.filter(({ id }) => !answers.has(id));
+  if (unanswered.length === 0) return true;
+  const warnings = printableLines(unanswered.map(({ text }) => `warning: ${text}`).join("\n"));
+  const isAccepted = /^y(es)?$/i.test(await ask(env.terminal, `${warnings}\nGo ahead anyway? [y/N] `));
+  for (const { id } of unanswered) answers.set(id, isAccepted);
+  return isAccepted;
+}
+
+const isInteractive = ({ terminal }: CliEnv) => terminal.inputIsTerminal && terminal.outputIsTerminal;
+
+/** Reads a line in raw mode, so that Ctrl-C means "no". As a signal, it would make `compose up` stop the services. */
+async function ask(terminal: Terminal, question: string): Promise<string> {
+  await terminal.writeError(question);
+  terminal.setRaw(true);
+  let line = "";
+  try {
+    for await (const chunk of terminal.input())
+      for (const key of new TextDecoder().decode(chunk)) {
+        if (key === "\r" || key === "\n") return line.trim();
+        if (key === "\x03" || key === "\x04") return "";
+        const edited = key === "\x7f" || key === "\b" ? line.slice(0, -1) : line + key.replace(/[^ -~]/u, "");
+        await terminal.writeError(edited.length < line.length ? "\b \b" : edited.slice(line.length));
+        line = edited;
+      }
+    return "";
+  } finally {
+    terminal.setRaw(false);
+    await terminal.writeError("\n");
+  }
+}
