@@ -1,8 +1,8 @@
 import type { DeployContext, DeployEvent } from "../additions/deploy/context.ts";
 import { type Hazard, hazardText } from "../additions/deploy/plan/hazard.ts";
-import { acceptsHazards, type Question } from "./hazard_prompt.ts";
 import type { Cli } from "./cli.ts";
 import { localNodeName } from "./compose/files.ts";
+import { acceptsHazards, type Question } from "./hazard_prompt.ts";
 
 /**
  * Builds the context for applying or removing objects. It uses the command's API connection, and prints progress to the

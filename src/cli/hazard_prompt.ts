@@ -1,7 +1,12 @@
 /** Asks on a terminal whether to accept hazards, in place of the --allow flags. */
 import type { Terminal } from "../env/terminal.ts";
-import type { Cli, CliEnv, GlobalFlags } from "./cli.ts";
+import type { GlobalFlags } from "./cli.ts";
 import { printableLines } from "./sources/source_details.ts";
+
+interface Asker {
+  readonly env: { readonly terminal: Terminal };
+  readonly flags: GlobalFlags;
+}
 
 export interface Question {
   readonly id: string;
@@ -12,8 +17,8 @@ export interface Question {
 const answersByCommand = new WeakMap<GlobalFlags, Map<string, boolean>>();
 
 /** Whether the user accepts all the hazards. False without a terminal, in a dry run, and if --allow does not exist. */
-export async function acceptsHazards({ env, flags }: Cli, hazards: readonly Question[]): Promise<boolean> {
-  if (!flags.asksAboutHazards || !isInteractive(env)) return false;
+export async function acceptsHazards({ env, flags }: Asker, hazards: readonly Question[]): Promise<boolean> {
+  if (!flags.asksAboutHazards || !env.terminal.inputIsTerminal || !env.terminal.outputIsTerminal) return false;
   const answers = answersByCommand.get(flags) ?? new Map<string, boolean>();
   answersByCommand.set(flags, answers);
   if ([...answers.values()].includes(false)) return false;
@@ -24,8 +29,6 @@ export async function acceptsHazards({ env, flags }: Cli, hazards: readonly Ques
   for (const { id } of unanswered) answers.set(id, isAccepted);
   return isAccepted;
 }
-
-const isInteractive = ({ terminal }: CliEnv) => terminal.inputIsTerminal && terminal.outputIsTerminal;
 
 /** Reads a line in raw mode, so that Ctrl-C means "no". As a signal, it would make `compose up` stop the services. */
 async function ask(terminal: Terminal, question: string): Promise<string> {

@@ -28,6 +28,8 @@ export type DeployEvent =
       readonly type: "object";
       readonly object: ObjectRef;
       readonly action: "created" | "configured" | "unchanged" | "deleted";
+      /** True if the only change is that an exited service runs again. */
+      readonly isRerun?: true;
     };
 
 /** The input is invalid or a check failed, and nothing was changed. */

@@ -32,7 +32,10 @@ export interface RunOptions {
  * Plans the request without changing anything. Throws DeployError if the plan has a problem or an unconfirmed hazard (a
  * risky change).
  */
-export async function planRunStateOrThrow({ api, confirm }: Pick<DeployContext, "api" | "confirm">, request: RunRequest): Promise<RunPlan> {
+export async function planRunStateOrThrow(
+  { api, confirm }: Pick<DeployContext, "api" | "confirm">,
+  request: RunRequest,
+): Promise<RunPlan> {
   const plan = planRunState(await observeRunState(api, request), request);
   const unconfirmed = plan.hazards.filter(({ id }) => !request.allow?.includes(id));
   const problems = [...plan.problems, ...unconfirmed.map(hazardText)];

@@ -77,7 +77,6 @@ export async function applyProject(
   let builtImages: ReadonlyMap<string, PushResult> = new Map();
   const outdatedWorkloads = new Set<string | undefined>();
   const onPreviewed = async (result: Preview) => {
-    await reportAllowedHazards(cli, result, allow);
     if (options.shouldBuild) {
       builtImages = await buildWithLocalDocker(cli, withBaseBuilds(converted.builds, deployment.services));
       await recordBuilds(context.api, target, converted.builds, {});
@@ -124,6 +123,8 @@ export async function applyProject(
         bundle,
         options: {
           waitsForOldPodsToStop: true,
+          refreshesServices: true,
+          onChecked: (result) => reportAllowedHazards(cli, result, allow),
           only: isSelected,
           allow,
           onPreviewed,

@@ -216,7 +216,13 @@ const actionLabels = { created: "Created", configured: "Updated", unchanged: "Un
 export interface DeployOptions
   extends Pick<
       ApplyBundleOptions,
-      "allow" | "unchangedDependencies" | "prunes" | "mustRecreate" | "onPreviewed" | "readyTimeoutMs"
+      | "allow"
+      | "unchangedDependencies"
+      | "prunes"
+      | "refreshesServices"
+      | "mustRecreate"
+      | "onPreviewed"
+      | "readyTimeoutMs"
     >,
     Pick<App, "review" | "attach" | "trial"> {
   /** Pulls and builds images, and returns the deployment with them. */
@@ -237,7 +243,9 @@ export async function composeContext(cli: Cli, recreated: ReadonlySet<string> = 
     const { object, action } = event;
     const isRecreated = recreated.has(object.name) && (action === "configured" || action === "unchanged");
     if (isComposeWorkloadKind(object))
-      return cli.warn(` Service ${object.name} ${isRecreated ? "Recreated" : actionLabels[action]}`);
+      return cli.warn(
+        ` Service ${object.name} ${isRecreated ? "Recreated" : event.isRerun ? "Started" : actionLabels[action]}`,
+      );
     const noun = { PersistentVolumeClaim: "Volume", Ingress: "Ingress", Namespace: "Namespace" }[object.kind];
     return noun === undefined || action === "unchanged"
       ? undefined
@@ -267,8 +275,8 @@ export async function deployServices(
     if (await options.mustRecreate?.(manifest)) recreated.add(manifest.name);
     return recreated.has(manifest.name);
   };
+  const onChecked = async (result: Preview) => (isQuiet ? undefined : reportAllowedHazards(cli, result, options.allow));
   const onPreviewed = async (result: Preview) => {
-    if (!isQuiet) await reportAllowedHazards(cli, result, options.allow);
     await options.onPreviewed?.(result);
     await releasePortReservations(cli, deployment.bundle.manifests.filter(only));
   };
@@ -285,7 +293,15 @@ export async function deployServices(
       { ...context, report, signal },
       {
         ...{ bundle: bundleOf(planned), review, build: build && buildImages, attach, trial },
-        options: { ...options, waitsForOldPodsToStop: trial === undefined, only, mustRecreate, onPreviewed, release },
+        options: {
+          ...options,
+          waitsForOldPodsToStop: trial === undefined,
+          only,
+          mustRecreate,
+          onPreviewed,
+          onChecked,
+          release,
+        },
       },
     ),
   );

@@ -31,7 +31,7 @@ export async function deployProject(
   target: TargetWithFiles,
   request: DeployRequest,
 ): Promise<DeployedApp | undefined> {
-  const options = { allow: request.allow, prunes: request.prunes };
+  const options = { allow: request.allow, prunes: request.prunes, refreshesServices: true };
   // Plan once before building. The last argument gives the images of the services that must be built. A dry run passes
   // `undefined`, which means "use the images that are deployed now". A real deploy passes `{}` (no images), because the
   // new builds may expose different ports than the deployed images.

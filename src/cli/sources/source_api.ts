@@ -6,10 +6,12 @@ import { Option } from "@commander-js/extra-typings";
 import { Source, SourceList, sourcesPath } from "../../additions/sources/source.ts";
 import { shortCommit } from "../../additions/sources/source_text.ts";
 import { sleep } from "../../env/clock.ts";
+import { describeError } from "../../env/log.ts";
 import { isForbidden, isNotFound } from "../../kinds/meta/status_error.ts";
 import type { Cli } from "../cli.ts";
 import { ExitError } from "../errors.ts";
 import { parseDurationMs } from "../flags.ts";
+import { acceptsHazards } from "../hazard_prompt.ts";
 import { BuildLogReader, mayBeCausedByFailover } from "./build_log_reader.ts";
 import { formatRemovedObjects, overrideLines, printableLines, rolloutLines } from "./source_details.ts";
 
@@ -41,6 +43,20 @@ export async function callSourceApi(
 ): Promise<Source> {
   const { api } = await cli.session();
   return Source.parse(await api.json({ method, path: [sourcesPath, ...path.map(encodeURIComponent)].join("/"), body }));
+}
+
+/** Adds or changes a source. If the server rejects that because of hazards, a user on a terminal can accept them. */
+export function callSourceApiAndConfirm(
+  cli: Cli,
+  method: "POST" | "PATCH",
+  path: readonly string[],
+  body: object,
+): Promise<Source> {
+  return callSourceApi(cli, method, path, body).catch(async (error: unknown) => {
+    const [text = "", flags] = describeError(error).split("\nNothing was changed. To accept that, add: --allow ");
+    if (flags === undefined || !(await acceptsHazards(cli, [{ id: flags, text }]))) throw error;
+    return callSourceApi(cli, method, path, { ...body, allow: flags.trim().split(" --allow ") });
+  });
 }
 
 export const printJson = (cli: Cli, value: unknown) => cli.print(JSON.stringify(value, undefined, 2));

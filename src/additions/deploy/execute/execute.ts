@@ -216,6 +216,7 @@ class Execution {
       type: "object",
       object: refOf(manifest),
       action: wasResumedOrRestarted || deletesExitedPods || isRerun ? "configured" : operationOf(applied),
+      ...(isRerun && { isRerun }),
     });
     if (manifest.kind.kind === "CustomResourceDefinition") await waitUntilEstablished(context, manifest);
   }

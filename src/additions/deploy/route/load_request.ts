@@ -84,7 +84,14 @@ export async function loadRequest(
   };
   const bundleWith = async (images: BuiltImages) => (await load(images)).bundle;
   const { bundle, builds, savedFilesRef, previous, host } = await load();
-  const options: PreviewOptions = { previous, allow, prunes, howToPrune, mustRecreate: () => recreate };
+  const options: PreviewOptions = {
+    previous,
+    allow,
+    prunes,
+    howToPrune,
+    refreshesServices: true,
+    mustRecreate: () => recreate,
+  };
   if (builds.length === 0) return { bundle, savedFilesRef, host, options, bundleWith };
   const earlierBuilds = request.builds ?? (savedFilesRef && (await readSavedRequest(api, savedFilesRef)))?.builds ?? [];
   const project = { bundle, builds, files: treeBuildFiles(input.files) };

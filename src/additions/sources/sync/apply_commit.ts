@@ -75,7 +75,7 @@ export async function applyCommit(
   const { commit, bundle } = loaded;
   const { applied: previousApply, objects, deployment, history = [] } = state.status;
   const allow = approvedHazardIds(state, source, commit);
-  const options = { ...state.previewOptions(source), allow };
+  const options = { ...state.previewOptions(source), allow, refreshesServices: true };
   const { unfinished } = state.status;
   const isRetry = unfinished?.commitId === commit.id && unfinished.revision === revision;
   // Do not retry if a user has stopped a service since the first attempt, because the apply would start it again.

@@ -154,6 +154,7 @@ export function define(cli: Cli) {
       // Workloads that --no-recreate skips are not applied, but the services that depend on them still wait for them.
       unchangedDependencies: plan.workloads.filter(({ name }) => isSkippedByNoRecreate(name)),
       prunes: removesOrphans,
+      refreshesServices: true,
     };
     const workloadsOf = (chosen: readonly string[]) =>
       plan.workloads

@@ -2,7 +2,7 @@ import { Option } from "@commander-js/extra-typings";
 import { type NewSource, SourceType } from "../../../additions/sources/source.ts";
 import type { Cli } from "../../cli.ts";
 import { rejectEmptyNamespace } from "../../global_flags.ts";
-import { callSourceApi, waitAndReportSync } from "../../sources/source_api.ts";
+import { callSourceApiAndConfirm, waitAndReportSync } from "../../sources/source_api.ts";
 import { commandWithSettingFlags, settingsFromFlags } from "../../sources/source_flags.ts";
 
 export function define(cli: Cli) {
@@ -29,7 +29,7 @@ export function define(cli: Cli) {
         namespace: cli.flags.namespace,
         defaultNamespace: (await cli.session()).namespace,
       };
-      const source = await callSourceApi(cli, "POST", [], request);
+      const source = await callSourceApiAndConfirm(cli, "POST", [], request);
       if (flags.output === undefined) await cli.print(`source/${source.name} added in namespace ${source.namespace}`);
       await waitAndReportSync(cli, source, flags);
     });

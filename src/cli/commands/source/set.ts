@@ -1,6 +1,6 @@
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
-import { callSourceApi, waitAndReportSync } from "../../sources/source_api.ts";
+import { callSourceApiAndConfirm, waitAndReportSync } from "../../sources/source_api.ts";
 import { commandWithSettingFlags, settingsFromFlags } from "../../sources/source_flags.ts";
 
 /**
@@ -32,7 +32,7 @@ export function define(cli: Cli) {
       const change = { ...(await settingsFromFlags(cli, flags)), url, keepCredentials, takeOver };
       if (Object.values(change).every((value) => value === undefined))
         throw new UsageError("nothing to change: give at least one setting, such as --ref");
-      const source = await callSourceApi(cli, "PATCH", [name], change);
+      const source = await callSourceApiAndConfirm(cli, "PATCH", [name], change);
       if (flags.output === undefined) await cli.print(`source/${name} configured`);
       // A commit that is waiting for approval normally makes this command fail. Tolerate it if the changed settings do
       // not affect what is deployed.

@@ -14,7 +14,9 @@ import { isolatesDirection } from "../../../additions/deploy/record/exposure.ts"
 import { observe } from "../../../additions/deploy/record/observe.ts";
 import type { RecordedMount } from "../../../additions/deploy/record/record.ts";
 import type { Cli } from "../../cli.ts";
+import { questionOf } from "../../deploy_context.ts";
 import { ExitError, UsageError } from "../../errors.ts";
+import { acceptsHazards } from "../../hazard_prompt.ts";
 import { dockerName, serviceSpec } from "../canonical_form.ts";
 import { listContainers } from "../containers.ts";
 import {
@@ -26,8 +28,6 @@ import {
   planDeployment,
 } from "../deployment.ts";
 import { localNodeName } from "../files.ts";
-import { questionOf } from "../../deploy_context.ts";
-import { acceptsHazards } from "../../hazard_prompt.ts";
 import { allowHint, unconfirmedHazards } from "../hazards.ts";
 import { dockerHostsIfAllReachable } from "../node_images.ts";
 import { awaitWorkloads, stateForCondition } from "../readiness.ts";
