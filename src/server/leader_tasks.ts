@@ -21,6 +21,7 @@ import type { IdentityClientFactory } from "./api/identity_client.ts";
 import { componentIdentity, inProcessTransport } from "./api/in_process_transport.ts";
 import type { RequestFilters } from "./api/request_filters.ts";
 import { runBuildCleanUp } from "./builds/start_clean_up.ts";
+import { clusterChecks } from "./checks/cluster_checks.ts";
 import type { Config } from "./config/config.ts";
 import { streamBackupArchive } from "./datastore/backup_archive.ts";
 import { runBackupSchedule } from "./datastore/backup_schedule.ts";
@@ -113,6 +114,7 @@ export function startAlerts(
     client,
     kubelets,
     nodeRpc,
+    checks: clusterChecks({ client, nodeRpc, nodeName }),
     servers: () => cluster && listMembers(cluster, env.clock),
     caPem: ca.certificatePem,
   };

@@ -53,16 +53,25 @@ export function mergeFindings(
     const finding = unmatchedFindings.get(alert.key);
     unmatchedFindings.delete(alert.key);
     if (finding !== undefined) {
-      const { resolvedAtMs: _, ...rest } = alert;
-      const { severity, finding: text, risk, command } = finding;
-      return [{ ...rest, severity, finding: text, risk, command }];
+      const { resolvedAtMs: _, outageSinceMs = nowMs, ...rest } = alert;
+      const { severity, finding: text, risk, command, isOutage } = finding;
+      return [{ ...rest, severity, finding: text, risk, command, ...(isOutage && { outageSinceMs }) }];
     }
     // The problem cleared before any target was notified, so drop the alert.
     if (Object.keys(alert.sentTo).length === 0) return [];
     return [{ ...alert, resolvedAtMs: alert.resolvedAtMs ?? nowMs }];
   });
-  const newAlerts = [...unmatchedFindings].map(([key, { severity, finding, risk, command }]): Alert => {
-    return { key, severity, finding, risk, command, sinceMs: nowMs, sentTo: {} };
+  const newAlerts = [...unmatchedFindings].map(([key, { severity, finding, risk, command, isOutage }]): Alert => {
+    return {
+      key,
+      severity,
+      finding,
+      risk,
+      command,
+      sinceMs: nowMs,
+      sentTo: {},
+      ...(isOutage && { outageSinceMs: nowMs }),
+    };
   });
   return { ...state, alerts: [...existingAlerts, ...newAlerts] };
 }
@@ -74,15 +83,18 @@ export function messageFor(
   settings: AlertSettings,
   now: { readonly ms: number; readonly isQuiet: boolean },
 ): Message | undefined {
-  if (elapsedMs(lastMessageAtMs[target] ?? 0, now.ms) < settings.minInterval) return undefined;
   const eligibleAlerts = alerts.filter(({ severity }) => !now.isQuiet || severity === "high");
   const isNewOrEscalated = ({ sentTo, severity, resolvedAtMs }: Alert) => {
     const lastSent = sentTo[target];
     return resolvedAtMs === undefined && (lastSent === undefined || isMoreSevere(severity, lastSent.severity));
   };
+  const isDueOutage = ({ outageSinceMs }: Alert) =>
+    outageSinceMs !== undefined && elapsedMs(outageSinceMs, now.ms) >= settings.outage.for;
   const firing = eligibleAlerts.filter(
-    (alert) => isNewOrEscalated(alert) && elapsedMs(alert.sinceMs, now.ms) >= settings.for,
+    (alert) => isNewOrEscalated(alert) && (isDueOutage(alert) || elapsedMs(alert.sinceMs, now.ms) >= settings.for),
   );
+  const { minInterval } = firing.some(isDueOutage) ? settings.outage : settings;
+  if (elapsedMs(lastMessageAtMs[target] ?? 0, now.ms) < minInterval) return undefined;
   const resolved = eligibleAlerts.filter(
     ({ sentTo, resolvedAtMs }) =>
       sentTo[target] && resolvedAtMs !== undefined && elapsedMs(resolvedAtMs, now.ms) >= settings.for,

@@ -136,13 +136,19 @@ const AlertsFile = z.strictObject({
   pause: duration.optional(),
 });
 
-export const AlertSettings = AlertsFile.transform(({ alive, least, wait, pause, ...file }, context) => ({
-  ...file,
-  heartbeat: valueOfRenamedKey(context, ["heartbeat", file.heartbeat], ["alive", alive]),
-  minSeverity: valueOfRenamedKey(context, ["minSeverity", file.minSeverity], ["least", least]) ?? "medium",
-  for: valueOfRenamedKey(context, ["for", file.for], ["wait", wait]) ?? 180_000,
-  minInterval: valueOfRenamedKey(context, ["minInterval", file.minInterval], ["pause", pause]) ?? 300_000,
-}));
+export const AlertSettings = AlertsFile.transform(({ alive, least, wait, pause, ...file }, context) => {
+  const forMs = valueOfRenamedKey(context, ["for", file.for], ["wait", wait]);
+  const minIntervalMs = valueOfRenamedKey(context, ["minInterval", file.minInterval], ["pause", pause]);
+  return {
+    ...file,
+    heartbeat: valueOfRenamedKey(context, ["heartbeat", file.heartbeat], ["alive", alive]),
+    minSeverity: valueOfRenamedKey(context, ["minSeverity", file.minSeverity], ["least", least]) ?? "medium",
+    for: forMs ?? 180_000,
+    minInterval: minIntervalMs ?? 300_000,
+    /** The same two settings for a site that is down. With the defaults, its alert is sent within two minutes. */
+    outage: { for: forMs ?? 25_000, minInterval: minIntervalMs ?? 60_000 },
+  };
+});
 export type AlertSettings = z.infer<typeof AlertSettings>;
 
 /** An error in alerts.yaml. The message names the invalid key but never its value, which may be secret. */

@@ -15,6 +15,8 @@ export const Alert = z.object({
   // A command that diagnoses or fixes the problem.
   command: z.string(),
   sinceMs: z.number(),
+  /** Since when the problem has been a site's outage. */
+  outageSinceMs: z.number().optional(),
   /** When the problem was found to be resolved. Absent while the problem lasts. */
   resolvedAtMs: z.number().optional(),
   /** For each target: when this alert was last sent to it, and the severity at that time. */

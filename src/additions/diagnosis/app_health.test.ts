@@ -2,7 +2,8 @@ import { describe, expect, test } from "bun:test";
 import { type ClusterObjects, clusterApps } from "./apps.ts";
 import { diagnose } from "./causes/diagnose.ts";
 import type { HealthState } from "./diagnosis.ts";
-import { healthFindings, unreachableOrStuckAppFindings } from "./findings/health_findings.ts";
+import { appAlertFindings } from "./findings/alert_findings.ts";
+import { healthFindings } from "./findings/health_findings.ts";
 import type { ReachabilityEvidence } from "./reachability.ts";
 
 const nowMs = Date.parse("2026-11-23T03:00:00Z");
@@ -51,7 +52,7 @@ function ingress(annotations: object = {}, portNumber = 80) {
   const paths = [{ backend: { service: { name: "web", port: { number: portNumber } } } }];
   return { metadata: meta("web", { uid: "i", annotations }), spec: { rules: [{ host: "a.test", http: { paths } }] } };
 }
-const closedPort = (port: number) => [{ namespace: "shop", pod: "web-1-a", port }];
+const closedPort = (port: number) => [{ namespace: "shop", pod: "web-1-a", port, result: "closed", listening: [] }];
 const twoPorts = { ports: [{ port: 80 }, { port: 9090 }] };
 const ingressesWithTls = [ingress({ "wherry.io/tls": "auto" })];
 const issuedSecrets = [{ metadata: meta("web-tls") }];
@@ -89,7 +90,7 @@ function cluster(overrides: object) {
     ...overrides,
   } as unknown as ClusterObjects & ReachabilityEvidence;
   const apps = clusterApps(objects, nowMs, objects);
-  return { objects, apps, findings: healthFindings(apps, objects, nowMs) };
+  return { objects, apps, findings: healthFindings(apps, objects, nowMs, objects.domainChecks) };
 }
 
 /** Builds a Deployment in the middle of a rollout: the old pod is ready, and no new pod is ready yet. */
@@ -187,23 +188,23 @@ const cases: readonly (readonly [name: string, given: object, state: HealthState
   ],
   ["a Service without endpoints", { services: [service({ selector: { app: "wbe" } })] }, "down", "NoEndpoints"],
   ["an unknown port name", { services: [service({ ports: [{ port: 80, targetPort: "x" }] })] }, "down", "WrongPort"],
-  ["a closed target port", { closedPorts: closedPort(80) }, "down", "WrongPort"],
+  ["a closed target port", { portChecks: closedPort(80) }, "down", "WrongPort"],
   [
     "a port that is not open yet",
-    { pods: [pod({}, createdJustNow, { state: { running: { startedAt: timeAgo(0) } } })], closedPorts: closedPort(80) },
+    { pods: [pod({}, createdJustNow, { state: { running: { startedAt: timeAgo(0) } } })], portChecks: closedPort(80) },
     "starting",
     "WrongPort",
   ],
-  ["one closed port of two", { services: [service(twoPorts)], closedPorts: closedPort(9090) }, "degraded", "WrongPort"],
+  ["one closed port of two", { services: [service(twoPorts)], portChecks: closedPort(9090) }, "degraded", "WrongPort"],
   [
     "a closed port behind an Ingress",
-    { services: [service(twoPorts)], ingresses: [ingress()], closedPorts: closedPort(80) },
+    { services: [service(twoPorts)], ingresses: [ingress()], portChecks: closedPort(80) },
     "down",
     "WrongPort",
   ],
   [
     "a closed port of a Service that forwards all ports",
-    { services: [service({}, {}, { annotations: { "wherry.io/all-ports": "true" } })], closedPorts: closedPort(80) },
+    { services: [service({}, {}, { annotations: { "wherry.io/all-ports": "true" } })], portChecks: closedPort(80) },
     "healthy",
   ],
   [
@@ -301,7 +302,8 @@ describe("the findings and the diagnosis agree about an app's health", () => {
         subject: app,
         workload: { ...app, revisions: [], rollout: app.status.rollout },
         events: objects.events ?? [],
-        closedPorts: objects.closedPorts ?? [],
+        portChecks: objects.portChecks,
+        domainChecks: objects.domainChecks,
         tlsSecrets: objects.tlsSecrets,
       });
       expect([health, healthy, causes[0]?.id as string | undefined]).toEqual([state, cause === undefined, cause]);
@@ -310,7 +312,9 @@ describe("the findings and the diagnosis agree about an app's health", () => {
 
 test("the AppUnreachable alert fires only if the app's pods are ready", () => {
   const alerts = (overrides: object) =>
-    unreachableOrStuckAppFindings(cluster(overrides).apps).map(({ id, severity }) => [id, severity]);
+    cluster(overrides)
+      .apps.flatMap((app) => appAlertFindings(app, nowMs))
+      .map(({ id, severity }) => [id, severity]);
   const wrongPort = { ingresses: [ingress({}, 81)] };
   const failedRenewal = {
     ingresses: ingressesWithTls,
@@ -321,13 +325,15 @@ test("the AppUnreachable alert fires only if the app's pods are ready", () => {
   expect(alerts(wrongPort)).toEqual([["AppUnreachable", "high"]]);
   expect(alerts({ ingresses: ingressesWithTls, tlsSecrets: [] })).toEqual([["AppUnreachable", "high"]]);
   expect(alerts(failedRenewal)).toEqual([["AppUnreachable", "medium"]]);
-  expect(alerts({ ...wrongPort, pods: [crashingPod] })).toEqual([]);
+  expect(alerts({ ...wrongPort, pods: [crashingPod] })).toEqual([["AppDown", "high"]]);
   expect(alerts({ ...wrongPort, deployments: deployment(0), pods: [] })).toEqual([]);
 });
 
 test("an alert fires if a new version does not start, although the old pods are ready", () => {
   const alerts = (overrides: object) =>
-    unreachableOrStuckAppFindings(cluster(overrides).apps).map(({ finding }) => finding);
+    cluster(overrides)
+      .apps.flatMap((app) => appAlertFindings(app, nowMs))
+      .map(({ finding }) => finding);
   expect(alerts(midRollout(replicaFailure(1)))).toEqual([
     expect.stringContaining('serviceaccount "missing" not found'),
   ]);
@@ -360,4 +366,60 @@ test.each([
   ];
   const { apps } = cluster({ ...cronJobWithFailedPod, cronJobs: [], pods: [], jobs });
   expect(apps.map(({ status }): string => status.state)).toEqual([state]);
+});
+
+test.each<[string, object, string[]]>([
+  ["several failing pods", { deployments: deployment(2), pods: [crashingPod, crashingPod] }, ["AppDown shop/web high"]],
+  ["a missing replica", { deployments: deployment(2) }, ["AppDegraded shop/web medium"]],
+  ["no replicas", { deployments: deployment(0), pods: [] }, []],
+  [
+    "one restart",
+    { pods: [pod({}, {}, { restartCount: 1, lastState: { terminated: { exitCode: 1, finishedAt: timeAgo(1) } } })] },
+    [],
+  ],
+  [
+    "a failing pod without a controller",
+    { deployments: [], replicaSets: [], pods: [{ ...crashingPod, metadata: meta("solo") }] },
+    ["PodDown shop/solo medium"],
+  ],
+  [
+    "a CronJob whose last Job failed",
+    { ...cronJobWithFailedPod, jobs: [job("Failed", 50)] },
+    ["JobFailed shop/web medium"],
+  ],
+  ["a CronJob that has recovered", { ...cronJobWithFailedPod, jobs: [job("Failed", 50), job("Complete", 5)] }, []],
+])("the alerts for %s", (_, overrides, expected) => {
+  const findings = cluster(overrides).apps.flatMap((app) => appAlertFindings(app, nowMs));
+  expect(findings.map(({ id, about, severity }) => `${id} ${about} ${severity}`)).toEqual(expected);
+});
+
+test("a crash behind the startup probe that a deploy added is reported as a crash", () => {
+  const startupProbe = { tcpSocket: { port: 80 }, failureThreshold: 1_000_000 };
+  const lastState = { terminated: { exitCode: 1, finishedAt: timeAgo(0) } };
+  const restarted = unreadyPod(
+    { running: { startedAt: timeAgo(0) } },
+    {},
+    { started: false, restartCount: 1, lastState },
+  );
+  const pods = [{ ...restarted, spec: { nodeName: "n1", containers: [{ ...containers[0], startupProbe }] } }];
+  const unhealthy = {
+    ...event("Unhealthy", 0),
+    involvedObject: { kind: "Pod", name: "web-1-a" },
+    message: "Startup probe failed: connection refused",
+  };
+  const { objects, apps } = cluster({ pods, events: [unhealthy], portChecks: closedPort(80) });
+  const none = {
+    pastEvents: [],
+    nodes: [],
+    claims: [],
+    storageClasses: [],
+    configObjects: [],
+    lastLogLines: [],
+    usage: [],
+  };
+  const causes = apps.flatMap((app) => {
+    const evidence = { events: objects.events ?? [], portChecks: objects.portChecks };
+    return diagnose({ ...none, ...app, ...evidence, nowMs, subject: app, workload: { ...app, revisions: [] } }).causes;
+  });
+  expect(causes.map(({ id }) => id)).toEqual(["Crash"]);
 });

@@ -1,15 +1,18 @@
 /**
- * Computes an app's health. `wherry why`, `wherry doctor`, `wherry status` and the web console all use this definition.
+ * Computes an app's health, its verdict. `wherry why`, `doctor`, `status`, alerts and the web console all use it.
  * See DESIGN.md. The functions here are pure.
  */
+
 import type { Job } from "../../kinds/batch/job.ts";
 import { podSummary } from "../../kinds/core/pod/summary.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import { servesUnready } from "../../kinds/core/service/annotations.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { timeMs } from "../../kinds/meta/timestamp.ts";
+import { domainProblems } from "./causes/domain_causes.ts";
 import { ingressProblems } from "./causes/ingress_causes.ts";
 import { serviceProblems } from "./causes/service_causes.ts";
+import { awaitedPort, hasStartedWithin, portGraceMs } from "./closed_ports.ts";
 import { closedRouteCauses } from "./closed_routes.ts";
 import type { Cause, HealthState } from "./diagnosis.ts";
 import type { RolloutStatus } from "./observation.ts";
@@ -22,8 +25,10 @@ import {
   isRejected,
   isSucceededOrDeleting,
   isWithinGracePeriod,
+  lastTermination,
   ranToCompletion,
   recentRestartMs,
+  wasInterrupted,
 } from "./pod_view.ts";
 import type { ReachabilityInput, ReachabilityProblem } from "./reachability.ts";
 
@@ -79,7 +84,7 @@ export function appHealth(input: HealthInput): Health {
       : ready >= wanted && (wanted === 0 || nowMs - failedAtMs(pod) > recentRestartMs);
   const pods = input.pods.filter((pod) => !(hasFailed(pod) && isSuperseded(pod)));
   const failingOrStartingPods = pods.filter((pod) => !isSucceededOrDeleting(pod) && isPodFailing(pod, nowMs));
-  const failingPods = failingOrStartingPods.filter((pod) => !isStarting(pod, nowMs));
+  const failingPods = failingOrStartingPods.filter((pod) => !isStarting(pod, input));
   const problems = reachabilityProblems({ ...input, pods });
   const reachabilityCauses = problems.map(({ cause }) => cause);
   const healthOf = (state: HealthState, reason?: string): Health => ({
@@ -95,11 +100,11 @@ export function appHealth(input: HealthInput): Health {
 
   const worstPod = failingPods.find((pod) => !hasFailed(pod)) ?? failingPods[0];
   const stallReason = rollout?.state === "stalled" ? rollout.reason : undefined;
-  const failureDetail = worstPod === undefined ? stallReason : podProblem(worstPod);
+  const failureDetail = worstPod === undefined ? stallReason : podProblem(worstPod, input);
   const podsReason = `${readinessText({ ready, wanted, rollout, failingPods })}${failureDetail === undefined ? "" : `: ${failureDetail}`}`;
   if (lastJob?.failure !== undefined) return healthOf("failed", lastJob.failure);
   if (isBatch && worstPod !== undefined)
-    return healthOf(kind === "Pod" && hasFailed(worstPod) ? "failed" : "degraded", podProblem(worstPod));
+    return healthOf(kind === "Pod" && hasFailed(worstPod) ? "failed" : "degraded", podProblem(worstPod, input));
   const jobWithoutPods = active.length === 0 && replicas !== 0 ? input.jobs?.find(hasNoPodYet) : undefined;
   if (jobWithoutPods !== undefined) {
     const isNew = isWithinGracePeriod(
@@ -143,11 +148,24 @@ export function readinessText(health: Pick<Health, "ready" | "wanted" | "rollout
   return countsOldPods ? "a pod is failing during the rollout" : `${ready} of ${wanted} pods ready`;
 }
 
+/** A failed check comes first and replaces the same conclusion from the objects, because it names the domain. */
 function reachabilityProblems(input: ReachabilityInput): ReachabilityProblem[] {
+  const closedRoutes = input.closedRoutes ?? [];
+  const ofServices = serviceProblems(input);
+  const ofDomains = domainProblems(input).filter(({ check }) => check?.cause !== "closed" || closedRoutes.length === 0);
+  const isSamePort = ({ check }: ReachabilityProblem, { closedPort }: ReachabilityProblem) =>
+    check?.cause === "connectionFailed" && closedPort !== undefined && check.port === closedPort;
   return [
-    ...serviceProblems(input),
-    ...closedRouteCauses(input.closedRoutes ?? []).map((cause): ReachabilityProblem => ({ cause, impact: "down" })),
-    ...ingressProblems(input),
+    ...ofDomains.map((problem) => {
+      const remedy = ofServices.find((other) => isSamePort(problem, other))?.cause.remedy;
+      return remedy === undefined ? problem : { ...problem, cause: { ...problem.cause, remedy } };
+    }),
+    ...ofServices.filter((problem) => !ofDomains.some((other) => isSamePort(other, problem))),
+    ...closedRouteCauses(closedRoutes).map((cause): ReachabilityProblem => ({ cause, impact: "down" })),
+    ...ingressProblems(
+      input,
+      ofDomains.flatMap(({ check }) => check ?? []),
+    ),
   ];
 }
 
@@ -167,25 +185,46 @@ function failedAtMs(pod: Observed<Pod>): number {
  */
 const startupGraceMs = 10 * 60_000;
 
-function isStarting(pod: Observed<Pod>, nowMs: number): boolean {
+function isStarting(pod: Observed<Pod>, { nowMs, portChecks }: HealthInput): boolean {
   const statuses = containerStatusesOf(pod);
   const hasError = statuses.some(
-    (one) => hasCrashed(one) || /BackOff|Err|Invalid/.test(one.state?.waiting?.reason ?? ""),
+    (one) =>
+      !wasInterrupted(pod, one) && (hasCrashed(one) || /BackOff|Err|Invalid/.test(one.state?.waiting?.reason ?? "")),
   );
   if (hasFailed(pod) || hasError) return false;
+  const awaited = awaitedPort(pod, portChecks);
+  if (awaited?.isAdded) return hasStartedWithin([pod], portGraceMs(awaited.check), nowMs);
   if (isWithinGracePeriod(pod.metadata.creationTimestamp, nowMs)) return true;
-  return statuses.some(({ state, started, restartCount }) => {
-    const startedAt = restartCount === 0 ? state?.running?.startedAt : undefined;
-    return isWithinGracePeriod(startedAt, nowMs, started === false ? startupGraceMs : undefined);
+  const sandboxSince = pod.status.conditions?.find(
+    ({ type }) => type === "PodReadyToStartContainers",
+  )?.lastTransitionTime;
+  return statuses.some((status) => {
+    const { state, started, restartCount } = status;
+    const startedAt = wasInterrupted(pod, status)
+      ? (state?.running?.startedAt ?? sandboxSince)
+      : restartCount === 0
+        ? state?.running?.startedAt
+        : undefined;
+    return isWithinGracePeriod(startedAt, nowMs, started === false && state?.running ? startupGraceMs : undefined);
   });
 }
 
-function podProblem(pod: Observed<Pod>): string {
+function podProblem(pod: Observed<Pod>, { nowMs, portChecks }: HealthInput): string {
   if (isRejected(pod)) return `the node rejected the pod (${pod.status.reason})`;
-  if (containerStatusesOf(pod).some(({ state }) => isRateLimitError(state?.waiting?.message ?? "")))
+  const statuses = containerStatusesOf(pod);
+  if (statuses.some(({ state }) => isRateLimitError(state?.waiting?.message ?? "")))
     return "the registry is rate-limiting image pulls";
   const { status } = podSummary(pod);
-  return status !== "Running" ? status : isReady(pod) ? "a container restarted recently" : "running, but not ready";
+  const restarted = statuses.find(
+    (one) =>
+      !wasInterrupted(pod, one) && isWithinGracePeriod(one.lastState?.terminated?.finishedAt, nowMs, recentRestartMs),
+  );
+  const exitCode = restarted && lastTermination(restarted)?.exitCode;
+  const exit =
+    exitCode === undefined ? "" : ` (it ${exitCode === 0 ? "exited" : "crashed"} with exit code ${exitCode})`;
+  if (status !== "Running") return `${status}${exit}`;
+  if (isReady(pod)) return `a container restarted recently${exit}`;
+  return (exit === "" ? awaitedPort(pod, portChecks)?.text : undefined) ?? `running, but not ready${exit}`;
 }
 
 const firstPodGraceMs = 60_000;

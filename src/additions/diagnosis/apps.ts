@@ -2,6 +2,7 @@
  * Builds the list of apps and determines their health. An app is a workload with its pods, Services and Ingresses. The
  * functions here are pure.
  */
+
 import type { DaemonSet } from "../../kinds/apps/daemon_set.ts";
 import type { Deployment } from "../../kinds/apps/deployment.ts";
 import type { ReplicaSet } from "../../kinds/apps/replica_set.ts";
@@ -16,7 +17,9 @@ import type { ObjectMeta } from "../../kinds/meta/meta.ts";
 import type { Ingress } from "../../kinds/networking/ingress.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { imagePullLabel } from "../wherry_api/deploy/compose_label.ts";
+import type { DomainCheck } from "../wherry_api/networking/checks.ts";
 import { appHealth, type Health } from "./app_health.ts";
+import { checksOfApp } from "./causes/domain_causes.ts";
 import type { ReachabilityEvidence } from "./reachability.ts";
 import { rolloutOf } from "./rollout.ts";
 import { ingressesRoutingTo, servicesOfApp } from "./routing.ts";
@@ -55,6 +58,8 @@ export interface ClusterApp {
   readonly jobs: readonly Observed<Job>[];
   readonly services: readonly Observed<Service>[];
   readonly ingresses: readonly Observed<Ingress>[];
+  /** The checks of the app's domains. */
+  readonly domainChecks: readonly DomainCheck[];
   readonly status: Health;
 }
 
@@ -97,6 +102,8 @@ export function clusterApps(objects: ClusterObjects, nowMs: number, evidence: Re
   ];
   const [podsByNamespace, servicesByNamespace] = [byNamespace(objects.pods), byNamespace(objects.services)];
   const ingressesByNamespace = byNamespace(objects.ingresses);
+  const portChecks = Map.groupBy(evidence.portChecks ?? [], ({ namespace }) => namespace);
+  const domainChecks = Map.groupBy(evidence.domainChecks ?? [], ({ service }) => service?.namespace);
   return workloads
     .filter((workload) => appUidOf(workload) === workload.metadata.uid)
     .map(({ kind, metadata, template, replicas, desiredNodeCount, object }): ClusterApp => {
@@ -118,7 +125,8 @@ export function clusterApps(objects: ClusterObjects, nowMs: number, evidence: Re
         replicas: metadata.deletionTimestamp === undefined ? (replicas ?? desiredNodeCount) : 0,
         rollout: object && rolloutOf(kind, object, pods, nowMs),
         workload: { name, labels },
-        closedPorts: evidence.closedPorts?.filter((port) => port.namespace === namespace),
+        portChecks: portChecks.get(namespace),
+        domainChecks: domainChecks.get(namespace),
         closedRoutes: evidence.closedRoutes?.filter(
           (route) => route.namespace === namespace && ingresses.some((one) => one.metadata.name === route.name),
         ),
@@ -136,6 +144,7 @@ export function clusterApps(objects: ClusterObjects, nowMs: number, evidence: Re
         dependentNames: (dependentsByApp.get(metadata.uid ?? "") ?? []).flatMap((dependent) =>
           dependent.metadata === metadata ? [] : dependent.metadata.name,
         ),
+        domainChecks: checksOfApp({ services, workload: { name, labels } }, domainChecks.get(namespace)),
         status,
       };
     })

@@ -1,94 +1,66 @@
-/**
- * Finds Service target ports on which no pod is listening. The CLI and the web console each supply their own probe
- * function.
- */
+/** Decides for how long a closed port is normal, and what to say about it. */
 
 import type { Pod } from "../../kinds/core/pod.ts";
-import type { Service } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import type { Ingress } from "../../kinds/networking/ingress.ts";
-import { imagePortsOf } from "../wherry_api/deploy/image_ports.ts";
-import type { NamedObject, PodPort } from "./observation.ts";
-import { isReady, isSucceededOrDeleting } from "./pod_view.ts";
-import { expectedPorts, serviceSelects } from "./routing.ts";
-
-/** Results of port probes, so that a live view does not connect to every app at each redraw. */
-export type ProbeCache = Map<string, { readonly atMs: number; readonly isClosed: Promise<boolean> }>;
-
-const cacheTtlMs = 60_000;
-const concurrentServices = 16;
-/**
- * The time budget for all probes, so that a large cluster does not delay the result. When the time is up, the remaining
- * Services are skipped.
- */
-const budgetMs = 10_000;
-
-export interface RoutingObjects {
-  readonly pods: readonly Observed<Pod>[];
-  readonly services: readonly Observed<Service>[];
-  readonly ingresses: readonly Observed<Ingress>[];
-}
-
-export interface Prober {
-  isPortClosed(pod: NamedObject["metadata"], port: number): Promise<boolean>;
-  monotonicMs(): number;
-  readonly cache: ProbeCache;
-}
+import { type PortCheck, portProblemText } from "../wherry_api/networking/checks.ts";
+import { wherryCommand } from "./command_text.ts";
+import type { Remedy } from "./diagnosis.ts";
+import { containerStatusesOf, isWithinGracePeriod } from "./pod_view.ts";
 
 /**
- * Probes each Service's target ports on one ready pod, and returns the closed ports. If a target port is closed, the
- * pod's other declared ports are probed too, so that the diagnosis can suggest an open one. A port that cannot be
- * probed counts as open.
+ * How long after its start a container may fail in each way and still count as starting. The more a symptom shows that
+ * the start is over, the shorter the time.
  */
-export async function probeTargetPorts(
-  { pods, services, ingresses }: RoutingObjects,
-  { isPortClosed, monotonicMs, cache }: Prober,
-): Promise<PodPort[]> {
-  const startMs = monotonicMs();
-  for (const [key, { atMs }] of cache) if (startMs - atMs > cacheTtlMs) cache.delete(key);
-  const findClosedPorts = async ({ metadata }: Observed<Pod>, ports: readonly number[]): Promise<PodPort[]> => {
-    const { namespace, name } = metadata;
-    const probe = async (port: number) => {
-      const key = `${namespace}/${name}:${port}`;
-      const entry = cache.get(key) ?? {
-        atMs: startMs,
-        isClosed: isPortClosed(metadata, port).catch(() => false),
-      };
-      cache.set(key, entry);
-      return (await entry.isClosed) ? [{ namespace, pod: name, port }] : [];
-    };
-    return (await Promise.all(ports.map(probe))).flat();
-  };
-  const probeService = async (service: Observed<Service>): Promise<PodPort[]> => {
-    const isInNamespace = ({ metadata }: NamedObject) => metadata.namespace === service.metadata.namespace;
-    const pod = pods.find(
-      (one) =>
-        isInNamespace(one) &&
-        isReady(one) &&
-        !isSucceededOrDeleting(one) &&
-        serviceSelects(service, one.metadata.labels),
-    );
-    if (pod === undefined) return [];
-    const declaredPorts = [...pod.spec.containers.flatMap(({ ports = [] }) => ports), ...imagePortsOf(pod)];
-    const targets = expectedPorts(service, ingresses.filter(isInNamespace))
-      .filter(({ protocol = "TCP" }) => protocol === "TCP")
-      .map(({ targetPort, port }) => targetPort ?? port)
-      .flatMap((to) =>
-        typeof to === "number" ? to : (declaredPorts.find(({ name }) => name === to)?.containerPort ?? []),
-      );
-    const closed = await findClosedPorts(pod, targets);
-    if (closed.length === 0) return [];
-    const otherDeclaredPorts = declaredPorts
-      .map(({ containerPort }) => containerPort)
-      .filter((port) => !targets.includes(port));
-    return [...closed, ...(await findClosedPorts(pod, otherDeclaredPorts))];
-  };
-  const closedPorts: PodPort[] = [];
-  const queue = services.values();
-  const runWorker = async () => {
-    for (const service of queue)
-      if (monotonicMs() - startMs < budgetMs) closedPorts.push(...(await probeService(service)));
-  };
-  await Promise.all(Array.from({ length: concurrentServices }, runWorker));
-  return closedPorts;
+export const startGraceMs = {
+  /** It listens nowhere, does not respond, or returns 502 to 504. */
+  silent: 180_000,
+  otherPorts: 60_000,
+  /** It listens only on loopback, does not speak HTTP, or returns another 5xx. */
+  wrong: 30_000,
+} as const;
+
+export const portGraceMs = ({ result, listening }: PortCheck): number =>
+  startGraceMs[result === "loopback" ? "wrong" : listening.length > 0 ? "otherPorts" : "silent"];
+
+export const hasStartedWithin = (pods: readonly Observed<Pod>[], graceMs: number, nowMs: number): boolean =>
+  pods.some((pod) =>
+    containerStatusesOf(pod).some(({ state }) => isWithinGracePeriod(state?.running?.startedAt, nowMs, graceMs)),
+  );
+
+/** Returns the check of a port that is closed in all of the pods. */
+export function closedInAll(
+  pods: readonly Observed<Pod>[],
+  port: number | undefined,
+  portChecks: readonly PortCheck[] = [],
+): PortCheck | undefined {
+  const checks = pods.map(({ metadata }) =>
+    portChecks.find((one) => one.pod === metadata.name && one.port === port && one.result !== "open"),
+  );
+  return checks.includes(undefined) ? undefined : checks[0];
 }
+
+type Container = Observed<Pod>["spec"]["containers"][number];
+
+/** Whether this is the probe that a deploy adds to wait for a service's port. It never restarts the container. */
+export const isAddedStartupProbe = (probe: Container["startupProbe"]): boolean =>
+  probe?.tcpSocket !== undefined && (probe.failureThreshold ?? 0) >= 1_000_000;
+
+/** Finds a running container that is not ready because the port of its probe is closed. */
+export function awaitedPort(pod: Observed<Pod>, portChecks: readonly PortCheck[] | undefined) {
+  for (const { name, ports = [], startupProbe, readinessProbe } of pod.spec.containers) {
+    const status = pod.status.containerStatuses?.find((one) => one.name === name);
+    if (status?.state?.running === undefined || status.ready) continue;
+    const probe = status.started === false ? (startupProbe ?? readinessProbe) : readinessProbe;
+    const port = (probe?.tcpSocket ?? probe?.httpGet ?? probe?.grpc)?.port;
+    const number = typeof port === "string" ? ports.find((one) => one.name === port)?.containerPort : port;
+    const check = closedInAll([pod], number, portChecks);
+    if (check !== undefined)
+      return { container: name, check, isAdded: isAddedStartupProbe(probe), text: portProblemText(check) ?? "" };
+  }
+  return undefined;
+}
+
+export const listenRemedy = ({ namespace, pod, port }: PortCheck): Remedy => ({
+  text: `Make the app listen on 0.0.0.0:${port}, or publish the port that it uses. To see its log`,
+  command: wherryCommand(["logs", `pod/${pod}`], namespace),
+});

@@ -35,7 +35,10 @@ export type HealthState = "healthy" | "starting" | "degraded" | "down" | "failed
  * - VolumeHeld: a move, restore or rollback has locked the volume.
  * - VolumeFrozen: the pods of a replicated volume are paused during a failover or a loss of quorum.
  * - RegistryAway: the image registry is unreachable or failing.
- * - RouteRefused: the cluster rejected an Ingress's rules.
+ * - RouteRefused: the cluster rejected the rules of an Ingress or a Gateway route.
+ * - PortTaken: something else gets the traffic of port 80 or 443.
+ * - ServerError, NoAnswer: the app returns 5xx or nothing to the check of a domain.
+ * - RequestsFail: the check is answered, but most of the visitors' requests get 5xx.
  * - RouteClosed: an Ingress returns 503 because its access control cannot be enforced.
  * - SourceWaits: a commit waits for approval.
  * - Gone: the object was deleted.
@@ -68,6 +71,12 @@ export type CauseId =
   | "WrongPort"
   | "PortPending"
   | "RouteRefused"
+  | "PortTaken"
+  | "ServiceMissing"
+  | "ClassUnknown"
+  | "ServerError"
+  | "NoAnswer"
+  | "RequestsFail"
   | "CertificateNotIssued"
   | "PodRejected"
   | "JobFailed"

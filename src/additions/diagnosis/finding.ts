@@ -31,4 +31,6 @@ export interface Finding {
    * deletes no useful data.
    */
   readonly autoFixable: boolean;
+  /** Set only for alerts: visitors cannot reach a site, so the alert is sent sooner. */
+  readonly isOutage?: boolean;
 }

@@ -48,7 +48,6 @@ function diagnoseCluster(overrides: object) {
       storageClasses: [],
       configObjects: [],
       lastLogLines: [],
-      closedPorts: [],
     },
     ...{ usage: [], leases: [], certificates: [], pods: [] },
     ...overrides,

@@ -10,6 +10,7 @@ import type { Observed } from "../../kinds/kind.ts";
 import type { Ingress } from "../../kinds/networking/ingress.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { StorageClass } from "../../kinds/storage/storage_class.ts";
+import type { DomainCheck, PortCheck } from "../wherry_api/networking/checks.ts";
 import type { ClosedRoute } from "../wherry_api/networking/closed_route.ts";
 import type { SourceView } from "./source_view.ts";
 
@@ -44,8 +45,9 @@ export interface Observation {
   readonly configObjects: readonly ConfigObject[];
   /** The last log lines of terminated containers. */
   readonly lastLogLines: readonly LastLogLines[];
-  /** Pod ports that a Service targets, but on which nothing listens. */
-  readonly closedPorts: readonly PodPort[];
+  /** The checks of the namespace's ports and domains. */
+  readonly portChecks?: readonly PortCheck[] | undefined;
+  readonly domainChecks?: readonly DomainCheck[] | undefined;
   /** The containers' current resource usage. */
   readonly usage: readonly ContainerUsage[];
   /** All Git sources in the cluster. The diagnosis ignores sources that do not deploy this app. */
@@ -111,12 +113,6 @@ export interface ConfigObject {
 
 export interface NamedObject {
   readonly metadata: { readonly namespace?: string | undefined; readonly name: string };
-}
-
-export interface PodPort {
-  readonly namespace?: string | undefined;
-  readonly pod: string;
-  readonly port: number;
 }
 
 export interface LastLogLines {

@@ -65,8 +65,36 @@ export function isContainerFailing(status: ReadonlyContainerStatus, nowMs: numbe
   return restartedRecently || !(status.ready || status.state?.terminated?.exitCode === 0);
 }
 
+/**
+ * Whether the container's last run ended together with the pod's sandbox, as in a reboot or a restart of Docker. That
+ * is not a failure of the app.
+ */
+export function wasInterrupted({ status }: Observed<Pod>, container: ReadonlyContainerStatus): boolean {
+  const termination = lastTermination(container);
+  const sandbox = status.conditions?.find(({ type }) => type === "PodReadyToStartContainers");
+  const [endedMs, sandboxMs] = [timeMs(termination?.finishedAt), timeMs(sandbox?.lastTransitionTime)];
+  if (termination === undefined || endedMs === undefined || sandboxMs === undefined) return false;
+  // Times have a resolution of a second, in which a new pod's first run may fail.
+  const ranBefore = (timeMs(termination.startedAt) ?? sandboxMs) < sandboxMs;
+  return status.phase !== "Failed" && termination.reason !== "OOMKilled" && ranBefore && endedMs <= sandboxMs;
+}
+
 export function isPodFailing(pod: Observed<Pod>, nowMs: number): boolean {
-  return !isReady(pod) || containerStatusesOf(pod).some((status) => isContainerFailing(status, nowMs));
+  return (
+    !isReady(pod) ||
+    containerStatusesOf(pod).some((status) => isContainerFailing(status, nowMs) && !wasInterrupted(pod, status))
+  );
+}
+
+/** Whether a container has restarted repeatedly, and has not yet run for clearly longer than its last, short run. */
+export function keepsCrashing(pod: Observed<Pod>, nowMs: number): boolean {
+  return containerStatusesOf(pod).some((status) => {
+    const { startedAt, finishedAt } = lastTermination(status) ?? {};
+    const lastRunMs = (timeMs(finishedAt) ?? Number.NaN) - (timeMs(startedAt) ?? Number.NaN);
+    const runningSince = status.state?.running?.startedAt;
+    const isEarly = runningSince === undefined || isWithinGracePeriod(runningSince, nowMs, lastRunMs + 10_000);
+    return status.restartCount >= 2 && lastRunMs < 120_000 && isEarly && !wasInterrupted(pod, status);
+  });
 }
 
 export function lastSeenMs(event: Observed<Event>): number {

@@ -1,11 +1,13 @@
 /** Types for the checks that determine whether clients can reach an app's pods. */
+
 import type { Event } from "../../kinds/core/event_versions.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Service } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { Ingress } from "../../kinds/networking/ingress.ts";
+import type { DomainCheck, PortCheck } from "../wherry_api/networking/checks.ts";
 import type { Cause } from "./diagnosis.ts";
-import type { ClosedRoute, NamedObject, PodPort } from "./observation.ts";
+import type { ClosedRoute, NamedObject } from "./observation.ts";
 
 type Labels = Readonly<Record<string, string>>;
 
@@ -15,8 +17,9 @@ export interface ReachabilityEvidence {
   readonly events?: readonly Observed<Event>[] | undefined;
   /** The Secrets of the type kubernetes.io/tls. Undefined if the user may not list them. */
   readonly tlsSecrets?: readonly NamedObject[] | undefined;
-  /** The target ports on which a pod is not listening. */
-  readonly closedPorts?: readonly PodPort[] | undefined;
+  /** For a single app, the checks of its namespace. A port or a domain without a check is no evidence. */
+  readonly portChecks?: readonly PortCheck[] | undefined;
+  readonly domainChecks?: readonly DomainCheck[] | undefined;
   /** The Ingresses that return 503 because their access control cannot be enforced. */
   readonly closedRoutes?: readonly ClosedRoute[] | undefined;
 }
@@ -36,4 +39,8 @@ export interface ReachabilityProblem {
   readonly cause: Cause;
   /** "starting" means that the problem is normal for an object that was just created. */
   readonly impact: "down" | "degraded" | "starting";
+  /** The failed check of a domain that shows the problem. */
+  readonly check?: DomainCheck;
+  /** The pods' port that is closed. */
+  readonly closedPort?: number | undefined;
 }

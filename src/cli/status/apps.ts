@@ -3,7 +3,6 @@
  */
 
 import { type ClusterApp, clusterApps } from "../../additions/diagnosis/apps.ts";
-import type { ProbeCache } from "../../additions/diagnosis/closed_ports.ts";
 import type { HealthState } from "../../additions/diagnosis/diagnosis.ts";
 import type { Finding } from "../../additions/diagnosis/finding.ts";
 import { diskForecastFindings } from "../../additions/diagnosis/findings/forecast_findings.ts";
@@ -25,7 +24,7 @@ import { ingressKind } from "../../kinds/networking/ingress.ts";
 import { isRecord } from "../../lib/record.ts";
 import type { Cli } from "../cli.ts";
 import { printable } from "../output/table.ts";
-import { findClosedPorts, readIngressEvidence } from "../why/route_checks.ts";
+import { readChecks, readIngressEvidence } from "../why/route_checks.ts";
 
 export interface AppsReport {
   readonly apps: readonly ClusterApp[];
@@ -46,7 +45,7 @@ interface PrefetchedObjects {
 export async function readApps(
   cli: Cli,
   { pods, services, closedRoutes }: PrefetchedObjects,
-  probeCache?: ProbeCache,
+  { isFresh = true } = {},
 ): Promise<AppsReport | StatusError> {
   const { api } = await cli.session();
   try {
@@ -60,13 +59,13 @@ export async function readApps(
       readList(api, ingressKind, undefined),
     ]);
     const objects = { deployments, statefulSets, daemonSets, replicaSets, jobs, cronJobs, ingresses, pods, services };
-    const [ingressChecks, closedPorts] = await Promise.all([
+    const [ingressChecks, checks] = await Promise.all([
       readIngressEvidence(api, ingresses, undefined),
-      findClosedPorts(cli, objects, probeCache),
+      readChecks(api, undefined, { isFresh }),
     ]);
     const nowMs = cli.env.clock.now();
-    const apps = clusterApps(objects, nowMs, { ...ingressChecks, closedPorts, closedRoutes });
-    return { apps, findings: healthFindings(apps, objects, nowMs) };
+    const apps = clusterApps(objects, nowMs, { ...ingressChecks, ...checks, closedRoutes });
+    return { apps, findings: healthFindings(apps, objects, nowMs, checks.domainChecks) };
   } catch (error) {
     if (error instanceof StatusError) return error;
     throw error;

@@ -30,7 +30,7 @@ import { readClosedRoutes } from "../doctor/closed_routes.ts";
 import { selectorOf } from "../objects/pod_owner.ts";
 import { listSourcesOrEmpty } from "../sources/source_api.ts";
 import { readMetrics } from "../top/metrics.ts";
-import { findClosedPorts, readIngressEvidence } from "./route_checks.ts";
+import { readChecks, readIngressEvidence } from "./route_checks.ts";
 import type { DiagnosisTarget } from "./target.ts";
 import { buildOwnerIndex, workloadView } from "./workload.ts";
 
@@ -83,10 +83,10 @@ export async function readDiagnosisInput(cli: Cli, { kind, object }: DiagnosisTa
   const jobs = (allJobs as readonly unknown[] as readonly Observed<Job>[]).filter(({ metadata }) =>
     [metadata, ...owners.ancestors(metadata)].some(({ uid }) => uid === object.metadata?.uid),
   );
-  const [configObjects, lastLogLines, closedPorts, metrics, closedRoutes, { tlsSecrets }, sources] = await Promise.all([
+  const [configObjects, lastLogLines, checks, metrics, closedRoutes, { tlsSecrets }, sources] = await Promise.all([
     isNode ? [] : readConfigTimestamps(session, pods),
     lastLogLinesOf(session, pods.filter((pod) => isPodFailing(pod, cli.env.clock.now())).slice(0, 3)),
-    findClosedPorts(cli, { pods, services: relatedServices, ingresses }),
+    isNode ? undefined : readChecks(api, namespace, { isFresh: true }),
     readMetrics(cli, { plural: "pods", namespace }).catch(() => []),
     relatedServices.length === 0 ? [] : readClosedRoutes(cli, namespace),
     readIngressEvidence(api, ingresses, namespace),
@@ -115,7 +115,12 @@ export async function readDiagnosisInput(cli: Cli, { kind, object }: DiagnosisTa
     storageClasses,
     configObjects,
     lastLogLines,
-    closedPorts,
+    portChecks: checks?.portChecks,
+    // A pod of a workload is diagnosed without the domains, as it is without the Services.
+    domainChecks:
+      kind === podKind && workload !== undefined
+        ? []
+        : checks?.domainChecks?.filter(({ service }) => service?.namespace === namespace),
     sources,
     usage: metrics.flatMap(({ metadata, containers = [] }) =>
       containers.map((container) => ({

@@ -1,7 +1,4 @@
-/**
- * Collects the extra data needed to check whether an app is reachable: events, TLS Secrets and the results of port
- * probes.
- */
+/** Collects the evidence of whether an app is reachable: events, TLS Secrets and the checks of domains and ports. */
 
 import {
   hasIssuerAnnotation,
@@ -9,18 +6,16 @@ import {
   metadataListMediaType,
   tlsSecretSelector,
 } from "../../additions/diagnosis/causes/ingress_causes.ts";
-import { type ProbeCache, probeTargetPorts, type RoutingObjects } from "../../additions/diagnosis/closed_ports.ts";
-import type { NamedObject, PodPort } from "../../additions/diagnosis/observation.ts";
+import type { NamedObject } from "../../additions/diagnosis/observation.ts";
 import type { ReachabilityEvidence } from "../../additions/diagnosis/reachability.ts";
 import { type ApiConnection, query, resourcePath } from "../../client/rest/api_connection.ts";
+import { type CheckOptions, readDomainChecks, readPortChecks } from "../../client/rest/checks.ts";
 import { readList } from "../../client/rest/object.ts";
 import { eventKind } from "../../kinds/core/event.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { Ingress } from "../../kinds/networking/ingress.ts";
 import { isRecord } from "../../lib/record.ts";
-import type { Cli } from "../cli.ts";
-import { isPortClosed } from "./port_probe.ts";
 
 /** Reads Ingress events and the metadata of TLS Secrets. Omits anything that the user may not read. */
 export async function readIngressEvidence(
@@ -42,16 +37,14 @@ export async function readIngressEvidence(
   return { events, tlsSecrets: isRecord(secrets) ? ((secrets.items ?? []) as readonly NamedObject[]) : undefined };
 }
 
-export async function findClosedPorts(
-  cli: Cli,
-  routes: RoutingObjects,
-  cache: ProbeCache = new Map(),
-): Promise<PodPort[]> {
-  const { api } = await cli.session();
-  const { clock } = cli.env;
-  return probeTargetPorts(routes, {
-    isPortClosed: (pod, port) => isPortClosed({ api, clock }, pod, port),
-    monotonicMs: () => clock.monotonicMs(),
-    cache,
-  });
+export async function readChecks(
+  api: ApiConnection,
+  namespace: string | undefined,
+  options: CheckOptions,
+): Promise<Pick<ReachabilityEvidence, "domainChecks" | "portChecks">> {
+  const [domainChecks, portChecks] = await Promise.all([
+    readDomainChecks(api, namespace, options),
+    readPortChecks(api, namespace, options),
+  ]);
+  return { domainChecks, portChecks };
 }

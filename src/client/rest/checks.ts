@@ -1,9 +1,11 @@
 /** Reads the checks of domains and ports. The caller needs only the right to view the namespace. */
+
 import { z } from "zod";
+import { DomainCheckSchema, PortCheckSchema } from "../../additions/wherry_api/networking/check_schemas.ts";
 import {
-  DomainCheck,
+  type DomainCheck,
   domainChecksPath,
-  PortCheck,
+  type PortCheck,
   portChecksPath,
   portProblemText,
 } from "../../additions/wherry_api/networking/checks.ts";
@@ -27,7 +29,7 @@ export function readDomainChecks(
   namespace: string | undefined,
   options: CheckOptions = {},
 ): Promise<DomainCheck[]> {
-  return readChecks(api, domainChecksPath, DomainCheck, namespace, options);
+  return readChecks(api, domainChecksPath, DomainCheckSchema, namespace, options);
 }
 
 /** Returns the checks of the running pods' ports. A port that cannot be checked is left out. */
@@ -36,7 +38,7 @@ export function readPortChecks(
   namespace: string | undefined,
   options: CheckOptions = {},
 ): Promise<PortCheck[]> {
-  return readChecks(api, portChecksPath, PortCheck, namespace, options);
+  return readChecks(api, portChecksPath, PortCheckSchema, namespace, options);
 }
 
 /**

@@ -1,4 +1,4 @@
-import type { DomainCheck } from "../../additions/wherry_api/networking/checks.ts";
+import { type DomainCheck, domainText } from "../../additions/wherry_api/networking/checks.ts";
 import type { Service } from "../../kinds/core/service.ts";
 import type { KubeObject, Observed } from "../../kinds/kind.ts";
 import { checkAnnotation, checkOff, checkValueProblem } from "../../kinds/networking/check_annotation.ts";
@@ -56,13 +56,6 @@ export const routeRefOf = (kind: string, { metadata }: Observed<KubeObject>): Do
   name: metadata.name,
   createdAt: metadata.creationTimestamp,
 });
-
-/** Names a domain in a message, such as "shop.example.com" or "shop.example.com/api". */
-export function domainText({ route, host, path }: Domain): string {
-  // The query is left out, because it may hold a key.
-  const pathText = path.replace(/\?.*/, "").replace(/^\/$/, "");
-  return host === "" ? `the ${route.kind} ${route.name}${pathText && ` at ${pathText}`}` : `${host}${pathText}`;
-}
 
 export const notServed = (domain: Domain, cause: Finding["cause"], why: string): Finding => ({
   result: "notServed",

@@ -8,7 +8,6 @@ import { backupProblem } from "../../additions/backup/backup_problem.ts";
 import { BackupState, scheduleObjectRef } from "../../additions/backup/schedule.ts";
 import { isUnreachable } from "../../additions/diagnosis/causes/node_causes.ts";
 import type { Finding } from "../../additions/diagnosis/finding.ts";
-import { applicationFindings } from "../../additions/diagnosis/findings/application_findings.ts";
 import { clusterCaName, isRenewedAutomatically } from "../../additions/diagnosis/findings/certificate_findings.ts";
 import {
   type CertificateView,
@@ -22,6 +21,7 @@ import type { NodeRpcClient } from "../../additions/rpc/operation.ts";
 import { readBackupObjects } from "../../additions/volumes/backup/read_protection.ts";
 import { readNodeHealth } from "../../additions/volumes/health/node_health.ts";
 import type { KubeletLookup } from "../../additions/wherry_api/node/kubelet_request_handler.ts";
+import type { CheckService } from "../../api/check_service.ts";
 import type { Client } from "../../client/client.ts";
 import { abortAfter } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
@@ -38,12 +38,13 @@ import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_cl
 import { podKind } from "../../kinds/core/pod.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
-import { reachabilityFindings } from "./reachability_findings.ts";
+import { collectAppFindings } from "./app_findings.ts";
 
 export interface FindingSources extends Pick<Env, "clock" | "pki"> {
   readonly client: Client;
   readonly kubelets: KubeletLookup;
   readonly nodeRpc: NodeRpcClient;
+  readonly checks: CheckService;
   readonly servers: () => ClusterSnapshot["servers"];
   /** The cluster's CA certificate. Server certificates are not checked, because servers renew them automatically. */
   readonly caPem: string;
@@ -80,8 +81,11 @@ export async function collectAlertFindings(sources: FindingSources): Promise<Fin
     readClusterCertificates(sources),
   ]);
   const reachableNodeNames = nodes.items.filter((node) => !isUnreachable(node)).map(({ metadata }) => metadata.name);
-  const nodeStorage = await readNodeHealth(sources, reachableNodeNames, volumes.items);
   const workloads = { deployments: deployments.items, statefulSets: statefulSets.items, daemonSets: daemonSets.items };
+  const [appFindings, nodeStorage] = await Promise.all([
+    collectAppFindings(sources, { ...workloads, pods: pods.items, jobs: jobs.items }),
+    readNodeHealth(sources, reachableNodeNames, volumes.items),
+  ]);
   const snapshot: ClusterSnapshot = {
     nowMs: clock.now(),
     servers: servers(),
@@ -97,13 +101,11 @@ export async function collectAlertFindings(sources: FindingSources): Promise<Fin
     nodeStorage,
     certificates,
   };
-  const applications = { ...workloads, pods: pods.items, jobs: jobs.items };
   const disks = await Promise.all(nodes.items.map(({ metadata: { name } }) => nodeDiskFindings(name, sources)));
   return [
-    // Leave out the findings about failing pods, because `applicationFindings` reports failures per application.
+    // Leave out the findings about failing pods, because `collectAppFindings` reports failures per application.
     ...clusterFindings(snapshot).filter(({ id }) => id !== "PodFails" && id !== "PodsFail"),
-    ...applicationFindings(applications),
-    ...(await reachabilityFindings(client, applications, clock.now())),
+    ...appFindings,
     ...disks.flat(),
     ...(await gitSourceFindings(client)),
   ];

@@ -33,6 +33,8 @@ export interface AlertOptions extends DeliveryContext {
 
 const syncIntervalMs = 5000;
 const evaluationIntervalMs = 30_000;
+/** After a reboot or a failover, the apps get this long to come back before their outage is alerted early. */
+const settlingMs = 45_000;
 /** How long a sync waits for deliveries to finish. The results of slower deliveries are recorded by a later sync. */
 const deliveryGraceMs = 1000;
 
@@ -58,6 +60,7 @@ class AlertLoop {
   readonly #options: AlertOptions;
   readonly #events: EventRecorder;
   readonly #notifier: Notifier;
+  readonly #startedMs: number;
   /**
    * The ConfigMap's data as JSON. The value is undefined until the ConfigMap has been read, and "" if the ConfigMap
    * does not exist.
@@ -74,6 +77,7 @@ class AlertLoop {
   constructor(options: AlertOptions) {
     const { client, clock, log, nodeName: host } = options;
     this.#options = options;
+    this.#startedMs = clock.monotonicMs();
     this.#events = new EventRecorder({ client, clock, log, component: "wherry-alerts", host });
     this.#notifier = new Notifier(options);
   }
@@ -89,7 +93,8 @@ class AlertLoop {
     await this.#recordDeliveries(secret, settings);
     // `settings.for` is how long a problem must last before an alert is sent.
     if (clock.monotonicMs() - this.#lastEvaluationMs < Math.min(evaluationIntervalMs, settings.for)) return;
-    const findings = await this.#options.findings();
+    const isSettling = clock.monotonicMs() - this.#startedMs < settlingMs;
+    const findings = (await this.#options.findings()).map((one) => (isSettling ? { ...one, isOutage: false } : one));
     // Stop if this server lost leadership while it collected the findings.
     if (signal.aborted) return;
     this.#lastEvaluationMs = clock.monotonicMs();

@@ -1,6 +1,6 @@
 /** The node operations behind the checks of domains and ports. */
 import { z } from "zod";
-import { DomainCheck, PortCheck } from "../../additions/wherry_api/networking/checks.ts";
+import { DomainCheckSchema, PortCheckSchema } from "../../additions/wherry_api/networking/check_schemas.ts";
 
 /** The result has no `items` if the node serves no Ingresses, or has not configured its proxy yet. */
 export const checkDomainsOperation = {
@@ -13,7 +13,7 @@ export const checkDomainsOperation = {
     skipsApps: z.boolean(),
     seesAllNamespaces: z.boolean(),
   }),
-  result: z.object({ items: z.array(DomainCheck).optional() }),
+  result: z.object({ items: z.array(DomainCheckSchema).optional() }),
 } as const;
 
 export const checkPortsOperation = {
@@ -23,5 +23,5 @@ export const checkPortsOperation = {
     pods: z.array(z.object({ uid: z.string(), ports: z.array(z.number().int()) })),
     isFresh: z.boolean(),
   }),
-  result: z.object({ items: z.array(PortCheck) }),
+  result: z.object({ items: z.array(PortCheckSchema) }),
 } as const;

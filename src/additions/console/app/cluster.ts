@@ -19,13 +19,19 @@ import {
   tlsSecretSelector,
 } from "../../diagnosis/causes/ingress_causes.ts";
 import type { NamedObject } from "../../diagnosis/observation.ts";
+import { isReady } from "../../diagnosis/pod_view.ts";
 import type { ReachabilityEvidence } from "../../diagnosis/reachability.ts";
+import {
+  type DomainCheck,
+  domainChecksPath,
+  type PortCheck,
+  portChecksPath,
+} from "../../wherry_api/networking/checks.ts";
 import { type ClosedRoute, closedRoutesPath } from "../../wherry_api/networking/closed_route.ts";
 import type { ApiFailure } from "./api.ts";
 import { useLiveObjects, usePolled } from "./hooks.ts";
 import { type App, appsOf, type ClusterObjects } from "./model/apps.ts";
 import { pathOf } from "./model/paths.ts";
-import { useClosedPorts } from "./port_probes.ts";
 
 export interface Cluster {
   readonly objects: ClusterObjects;
@@ -43,6 +49,8 @@ interface List<T> {
 }
 
 const certificatePollMs = 15_000;
+/** The server reuses its results, so most polls send no request to an app. */
+const checksPollMs = 5000;
 const closedRoutesPollMs = 30_000;
 
 /** Watches the workloads, pods, Services and Ingresses of a namespace, or of all namespaces if it is undefined. */
@@ -68,11 +76,21 @@ export function useCluster(namespace: string | undefined, nowMs: number): Cluste
     certificatePollMs,
     metadataListMediaType,
   );
-  const areRoutingObjectsLoaded = [pods, services, ingresses].every(
-    ({ loaded, failure }) => loaded || failure !== undefined,
-  );
-  const routingObjects = { pods: pods.items, services: services.items, ingresses: ingresses.items };
-  const closedPorts = useClosedPorts(routingObjects, areRoutingObjectsLoaded, nowMs);
+  const scope = namespace === undefined ? "" : `?namespace=${encodeURIComponent(namespace)}`;
+  const domainPoll = usePolled<List<DomainCheck>>(`${domainChecksPath}${scope}`, checksPollMs);
+  const portPoll = usePolled<List<PortCheck>>(`${portChecksPath}${scope}`, checksPollMs);
+  // A pod that has just become ready makes the last checks outdated. The delay lets the proxy learn of the pod.
+  const readyPods = pods.items.flatMap((pod) => (isReady(pod) ? pod.metadata.uid : [])).join();
+  const werePodsLoaded = useRef(false);
+  useEffect(() => {
+    const refresh = () => {
+      domainPoll.refresh();
+      portPoll.refresh();
+    };
+    const timer = werePodsLoaded.current ? setTimeout(refresh, 300) : undefined;
+    werePodsLoaded.current = pods.loaded;
+    return () => clearTimeout(timer);
+  }, [readyPods, pods.loaded]);
   const mayHaveIngresses = ingresses.items.length > 0 || !(ingresses.loaded || ingresses.failure);
   // A closed route is an Ingress that returns 503 because Wherry cannot enforce its access control.
   const closedRoutePoll = usePolled<List<ClosedRoute>>(
@@ -85,7 +103,8 @@ export function useCluster(namespace: string | undefined, nowMs: number): Cluste
     wereIngressesLoaded.current = ingresses.loaded;
   }, [ingresses.items]);
   const reachability = {
-    closedPorts,
+    domainChecks: domainPoll.value?.items,
+    portChecks: portPoll.value?.items,
     closedRoutes: closedRoutePoll.value?.items?.filter(
       (route) => namespace === undefined || route.namespace === namespace,
     ),
@@ -108,14 +127,22 @@ export function useCluster(namespace: string | undefined, nowMs: number): Cluste
   };
   const apps = useMemo(
     () => appsOf(objects, nowMs, reachability),
-    [...Object.values(objects), nowMs, events.value, secrets.value, closedPorts, closedRoutePoll.value],
+    [
+      ...Object.values(objects),
+      nowMs,
+      events.value,
+      secrets.value,
+      domainPoll.value,
+      portPoll.value,
+      closedRoutePoll.value,
+    ],
   );
   return {
     objects,
     apps,
     reachability,
     isHealthKnown:
-      closedPorts !== undefined &&
+      [domainPoll, portPoll].every(({ value, failure }) => (value ?? failure) !== undefined) &&
       (!mayHaveIngresses || (closedRoutePoll.value ?? closedRoutePoll.failure) !== undefined) &&
       [jobs, cronJobs].every(({ loaded, failure }) => loaded || failure !== undefined) &&
       (!needsCertificates || [events, secrets].every(({ value, failure }) => (value ?? failure) !== undefined)),

@@ -16,6 +16,7 @@ import {
   isSucceededOrDeleting,
   lastTermination,
   type ReadonlyContainerStatus,
+  wasInterrupted,
 } from "../pod_view.ts";
 import { missingObjectCause } from "./missing_object.ts";
 import { probeCause } from "./probe_cause.ts";
@@ -309,7 +310,7 @@ function diskSpaceRemedy(volume: Volume | undefined, pod: Observed<Pod>, workloa
 
 function crashCause(observation: Observation, pod: Observed<Pod>, status: ReadonlyContainerStatus): Cause | undefined {
   const termination = lastTermination(status);
-  if (termination === undefined || !hasCrashed(status)) {
+  if (termination === undefined || !hasCrashed(status) || wasInterrupted(pod, status)) {
     const { reason, message } = status.state?.waiting ?? {};
     if (reason !== "CreateContainerError" && reason !== "RunContainerError") return undefined;
     return {

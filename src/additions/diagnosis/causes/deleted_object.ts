@@ -27,7 +27,6 @@ export function diagnoseDeleted(
     workload: undefined,
     pastEvents,
     lastLogLines: [],
-    closedPorts: [],
     usage: [],
   };
   const matchesSubjectName = relatedNameMatcher(observation);

@@ -63,7 +63,6 @@ function observeShop({ container, spec, status, containerStatus, events = [], ob
     storageClasses: [],
     configObjects: [],
     lastLogLines: [],
-    closedPorts: [],
     usage: [],
     pastEvents: [],
     ...observation,
@@ -185,7 +184,15 @@ const brokenApps: readonly (readonly [name: string, given: Overrides, id: string
       container: { ports: [{ containerPort: 80 }] },
       observation: {
         ...service({ app: "shop" }, { port: 80, targetPort: 8080 }),
-        closedPorts: [{ pod: "shop-1", port: 8080 }],
+        portChecks: [
+          {
+            namespace: "default",
+            pod: "shop-1",
+            port: 8080,
+            result: "closed",
+            listening: [{ address: "0.0.0.0", port: 80 }],
+          },
+        ],
       },
     },
     "WrongPort",

@@ -2,6 +2,7 @@
 
 import type { Observed } from "../../../kinds/kind.ts";
 import type { Ingress } from "../../../kinds/networking/ingress.ts";
+import type { DomainCheck } from "../../wherry_api/networking/checks.ts";
 import { rejectionReasons, rejectionRepeatMs, rulesAcceptedReason } from "../../wherry_api/networking/host_record.ts";
 import { tlsAnnotation } from "../../wherry_api/networking/tls_annotation.ts";
 import { wherryCommand } from "../command_text.ts";
@@ -21,12 +22,19 @@ export function hasIssuerAnnotation({ metadata: { annotations = {} } }: Observed
   return [tlsAnnotation, "cert-manager.io/issuer", "cert-manager.io/cluster-issuer"].some((key) => key in annotations);
 }
 
-export function ingressProblems(input: ReachabilityInput): ReachabilityProblem[] {
-  return (input.ingresses ?? []).flatMap((ingress) => [
-    ...rejectedHostProblems(input, ingress),
-    ...backendPortProblems(input, ingress),
-    ...certificateProblems(input, ingress),
-  ]);
+/** Leaves out what `failedChecks` already show. A server of an earlier release gives no checks. */
+export function ingressProblems(input: ReachabilityInput, failedChecks: readonly DomainCheck[]): ReachabilityProblem[] {
+  return (input.ingresses ?? []).flatMap((ingress) => {
+    const isShown = (wanted: DomainCheck["cause"]) =>
+      failedChecks.some(
+        ({ route, cause }) => route.kind === "Ingress" && route.name === ingress.metadata.name && cause === wanted,
+      );
+    return [
+      ...(isShown("refused") ? [] : rejectedHostProblems(input, ingress)),
+      ...(isShown("missingPort") ? [] : backendPortProblems(input, ingress)),
+      ...certificateProblems(input, ingress),
+    ];
+  });
 }
 
 /**

@@ -2,10 +2,11 @@ import type { Container } from "../../../kinds/core/pod/container.ts";
 import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import type { DeepReadonly } from "../../../kinds/schema.ts";
+import { awaitedPort, isAddedStartupProbe, listenRemedy } from "../closed_ports.ts";
 import { resourceArgument, wherryCommand } from "../command_text.ts";
 import type { Cause } from "../diagnosis.ts";
 import type { Observation } from "../observation.ts";
-import { eventsOf, type ReadonlyContainerStatus } from "../pod_view.ts";
+import { eventsOf, hasCrashed, lastTermination, type ReadonlyContainerStatus, wasInterrupted } from "../pod_view.ts";
 
 const probeFields = { Liveness: "livenessProbe", Readiness: "readinessProbe", Startup: "startupProbe" } as const;
 
@@ -19,6 +20,16 @@ export function probeCause(
     ({ name }) => name === status.name,
   );
   if (container === undefined) return undefined;
+  // If the container exited on its own, its failing probes are a symptom and not the cause.
+  const wasKilledByProbe = eventsOf(observation, "Pod", pod.metadata.name, "Killing").some(({ message = "" }) =>
+    message.includes("probe"),
+  );
+  const hasExited = lastTermination(status) !== undefined && !wasKilledByProbe && !wasInterrupted(pod, status);
+  if (hasExited && (status.state?.running === undefined || (status.started === false && hasCrashed(status))))
+    return undefined;
+  const awaited = awaitedPort(pod, observation.portChecks);
+  if (awaited?.container === status.name && (awaited.isAdded || awaited.check.result === "loopback"))
+    return { id: "WrongPort", summary: awaited.text, remedy: listenRemedy(awaited.check) };
   const fieldPathSuffix = `{${status.name}}`;
   const unhealthyEvent = eventsOf(observation, "Pod", pod.metadata.name, "Unhealthy").find(
     ({ involvedObject }) =>
@@ -28,14 +39,18 @@ export function probeCause(
     unhealthyEvent?.message ?? "",
   ) ?? [undefined, undefined];
   if (probeType !== "Liveness" && probeType !== "Readiness" && probeType !== "Startup") return undefined;
-  // If the container exited on its own, its failing probes are a symptom and not the cause.
-  const termination = status.state?.terminated ?? status.lastState?.terminated;
-  const wasKilledByProbe = eventsOf(observation, "Pod", pod.metadata.name, "Killing").some(({ message = "" }) =>
-    message.includes("probe"),
-  );
-  if (termination !== undefined && !wasKilledByProbe && status.state?.running === undefined) return undefined;
   const probe = container[probeFields[probeType]];
   if (probe === undefined) return undefined;
+  // The owner did not write this probe, and cannot change it.
+  if (probeType === "Startup" && isAddedStartupProbe(probe))
+    return {
+      id: "FailingProbe",
+      summary: `the container ${status.name} accepts no connections on port ${probe.tcpSocket?.port}`,
+      remedy: {
+        text: "Read its log",
+        command: wherryCommand(["logs", `pod/${pod.metadata.name}`], pod.metadata.namespace),
+      },
+    };
   const { wrongPort, text } = describeProbe(container, probe, output);
   const editTarget = observation.workload ?? { typeName: "pod", name: pod.metadata.name };
   return {

@@ -1,10 +1,12 @@
 import type { Service } from "../../../kinds/core/service.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { imagePortsOf } from "../../wherry_api/deploy/image_ports.ts";
+import { type PortCheck, portProblemText } from "../../wherry_api/networking/checks.ts";
 import { portsAvailableCondition } from "../../wherry_api/networking/held_ports.ts";
+import { closedInAll, hasStartedWithin, listenRemedy, portGraceMs } from "../closed_ports.ts";
 import { wherryCommand } from "../command_text.ts";
 import type { Cause } from "../diagnosis.ts";
-import { containerStatusesOf, isReady, isSucceededOrDeleting, isWithinGracePeriod } from "../pod_view.ts";
+import { isReady, isSucceededOrDeleting, isWithinGracePeriod } from "../pod_view.ts";
 import type { ReachabilityInput, ReachabilityProblem } from "../reachability.ts";
 import { expectedPorts, ingressesRoutingTo, isRouted, serviceSelects } from "../routing.ts";
 
@@ -24,19 +26,19 @@ export function serviceProblems(input: ReachabilityInput): ReachabilityProblem[]
   });
   const impactOf = (isIngressBackend: boolean) =>
     isIngressBackend || !checks.some(({ works }) => works) ? "down" : "degraded";
-  // A closed port is normal just after a container starts, because a container without a readiness probe is reported as
-  // ready before its process listens.
-  const hasJustStarted = input.pods.some((pod) =>
-    containerStatusesOf(pod).some(({ state }) => isWithinGracePeriod(state?.running?.startedAt, nowMs)),
-  );
   return checks.flatMap(({ service, selectorCause, portProblems }): ReachabilityProblem[] => [
     ...(selectorCause === undefined
       ? []
       : [{ cause: selectorCause, impact: impactOf(ingressesRoutingTo([service], ingresses).length > 0) } as const]),
     ...portProblems.map(
-      ({ cause, port, isClosed }): ReachabilityProblem => ({
+      // A container without a readiness probe is reported as ready before its process listens.
+      ({ cause, port, closed }): ReachabilityProblem => ({
         cause,
-        impact: isClosed && hasJustStarted ? "starting" : impactOf(isRouted(service, port, ingresses)),
+        closedPort: closed?.port,
+        impact:
+          closed && hasStartedWithin(input.pods, portGraceMs(closed), nowMs)
+            ? "starting"
+            : impactOf(isRouted(service, port, ingresses)),
       }),
     ),
     ...missingAddressProblems(input, service),
@@ -144,7 +146,7 @@ function selectorCauses({ pods, workload }: ReachabilityInput, service: Observed
   ];
 }
 
-function targetPortProblems({ pods, closedPorts = [], ingresses = [] }: ReachabilityInput, service: Observed<Service>) {
+function targetPortProblems({ pods, portChecks, ingresses = [] }: ReachabilityInput, service: Observed<Service>) {
   const { name, namespace } = service.metadata;
   const backends = pods.filter(
     (pod) => serviceSelects(service, pod.metadata.labels) && isReady(pod) && !isSucceededOrDeleting(pod),
@@ -156,35 +158,49 @@ function targetPortProblems({ pods, closedPorts = [], ingresses = [] }: Reachabi
       .flatMap(({ ports = [] }) => ports),
     ...backends.flatMap(imagePortsOf),
   ];
-  const isClosed = (port: number) =>
-    closedPorts.some((closed) => closed.port === port && backends.some(({ metadata }) => metadata.name === closed.pod));
   return expectedPorts(service, ingresses).flatMap((port) => {
     const targetPort = port.targetPort ?? port.port;
     const portNumber =
       typeof targetPort === "string" ? declaredPorts.find((one) => one.name === targetPort)?.containerPort : targetPort;
-    if (portNumber !== undefined && !((port.protocol ?? "TCP") === "TCP" && isClosed(portNumber))) return [];
-    const suggestedPort = declaredPorts.find(
-      ({ containerPort }) => containerPort !== portNumber && !isClosed(containerPort),
-    );
+    const closed = (port.protocol ?? "TCP") === "TCP" ? closedInAll(backends, portNumber, portChecks) : undefined;
+    if (portNumber !== undefined && closed === undefined) return [];
+    const declaredNumbers = declaredPorts.map(({ containerPort }) => containerPort);
+    const candidates =
+      closed?.listening.filter(({ address }) => !isLoopback(address)).map((socket) => socket.port) ?? declaredNumbers;
+    const suggestedPort = candidates.find((one) => declaredNumbers.includes(one)) ?? candidates[0];
     const path = `/spec/ports/${service.spec.ports?.indexOf(port)}/targetPort`;
-    const patch = [{ op: "add", path, value: suggestedPort?.containerPort }];
+    const patch = [{ op: "add", path, value: suggestedPort }];
     const cause: Cause = {
       id: "WrongPort",
       summary:
-        portNumber === undefined
+        closed === undefined
           ? `the Service ${name} targets the port named ${targetPort}, but its pods have no port with that name`
-          : `the Service ${name} targets port ${portNumber}, but its pods do not listen on that port`,
+          : closed.result === "loopback"
+            ? `the Service ${name} does not reach its pods: ${portProblemText(closed)}`
+            : `the Service ${name} targets port ${portNumber}, but its pods do not listen on that port${otherPortsText(closed)}`,
       remedy:
-        suggestedPort === undefined
-          ? {
-              text: "Set targetPort to the port that the app listens on",
-              command: wherryCommand(["edit", "service", name], namespace),
-            }
-          : {
-              text: `The pods listen on ${suggestedPort.containerPort}. Set targetPort to ${suggestedPort.containerPort}`,
-              command: wherryCommand(["patch", "service", name, "--type=json", "-p", JSON.stringify(patch)], namespace),
-            },
+        closed?.result === "loopback"
+          ? listenRemedy(closed)
+          : suggestedPort === undefined
+            ? {
+                text: "Set targetPort to the port that the app listens on",
+                command: wherryCommand(["edit", "service", name], namespace),
+              }
+            : {
+                text: `The pods listen on ${suggestedPort}. Set targetPort to ${suggestedPort}`,
+                command: wherryCommand(
+                  ["patch", "service", name, "--type=json", "-p", JSON.stringify(patch)],
+                  namespace,
+                ),
+              },
     };
-    return [{ cause, port, isClosed: portNumber !== undefined }];
+    return [{ cause, port, closed }];
   });
+}
+
+const isLoopback = (address: string) => address.startsWith("127.") || address === "::1";
+
+function otherPortsText({ listening }: PortCheck): string {
+  const ports = [...new Set(listening.map(({ port }) => port))].sort((a, b) => a - b);
+  return ports.length === 0 ? "" : `, only on ${ports.join(", ")}`;
 }

@@ -32,10 +32,11 @@ const retryBackupRemedy = "Fix the cause. `wherry backup schedule --volumes` the
 
 // biome-ignore format: one row for each finding
 const apps = {
-  AppDown: withAlert("high", "An app is [down](../guides/troubleshooting.md#app-health). The alert fires if no pod is ready", whyCommand),
+  AppDown: withAlert("high", "An app is [down](../guides/troubleshooting.md#app-health). The alert fires if no pod is ready, or all keep crashing", whyCommand),
   AppDegraded: withAlert("medium", "An app is degraded. The alert fires if it has fewer ready pods than desired, or its new version does not start", whyCommand),
-  AppUnreachable: withAlert("high; medium if some requests still work", "Only an alert: the pods are ready, but a published port is taken, an Ingress names a wrong port, or a certificate cannot be issued", whyCommand),
-  PodDown: withAlert("medium", "Only an alert: a pod without a controller is not ready", whyCommand),
+  AppUnreachable: withAlert("high; medium if some requests still work", "Only an alert: the pods are ready, but a domain does not answer, a port is closed or taken, or a certificate cannot be issued", whyCommand),
+  DomainDown: withAlert("high; low if nothing runs in its namespace", "A domain leads to no app, for example because its service was renamed", "Point the route at a service, or delete it"),
+  PodDown: withAlert("medium; high if it serves a site", "Only an alert: a pod without a controller is not ready", whyCommand),
   JobFailed: withAlert("medium", "A Job failed. For a CronJob, only the most recent finished Job counts", whyCommand),
   PodFails: withoutAlert("medium", "A pod is failing. It appears in JSON, and if the apps could not be checked", whyCommand),
   PodsFail: withoutAlert("medium", "More than five pods are failing", "`wherry status --watch`"),

@@ -21,6 +21,8 @@ export function daysUntilFull({ availableBytes, growthBytesPerDay }: DiskForecas
  * if the disk will be full within a day.
  */
 const minSampleMinutes = 120;
+/** In the first minutes, the growth is mostly image pulls, so it is reported only if the disk is nearly full. */
+const [firstMinutes, firstMinutesHorizonDays] = [40, 2 / 24];
 const [urgentDays, warningDays] = [3, 14];
 
 export function diskForecastFindings(nodes: Forecast["nodes"]): Finding[] {
@@ -33,7 +35,8 @@ export function diskForecastFindings(nodes: Forecast["nodes"]): Finding[] {
       }));
       const days = daysUntilFull(disk) ?? Number.POSITIVE_INFINITY;
       const hasEnoughSamples = watchedMinutes >= minSampleMinutes;
-      if (hasEnoughSamples ? days > warningDays : days >= 1) return lowSpaceFindings;
+      const earlyHorizonDays = watchedMinutes < firstMinutes ? firstMinutesHorizonDays : 1;
+      if (hasEnoughSamples ? days > warningDays : days >= earlyHorizonDays) return lowSpaceFindings;
       const dailyGrowth = formatBytes(disk.growthBytesPerDay ?? 0);
       const timeLeft = days < 1 ? "under a day" : days < 2 ? "1 day" : `${Math.floor(days)} days`;
       const basis = hasEnoughSamples ? "" : ` (measured over only ${watchedMinutes} minutes)`;

@@ -1,6 +1,8 @@
 /** Converts the health of apps to findings for `wherry doctor`, `wherry status` and the web console. */
 
+import { type DomainCheck, isFailedCheck } from "../../wherry_api/networking/checks.ts";
 import type { ClusterApp, ClusterObjects } from "../apps.ts";
+import { isNewRoute, routeRemedy } from "../causes/domain_causes.ts";
 import { wherryCommand } from "../command_text.ts";
 import { hasProblem } from "../diagnosis.ts";
 import type { Finding } from "../finding.ts";
@@ -11,22 +13,38 @@ export function healthFindings(
   apps: readonly ClusterApp[],
   objects: Pick<ClusterObjects, "services" | "ingresses">,
   nowMs: number,
+  domainChecks: readonly DomainCheck[] = [],
 ): Finding[] {
-  return [...apps.flatMap(appFindings), ...unmatchedServiceFindings(apps, objects, nowMs)];
+  return [
+    ...apps.flatMap(appFindings),
+    ...orphanDomainFindings(apps, domainChecks, nowMs),
+    ...unmatchedServiceFindings(apps, objects, nowMs),
+  ];
 }
 
-/**
- * Reports apps that have enough ready pods, but are unreachable or cannot start their new version. Apps with too few
- * ready pods are left out, because the caller (alerting) has a separate check for them.
- */
-export function unreachableOrStuckAppFindings(apps: readonly ClusterApp[]): Finding[] {
-  return apps.flatMap((app) => {
-    const { ready, wanted, reachabilityCauses, rollout } = app.status;
-    if (wanted === 0 || ready < wanted) return [];
-    if (reachabilityCauses.length > 0) return appFindings(app).map((finding) => ({ ...finding, id: "AppUnreachable" }));
-    // A "held" rollout waits on purpose, for example because it is paused.
-    return rollout === undefined || rollout.state === "held" ? [] : appFindings(app);
-  });
+/** Reports failing domains that lead to no app, for example because their service was renamed. */
+export function orphanDomainFindings(
+  apps: readonly ClusterApp[],
+  checks: readonly DomainCheck[],
+  nowMs: number,
+): Finding[] {
+  const appChecks = new Set(apps.flatMap((app) => app.domainChecks));
+  const runningNamespaces = new Set(apps.filter(({ status }) => status.wanted > 0).map(({ namespace }) => namespace));
+  const orphans = checks.filter((check) => isFailedCheck(check) && !appChecks.has(check) && !isNewRoute(check, nowMs));
+  return [...Map.groupBy(orphans, ({ route }) => `${route.namespace}/${route.name}`)].flatMap(([about, [check]]) =>
+    check === undefined
+      ? []
+      : {
+          id: "DomainDown",
+          about,
+          // If nothing runs in the namespace, the app was taken down on purpose, as by `compose down`.
+          severity: runningNamespaces.has(check.route.namespace) ? "high" : "low",
+          finding: `${about}: ${check.reason}`,
+          risk: "visitors of the domain get an error",
+          command: routeRemedy(check).command,
+          autoFixable: false,
+        },
+  );
 }
 
 /**
@@ -41,8 +59,15 @@ const findingsByAppState = {
   failed: { id: "JobFailed", severity: "medium", verb: "failed", risk: "its work was not completed" },
 } as const;
 
-function appFindings({ typeName, namespace, name, status: { state, reason } }: ClusterApp): Finding[] {
+export function appFindings({ typeName, namespace, name, status }: ClusterApp): Finding[] {
+  const { state, reason, reachabilityCauses } = status;
   if (!hasProblem(state)) return [];
+  // The app is only suspected of having lost this domain, which has a finding of its own.
+  if (
+    state === "degraded" &&
+    reachabilityCauses.some(({ id, summary }) => id === "ServiceMissing" && summary === reason)
+  )
+    return [];
   const { verb, ...findingFields } = findingsByAppState[state];
   return [
     {

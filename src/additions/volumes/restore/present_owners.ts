@@ -10,8 +10,12 @@ import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
 import { secretKind } from "../../../kinds/core/secret.ts";
 import { serviceKind } from "../../../kinds/core/service.ts";
-import type { Observed } from "../../../kinds/kind.ts";
-import { StatusError } from "../../../kinds/meta/status_error.ts";
+import { grpcRouteKind } from "../../../kinds/gateway/grpc_route.ts";
+import { httpRouteKind } from "../../../kinds/gateway/http_route.ts";
+import type { Route } from "../../../kinds/gateway/route.ts";
+import { tlsRouteKind } from "../../../kinds/gateway/stream_routes.ts";
+import type { Kind, Observed } from "../../../kinds/kind.ts";
+import { isNotFound, StatusError } from "../../../kinds/meta/status_error.ts";
 import { ingressKind } from "../../../kinds/networking/ingress.ts";
 import { type RoleBinding, roleBindingKind } from "../../../kinds/rbac/role_binding.ts";
 import type { RestorableObject } from "../../backup/restored_objects.ts";
@@ -113,31 +117,47 @@ export async function describeHostAndPortConflicts(client: Client, namespace: st
   return [...(await describeHostConflicts(client, namespace)), ...(await describePortConflicts(client, namespace))];
 }
 
+/** The Ingresses and Gateway routes of all namespaces, with their hosts. */
+async function listRoutes(client: Client) {
+  const gatewayRoutes = [httpRouteKind, grpcRouteKind, tlsRouteKind].map(async (kind: Kind<Route<unknown>>) => {
+    // The kind is not served if an earlier version of its definition is installed.
+    const listing = client
+      .listAll(kind)
+      .catch((error: unknown) => (isNotFound(error) ? { items: [] } : Promise.reject(error)));
+    return (await visibleItems(listing)).map(({ metadata, spec }) => ({
+      plural: kind.plural,
+      metadata,
+      hosts: spec?.hostnames ?? [],
+    }));
+  });
+  const ingresses = (await visibleItems(client.listAll(ingressKind))).map(({ metadata, spec }) => ({
+    plural: ingressKind.plural,
+    metadata,
+    hosts: spec.rules?.flatMap(({ host }) => host ?? []) ?? [],
+  }));
+  return [...ingresses, ...(await Promise.all(gatewayRoutes)).flat()];
+}
+
 async function describeHostConflicts(client: Client, namespace: string): Promise<string[]> {
-  const ingressesByNamespace = Map.groupBy(
-    await visibleItems(client.listAll(ingressKind)),
-    ({ metadata }) => metadata.namespace,
-  );
-  const namespaceIngresses = ingressesByNamespace.get(namespace);
-  if (namespaceIngresses === undefined) return [];
+  const routesByNamespace = Map.groupBy(await listRoutes(client), ({ metadata }) => metadata.namespace);
+  const namespaceRoutes = routesByNamespace.get(namespace);
+  if (namespaceRoutes === undefined) return [];
   const namespaces = await visibleItems(client.listAll(namespaceKind));
   const hostRolesByNamespace = new Map(namespaces.map((each) => [each.metadata.name, recordedHostRoles(each)]));
   const isShared = (host: string, owner: string) =>
-    ingressesByNamespace.get(owner)?.some(({ metadata, spec }) => {
+    routesByNamespace.get(owner)?.some(({ metadata, hosts }) => {
       const sharedWith = metadata.annotations?.[shareHostsAnnotation]?.split(/[\s,]+/) ?? [];
-      return (
-        spec.rules?.some((rule) => rule.host === host) && (sharedWith.includes(namespace) || sharedWith.includes("*"))
-      );
+      return hosts.includes(host) && (sharedWith.includes(namespace) || sharedWith.includes("*"));
     });
-  return namespaceIngresses.flatMap(({ metadata, spec }) =>
-    [...new Set(spec.rules?.flatMap(({ host }) => host ?? []))].flatMap((host) => {
+  return namespaceRoutes.flatMap(({ plural, metadata, hosts }) =>
+    [...new Set(hosts)].flatMap((host) => {
       // An annotation on each Namespace lists the hosts that it may use, each with a role such as "owner" or "guest".
       // If this namespace has a role for the host, there is no conflict. The exception is the role "fallback", which
       // allows only wildcard rules, hostless rules and the default backend.
       if ((hostRolesByNamespace.get(namespace)?.get(host) ?? "fallback") !== "fallback") return [];
       const owner = [...hostRolesByNamespace].find(([, roles]) => roles?.get(host) === "owner")?.[0];
       if (owner === undefined || isShared(host, owner)) return [];
-      return `the host ${host} of ingresses/${metadata.name} belongs to namespace "${owner}", and is not served here until that namespace releases it or shares it with ${shareHostsAnnotation}`;
+      return `the host ${host} of ${plural}/${metadata.name} belongs to namespace "${owner}", and is not served here until that namespace releases it or shares it with ${shareHostsAnnotation}`;
     }),
   );
 }

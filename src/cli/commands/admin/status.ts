@@ -1,6 +1,5 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import { backupProblem } from "../../../additions/backup/backup_problem.ts";
-import type { ProbeCache } from "../../../additions/diagnosis/closed_ports.ts";
 import { sourceFindings } from "../../../additions/diagnosis/findings/source_findings.ts";
 import { readBackupObjects } from "../../../additions/volumes/backup/read_protection.ts";
 import { readList } from "../../../client/rest/object.ts";
@@ -32,10 +31,11 @@ import { backupNoteLines, otherDataLines, otherDataReport } from "../../status/o
 import { readVolumesReport, volumeLines, volumeProblemsOf } from "../../status/volumes.ts";
 
 export function define(cli: Cli) {
-  return statusCommand(cli, new Map());
+  return statusCommand(cli, { isFresh: true });
 }
 
-function statusCommand(cli: Cli, probeCache: ProbeCache) {
+/** The live view accepts earlier checks, so that the apps do not get a request at each redraw. */
+function statusCommand(cli: Cli, checkOptions: { readonly isFresh: boolean }) {
   return new Command()
     .description(
       "Show the health of the cluster: API, quorum, nodes, apps, sources, disks, backups, volumes and alerts",
@@ -50,7 +50,7 @@ function statusCommand(cli: Cli, probeCache: ProbeCache) {
       if (watch === true) {
         const { watchStatus } = await import("../../status/live_view.ts");
         const runOnce = (capturingCli: Cli): Promise<unknown> =>
-          statusCommand(capturingCli, probeCache).parseAsync([], { from: "user" });
+          statusCommand(capturingCli, { isFresh: false }).parseAsync([], { from: "user" });
         await watchStatus(cli, runOnce);
         return;
       }
@@ -199,7 +199,7 @@ function statusCommand(cli: Cli, probeCache: ProbeCache) {
       );
       const [apps, diskFindings, sources] = await Promise.all([
         // "Closed routes" are the routes that the ingress proxy refuses to serve.
-        readClosedRoutes(cli).then((closedRoutes) => readApps(cli, { pods, services, closedRoutes }, probeCache)),
+        readClosedRoutes(cli).then((closedRoutes) => readApps(cli, { pods, services, closedRoutes }, checkOptions)),
         readDiskFindings(cli),
         listSourcesOrEmpty(cli),
       ]);

@@ -1,5 +1,5 @@
 /** Sends the requests that check a domain (see proxy/probe.ts), and answers the one that checks a port. */
-import { checkUserAgent } from "../../../additions/wherry_api/networking/check_agent.ts";
+import { checkUserAgent } from "../../../additions/wherry_api/networking/checks.ts";
 import type { Clock } from "../../../env/clock.ts";
 import type { HttpFilter } from "../../../ingress/http_state.ts";
 import { type PortProbe, type ProbeResult, probeTimeoutMs, type RouteProbe } from "../../probe.ts";

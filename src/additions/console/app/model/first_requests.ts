@@ -2,9 +2,11 @@
  * The API requests that the console's overview page needs. The HTML page starts them while the scripts are still
  * downloading.
  */
+
 import { mountFailureSelector } from "../../../diagnosis/findings/cluster_findings.ts";
 import { sourcesPath } from "../../../sources/sources_path.ts";
 import { legacyForecastPath } from "../../../wherry_api/metrics/forecast.ts";
+import { domainChecksPath, portChecksPath } from "../../../wherry_api/networking/checks.ts";
 import { closedRoutesPath } from "../../../wherry_api/networking/closed_route.ts";
 import { pathOf, withStaleRead } from "./paths.ts";
 
@@ -31,6 +33,8 @@ export const prefetchedPaths = (): string[] => [
   legacyForecastPath,
   // The Ingresses that return 503 because their access control cannot be enforced.
   closedRoutesPath,
+  domainChecksPath,
+  portChecksPath,
   // The Git repositories that apps are deployed from.
   sourcesPath,
 ];

@@ -9,9 +9,7 @@ import type { Observation } from "../../../diagnosis/observation.ts";
 import type { App } from "./apps.ts";
 
 /** Further inputs for the diagnosis. `sources` are the Git repositories that apps are deployed from. */
-export interface RelatedObjects extends Pick<Observation, "tlsSecrets" | "sources"> {
-  /** The target ports on which pods do not accept connections. */
-  readonly closedPorts?: Observation["closedPorts"] | undefined;
+export interface RelatedObjects extends Pick<Observation, "tlsSecrets" | "sources" | "portChecks" | "domainChecks"> {
   /** The Ingresses that return 503 because their access control cannot be enforced. */
   readonly closedRoutes?: Observation["closedRoutes"] | undefined;
   readonly events: readonly Observed<Event>[];
@@ -50,7 +48,8 @@ export function observationOf(
     volumes,
     tlsSecrets,
     sources,
-    closedPorts = [],
+    portChecks,
+    domainChecks,
     closedRoutes = [],
   }: RelatedObjects,
   nowMs: number,
@@ -75,7 +74,8 @@ export function observationOf(
     storageClasses: [],
     configObjects: [],
     lastLogLines: [],
-    closedPorts: closedPorts.filter(({ namespace }) => namespace === app.namespace),
+    portChecks: portChecks?.filter(({ namespace }) => namespace === app.namespace),
+    domainChecks: domainChecks?.filter(({ service }) => service?.namespace === app.namespace),
     closedRoutes: closedRoutes.filter(
       ({ namespace, name }) => namespace === app.namespace && app.ingresses.some((one) => one.metadata.name === name),
     ),

@@ -13,7 +13,13 @@ const healthy: OverviewInput = {
   forecast: undefined,
 };
 const app = (name: string, state: string) =>
-  ({ typeName: "statefulset", namespace: "shop", name, services: [], status: { state } }) as unknown as ClusterApp;
+  ({
+    typeName: "statefulset",
+    namespace: "shop",
+    name,
+    services: [],
+    status: { reachabilityCauses: [], state },
+  }) as unknown as ClusterApp;
 /** Returns the problems (findings) on the overview page, each as [severity, ID, route of the linked console page]. */
 const findingsFor = (input: Partial<OverviewInput>) =>
   overviewFindings({ ...healthy, ...input }).map((one) => [one.severity, one.id, nextStepOf(one)?.route.join(" ")]);
@@ -26,8 +32,15 @@ test("an app that is down is a high-severity finding and is listed first", () =>
   ]);
 });
 
-test("a disk that will be full within a day is a high-severity finding, even with only 15 minutes of samples", () => {
-  const disk = { path: "/", sizeBytes: 100e9, availableBytes: 50e9, inodes: 0, freeInodes: 0, growthBytesPerDay: 60e9 };
+test("a disk that will be full within two hours is a high-severity finding, even with only 15 minutes of samples", () => {
+  const disk = {
+    path: "/",
+    sizeBytes: 100e9,
+    availableBytes: 50e9,
+    inodes: 0,
+    freeInodes: 0,
+    growthBytesPerDay: 900e9,
+  };
   const counters = { ownWrittenBytes: 0, machineWrittenBytes: 0, revision: 1, nowMs: 0, clockAheadMs: 0 };
   // `watchedMinutes` is how long the node has been collecting samples.
   const nodes = [{ name: "n1", watchedMinutes: 15, disks: [disk], ...counters }];

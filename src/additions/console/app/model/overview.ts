@@ -2,6 +2,7 @@
  * Computes the problems (findings) that the overview page shows. It runs the same checks as `wherry doctor`, except for
  * the checks of the local host. The functions here are pure.
  */
+
 import type { ClusterApp, ClusterObjects } from "../../../diagnosis/apps.ts";
 import { closedRouteFindings } from "../../../diagnosis/closed_routes.ts";
 import { type Finding, severities } from "../../../diagnosis/finding.ts";
@@ -11,6 +12,7 @@ import { sourceFindings } from "../../../diagnosis/findings/source_findings.ts";
 import type { ClosedRoute } from "../../../diagnosis/observation.ts";
 import type { Source } from "../../../sources/source.ts";
 import type { Forecast } from "../../../wherry_api/metrics/forecast.ts";
+import type { DomainCheck } from "../../../wherry_api/networking/checks.ts";
 import { forecastFindings } from "./metrics/forecast.ts";
 
 export interface OverviewInput {
@@ -21,6 +23,7 @@ export interface OverviewInput {
    */
   readonly apps: readonly ClusterApp[] | undefined;
   readonly objects: Pick<ClusterObjects, "services" | "ingresses">;
+  readonly domainChecks?: readonly DomainCheck[] | undefined;
   /** The Ingresses that return 503 because their access control cannot be enforced. */
   readonly closedRoutes: readonly ClosedRoute[];
   /** The Git repositories that apps are deployed from. */
@@ -32,7 +35,7 @@ export interface OverviewInput {
 export function overviewFindings(input: OverviewInput): Finding[] {
   const { snapshot, apps, objects, closedRoutes, sources, forecast } = input;
   return [
-    ...(apps ? healthFindings(apps, objects, snapshot.nowMs) : []),
+    ...(apps ? healthFindings(apps, objects, snapshot.nowMs, input.domainChecks) : []),
     ...closedRouteFindings(closedRoutes),
     ...(forecast ? forecastFindings(forecast) : []),
     ...sourceFindings(sources),
@@ -66,7 +69,7 @@ export function nextStepOf({ id, about = "", command }: Finding): NextStep | und
   const typeName = /^wherry why (\w+)\//.exec(command)?.[1];
   if (/^(App(Down|Degraded)|JobFailed)$/.test(id) && typeName)
     return { page: "app", route: ["app", namespace, typeName, name] };
-  if (id === "RouteClosed")
+  if (id === "RouteClosed" || (id === "DomainDown" && / ingress /.test(command)))
     return { page: "ingress", route: ["object", "networking.k8s.io/v1", "ingresses", namespace, name] };
   if (id.startsWith("Source")) return { page: "source", route: ["sources", about] };
   if (/Backup|BackedUp/.test(id)) return { page: "backups", route: ["data", "backups"] };

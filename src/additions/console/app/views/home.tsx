@@ -79,6 +79,7 @@ export function Home({ cluster, members, nowMs }: ViewProps) {
     snapshot,
     apps: cluster.failure === undefined ? cluster.apps : undefined,
     objects: cluster.objects,
+    domainChecks: cluster.reachability.domainChecks,
     // The Ingresses that return 503 because their access control cannot be enforced.
     closedRoutes: cluster.reachability.closedRoutes ?? [],
     sources: sources.value?.items ?? [],

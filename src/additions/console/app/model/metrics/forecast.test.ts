@@ -40,3 +40,9 @@ test("replication lag counts how many revisions a server is behind the most up-t
   const nodes = [node(0), { ...node(0), name: "n2", revision: 7 }];
   expect(["n1", "n2", "n3"].map((name) => replicationLagOf({ nodes }, name))).toEqual([0, 3, undefined]);
 });
+
+test("the growth of the first minutes, which may be image pulls, is no problem unless the disk is about to be full", () => {
+  expect(findingTexts(100e9, 19)).toEqual([]);
+  expect(findingTexts(100e9, 45)).toEqual([expect.stringMatching(/^high /)]);
+  expect(findingTexts(1000e9, 19)).toEqual([expect.stringMatching(/^high /)]);
+});

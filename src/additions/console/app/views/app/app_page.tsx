@@ -83,7 +83,8 @@ export function AppPage({
     claims: claims.items,
     volumes: volumes.items,
     tlsSecrets: cluster.reachability.tlsSecrets,
-    closedPorts: cluster.reachability.closedPorts,
+    portChecks: cluster.reachability.portChecks,
+    domainChecks: cluster.reachability.domainChecks,
     // The Ingresses that return 503 because their access control cannot be enforced.
     closedRoutes: cluster.reachability.closedRoutes,
   };

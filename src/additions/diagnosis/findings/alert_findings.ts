@@ -1,0 +1,35 @@
+/** Chooses which of the apps' findings raise an alert, and under which key. */
+import type { ClusterApp } from "../apps.ts";
+import type { Finding } from "../finding.ts";
+import { keepsCrashing } from "../pod_view.ts";
+import { appFindings } from "./health_findings.ts";
+
+/**
+ * An alert's key is stored and matched by `ignore`, and an alert whose key changes starts to wait again. The IDs
+ * therefore differ from those of `wherry status` in three cases: AppUnreachable, PodDown and a crash loop.
+ */
+export function appAlertFindings(app: ClusterApp, nowMs: number): Finding[] {
+  const [finding] = appFindings(app);
+  if (finding === undefined) return [];
+  if (finding.id === "JobFailed" && app.kind !== "Pod") return [finding];
+  const { state, ready, wanted, reachabilityCauses, rollout, failingPods } = app.status;
+  // Between two crashes the app is only degraded, but the outage goes on.
+  const isCrashLoop =
+    failingPods.length >= Math.max(1, wanted) &&
+    ready <= wanted &&
+    failingPods.every((pod) => keepsCrashing(pod, nowMs));
+  const hasAllPods = wanted > 0 && ready >= wanted && !isCrashLoop;
+  const isUnreachable = hasAllPods && reachabilityCauses.length > 0;
+  // An app that serves again after a restart needs no alert. A "held" rollout waits on purpose.
+  if (hasAllPods && !isUnreachable && (rollout === undefined || rollout.state === "held")) return [];
+  const isDown = state === "down" || isCrashLoop;
+  const isSite =
+    app.domainChecks.length > 0 ||
+    app.services.some(({ spec }) => spec.type === "LoadBalancer" || spec.type === "NodePort");
+  // A new domain often waits for its DNS record, and so for its certificate.
+  const lacksOnlyCertificate = isUnreachable && reachabilityCauses.every(({ id }) => id === "CertificateNotIssued");
+  const isOutage = isDown && isSite && !lacksOnlyCertificate;
+  const id = isUnreachable ? "AppUnreachable" : app.kind === "Pod" ? "PodDown" : isDown ? "AppDown" : finding.id;
+  const severity = isDown && (id !== "PodDown" || isOutage) ? "high" : "medium";
+  return [{ ...finding, id, severity, ...(isOutage && { isOutage }) }];
+}

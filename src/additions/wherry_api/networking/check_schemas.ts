@@ -1,0 +1,58 @@
+/** The schemas of checks.ts. They have their own file, because the proxy and the console must not load zod. */
+import { z } from "zod";
+
+export const DomainCheckSchema = z.object({
+  /** An Ingress or a route of the Gateway API. */
+  route: z.object({ kind: z.string(), namespace: z.string(), name: z.string(), createdAt: z.string() }),
+  /** Empty if the rule applies to every host. */
+  host: z.string(),
+  path: z.string(),
+  /** Absent if the rule has no backend, such as a redirect. The Service need not exist. */
+  service: z.object({ namespace: z.string(), name: z.string() }).optional(),
+  /**
+   * - "answered": the app returned 1xx to 4xx.
+   * - "serverError": the app returned 5xx.
+   * - "unreachable": the proxy has the route, but got no HTTP response from the app.
+   * - "notServed": a visitor's request does not get as far as the app.
+   * - "notChecked": nothing is known. This is never a failure.
+   */
+  result: z.enum(["answered", "serverError", "unreachable", "notServed", "notChecked"]),
+  /** The status code of the app's response. */
+  status: z.number().optional(),
+  /** Set if the result is "unreachable" (the first four) or "notServed". */
+  cause: z
+    .enum([
+      "noPods",
+      "connectionFailed",
+      "notHttp",
+      "timeout",
+      "refused",
+      // A Gateway, grant or certificate that the route needs is missing or not ready.
+      "incomplete",
+      "closed",
+      "portTaken",
+      "missingService",
+      "missingPort",
+      "unknownClass",
+    ])
+    .optional(),
+  /** The result as a sentence that names the domain, without a final period. It never quotes the app's response. */
+  reason: z.string(),
+  /** The pod's port that the request went to. */
+  port: z.number().optional(),
+  /** A problem that affects only some visitors, such as another program on port 80 of an HTTPS domain. */
+  warning: z.string().optional(),
+  /** Visitors' recent requests, and how many of them got 5xx. */
+  traffic: z.object({ requests: z.number(), failures: z.number() }).optional(),
+});
+
+/** A TCP port of a running pod that a Service targets, that a probe uses, or that is a host port. */
+export const PortCheckSchema = z.object({
+  namespace: z.string(),
+  pod: z.string(),
+  port: z.number(),
+  /** "loopback" means that only processes in the pod can connect. */
+  result: z.enum(["open", "loopback", "closed"]),
+  /** What the pod listens on instead. Empty if the port is open. */
+  listening: z.array(z.object({ address: z.string(), port: z.number() })),
+});
