@@ -1,9 +1,11 @@
 /** Tests that `status`, `why` and alerts agree with what a visitor gets, for apps made of plain Kubernetes objects. */
+
 import { expect } from "bun:test";
+import { deployPath } from "../../additions/deploy/route/protocol.ts";
 import type { Diagnosis } from "../../additions/diagnosis/diagnosis.ts";
 import type { Finding } from "../../additions/diagnosis/finding.ts";
 import { domainChecksPath } from "../../additions/wherry_api/networking/checks.ts";
-import { image, projectDir, type Shop, scenario } from "./shop.test_support.ts";
+import { composeFile, service as composeService, image, projectDir, type Shop, scenario } from "./shop.test_support.ts";
 
 const object = (apiVersion: string, kind: string, name: string, spec: object, annotations: object = {}) => ({
   apiVersion,
@@ -48,14 +50,14 @@ const site = (name: string, script: string, route: object = ingress(name)) => [
 ];
 const nginx = (name: string, value: string) => ({ [`nginx.ingress.kubernetes.io/${name}`]: value });
 
-async function send(shop: Shop, verb: "create" | "apply", items: readonly object[]) {
+async function send(shop: Shop, items: readonly object[]) {
   const text = JSON.stringify({ apiVersion: "v1", kind: "List", items });
   await shop.cluster.writeProjectFiles(projectDir, { "a.json": text });
-  return shop.run(`${verb} -f a.json`);
+  return shop.run("create -f a.json");
 }
 
 async function create(shop: Shop, ...items: readonly object[]): Promise<void> {
-  const { code, stderr } = await send(shop, "create", items);
+  const { code, stderr } = await send(shop, items);
   expect(code, stderr).toBe(0);
 }
 
@@ -99,7 +101,10 @@ scenario("status, why and the alert name the cause for each way of breaking a si
     bare: [[deployment("bare", serves), ingress("bare")], "the service bare, which does not exist"],
     classy: [site("classy", serves, ingress("classy", {}, { ingressClassName: "public" })), 'no IngressClass "public"'],
     routed: [site("routed", fails, httpRoute("routed")), "routed.test answers with status 500"],
-    refused: [site("refused", serves, httpRoute("refused", { name: "g", sectionName: "x" })), "HTTPRoute refused is refused"],
+    refused: [
+      site("refused", serves, httpRoute("refused", { name: "g", sectionName: "x" })),
+      "HTTPRoute refused is refused",
+    ],
     lost: [site("lost", serves, httpRoute("lost", { name: "gone" })), "the Gateway gone, which does not exist"],
   };
   const alerts = await receiveAlerts(shop);
@@ -117,108 +122,141 @@ scenario("status, why and the alert name the cause for each way of breaking a si
   expect(await shop.mustRun("get events")).toContain("ClassUnknown");
 });
 
-scenario("healthy apps that look odd raise no alarm, also after a reboot, and get few requests", async (shop, cluster) => {
-  const alerts = await receiveAlerts(shop);
-  await create(
-    shop,
-    gateway,
-    ...site("missing", "listen 0.0.0.0:80 404"),
-    ...site("login", "listen 0.0.0.0:80 401", httpRoute("login")),
-    ...site("private", serves, ingress("private", nginx("whitelist-source-range", "203.0.113.0/24"))),
-    ...site("away", serves, ingress("away", nginx("permanent-redirect", "https://example.com"))),
-    ...site("grpc", "listen 0.0.0.0:80 0", ingress("grpc", nginx("backend-protocol", "GRPC"))),
-    ...site("off", fails, ingress("off", { "wherry.io/check": "off" })),
-    ...site("pointed", serves, ingress("pointed", { "wherry.io/check": "/healthz" })),
-    ...site("slow", `sleep 120000 ${serves}`),
-    ...site("stopped", serves),
-  );
-  await shop.mustRun("scale deployment stopped --replicas 0");
-  const expectNoAlarm = async () => {
-    await cluster.sleep(115_000);
-    const { verdicts, findings } = await status(shop);
-    const { slow, stopped, ...others } = verdicts;
-    expect([slow, stopped, new Set(Object.values(others)), findings]).toEqual(["starting", "stopped", new Set(["healthy"]), []]);
-    await cluster.sleep(60_000);
-    cluster.node.proxy.probes.length = 0;
-    await cluster.sleep(240_000);
-    const paths = cluster.node.proxy.probes.filter(({ host }) => host === "pointed.test").map(({ path }) => path);
-    expect(new Set(paths)).toEqual(new Set(["/healthz"]));
-    expect(paths.length).toBeLessThanOrEqual(4);
-    expect((await status(shop)).verdicts.slow).toBe("healthy");
-    expect(alerts).toEqual([]);
-  };
-  await expectNoAlarm();
-  cluster.node.cutPower();
-  cluster.node.docker.restart();
-  await cluster.sleep(30_000);
-  await cluster.start();
-  await expectNoAlarm();
-});
+scenario(
+  "healthy apps that look odd raise no alarm, also after a reboot, and get few requests",
+  async (shop, cluster) => {
+    const alerts = await receiveAlerts(shop);
+    await create(
+      shop,
+      gateway,
+      ...site("missing", "listen 0.0.0.0:80 404"),
+      ...site("login", "listen 0.0.0.0:80 401", httpRoute("login")),
+      ...site("private", serves, ingress("private", nginx("whitelist-source-range", "203.0.113.0/24"))),
+      ...site("away", serves, ingress("away", nginx("permanent-redirect", "https://example.com"))),
+      ...site("grpc", "listen 0.0.0.0:80 0", ingress("grpc", nginx("backend-protocol", "GRPC"))),
+      ...site("off", fails, ingress("off", { "wherry.io/check": "off" })),
+      ...site("pointed", serves, ingress("pointed", { "wherry.io/check": "/healthz" })),
+      ...site("slow", `sleep 120000 ${serves}`),
+      ...site("stopped", serves),
+    );
+    await shop.mustRun("scale deployment stopped --replicas 0");
+    const expectNoAlarm = async () => {
+      await cluster.sleep(115_000);
+      const { verdicts, findings } = await status(shop);
+      const { slow, stopped, ...others } = verdicts;
+      expect([slow, stopped, new Set(Object.values(others)), findings]).toEqual([
+        "starting",
+        "stopped",
+        new Set(["healthy"]),
+        [],
+      ]);
+      await cluster.sleep(60_000);
+      cluster.node.proxy.probes.length = 0;
+      await cluster.sleep(120_000);
+      const paths = cluster.node.proxy.probes.filter(({ host }) => host === "pointed.test").map(({ path }) => path);
+      expect(new Set(paths)).toEqual(new Set(["/healthz"]));
+      expect(paths.length).toBeLessThanOrEqual(2);
+      expect((await status(shop)).verdicts.slow).toBe("healthy");
+      expect(alerts).toEqual([]);
+    };
+    await expectNoAlarm();
+    cluster.node.cutPower();
+    cluster.node.docker.restart();
+    await cluster.sleep(30_000);
+    await cluster.start();
+    await expectNoAlarm();
+  },
+);
 
-scenario("a site that goes down raises an alert within two minutes, also if no app has its domain", async (shop, cluster) => {
-  const alerts = await receiveAlerts(shop);
-  const expectAlert = async (text: string) => {
-    await cluster.sleep(120_000);
-    expect(alerts.at(-1)).toContain(text);
-  };
-  await create(shop, ...site("web", `${serves} sleep 200000 ${fails}`), ...site("old", serves));
-  await cluster.sleep(200_000);
-  await expectAlert("web.test answers with status 500");
+scenario(
+  "a site that goes down raises an alert within two minutes, also if no app has its domain",
+  async (shop, cluster) => {
+    const alerts = await receiveAlerts(shop);
+    const expectAlert = async (text: string) => {
+      await cluster.sleep(120_000);
+      expect(alerts.at(-1)).toContain(text);
+    };
+    await create(shop, ...site("web", `${serves} sleep 200000 ${fails}`), ...site("old", serves));
+    await cluster.sleep(200_000);
+    await expectAlert("web.test answers with status 500");
 
-  await create(shop, deployment("new", serves), service("new"));
-  await shop.mustRun("delete deployment/old service/old");
-  await expectAlert("old.test is not served: it leads to the service old, which does not exist");
-  expect((await status(shop)).findings.map(({ id, about }) => `${id} ${about}`)).toEqual([
-    "AppDown default/web",
-    "DomainDown default/old",
-  ]);
-  expect((await why(shop, "new")).causes).toMatchObject([{ id: "ServiceMissing" }]);
+    await create(shop, deployment("new", serves), service("new"));
+    await shop.mustRun("delete deployment/old service/old");
+    await expectAlert("old.test is not served: it leads to the service old, which does not exist");
+    expect((await status(shop)).findings.map(({ id, about }) => `${id} ${about}`)).toEqual([
+      "AppDown default/web",
+      "DomainDown default/old",
+    ]);
+    expect((await why(shop, "new")).causes).toMatchObject([{ id: "ServiceMissing" }]);
 
-  await create(shop, ...site("flaky", `${serves} sleep 30000 exit 1`));
-  await cluster.sleep(30_000);
-  await expectAlert("crashed with exit code 1");
-});
+    await create(shop, ...site("flaky", `${serves} sleep 30000 exit 1`));
+    await cluster.sleep(30_000);
+    await expectAlert("crashed with exit code 1");
+  },
+);
 
 const holders = {
   "a host process": [[], "port 80 is in use by nginx (process 7)"],
-  "a host port": [[deployment("other", serves, { ports: [{ containerPort: 80, hostPort: 80 }] })], "a host port of the pod other-"],
-  "a load balancer": [[deployment("other", serves), service("other", 80, { type: "LoadBalancer" })], "published by the service other"],
+  "a host port": [
+    [deployment("other", serves, { ports: [{ containerPort: 80, hostPort: 80 }] })],
+    "a host port of the pod other-",
+  ],
+  "a load balancer": [
+    [deployment("other", serves), service("other", 80, { type: "LoadBalancer" })],
+    "published by the service other",
+  ],
 } as const;
 
 for (const [holder, [objects, message]] of Object.entries(holders))
-  scenario(`if ${holder} has port 80, apply fails, the app is down and its Ingress has no address`, async (shop, cluster) => {
-    if (objects.length === 0) cluster.node.proxy.hostProcesses.set(80, "nginx (process 7)");
-    else await create(shop, ...objects);
-    await cluster.sleep(10_000);
-    expect(await send(shop, "apply", site("web", serves))).toMatchObject({ code: 1, stderr: expect.stringContaining(message) });
-    expect((await status(shop)).verdicts.web).toMatch(/^down: web.test is not served: /);
-    const address = () => shop.mustRun("get ingress web -o jsonpath={.status.loadBalancer.ingress[*].ip}");
-    expect(await address()).toBe("");
-    cluster.node.proxy.hostProcesses.clear();
-    await shop.mustRun("delete deployment/other service/other --ignore-not-found");
-    await cluster.sleep(60_000);
-    expect([(await status(shop)).verdicts.web, await address()]).toEqual(["healthy", cluster.node.address]);
-  });
+  scenario(
+    `if ${holder} has port 80, compose up fails, the app is down and its Ingress has no address`,
+    async (shop, cluster) => {
+      if (objects.length === 0) cluster.node.proxy.hostProcesses.set(80, "nginx (process 7)");
+      else await create(shop, ...objects);
+      await cluster.sleep(10_000);
+      const labels = { "traefik.http.routers.web.rule": "Host(`web.test`)" };
+      await cluster.writeProjectFiles(projectDir, composeFile(composeService("web", { expose: ["80"], labels })));
+      expect(await shop.run("compose up -d")).toMatchObject({
+        code: 1,
+        stderr: expect.stringContaining(message),
+      });
+      expect((await status(shop)).verdicts.web).toMatch(/^down: web.test is not served: /);
+      const address = () =>
+        shop.mustRun("get ingress -n shop -o jsonpath={.items[*].status.loadBalancer.ingress[*].ip}");
+      expect(await address()).toBe("");
+      cluster.node.proxy.hostProcesses.clear();
+      await shop.mustRun("delete deployment/other service/other --ignore-not-found");
+      await cluster.sleep(60_000);
+      expect([(await status(shop)).verdicts.web, await address()]).toEqual(["healthy", cluster.node.address]);
+    },
+  );
 
-scenario("another program's rules and failing requests are noticed, and a refused route fails apply", async (shop, cluster) => {
-  const { proxy } = cluster.node;
-  await create(shop, gateway, ...site("web", serves));
-  await cluster.sleep(20_000);
-  proxy.traffic = { requests: 20, failures: 15 };
-  expect((await status(shop)).verdicts.web).toBe("degraded: 15 of the last 20 requests to web.test failed with a 5xx status");
-  proxy.interceptedPorts.add(80);
-  await cluster.sleep(2000);
-  expect((await status(shop)).verdicts.web).toContain("another program answers on port 80");
-  expect(await send(shop, "apply", [httpRoute("web", { name: "g", sectionName: "x" })])).toMatchObject({
-    code: 1,
-    stderr: expect.stringContaining("no listener with that sectionName"),
-  });
-});
+scenario(
+  "another program's rules and failing requests are noticed, and a refused route fails a deploy",
+  async (shop, cluster) => {
+    const { proxy } = cluster.node;
+    await create(shop, gateway, ...site("web", serves));
+    await cluster.sleep(20_000);
+    proxy.traffic = { requests: 20, failures: 15 };
+    expect((await status(shop)).verdicts.web).toBe(
+      "degraded: 15 of the last 20 requests to web.test failed with a 5xx status",
+    );
+    proxy.interceptedPorts.add(80);
+    await cluster.sleep(2000);
+    expect((await status(shop)).verdicts.web).toContain("another program answers on port 80");
+    const files = [{ path: "a.yaml", text: JSON.stringify(httpRoute("web", { name: "g", sectionName: "x" })) }];
+    const events = await cluster.post(`${deployPath}/apply`, { name: "a", namespace: "default", files });
+    expect(events).toMatch(/no listener with that sectionName.*"isOk":false/s);
+  },
+);
 
 scenario("a check needs a valid path, and never leaves its namespace", async (shop, cluster) => {
   for (const value of ["healthz", "https://a.test/", "//a.test", "/a b", "/a\r\nb: c", ""])
-    for (const route of [ingress("a", { "wherry.io/check": value }), httpRoute("a", undefined, { "wherry.io/check": value })])
-      expect((await send(shop, "create", [route])).stderr).toContain("must be a path such as /healthz");
+    for (const route of [
+      ingress("a", { "wherry.io/check": value }),
+      httpRoute("a", undefined, { "wherry.io/check": value }),
+    ])
+      expect((await send(shop, [route])).stderr).toContain("must be a path such as /healthz");
 
   await shop.mustRun("create namespace bank");
   const inBank = (item: { metadata: object }) => ({ ...item, metadata: { ...item.metadata, namespace: "bank" } });
@@ -227,7 +265,9 @@ scenario("a check needs a valid path, and never leaves its namespace", async (sh
   await cluster.sleep(20_000);
   await shop.mustRun("create rolebinding ann --clusterrole edit --user ann");
   const read = (namespace: string) => shop.run(`get --as ann --raw ${domainChecksPath}?namespace=${namespace}`);
-  expect(JSON.parse((await read("default")).stdout).items).toMatchObject([{ host: "alias.test", result: "notChecked" }]);
+  expect(JSON.parse((await read("default")).stdout).items).toMatchObject([
+    { host: "alias.test", result: "notChecked" },
+  ]);
   for (const namespace of ["bank", ""]) expect((await read(namespace)).stderr).toContain("forbidden");
   expect(cluster.node.proxy.probes).toEqual([]);
 });

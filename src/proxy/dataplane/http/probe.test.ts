@@ -69,7 +69,12 @@ test("a probe tells the app's 502 from a closed port and from another protocol",
 
 test("a probe reaches only a backend of the named route, with a valid path", async () => {
   const requests = await serve({});
-  for (const overrides of [{ routeKey: "x" }, { backendKey: "x" }, { host: "other.test" }, { path: "/ HTTP/1.1\r\nx: y" }])
+  for (const overrides of [
+    { routeKey: "x" },
+    { backendKey: "x" },
+    { host: "other.test" },
+    { path: "/ HTTP/1.1\r\nx: y" },
+  ])
     expect(await probe("/", overrides)).toEqual({ outcome: "unknown" });
   expect(requests).toEqual([]);
 });
