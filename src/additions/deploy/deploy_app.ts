@@ -55,8 +55,8 @@ export async function deployApp(context: DeployContext, app: App): Promise<Deplo
 }
 
 async function plan(context: DeployContext, { bundle, options, review }: App): Promise<void> {
-  const checked = await checkBundle(context, bundle, options);
-  await review?.(requireApproved(checked, options.digest).preview);
+  const checked = requireApproved(await checkBundle(context, bundle, options), options.digest);
+  await review?.(checked.preview);
 }
 
 async function build(

@@ -58,7 +58,7 @@ scenario(
 scenario("a built image that crashes is rolled back", async (shop) => {
   await deploy(shop, appRequest(""));
   const events = await deploy(shop, appRequest("CMD sim print oops exit 1", "2"));
-  expect(events).toMatch(/oops.*rolled back to release 1.*"isOk":false/s);
+  expect(events).toMatch(/oops.*Rolled back .* release 1.*"isOk":false/s);
   expect(await shop.levelEnvByService()).toEqual({ web: "1" });
 });
 
