@@ -25,7 +25,7 @@ export type FindOwningSource = (api: RestClient, record: DeploymentRecord) => Pr
 
 type PlanChoices = Pick<PreviewOptions, "allow" | "prunes" | "howToPrune" | "digest">;
 
-export interface ManualRollbackRequest extends PlanChoices, Pick<RollbackRequest, "number" | "runsJobs" | "usesTags"> {
+export interface ManualRollbackRequest extends PlanChoices, Pick<RollbackRequest, "number" | "runsJobs" | "usesTags" | "directories"> {
   readonly record: DeploymentRecord;
   readonly findSource: FindOwningSource;
 }
@@ -47,12 +47,12 @@ export interface RunOptions {
 /** Plans the rollback without changing anything. Throws DeployError if the release cannot be restored. */
 export async function planManualRollback(
   context: DeployContext,
-  { record, findSource, number, runsJobs, usesTags, ...choices }: ManualRollbackRequest,
+  { record, findSource, number, runsJobs, usesTags, directories, ...choices }: ManualRollbackRequest,
 ): Promise<ManualRollback> {
   const { id, owner } = record;
   const source = await findSource(context.api, record);
   if (id.type === "compose") await throwIfImportInProgress(context.api, id);
-  const rollback = await prepareRollback(context, { id, owner, number, runsJobs, usesTags });
+  const rollback = await prepareRollback(context, { id, owner, number, runsJobs, usesTags, directories });
   return { rollback, source, options: { ...choices, previous: source?.objects } };
 }
 

@@ -1,3 +1,4 @@
+import { localDirectories } from "../../compose/files.ts";
 import { Command } from "@commander-js/extra-typings";
 import type { DeployContext } from "../../../additions/deploy/context.ts";
 import type { Preview } from "../../../additions/deploy/preview.ts";
@@ -42,6 +43,7 @@ export function define(cli: Cli) {
         number,
         runsJobs: flags.runJobs,
         usesTags: flags.byTag,
+        directories: localDirectories(cli),
         allow: flags.allow,
         prunes: flags.removeOrphans,
         howToPrune: "add --remove-orphans",

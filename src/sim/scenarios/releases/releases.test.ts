@@ -299,22 +299,22 @@ scenario(
   },
 );
 
-scenario(
-  "a project gets rolling updates if the console created it, but not if the console only updated it",
-  async (shop) => {
-    const files = (level: string) => composeFile(serviceWithLevel("web", level, { ports: ["8080:80"] }));
-    const strategy = () => shop.mustRun("get deployment web -n shop -o jsonpath={.spec.strategy.type}");
-    await composeUp(shop, files("1"));
-    await shop.deploy(files("2"));
-    expect(await strategy()).toBe("Recreate");
-    await shop.mustRun("compose down");
-    await shop.deploy(files("1"));
-    await composeUp(shop, files("2"));
-    expect([await strategy(), await shop.levelEnvByService()]).toEqual(["RollingUpdate", { web: "2" }]);
-    await shop.mustRun("rollback shop");
-    expect(await strategy()).toBe("RollingUpdate");
-  },
-);
+scenario("a new project gets rolling updates from every entry point, and an older one keeps its order", async (shop) => {
+  const files = (level: string, more = {}) => composeFile(serviceWithLevel("web", level, { ports: ["8080:80"], ...more }));
+  const strategy = () => shop.mustRun("get deployment web -n shop -o jsonpath={.spec.strategy.type}");
+  await composeUp(shop, files("1"));
+  expect(await strategy()).toBe("RollingUpdate");
+  await shop.deploy(files("2"));
+  expect([await strategy(), await shop.levelEnvByService()]).toEqual(["RollingUpdate", { web: "2" }]);
+  await shop.mustRun("rollback shop");
+  expect(await strategy()).toBe("RollingUpdate");
+  await shop.mustRun("compose down");
+  // Without its record, the project is as an earlier release's `compose up` left it.
+  await composeUp(shop, files("1", { deploy: { update_config: { order: "stop-first" } } }));
+  await shop.mustRun("delete configmap wherry-project.shop -n shop");
+  await shop.deploy(files("2"));
+  expect(await strategy()).toBe("Recreate");
+});
 
 for (const command of ["down", "stop"])
   scenario(`a rollback does not rerun a service that completed before compose ${command}`, async (shop) => {
