@@ -1,4 +1,6 @@
 /** Compares a deploy from Git with `docker compose up --build`. The method is in docs/internals/benchmarks.md. */
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { pathForBuilds } from "../../scripts/docker_releases.ts";
 import { describeError } from "../../src/env/log.ts";
@@ -7,7 +9,7 @@ import { DockerInNamespace } from "../../test/e2e/support/docker_in_namespace.ts
 import { GitServer } from "../../test/e2e/support/git_server.ts";
 import { executable } from "../../test/e2e/support/node_under_test.ts";
 import { UserShell } from "../../test/e2e/support/user_shell.ts";
-import { anonymousSize, type Measurement, median, print, processesOf, proportionalSetSize } from "../stats.ts";
+import { anonymousSize, bytesWritten, cpuSeconds, type Measurement, median, print, processesOf, proportionalSetSize } from "../stats.ts";
 import { composeDeployer, type Deployer, wherryDeployer } from "./deployers.ts";
 import { type DeployResult, measureDeploy } from "./measure.ts";
 
@@ -20,6 +22,7 @@ Options:
   --seconds N       Duration of the idle period and of the spinning build step (default: 3)
   --rest-seconds N  Idle time before memory is measured (default: 130)
   --megabytes N     Size of a cached layer that stands for the app's dependencies (default: 1)
+  --quick           Skip the runs with a spinning build step
   --json            Print JSON`;
 
 function usageError(text: string): never {
@@ -35,6 +38,7 @@ function parse() {
         seconds: { type: "string", default: "3" },
         "rest-seconds": { type: "string", default: "130" },
         megabytes: { type: "string", default: "1" },
+        quick: { type: "boolean", default: false },
         json: { type: "boolean", default: false },
         help: { type: "boolean", short: "h", default: false },
       },
@@ -74,6 +78,11 @@ async function memoryAtRest(): Promise<{ readonly PSS: number; readonly anonymou
   return { PSS: sum(pids.map(proportionalSetSize)) / 1e6, anonymous: sum(pids.map(anonymousSize)) / 1e6 };
 }
 
+function usageNow(): { readonly cpuSeconds: number; readonly dockerBytes: number } {
+  const dockerPid = Number(readFileSync(join(host.directory, "docker.pid"), "utf8"));
+  return { cpuSeconds: sum(processesOf(executable, host.directory).map(cpuSeconds)), dockerBytes: bytesWritten(dockerPid) };
+}
+
 const tools = ["Wherry", "Compose"] as const;
 type Tool = (typeof tools)[number];
 
@@ -106,17 +115,23 @@ try {
   await shell.run("wherry delete pod,service baseline --grace-period=1 --wait=false");
   const deployers = { Wherry: await wherryDeployer(shell, git, megabytes), Compose };
 
+  const usageBefore = usageNow();
   const quick = await measureBoth(deployers, 0);
+  const used = usageNow();
   const [own, other] = [medianOf(quick.Wherry, "seconds"), medianOf(quick.Compose, "seconds")];
   report("from push to the new page", [
     comparison("Wherry", own, "s", "Compose", other),
-    { name: "longer than Compose", value: own - other, unit: "s", against: "aim 3" },
+    { name: "longer than Compose", value: own - other, unit: "s", against: "aim 2" },
+  ]);
+  report("cost of one run of both tools", [
+    { name: "CPU time of Wherry's processes", value: (used.cpuSeconds - usageBefore.cpuSeconds) / runs, unit: "s" },
+    { name: "written by the node's Docker", value: (used.dockerBytes - usageBefore.dockerBytes) / runs / 1e6, unit: "MB" },
   ]);
 
-  const heavy = await measureBoth(deployers, seconds);
+  const heavy = values.quick ? { Wherry: [], Compose: [] } : await measureBoth(deployers, seconds);
   const latencyOf = (tool: Tool) =>
     comparison(tool, medianOf(heavy[tool], "busyP99Ms"), "ms", "idle", medianOf(heavy[tool], "idleP99Ms"));
-  report("the app's p99 latency during a build (aim: a ratio below 2)", tools.map(latencyOf));
+  if (!values.quick) report("the app's p99 latency during a build (aim: a ratio below 2)", tools.map(latencyOf));
   const failuresOf = (tool: Tool) => sum([...quick[tool], ...heavy[tool]].map(({ failedRequests }) => failedRequests));
   report(
     "failures in all runs",
