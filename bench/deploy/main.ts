@@ -9,7 +9,16 @@ import { DockerInNamespace } from "../../test/e2e/support/docker_in_namespace.ts
 import { GitServer } from "../../test/e2e/support/git_server.ts";
 import { executable } from "../../test/e2e/support/node_under_test.ts";
 import { UserShell } from "../../test/e2e/support/user_shell.ts";
-import { anonymousSize, bytesWritten, cpuSeconds, type Measurement, median, print, processesOf, proportionalSetSize } from "../stats.ts";
+import {
+  anonymousSize,
+  bytesWritten,
+  cpuSeconds,
+  type Measurement,
+  median,
+  print,
+  processesOf,
+  proportionalSetSize,
+} from "../stats.ts";
 import { composeDeployer, type Deployer, wherryDeployer } from "./deployers.ts";
 import { type DeployResult, measureDeploy } from "./measure.ts";
 
@@ -80,7 +89,10 @@ async function memoryAtRest(): Promise<{ readonly PSS: number; readonly anonymou
 
 function usageNow(): { readonly cpuSeconds: number; readonly dockerBytes: number } {
   const dockerPid = Number(readFileSync(join(host.directory, "docker.pid"), "utf8"));
-  return { cpuSeconds: sum(processesOf(executable, host.directory).map(cpuSeconds)), dockerBytes: bytesWritten(dockerPid) };
+  return {
+    cpuSeconds: sum(processesOf(executable, host.directory).map(cpuSeconds)),
+    dockerBytes: bytesWritten(dockerPid),
+  };
 }
 
 const tools = ["Wherry", "Compose"] as const;
@@ -125,7 +137,11 @@ try {
   ]);
   report("cost of one run of both tools", [
     { name: "CPU time of Wherry's processes", value: (used.cpuSeconds - usageBefore.cpuSeconds) / runs, unit: "s" },
-    { name: "written by the node's Docker", value: (used.dockerBytes - usageBefore.dockerBytes) / runs / 1e6, unit: "MB" },
+    {
+      name: "written by the node's Docker",
+      value: (used.dockerBytes - usageBefore.dockerBytes) / runs / 1e6,
+      unit: "MB",
+    },
   ]);
 
   const heavy = values.quick ? { Wherry: [], Compose: [] } : await measureBoth(deployers, seconds);

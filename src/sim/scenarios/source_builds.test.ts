@@ -1,5 +1,6 @@
 /** Tests Git sources (repositories that Wherry polls and deploys from) whose images are built in the cluster. */
 import { expect } from "bun:test";
+import { deployPath } from "../../additions/deploy/route/protocol.ts";
 import { SourceInspection, sourceInspectionPath } from "../../additions/sources/source.ts";
 import { composeFile, projectDir, type Shop, scenario, service } from "./shop.test_support.ts";
 
@@ -27,6 +28,9 @@ scenario(
     expect([await shop.levelEnvByService(), builtImageNames(shop)]).toEqual([{ web: "2" }, ["shop-web"]]);
     expect(await shop.mustRun("source sync shop --rebuild")).toContain("compiled");
     await shop.mustRun("source set shop --no-host");
+    await pushApp(shop, 1, "RUN echo changed", "VOLUME /data");
+    await shop.mustRun("source sync shop");
+    expect(cluster.node.builder.builds.map(({ spec }) => spec.noCache)).toEqual([undefined, true, undefined]);
     expect(await shop.mustRun("source set shop --tls internal").catch(String)).toContain("applies only to a domain");
     await cluster.sleep(5000);
     expect(await cluster.respondingService({ host: "shop.example.com" })).toBeUndefined();
@@ -277,3 +281,29 @@ scenario(
     ]);
   },
 );
+
+scenario("a source reuses the image that an upload of the same files has built", async (shop, cluster) => {
+  const files = [{ path: "Dockerfile", text: dockerfile(1) }];
+  expect(await cluster.post(`${deployPath}/apply`, { name: "shop", files })).toContain('"isOk":true');
+  const before = await shop.containerIds();
+  await shop.mustRun(`source add ${await pushApp(shop, 1)} --allow owner:project:shop`);
+  expect([builtImageNames(shop), await shop.containerIds()]).toEqual([["shop-web"], before]);
+});
+
+scenario("a node keeps the images of six releases, and none of a deleted app", async (shop, cluster) => {
+  const builtImages = () => cluster.node.docker.images().filter(({ tags }) => tags[0]?.startsWith("wherry.invalid/"));
+  await shop.mustRun(`source add ${await pushApp(shop, 1)}`);
+  for (let level = 2; level <= 8; level++) {
+    await pushApp(shop, level);
+    await shop.mustRun("source sync shop");
+  }
+  await cluster.sleep(60_000);
+  expect(builtImages()).toHaveLength(6);
+  await shop.mustRun("source remove shop");
+  await shop.mustRun("delete namespace shop");
+  await cluster.sleep(60_000);
+  expect(builtImages()).toHaveLength(6);
+  await shop.mustRun("delete secrets -n kube-system -l wherry.io/deletion");
+  await cluster.sleep(120_000);
+  expect(builtImages()).toEqual([]);
+});

@@ -30,25 +30,29 @@ const [maxStreamedLength, failureTailLength] = [200_000, 10_000];
 
 const emptyImageMetadata = { architecture: "", sizeBytes: 0, ports: [], volumes: [] };
 
-/** Decides which services need a build, without building. Throws DeployError if a build's files are invalid. */
+/**
+ * Decides which services need a build, without building. With `rebuildsAll` or `noCache`, all do. Throws DeployError if
+ * a build's files are invalid.
+ */
 export async function planBuilds(
   context: DeployContext,
   uploaded: UploadedProject,
   legacyBuilds: readonly SavedBuild[],
-  noCache: boolean,
+  rebuildsAll: boolean,
+  noCache = false,
 ): Promise<BuildPlan> {
   const running = await runningImages(context, uploaded.bundle.namespace);
   // An image that no workload uses may have been removed.
-  const reused = noCache ? [] : legacyBuilds.filter(({ built }) => running.includes(built.image));
+  const reused = rebuildsAll || noCache ? [] : legacyBuilds.filter(({ built }) => running.includes(built.image));
   const findLegacy = async (build: PreparedBuild) => {
     const fingerprint = reused.length === 0 ? undefined : await legacyFingerprintOf(build);
     return reused.find((one) => one.fingerprint === fingerprint)?.built;
   };
-  const project = { ...uploaded, noCache, reuse: { running, findLegacy } };
+  const project = { ...uploaded, noCache, reuse: rebuildsAll ? undefined : { running, findLegacy } };
   const planned = await buildServices(context, {
     ...project,
     // A preview must stay valid after its build, so that the user can still confirm a hazard that the image reveals.
-    reuse: { ...project.reuse, onlyRunning: true },
+    reuse: project.reuse && { ...project.reuse, onlyRunning: true },
     // The placeholder's tag is the digest, so that any change to an input also changes the digest of the preview.
     beforeBuild: async (_, inputsDigest) => ({
       ...emptyImageMetadata,
