@@ -78,8 +78,11 @@ export class Environment {
     let envFileValues: Record<string, string> = {};
     for (const { path, required, format } of spec.env_file ?? []) {
       const text = await files.readText(path);
-      if (text === undefined && required) throw new ComposeError(`env_file ${path} does not exist`);
-      if (text === undefined) environment.missingEnvFiles.push(path.replace(`${project.directory}/`, ""));
+      const added = path === `${project.directory}/.env` ? project.addedToDotEnv : undefined;
+      if (text === undefined && required && added === undefined)
+        throw new ComposeError(`env_file ${path} does not exist`);
+      if (text === undefined && added === undefined)
+        environment.missingEnvFiles.push(path.replace(`${project.directory}/`, ""));
       const parse = format === "raw" ? parseRawEnvFile : parseEnvFile;
       envFileValues = {
         ...envFileValues,
@@ -88,6 +91,7 @@ export class Environment {
           onUnset: noteUnsetVariable,
           onReference: resolutions.add,
         }),
+        ...added,
       };
     }
     if (spec.env_file?.length)

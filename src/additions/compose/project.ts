@@ -56,6 +56,10 @@ export interface Project {
   readonly otherKeys: readonly string[];
   /** The variables from the shell and from .env. */
   readonly environment: Readonly<Record<string, string | undefined>>;
+  /** Variables that override the project's .env where a service names that file in `env_file`. */
+  readonly addedToDotEnv?: Readonly<Record<string, string>> | undefined;
+  /** The names of all variables that the Compose files interpolate. */
+  readonly referencedVariables?: ReadonlySet<string>;
   /** The final value of each string in the Compose files that contained a variable. */
   readonly substitutedTexts?: ReadonlySet<string>;
   /** The values of the referenced variables whose names suggest a secret, such as DB_PASSWORD or API_KEY. */
@@ -113,9 +117,11 @@ export async function readProject(sources: readonly Source[], options: ProjectOp
     }
   };
   const references: References = { variableUses: new Map(), relativePaths: new Set() };
+  const referencedVariables = new Set<string>();
+  const onReference = (variable: string) => void referencedVariables.add(variable);
   const reader = new Reader(
     options.files,
-    { values: environment, onUnset, onNumberRewritten, onSubstituted },
+    { values: environment, onUnset, onNumberRewritten, onSubstituted, onReference },
     references,
   );
   let combined: YamlMapping = {};
@@ -148,6 +154,7 @@ export async function readProject(sources: readonly Source[], options: ProjectOp
     ),
     isCoolify: isCoolifyTemplate(allText),
     environment,
+    referencedVariables,
     substitutedTexts,
     credentials: [...credentials],
     notes: [...notes],

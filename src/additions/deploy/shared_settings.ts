@@ -3,7 +3,6 @@
 import type { RestClient } from "../../client/rest/api_connection.ts";
 import { findObject } from "../../client/rest/object.ts";
 import { isForbidden } from "../../kinds/meta/status_error.ts";
-import type { DomainOptions } from "../compose/domain.ts";
 import { type Bundle, resolveBundle } from "./bundle.ts";
 import type { ReadResult } from "./read/input.ts";
 import {
@@ -12,17 +11,12 @@ import {
   settingsPath,
   settingsSecret,
   withoutRolledBackSettings,
-} from "./saved_settings.ts";
-
-interface DeployedSettings extends DomainOptions {
-  readonly profiles?: readonly string[] | undefined;
-  /** The variables to save. Null removes all saved variables. */
-  readonly variables?: Readonly<Record<string, string>> | null | undefined;
-}
+} from "./settings/saved.ts";
+import { type Settings, settingsOf } from "./settings/schema.ts";
 
 /**
  * Adds the Secret that stores the app's settings to the objects that a deploy applies. Nothing is added if the user may
- * not read Secrets.
+ * not read Secrets. Without `request.variables`, all saved variables are removed.
  *
  * For a Compose project without a domain, an existing Secret is updated, but no new Secret is created. The reason is
  * that saved variables override .env: once a variable is saved, `wherry compose up` ignores later edits to that
@@ -32,7 +26,7 @@ export async function withSettingsSecret(
   api: RestClient,
   bundle: Bundle,
   readResult: ReadResult,
-  request: DeployedSettings,
+  request: Settings,
 ): Promise<Bundle> {
   const { namespace, projectName: name } = bundle;
   if (name === undefined) return bundle;
@@ -40,10 +34,10 @@ export async function withSettingsSecret(
     if (!isForbidden(error)) throw error;
     return "forbidden" as const;
   });
-  if (secret === "forbidden" || !(secret || request.host || readResult.isDockerfileApp)) return bundle;
+  if (secret === "forbidden" || !(secret || request.host || request.probe || readResult.isDockerfileApp)) return bundle;
   const stored = parseSettingsSecret(secret);
   const previousSettings = stored && (await withoutRolledBackSettings(api, { name, namespace }, stored));
-  const object = settingsSecret(name, settingsOf(request, readResult, previousSettings));
+  const object = settingsSecret(name, settingsToSave(request, readResult, previousSettings));
   const { manifests } = await resolveBundle(
     api,
     { ...readResult, objects: [{ source: "settings", object }] },
@@ -52,31 +46,23 @@ export async function withSettingsSecret(
   return { ...bundle, manifests: [...manifests, ...bundle.manifests] };
 }
 
-function settingsOf(
-  request: DeployedSettings,
-  readResult: ReadResult,
-  previousSettings: SavedSettings | undefined,
-): SavedSettings {
-  const { host, port, tls, variables, profiles = [] } = request;
-  const isDockerfileApp = readResult.isDockerfileApp === true;
+function settingsToSave(request: Settings, read: ReadResult, previous: SavedSettings | undefined): SavedSettings {
+  const isDockerfileApp = read.isDockerfileApp === true;
   // Keep saved variables that the Compose files no longer use, because they may include the password for a removed
   // service's data.
-  const unusedVariables = Object.entries(previousSettings?.variables ?? {}).filter(
-    ([name]) => !isDockerfileApp && !readResult.variables.some((variable) => variable.name === name),
+  const isUnused = (name: string) =>
+    !isDockerfileApp && !read.readsDotEnv && !read.variables.some((one) => one.name === name);
+  const kept = Object.entries(previous?.variables ?? {}).filter(
+    ([name]) => request.variables && (name in request.variables || isUnused(name)),
   );
-  const allVariables =
-    variables === null ? [] : Object.entries({ ...Object.fromEntries(unusedVariables), ...variables });
   return {
-    host: host || undefined,
-    hostService: readResult.domain?.service,
-    port,
-    tls,
-    // Sort the variables, so that a repeated request leaves the Secret unchanged.
-    variables: Object.fromEntries(allVariables.toSorted(([a], [b]) => (a < b ? -1 : 1))),
-    ignoresDotEnv: previousSettings?.ignoresDotEnv,
-    files: previousSettings?.isDockerfileApp === isDockerfileApp ? previousSettings.files : undefined,
-    profiles: profiles.length > 0 ? [...profiles] : undefined,
+    ...settingsOf(request),
+    hostService: read.domain?.service,
+    // The earlier order is kept, so that a repeated request leaves the Secret unchanged.
+    variables: { ...Object.fromEntries(kept), ...request.variables },
+    ignoresDotEnv: previous?.ignoresDotEnv,
+    files: previous?.isDockerfileApp === isDockerfileApp ? previous.files : undefined,
     isDockerfileApp,
-    directories: previousSettings?.directories ?? [],
+    directories: previous?.directories ?? [],
   };
 }

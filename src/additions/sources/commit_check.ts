@@ -2,13 +2,15 @@
  * Decides whether a Git source (a repository that Wherry deploys from) may apply a commit. The commit's preview must
  * have no problems, and the user must have confirmed all of its hazards (risky changes).
  */
+
 import type { Bundle } from "../deploy/bundle.ts";
 import { keyOf, refOf } from "../deploy/manifest.ts";
 import { deploymentIdOf } from "../deploy/plan/comparison.ts";
 import { type Hazard, hazardText } from "../deploy/plan/hazard.ts";
 import type { Preview } from "../deploy/preview.ts";
 import type { DeploymentId } from "../deploy/record/record.ts";
-import type { SavedSettings } from "../deploy/saved_settings.ts";
+import type { SavedSettings } from "../deploy/settings/saved.ts";
+import { appKindOf, isSet, mergeSettings, settingNames, settingRules } from "../deploy/settings/schema.ts";
 import { appliedObjects } from "./inventory.ts";
 import { SourceError } from "./source_error.ts";
 import { objectText } from "./source_text.ts";
@@ -100,11 +102,14 @@ export function droppedSettingsHazards(
   { spec, variables }: Pick<Definition, "spec" | "variables">,
 ): Hazard[] {
   if (saved === undefined) return [];
+  // Earlier versions kept the TLS mode and the port of a removed domain. The merge drops them.
+  const effective = mergeSettings(saved, {}, appKindOf(saved));
   const flags = [
-    ...(["host", "tls", "port"] as const).flatMap((key) =>
-      saved[key] !== undefined && saved[key] !== "auto" && spec[key] === undefined ? `--${key}` : [],
+    ...settingNames.flatMap((name) =>
+      name !== "variables" && isSet(effective[name]) && effective[name] !== "auto" && !isSet(spec[name])
+        ? settingRules[name].flag
+        : [],
     ),
-    ...(saved.profiles?.length && spec.profiles.length === 0 ? ["--profile"] : []),
     ...Object.keys(saved.variables).flatMap((name) => (Object.hasOwn(variables, name) ? [] : `-e ${name}`)),
   ];
   if (flags.length === 0) return [];

@@ -2,47 +2,44 @@
  * Merges a change request into the definition of a Git source (a repository that Wherry deploys from), and validates
  * its credentials. Does no I/O.
  */
+import { describeError } from "../../env/log.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { equalJson } from "../../lib/json/fields.ts";
+import { appKindOf, checkSettings, mergeSettings, type Settings, settingsOf } from "../deploy/settings/schema.ts";
 import { parseRepositoryUrl } from "./git/repository_url.ts";
 import type { DraftDefinition } from "./load_commit.ts";
 import type { Credentials, SourceChange } from "./source.ts";
 import { SourceError } from "./source_error.ts";
 
-const maxVariableBytes = 128 * 1024;
-
 const invalid = (message: string) => new SourceError("Invalid", message);
 
+export const sourceSettings = ({ spec, variables }: DraftDefinition): Settings => settingsOf({ ...spec, variables });
+
+/** Throws if the result is invalid. If the kind of app is not known yet, the reader checks the settings later. */
 export function withChange(before: DraftDefinition, change: SourceChange): DraftDefinition {
   const { spec } = before;
-  const { url = spec.url, ref = spec.ref, path = spec.path, profiles = spec.profiles, prune = spec.prune } = change;
+  const { url = spec.url, ref = spec.ref, path = spec.path, prune = spec.prune } = change;
   const { intervalSeconds = spec.intervalSeconds, autoRollback = spec.autoRollback } = change;
-  const { host = spec.host, tls = spec.tls, port = spec.port, buildsNamedImages = spec.buildsNamedImages } = change;
-  // A TLS mode is valid only with a domain (`host`). If the source has no domain after this change, its stored TLS mode
-  // is dropped. A mode that this change sets explicitly is kept, so that `resolveDomain` can report the error to the
-  // user.
-  const dropsTls = !host && change.tls === undefined;
-  // The same applies to a Compose project's port, because that port only selects where the domain's traffic goes.
-  const dropsPort = !host && !before.isDockerfileApp && change.port === undefined;
+  const { buildsNamedImages = spec.buildsNamedImages } = change;
+  const settings = mergeSettings(sourceSettings(before), change, appKindOf(before));
+  try {
+    if (before.isDockerfileApp && path === spec.path) checkSettings(settings, "dockerfile");
+  } catch (error) {
+    throw invalid(describeError(error));
+  }
+  const { variables = {}, profiles = [], ...otherSettings } = settings;
   const optionalSettings = {
     ...(autoRollback === undefined ? {} : { autoRollback }),
     ...(buildsNamedImages === undefined ? {} : { buildsNamedImages }),
-    ...(host ? { host } : {}),
-    ...(tls && !dropsTls ? { tls } : {}),
-    ...(port && !dropsPort ? { port } : {}),
+    ...otherSettings,
   };
   const credentials = { ...keptCredentials(before, url, change), ...change.credentials };
   checkCredentials(url, credentials);
-  const variables = Object.entries({ ...before.variables, ...change.variables }).flatMap(([name, value]) =>
-    value === null ? [] : [[name, value] as const],
-  );
-  if (Buffer.byteLength(JSON.stringify(variables)) > maxVariableBytes)
-    throw invalid(`the variables are larger than ${maxVariableBytes / 1024} KiB. Put large values in a Secret`);
   return {
     ...before,
     spec: { url, ref, path, profiles, intervalSeconds, prune, ...optionalSettings },
     credentials,
-    variables: Object.fromEntries(variables),
+    variables,
   };
 }
 

@@ -11,13 +11,16 @@ import { fieldManagerForUser } from "../deploy/change_author.ts";
 import { withRunningGuestsPreserved } from "../deploy/compose/running_services.ts";
 import { type DeployContext, DeployError } from "../deploy/context.ts";
 import { readWithGeneratedValues } from "../deploy/generated_values.ts";
+import { unusedVariablesNotes } from "../deploy/read/convert.ts";
 import { withGenerated } from "../deploy/read/generated.ts";
 import { limits, type ReadResult } from "../deploy/read/input.ts";
 import { withEventLoopYield } from "../deploy/route/event_loop.ts";
+import { mergeSettings } from "../deploy/settings/schema.ts";
 import { withSettingsSecret } from "../deploy/shared_settings.ts";
 import type { Images } from "./builds/stored_builds.ts";
 import { NeedsApproval } from "./commit_check.ts";
 import type { SourceContext } from "./context.ts";
+import { sourceSettings } from "./definition_change.ts";
 import { CommitFiles } from "./git/commit_files.ts";
 import { CommitTree } from "./git/commit_tree.ts";
 import type { Commit, FetchedCommit, RemoteRef } from "./git/git.ts";
@@ -133,8 +136,10 @@ async function readCommit(
   files: CommitFiles,
 ): Promise<Pick<OpenCommit, "readResult" | "convert">> {
   const { spec, variables, namespace, type, isDockerfileApp } = draft;
-  const { profiles, host, tls, port, buildsNamedImages } = spec;
-  const input = { type, isDockerfileApp, profiles, host, tls, port, buildsNamedImages, defaultProject: name };
+  // Earlier versions accepted profiles for a Dockerfile app. The merge drops them.
+  const stored = sourceSettings(draft);
+  const settings = isDockerfileApp ? mergeSettings(stored, {}, "dockerfile") : stored;
+  const input = { ...settings, type, isDockerfileApp, buildsNamedImages: spec.buildsNamedImages, defaultProject: name };
   // A "guest" is a Compose service that runs in another service's pod. Keep the guests that are already running, even
   // if the current profiles do not select them.
   const reader = withRunningGuestsPreserved(api, context.inputReader ?? readInThisProcess, namespace);
@@ -155,12 +160,13 @@ async function readCommit(
     const resolved = await resolveBundle(api, read, requiredNamespace, namespace ?? defaultNamespace);
     // Do not save the variables with the project's settings. They can include build secrets, which the namespace's
     // editors must not see.
-    const bundle = await withSettingsSecret(api, resolved, read, { host, port, tls, profiles, variables: null });
+    const bundle = await withSettingsSecret(api, resolved, read, { ...settings, variables: undefined });
+    const unused = read.unusedVariables?.filter((variable) => variable in variables) ?? [];
     const owner = { type: "source", name } as const;
     return {
       commit,
       bundle: bundle.project === undefined ? { ...bundle, name, owner } : { ...bundle, generated, owner },
-      notes: [...files.notes, ...otherNamespaceNotes(bundle)],
+      notes: [...files.notes, ...otherNamespaceNotes(bundle), ...unusedVariablesNotes(unused)],
       images: images ?? {},
       hasUnbuiltImages: images === undefined && (read.builds ?? []).length > 0,
       isDockerfileApp: read.isDockerfileApp === true,

@@ -5,7 +5,7 @@
 
 import { z } from "zod";
 import { StoredTrial } from "../deploy/releases/release.ts";
-import { tlsModes } from "../wherry_api/networking/tls_annotation.ts";
+import { Settings, settingsChangeShape } from "../deploy/settings/schema.ts";
 import { CommitStatusSummary } from "./commit_status/commit_status.ts";
 import { failureReasons } from "./source_error.ts";
 import { WebhookSummary } from "./webhooks/webhook.ts";
@@ -30,16 +30,11 @@ const RepositoryPath = z
   )
   .transform((path) => pathParts(path).join("/"));
 
-/** "HOST" or "SERVICE=HOST". The Compose converter validates it. */
-const Host = z.string().min(1).max(400);
-const Port = z.number().refine((port) => Number.isInteger(port) && port >= 1 && port <= 65_535, "must be 1 to 65535");
-
 const settings = {
   /** A branch or tag. Empty means the default branch. */
   ref: z.string().refine((ref) => ref === "" || isRefName(ref), "must be the name of a branch or tag"),
   /** A file or directory. Empty means the root. */
   path: RepositoryPath,
-  profiles: z.array(z.string().min(1).max(100)).max(50),
   intervalSeconds: z
     .number()
     .refine(
@@ -54,15 +49,14 @@ const settings = {
    * older Wherry versions lack this field, which means false.
    */
   buildsNamedImages: z.boolean().optional(),
-  /** A domain for the app, which is served with TLS. Not supported for plain manifests. */
-  host: Host.optional(),
-  /** How `host` gets its certificate, as in the Ingress annotation wherry.io/tls (default: auto). */
-  tls: z.enum(tlsModes).optional(),
-  /** The port on which the app listens (default: from EXPOSE). */
-  port: Port.optional(),
 };
 
-export const SourceSpec = z.object({ url: z.string().max(1000), ...settings });
+/** The variables are stored outside the spec, because clients must not see their values. */
+export const SourceSpec = z.object({
+  url: z.string().max(1000),
+  ...settings,
+  ...Settings.omit({ variables: true }).required({ profiles: true }).shape,
+});
 export type SourceSpec = z.infer<typeof SourceSpec>;
 
 export const defaultSettings = {
@@ -95,19 +89,19 @@ export type SourceType = z.infer<typeof SourceType>;
 
 const hazardIds = z.array(z.string().min(1).max(1000)).max(500);
 
-/** The body of a PATCH. Anything that is not listed is kept. Null removes a variable, the host or the port. */
+/** The body of a PATCH. Anything that is not listed is kept. Null removes a variable or an app setting. */
 export const SourceChange = z
   .strictObject({
-    ...SourceSpec.shape,
-    host: Host.nullable(),
-    port: Port.nullable(),
+    url: SourceSpec.shape.url,
+    ...settings,
+    ...settingsChangeShape,
     credentials: Credentials,
     /**
      * True keeps the stored credentials, even if the new `url` points at a different Git server. False deletes them. If
      * the field is absent, they are kept only if the server stays the same.
      */
     keepCredentials: z.boolean(),
-    variables: z.record(variableName, z.string().nullable()),
+    variables: z.record(variableName, z.string().nullable()).nullable(),
     /**
      * Confirms that the caller takes over another user's source. The source then runs with the caller's permissions.
      */

@@ -11,7 +11,8 @@ import { secretKind } from "../../kinds/core/secret.ts";
 import { isAlreadyExists, isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
 import { equalJson } from "../../lib/json/fields.ts";
 import { preview } from "../deploy/preview.ts";
-import { readSettings } from "../deploy/saved_settings.ts";
+import { readSettings } from "../deploy/settings/saved.ts";
+import { withOptIns } from "../deploy/settings/schema.ts";
 import {
   droppedSettingsHazards,
   NeedsApproval,
@@ -131,7 +132,10 @@ export class SourceService {
     if (name === "") throw invalid("the URL does not end in a usable name. Give the source a name");
     const user = await resolveUserIdentity(this.#context, this.#caller);
     const baseDefinition = { version: 1 as const, namespace, type: request.type, user, credentials: {}, variables: {} };
-    const draft = withChange({ ...baseDefinition, spec: { ...defaultSettings, url } }, request);
+    const draft = withChange(
+      { ...baseDefinition, spec: { ...withOptIns(undefined, {}), ...defaultSettings, url } },
+      request,
+    );
     return { name, draft, defaultNamespace };
   }
 
@@ -283,8 +287,6 @@ export class SourceService {
       const { namespace, project } = bundle;
       this.#authorize("create", namespace);
       if (loaded.hasUnbuiltImages) requireBuildPermission(this.#context, draft.user, namespace);
-      if (project === undefined && Object.keys(draft.variables).length + draft.spec.profiles.length > 0)
-        throw invalid("variables and profiles apply only to Compose files, but the path has manifests. Remove them");
       const others = (await listStoredSources(this.#context.client)).filter((other) => other.name !== name);
       const duplicateSource = others.find(
         ({ definition }) =>

@@ -3,10 +3,9 @@
  */
 
 import type { BuiltImages, EarlierChoices } from "../../additions/compose/context.ts";
-import type { DomainOptions } from "../../additions/compose/domain.ts";
 import { objectName } from "../../additions/compose/names.ts";
 import { projectOfNamespace } from "../../additions/compose/namespace.ts";
-import { type ConversionOptions, type ConvertedProject, projectToObjects } from "../../additions/compose/objects.ts";
+import { type ConversionOptions, projectToObjects } from "../../additions/compose/objects.ts";
 import type { Project } from "../../additions/compose/project.ts";
 import { inactiveGuests, withRunningGuests } from "../../additions/compose/selection.ts";
 import type { ApplyBundleOptions } from "../../additions/deploy/apply.ts";
@@ -18,8 +17,9 @@ import { type App, type DeployResult, deployApp } from "../../additions/deploy/d
 import type { Manifest } from "../../additions/deploy/manifest.ts";
 import { belongsToAny } from "../../additions/deploy/plan/usage.ts";
 import { type Preview, preview } from "../../additions/deploy/preview.ts";
+import { type ConvertedApp, convertApp } from "../../additions/deploy/read/convert.ts";
 import { isComposeWorkloadKind } from "../../additions/deploy/record/workloads.ts";
-import { settingsSecret } from "../../additions/deploy/saved_settings.ts";
+import { settingsSecret } from "../../additions/deploy/settings/saved.ts";
 import { resourcePath } from "../../client/rest/api_connection.ts";
 import { readList } from "../../client/rest/object.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
@@ -47,7 +47,7 @@ export interface ComposeDeployment {
   readonly images: BuiltImages;
   /** The log of the builds that this command has run. It is stored with the release. */
   readonly buildLog?: string | undefined;
-  readonly converted: ConvertedProject;
+  readonly converted: ConvertedApp;
   readonly bundle: Bundle;
   /** The workloads of the services to apply. */
   readonly workloads: readonly Manifest[];
@@ -79,9 +79,10 @@ export async function planDeployment(
   const images =
     options.images ?? (builds.length > 0 ? currentImages(await readBuildHistory(api, target), builds) : {});
   const { settings, projectForImages } = target.definition;
-  const domain = savedDomain(target.definition, projectWithGuests);
+  const effects = { files: projectFiles(cli), directories: localDirectories(cli) };
+  const finalProject = projectForImages?.(images) ?? projectWithGuests;
   const convert = (earlier?: EarlierChoices) =>
-    convertProject(cli, projectForImages?.(images) ?? projectWithGuests, { ...options, ...domain, images, earlier });
+    convertApp(finalProject, effects, settings ?? {}, { ...options, images, earlier });
   const guessed = await convert();
   const earlier = await findEarlierChoices(api, async () => target, guessed);
   const converted = earlier === undefined ? guessed : await convert(earlier);
@@ -101,18 +102,6 @@ export async function planDeployment(
     ({ object }) => isComposeWorkloadKind(object) && serviceNamesIn(object).some((name) => names.includes(name)),
   );
   return { target, project, services, images, converted, bundle, workloads };
-}
-
-/**
- * Returns the domain settings that `wherry deploy` saved. The result is empty if the service that the domain routes to
- * belongs to a disabled profile.
- */
-function savedDomain({ settings, fullProject }: TargetWithFiles["definition"], project: Project): DomainOptions {
-  if (!settings?.host) return {};
-  const { host, hostService, port, tls } = settings;
-  if (hostService === undefined) return { host, port, tls };
-  if (hostService in fullProject.services && !(hostService in project.services)) return {};
-  return { host: host.includes("=") ? host : `${hostService}=${host}`, port, tls };
 }
 
 /** Plans the same workloads again, with other images (default: the services' current images). */

@@ -9,7 +9,7 @@ import {
 } from "../../additions/deploy/compose/project_namespace.ts";
 import { DeployError } from "../../additions/deploy/context.ts";
 import { loadOrGenerateValues } from "../../additions/deploy/generated_values.ts";
-import { readSettings, type SavedSettings } from "../../additions/deploy/saved_settings.ts";
+import { readSettings, type SavedSettings } from "../../additions/deploy/settings/saved.ts";
 import { composeProjectLabel } from "../../additions/wherry_api/storage/image_volumes.ts";
 import { resourcePath } from "../../client/rest/api_connection.ts";
 import { type AnyObject, findObject, readAnyList } from "../../client/rest/object.ts";

@@ -1,10 +1,12 @@
 /** Reads a local Compose project or Dockerfile for `wherry deploy`, and finds the matching app in the cluster. */
+
 import type { BuiltImages } from "../../additions/compose/context.ts";
 import { dockerfileProject } from "../../additions/compose/dockerfile_app.ts";
 import { composeFileNames } from "../../additions/compose/file_names.ts";
 import { normalisedProjectName } from "../../additions/compose/namespace.ts";
 import { readRecord } from "../../additions/deploy/record/store.ts";
-import { appsDeployedFrom, readSettings, type SavedSettings } from "../../additions/deploy/saved_settings.ts";
+import { appsDeployedFrom, readSettings, type SavedSettings } from "../../additions/deploy/settings/saved.ts";
+import { appKindOf, checkSettings } from "../../additions/deploy/settings/schema.ts";
 import type { Cli } from "../cli.ts";
 import {
   checkedProjectName,
@@ -27,7 +29,7 @@ import { UsageError } from "../errors.ts";
 import { absolutePath, baseName, directoryOf } from "../path.ts";
 import { printableLines } from "../sources/source_details.ts";
 import { type DetectedFiles, detectAppType } from "./detect.ts";
-import { type DeployRequest, describeReusedSettings, mergeSettings, rejectIneffectiveFlags } from "./settings.ts";
+import { type DeployRequest, describeReusedSettings, filesToDeploy, withFlags } from "./settings.ts";
 
 /**
  * Returns the app's name, namespace and definition. The files are read twice. The first read finds the app's name. The
@@ -43,10 +45,9 @@ export async function findProject(
   const saved = await readSettings(api, target);
   if (request.name === undefined && !saved?.directories.includes(request.directory))
     await checkNameIsUnambiguous(cli, target, request.directory, saved);
-  const merged = mergeSettings(saved, request);
-  const detected = await detectAppType(cli, request.directory, merged);
-  const settings = { ...merged, isDockerfileApp: detected.isDockerfileApp === true };
-  rejectIneffectiveFlags(settings, request);
+  const detected = await detectAppType(cli, request.directory, filesToDeploy(saved, request));
+  const settings = withFlags(saved, request, detected.isDockerfileApp === true);
+  checkSettings(settings, appKindOf(detected));
 
   const { name, namespace } = target;
   const projectSources = settings.isDockerfileApp
@@ -68,7 +69,7 @@ async function readWithoutSettings(
   request: DeployRequest,
   detected: DetectedFiles,
 ): Promise<ProjectDefinition> {
-  const settings = mergeSettings(undefined, request);
+  const settings = withFlags(undefined, request, detected.isDockerfileApp === true);
   if (!detected.isDockerfileApp) return readForLookup(cli, await findComposeSources(cli, request, detected, settings));
   const { directory } = request;
   const name =
@@ -140,7 +141,7 @@ async function dockerfileDefinition(
   const dockerfile = { path, text: new TextDecoder().decode(detected.tree.get(relativePath)?.bytes) };
   const hasEnvFile = await cli.env.disk.exists(`${directoryOf(path)}/.env`);
   const projectForImages = (images: BuiltImages) =>
-    dockerfileProject({ ...settings, name, dockerfile, hasEnvFile, images });
+    dockerfileProject({ ...settings, name, root: directory, dockerfile, hasEnvFile, images });
   const definition: ProjectDefinition = {
     name,
     givenName: name,

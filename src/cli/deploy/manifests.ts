@@ -5,6 +5,7 @@ import { fieldManagerForUser } from "../../additions/deploy/change_author.ts";
 import { deployApp } from "../../additions/deploy/deploy_app.ts";
 import { type Preview, preview } from "../../additions/deploy/preview.ts";
 import { currentUser } from "../../additions/deploy/releases/recorder.ts";
+import { isSet, settingNames, settingRules } from "../../additions/deploy/settings/schema.ts";
 import type { Cli } from "../cli.ts";
 import { checkPreview, reportAllowedHazards } from "../compose/hazards.ts";
 import { deployContext } from "../deploy_context.ts";
@@ -20,10 +21,11 @@ export async function deployManifests(
   request: DeployRequest,
   { tree, paths, notes }: DetectedFiles,
 ): Promise<DeployedApp | undefined> {
-  const { name, allow, prunes, host, port, tls, profiles, variables } = request;
-  if ((host ?? port ?? tls ?? profiles ?? Object.keys(variables)[0]) !== undefined)
+  const { name, allow, prunes } = request;
+  const setting = settingNames.find((one) => isSet(request.change[one]));
+  if (setting !== undefined)
     throw new UsageError(
-      `${paths[0]} is a manifest, and --host, --port, --tls, --profile and variables need a Compose file or a Dockerfile. Put these settings in the manifests, or name another file with -f`,
+      `${paths[0]} is a manifest, and ${settingRules[setting].flag} needs a Compose file or a Dockerfile. Put the setting in the manifests, or name another file with -f`,
     );
   if (name === undefined)
     throw new UsageError(`${paths[0]} is a manifest, and manifests need a name for their releases: add --name NAME`);

@@ -3,6 +3,7 @@
 import type { BuiltImages } from "../../additions/compose/context.ts";
 import type { BuiltServices } from "../../additions/deploy/builds/build_services.ts";
 import type { Preview } from "../../additions/deploy/preview.ts";
+import { unusedVariablesNotes } from "../../additions/deploy/read/convert.ts";
 import { readRecord } from "../../additions/deploy/record/store.ts";
 import type { Cli } from "../cli.ts";
 import { buildInCluster } from "../compose/builds/cluster.ts";
@@ -39,7 +40,8 @@ export async function deployProject(
   await checkDataNotInUseOnHost(cli, preBuildPlan);
   const review = async (preview: Preview) => {
     await checkNothingIsDropped(cli, target, request, preview);
-    await noteUnusedVariables(cli, preBuildPlan, request);
+    const unused = preBuildPlan.converted.unusedVariables.filter((name) => request.change.variables?.[name]);
+    for (const note of unusedVariablesNotes(unused)) await cli.warn(`note: ${note}`);
   };
   const { builds } = preBuildPlan.converted;
   if (request.isDryRun) {
@@ -53,7 +55,7 @@ export async function deployProject(
   let outdatedWorkloads: readonly string[] = [];
   const build = async () => {
     if (!(await projectExists(cli, target))) await warnOfDockerProject(cli, target.name);
-    const built = await buildInCluster(cli, preBuildPlan, builds);
+    const built = await buildInCluster(cli, preBuildPlan, builds, { noCache: request.noCache });
     images = built.images;
     const deployment = { ...(await planWithImages(cli, target, images)), buildLog: built.log || undefined };
     outdatedWorkloads = await pullAndFindOutdated(cli, deployment);
@@ -105,32 +107,17 @@ async function checkNothingIsDropped(cli: Cli, target: TargetWithFiles, request:
   const losesAllRoutes = ingressChanges.length > 0 && ingressChanges.every(({ action }) => action === "delete");
   const wouldLoseError = (text: string) =>
     new Error(printableLines(`nothing was changed, because ${name} would lose ${text}`));
-  if (losesAllRoutes && host === undefined && request.host !== false) {
+  if (losesAllRoutes && host === undefined && request.change.host !== null) {
     const domain = services.flatMap(({ routes }) => routes)[0]?.split("/")[0] ?? "DOMAIN";
     throw wouldLoseError(`its domain. Keep it with --host ${domain}, or remove it with --no-host`);
   }
   // A Dockerfile app has a single service, named "web".
   const deployedVariables = services.find((service) => isDockerfileApp && service.name === "web")?.variables ?? [];
-  const lost = deployedVariables.filter((variable) => !(variable in variables || variable in request.variables));
+  const lost = deployedVariables.filter(
+    (variable) => variable !== "PORT" && !(variable in variables || variable in (request.change.variables ?? {})),
+  );
   if (lost.length > 0)
     throw wouldLoseError(
       `these variables: ${lost.join(", ")}. Set them with -e or --env-file, or remove them as in -e ${lost[0]}-`,
-    );
-}
-
-/**
- * Prints a note about variables that the user passed but the Compose files never mention. Such variables do not reach
- * any container.
- */
-async function noteUnusedVariables(cli: Cli, { target, converted }: ComposeDeployment, request: DeployRequest) {
-  const { texts, settings } = target.definition;
-  const isUsed = (name: string) =>
-    name.startsWith("COMPOSE_") ||
-    texts.some((text) => text.includes(name)) ||
-    converted.services.some(({ variables }) => name in variables);
-  const unused = Object.keys(request.variables).filter((name) => request.variables[name] !== null && !isUsed(name));
-  if (unused.length > 0 && !settings?.isDockerfileApp)
-    await cli.warn(
-      `note: the Compose file does not mention ${unused.join(", ")}. To pass a variable to a service, list it under environment`,
     );
 }

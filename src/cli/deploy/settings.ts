@@ -1,6 +1,14 @@
 /** Merges the flags of `wherry deploy` with the settings saved by earlier deploys. Does no I/O. */
-import type { SavedSettings } from "../../additions/deploy/saved_settings.ts";
-import { UsageError } from "../errors.ts";
+import type { SavedSettings } from "../../additions/deploy/settings/saved.ts";
+import {
+  appKindOf,
+  mergeSettings,
+  type SettingName,
+  type SettingsChange,
+  settingNames,
+  settingRules,
+} from "../../additions/deploy/settings/schema.ts";
+import { volumeText } from "../../additions/deploy/settings/volume_text.ts";
 
 export interface DeployRequest {
   /** An absolute path. */
@@ -8,14 +16,10 @@ export interface DeployRequest {
   readonly name?: string | undefined;
   /** Relative to `directory`. */
   readonly files?: string[] | undefined;
-  /** For `host` and `port`, false removes the saved value, and undefined keeps it. */
-  readonly host?: string | false | undefined;
-  readonly port?: number | false | undefined;
-  readonly tls?: SavedSettings["tls"];
-  /** Null removes a variable. */
-  readonly variables: Readonly<Record<string, string | null>>;
+  readonly change: SettingsChange;
   readonly hasEnvFile: boolean;
-  readonly profiles?: string[] | undefined;
+  /** True to run every build step again (--no-cache). */
+  readonly noCache?: boolean | undefined;
   /** The IDs of the risky changes that the user accepted with --allow. */
   readonly allow?: readonly string[] | undefined;
   /** True to delete objects that are no longer in the files (--remove-orphans). */
@@ -28,41 +32,46 @@ export interface DeployRequest {
 /** The maximum number of entries in `directories`, the saved list of directories from which the app was deployed. */
 const maxDirectories = 20;
 
-export function mergeSettings(saved: SavedSettings | undefined, request: DeployRequest): SavedSettings {
-  const variables = Object.entries({ ...saved?.variables, ...request.variables });
+/**
+ * Returns the files to deploy, and the kind of app that they must be. Without the kind, a project whose Compose file
+ * went missing would be replaced by its Dockerfile's single service. Passing --file resets it.
+ */
+export const filesToDeploy = (saved: SavedSettings | undefined, { files }: DeployRequest) =>
+  files === undefined ? { files: saved?.files, isDockerfileApp: saved?.isDockerfileApp } : { files };
+
+export function withFlags(
+  saved: SavedSettings | undefined,
+  request: DeployRequest,
+  isDockerfileApp: boolean,
+): SavedSettings {
+  const { variables = {}, ...settings } = mergeSettings(saved, request.change, appKindOf({ isDockerfileApp }));
   return {
-    host: (request.host ?? saved?.host) || undefined,
+    ...settings,
+    variables,
     // The service that the domain routes to. It is forgotten when the domain changes.
-    hostService: (request.host ?? saved?.host) === saved?.host ? saved?.hostService : undefined,
-    port: (request.port ?? saved?.port) || undefined,
-    tls: request.tls ?? saved?.tls,
-    variables: Object.fromEntries(variables.flatMap(([name, value]) => (value === null ? [] : [[name, value]]))),
+    hostService: settings.host === saved?.host ? saved?.hostService : undefined,
     ignoresDotEnv: request.hasEnvFile || saved?.ignoresDotEnv,
-    files: request.files ?? saved?.files,
-    profiles: request.profiles ?? saved?.profiles,
-    // Remember whether the app is deployed from a Dockerfile or from a Compose file. Otherwise, if a project's Compose
-    // file went missing, Wherry would deploy the Dockerfile instead, and replace the whole project with that single
-    // service. Passing --file resets this setting.
-    isDockerfileApp: request.files === undefined ? saved?.isDockerfileApp : undefined,
+    files: filesToDeploy(saved, request).files,
+    isDockerfileApp,
     directories: [...new Set([...(saved?.directories ?? []), request.directory])].slice(-maxDirectories),
   };
 }
 
-/** Throws if a flag would have no effect. */
-export function rejectIneffectiveFlags({ host, isDockerfileApp }: SavedSettings, request: DeployRequest): void {
-  if (request.tls && !host) throw new UsageError("--tls applies to a domain: add one with --host");
-  if (request.port && !host && !isDockerfileApp)
-    throw new UsageError("--port applies to a domain: add one with --host, or publish the port in the Compose file");
-  if (request.profiles?.length && isDockerfileApp) throw new UsageError("--profile needs a Compose file");
-}
-
-/** Lists the settings that come from an earlier deploy, without the values of variables. */
-export function describeReusedSettings(settings: SavedSettings, request: DeployRequest): string[] {
-  const flags = { host: "--host", port: "--port", tls: "--tls", files: "--file", profiles: "--profile" };
-  const reusedFlags = (["host", "port", "tls", "files", "profiles"] as const)
-    .filter((key) => request[key] === undefined)
-    .flatMap((key) => [settings[key] ?? []].flat().map((value) => `${flags[key]} ${value}`));
-  const names = Object.keys(settings.variables).filter((name) => !Object.hasOwn(request.variables, name));
-  const variables = `the variable${names.length === 1 ? "" : "s"} ${names.join(", ")}`;
-  return names.length === 0 ? reusedFlags : [...reusedFlags, variables];
+/** Lists the settings that come from an earlier deploy, without the values of variables and build arguments. */
+export function describeReusedSettings(settings: SavedSettings, { change, files }: DeployRequest): string[] {
+  const reusedEntries = (name: "variables" | "buildArgs" | "volumes") =>
+    Object.entries(settings[name] ?? {}).filter(([key]) => !Object.hasOwn(change[name] ?? {}, key));
+  const valuesOf = (name: Exclude<SettingName, "variables">) => {
+    if (name === "buildArgs") return reusedEntries(name).map(([key]) => key);
+    if (name === "volumes") return reusedEntries(name).map(volumeText);
+    return change[name] === undefined ? [settings[name] ?? []].flat() : [];
+  };
+  const flags = [
+    ...settingNames.flatMap((name) =>
+      name === "variables" ? [] : valuesOf(name).map((value) => `${settingRules[name].flag} ${value}`),
+    ),
+    ...(files === undefined ? (settings.files ?? []) : []).map((file) => `--file ${file}`),
+  ];
+  const names = reusedEntries("variables").map(([name]) => name);
+  return names.length === 0 ? flags : [...flags, `the variable${names.length === 1 ? "" : "s"} ${names.join(", ")}`];
 }

@@ -3,6 +3,7 @@
  * polls and deploys from.
  */
 
+import { volumeText } from "../../additions/deploy/settings/volume_text.ts";
 import type { Commit } from "../../additions/sources/git/git.ts";
 import type { Source } from "../../additions/sources/source.ts";
 import { objectText, shortCommit, stateText } from "../../additions/sources/source_text.ts";
@@ -111,6 +112,16 @@ export function sourceDetails(source: Source, nowMs: number): string {
     ["Port", spec.port?.toString()],
     ["URL", status.urls?.join("\n")],
     ["Profiles", spec.profiles.join(", ")],
+    ["Probe", spec.probe],
+    ["Build arguments", Object.keys(spec.buildArgs ?? {}).join(", ")],
+    ["Build context", spec.buildContext],
+    ["Target", spec.target],
+    [
+      "Volumes",
+      Object.entries(spec.volumes ?? {})
+        .map(volumeText)
+        .join(", "),
+    ],
     ["Variables", source.variables.join(", ")],
     ["Credentials", source.credentials.join(", ")],
     ["Runs as", source.user],

@@ -6,19 +6,17 @@ import { resourcePath } from "../../client/rest/api_connection.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { isRecord } from "../../lib/record.ts";
 import type { Cli } from "../cli.ts";
-import { withDomainFlags } from "../domain_flags.ts";
 import { UsageError } from "../errors.ts";
 import { collect, parseDurationMs } from "../flags.ts";
 import { absolutePath } from "../path.ts";
 import { readUserFile } from "../read_file.ts";
-import { readVariableFlags } from "../variable_flags.ts";
+import { settingsChangeOf, withSettingFlags } from "../setting_flags.ts";
 import { jsonOption, timeoutOption } from "./source_api.ts";
 
 export function commandWithSettingFlags() {
-  const command = new Command()
+  return withSettingFlags(new Command())
     .option("--ref <name>", "Branch or tag (default: the repository's default branch)")
-    .option("--path <path>", "Compose file, Dockerfile, manifest or directory in the repository (default: its root)");
-  return withDomainFlags(command)
+    .option("--path <path>", "Compose file, Dockerfile, manifest or directory in the repository (default: its root)")
     .option("--build", "Build a service that has both image and build (the default for a new source)")
     .option("--no-build", "Run the image of such a service instead")
     .option("--interval <duration>", "How often to check the repository (default: 1m)", parseDurationMs)
@@ -26,9 +24,6 @@ export function commandWithSettingFlags() {
     .option("--no-prune", "Keep objects that are removed from Git (the default)")
     .option("--auto-rollback", "Roll back a commit whose pods fail (the default for a new source)")
     .option("--no-auto-rollback", "Leave a commit whose pods fail in place")
-    .option("--profile <name>", "Enable a Compose profile; can be repeated", collect)
-    .option("--env-file <file>", "Read variables from a local file; can be repeated", collect)
-    .option("-e, --env <name=value>", "Set a variable, or remove it with NAME-; can be repeated", collect)
     .option("--username <name>", "User name for the token (default: git)")
     .option("--token-file <file>", "File with an access token or password, for https")
     .option("--ca-file <file>", "File with the certificate of the Git server's private CA")
@@ -51,7 +46,6 @@ export async function settingsFromFlags(cli: Cli, flags: SettingFlags): Promise<
     throw new UsageError('--path is empty: specify a file or directory. For the root of the repository, use "."');
   const read = async (file: string) =>
     new TextDecoder().decode(await readUserFile(cli.env.disk, absolutePath(cli.env.workingDirectory, file)));
-  const variables = await readVariableFlags(cli, flags);
   const credentials =
     flags.credentialsSecret === undefined ? {} : await readCredentialsFromSecret(cli, flags.credentialsSecret);
   if (flags.username !== undefined) credentials.username = flags.username;
@@ -64,15 +58,11 @@ export async function settingsFromFlags(cli: Cli, flags: SettingFlags): Promise<
     ref: flags.ref,
     path: flags.path,
     intervalSeconds: flags.interval === undefined ? undefined : flags.interval / 1000,
-    host: flags.host === false ? null : flags.host,
-    tls: flags.tls,
-    port: flags.port === false ? null : flags.port,
+    ...(await settingsChangeOf(cli, flags)),
     buildsNamedImages: flags.build,
     prune: flags.prune,
     autoRollback: flags.autoRollback,
     allow: flags.allow,
-    profiles: flags.profile?.filter((profile) => profile !== ""),
-    variables: unlessEmpty(variables),
     credentials: unlessEmpty(credentials),
   };
 }

@@ -14,7 +14,7 @@ import type { ProjectRef } from "../generated_values.ts";
 import { LiveObjects } from "../record/live_objects.ts";
 import { mergeRoutePorts, routePortsOf } from "../record/route_ports.ts";
 import { readRecord } from "../record/store.ts";
-import { readSettings } from "../saved_settings.ts";
+import { readSettings } from "../settings/saved.ts";
 
 interface Converted {
   readonly objects: readonly AnyObject[];

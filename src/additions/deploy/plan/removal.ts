@@ -21,7 +21,7 @@ import { remembersVariables } from "../record/record.ts";
 import { projectOf } from "../record/workloads.ts";
 import { savedFilesLabel, savedSettingsSecretName } from "../route/protocol.ts";
 import { parseSavedObjects } from "../route/saved_files.ts";
-import { parseSettingsSecret } from "../saved_settings.ts";
+import { parseSettingsSecret } from "../settings/saved.ts";
 import { hazard } from "./comparison.ts";
 import type { Hazard } from "./hazard.ts";
 import type { ClusterSnapshot, KeptObject, LiveObject, Plan, RemovalRequest } from "./plan.ts";

@@ -2,12 +2,12 @@ import { describePasteMistake } from "../../../lib/yaml/documents.ts";
 import { ComposeError } from "../../compose/compose_error.ts";
 import { dockerfileProject } from "../../compose/dockerfile_app.ts";
 import { normalisedProjectName } from "../../compose/namespace.ts";
-import { projectToObjects } from "../../compose/objects.ts";
 import { type Project, readProject } from "../../compose/project.ts";
 import { inactiveGuests, withRunningGuests } from "../../compose/selection.ts";
 import type { ServiceBuild } from "../../compose/service_builds.ts";
 import { DeployError } from "../context.ts";
 import { locationOf } from "../location.ts";
+import { convertApp } from "./convert.ts";
 import { type DeployInput, failedRead, type ReadResult } from "./input.ts";
 import { fieldLines } from "./lines.ts";
 import { imagesOrPlaceholders, withProjectRelativePaths } from "./project_relative_paths.ts";
@@ -55,17 +55,16 @@ export async function readCompose(input: DeployInput, paths: readonly string[]):
 
 /** Converts a Dockerfile to the objects of an app with one service. */
 export async function readDockerfileApp(input: DeployInput, path: string): Promise<ReadResult> {
-  // Pass the port only to `dockerfileProject`, which declares it in the generated project. `convert` would reject a
-  // port without a domain.
-  const options = { ...input, port: undefined };
+  const files = new TreeFiles(input.files);
   try {
     const project = dockerfileProject({
       ...input,
       name: input.project || input.defaultProject || "",
+      root: toVirtualPath("").slice(0, -1),
       dockerfile: { path: toVirtualPath(path), text: new TextDecoder().decode(input.files.get(path)?.bytes) },
       hasEnvFile: input.files.has(path.replace(/[^/]*$/, ".env")),
     });
-    return await convert(options, project, path, new TreeFiles(input.files));
+    return { ...(await convert(input, project, path, files)), requestedPaths: files.requestedPaths };
   } catch (error) {
     if (error instanceof ComposeError || error instanceof DeployError) return failedRead(error.message);
     throw error;
@@ -74,11 +73,12 @@ export async function readDockerfileApp(input: DeployInput, path: string): Promi
 
 async function convert(input: DeployInput, project: Project, source: string, files: TreeFiles): Promise<ReadResult> {
   const images = imagesOrPlaceholders(project, input);
-  const { objects, notes, builds, domain, services, declared } = await projectToObjects(
-    project,
-    { files, directories: files },
-    { images, earlier: input.earlier, host: input.host, port: input.port, tls: input.tls },
-  );
+  const { files: _, ...settings } = input;
+  const converted = await convertApp(project, { files, directories: files }, settings, {
+    images,
+    earlier: input.earlier,
+  });
+  const { objects, notes, builds, domain, services, declared, unusedVariables } = converted;
   const isBuiltHere = ({ service }: ServiceBuild) => Object.hasOwn(images, service);
   return {
     objects: objects.map((object) => ({ source, object })),
@@ -87,6 +87,8 @@ async function convert(input: DeployInput, project: Project, source: string, fil
     declared,
     builds: builds.filter(isBuiltHere).map(withProjectRelativePaths),
     domain,
+    unusedVariables,
+    readsDotEnv: converted.readsDotEnv,
     inactiveGuests: inactiveGuests(project),
     notes: [
       ...notes.map(withRelativePaths),

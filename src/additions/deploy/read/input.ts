@@ -4,9 +4,9 @@
  */
 import type { AnyObject } from "../../../client/rest/object.ts";
 import type { BuiltImages, Domain, EarlierChoices } from "../../compose/context.ts";
-import type { DomainOptions } from "../../compose/domain.ts";
 import type { ServiceInfo } from "../../compose/mounts.ts";
 import type { ServiceBuild } from "../../compose/service_builds.ts";
+import type { ConversionSettings } from "./convert.ts";
 
 export type InputType = "compose" | "manifests";
 
@@ -18,7 +18,7 @@ export interface TreeFile {
 /** Regular files by relative path, such as "web/nginx.conf". */
 export type FileTree = ReadonlyMap<string, TreeFile>;
 
-export interface DeployInput extends DomainOptions {
+export interface DeployInput extends Omit<ConversionSettings, "files"> {
   readonly files: FileTree;
   /**
    * The files or directories to deploy (default: the root). In a directory, the reader looks for a Compose file first,
@@ -42,9 +42,6 @@ export interface DeployInput extends DomainOptions {
   readonly images?: BuiltImages | undefined;
   /** If true, a service that has both `image` and `build` is built. Otherwise it runs its `image`. */
   readonly buildsNamedImages?: boolean | undefined;
-  /** The variables to interpolate, used instead of a shell's environment. They override .env. */
-  readonly variables?: Readonly<Record<string, string>> | undefined;
-  readonly profiles?: readonly string[] | undefined;
   /** The project's services that already exist in the cluster. See `ReadResult.inactiveGuests`. */
   readonly running?: readonly string[] | undefined;
   readonly earlier?: EarlierChoices | undefined;
@@ -105,6 +102,10 @@ export interface ReadResult {
   readonly inactiveGuests?: readonly string[] | undefined;
   readonly notes: readonly string[];
   readonly variables: readonly Variable[];
+  /** See `ConvertedApp`. */
+  readonly unusedVariables?: readonly string[] | undefined;
+  /** True if a service has `env_file: .env`, so that it receives every variable. */
+  readonly readsDotEnv?: boolean | undefined;
   /** Paths that the project refers to and that are not in the tree. */
   readonly missingFiles: readonly string[];
   /** The files and directories that a Compose project reads or mounts, whether or not they exist. */

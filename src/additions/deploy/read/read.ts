@@ -1,4 +1,5 @@
 import { DeployError } from "../context.ts";
+import { appKindOf, checkSettings } from "../settings/schema.ts";
 import { readCompose, readDockerfileApp } from "./compose.ts";
 import { type DeployInput, failedRead, fileTreeProblem, limits, type ParsedObject, type ReadResult } from "./input.ts";
 import { readManifests } from "./manifests.ts";
@@ -14,6 +15,7 @@ export async function readInput(input: DeployInput): Promise<ReadResult> {
     const problem = fileTreeProblem(input.files);
     if (problem !== undefined) return failedRead(problem);
     const { type, paths, notes, isDockerfileApp } = selectInput(input);
+    checkSettings(input, appKindOf({ type, isDockerfileApp }));
     const result = isDockerfileApp
       ? await readDockerfileApp(input, paths[0] ?? "")
       : await (type === "compose" ? readCompose : readAllManifests)(input, paths);
@@ -27,14 +29,7 @@ export async function readInput(input: DeployInput): Promise<ReadResult> {
   }
 }
 
-async function readAllManifests(
-  { files, host, port, tls }: DeployInput,
-  paths: readonly string[],
-): Promise<ReadResult> {
-  if (host || tls || port !== undefined)
-    throw new DeployError(
-      "a domain, a port or a TLS mode cannot be added to manifests. Add an Ingress to them instead",
-    );
+async function readAllManifests({ files }: DeployInput, paths: readonly string[]): Promise<ReadResult> {
   const objects: ParsedObject[] = [];
   for (const path of paths)
     objects.push(...(await readManifests(path, decodeUtf8(path, files.get(path)?.bytes ?? new Uint8Array()))));

@@ -11,7 +11,7 @@ import { readWithGeneratedValues } from "../generated_values.ts";
 import type { PreviewOptions } from "../preview.ts";
 import type { Reader, ReadResult } from "../read/input.ts";
 import { ignoreForbiddenOrNotFound, readRecord } from "../record/store.ts";
-import { parseSettingsSecret, settingsPath } from "../saved_settings.ts";
+import { parseSettingsSecret, settingsPath } from "../settings/saved.ts";
 import { withSettingsSecret } from "../shared_settings.ts";
 import type { DeployRequest } from "./protocol.ts";
 import { toDeployInput } from "./request.ts";
@@ -78,6 +78,7 @@ export async function loadRequest(
       resolved.savedFilesRef && (await findVariablesReplacedByDotEnv(api, resolved.savedFilesRef, read, request));
     const bundleWithSettings = await withSettingsSecret(api, { ...bundle, generated, replacedByDotEnv }, read, {
       ...request,
+      variables,
       host,
     });
     return { ...resolved, bundle: bundleWithSettings, host, builds: read.builds ?? [] };

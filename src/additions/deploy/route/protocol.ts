@@ -4,13 +4,13 @@
  */
 
 import type { BuiltImage } from "../../builds/protocol.ts";
-import type { DomainOptions } from "../../compose/domain.ts";
 import type { DeployEvent } from "../context.ts";
 import type { Hazard } from "../plan/hazard.ts";
 import type { RemovalRequest } from "../plan/plan.ts";
 import type { Preview } from "../preview_types.ts";
 import type { Variable } from "../read/input.ts";
 import type { DeploymentId } from "../record/record.ts";
+import type { AppSettings } from "../settings/schema.ts";
 import type { Conclusion } from "../trial/run.ts";
 
 export const deployPath = "/wherry/v1/deploy";
@@ -45,11 +45,9 @@ export interface SavedBuild {
   readonly built: BuiltImage;
 }
 
-export interface DeployRequest extends DomainOptions {
+export interface DeployRequest extends AppSettings {
   readonly files: readonly RequestFile[];
   readonly paths?: readonly string[] | undefined;
-  readonly variables?: Readonly<Record<string, string>> | undefined;
-  readonly profiles?: readonly string[] | undefined;
   /** Overrides the name of a Compose project. Manifests are saved only if they have a name. */
   readonly name?: string | undefined;
   readonly namespace?: string | undefined;

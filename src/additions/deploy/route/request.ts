@@ -1,8 +1,8 @@
 import { z } from "zod";
 import { badRequest } from "../../../kinds/meta/status_error.ts";
 import { BuiltImage } from "../../builds/protocol.ts";
-import { tlsModes } from "../../wherry_api/networking/tls_annotation.ts";
 import type { DeployInput } from "../read/input.ts";
+import { AppSettings, settingsOf } from "../settings/schema.ts";
 import type { TrialRequest } from "../trial/run.ts";
 import type {
   DeployRequest,
@@ -31,13 +31,9 @@ const Request = z.strictObject({
     .max(500)
     .refine((files) => new Set(files.map(({ path }) => path)).size === files.length, "two files have the same path"),
   paths: z.array(ShortString).max(500).optional(),
-  variables: z.record(ShortString, z.string()).optional(),
-  profiles: z.array(ShortString).max(100).optional(),
+  ...AppSettings.shape,
   name: z.string().max(63).optional(),
   namespace: ShortString.optional(),
-  host: ShortString.optional(),
-  port: z.int().min(1).max(65_535).optional(),
-  tls: z.enum(tlsModes).optional(),
   // Whether to also build the Compose services that have both `image` and `build`.
   buildsNamedImages: z.boolean().optional(),
   // Earlier builds that may be reused.
@@ -131,11 +127,11 @@ function parse<T>(schema: z.ZodType<T>, body: Uint8Array): T {
 }
 
 export function toDeployInput(request: DeployRequest): DeployInput {
-  const { files, name, paths, variables, profiles, namespace, host, port, tls, buildsNamedImages } = request;
+  const { files, name, paths, namespace, buildsNamedImages } = request;
   const tree = files.map(({ path, text, base64 = "", isExecutable }) => {
     const bytes = text === undefined ? Buffer.from(base64, "base64") : Buffer.from(text);
     return [path, { bytes, isExecutable }] as const;
   });
-  const settings = { paths, variables, profiles, namespace, host, port, tls, buildsNamedImages };
+  const settings = { ...settingsOf(request), paths, namespace, buildsNamedImages };
   return { ...settings, files: new Map(tree), project: name || undefined };
 }

@@ -8,23 +8,19 @@ import { deployManifests } from "../../deploy/manifests.ts";
 import { deployProject } from "../../deploy/project.ts";
 import { reportDeploy } from "../../deploy/report.ts";
 import type { DeployRequest } from "../../deploy/settings.ts";
-import { withDomainFlags } from "../../domain_flags.ts";
 import { UsageError } from "../../errors.ts";
 import { collect, parseDurationMs } from "../../flags.ts";
 import { rejectEmptyNamespace } from "../../global_flags.ts";
 import { absolutePath } from "../../path.ts";
-import { readVariableFlags } from "../../variable_flags.ts";
+import { settingsChangeOf, withSettingFlags } from "../../setting_flags.ts";
 
 export function define(cli: Cli) {
-  const command = new Command()
+  return withSettingFlags(new Command())
     .description("Build and deploy a directory, wait until it serves, and print its URL. Needs no local Docker")
     .argument("[dir]", "Directory with a Compose file, a Dockerfile or manifests (default: .)")
     .option("--name <name>", "Name of the app; required for manifests (default: the project's or the directory's name)")
-    .option("-f, --file <path>", "Compose file, Dockerfile or manifests to use, relative to DIR; repeatable", collect);
-  return withDomainFlags(command)
-    .option("-e, --env <name=value>", "Set a variable, or remove it with NAME-; repeatable", collect)
-    .option("--env-file <file>", "Set the variables of a file, and stop reading .env; repeatable", collect)
-    .option("--profile <name>", 'Compose profile to enable, or "" for none; repeatable', collect)
+    .option("-f, --file <path>", "Compose file, Dockerfile or manifests to use, relative to DIR; repeatable", collect)
+    .option("--no-cache", "Run every build step again")
     .option("--remove-orphans", "Remove what is no longer in the files, except volumes")
     .addOption(allowOption)
     .option("--no-auto-rollback", "Leave a release that fails in place")
@@ -41,13 +37,13 @@ export function define(cli: Cli) {
         throw new UsageError(`"${path}" is not a directory. To deploy a single file, use -f`);
       if (flags.file?.includes("")) throw new UsageError("--file is empty: specify a file or a directory");
       if (flags.timeout === 0) throw new UsageError("--timeout must be more than 0, such as 10m");
-      const { name, host, port, tls, allow } = flags;
+      const { name, allow } = flags;
       const request: DeployRequest = {
-        ...{ directory, name, host, port, tls, allow },
+        ...{ directory, name, allow },
         files: flags.file?.map((file) => posix.relative(directory, absolutePath(directory, file)) || "."),
-        variables: await readVariableFlags(cli, flags),
-        hasEnvFile: flags.envFile !== undefined,
-        profiles: flags.profile?.filter((profile) => profile !== ""),
+        change: await settingsChangeOf(cli, flags),
+        hasEnvFile: "envFile" in flags,
+        noCache: !flags.cache,
         prunes: flags.removeOrphans,
         timeoutMs: flags.timeout,
         rollsBack: flags.autoRollback,

@@ -57,7 +57,7 @@ async function tryClusterBuild(
   if (builder === "local" || (await decideFallbackAndWarn(fallbackReasonFromFiles(deployment, builds))))
     return undefined;
   try {
-    return await buildInCluster(cli, deployment, builds, quietBuild);
+    return await buildInCluster(cli, deployment, builds, { isQuiet: quietBuild });
   } catch (error) {
     if (await decideFallbackAndWarn(fallbackReasonFromError(error))) return undefined;
     throw error;

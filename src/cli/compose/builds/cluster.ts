@@ -16,7 +16,7 @@ export async function buildInCluster(
   cli: Cli,
   { bundle, converted, images }: ComposeDeployment,
   builds: readonly ServiceBuild[],
-  isQuiet = false,
+  { isQuiet, noCache }: { readonly isQuiet?: boolean | undefined; readonly noCache?: boolean | undefined } = {},
 ): Promise<BuiltServices> {
   // Also pass the images that are not being rebuilt, because these builds may use them as base images.
   const existingImages = { ...images };
@@ -26,6 +26,7 @@ export async function buildInCluster(
       bundle,
       builds: [...builds, ...converted.builds.filter(({ service }) => Object.hasOwn(existingImages, service))],
       existingImages,
+      noCache,
       files: diskBuildFiles(cli),
       archiveOf: ({ context }) => (isQuiet ? context.archive() : archiveWithProgress(cli, context)),
       onEvent: (event, { context }) => (isQuiet ? undefined : showBuildEvent(cli, event, context)),

@@ -1,0 +1,98 @@
+/** The flags for an app's settings, which `wherry deploy` and `wherry source` share. */
+import { InvalidArgumentError, Option } from "@commander-js/extra-typings";
+import type { SettingsChange } from "../additions/deploy/settings/schema.ts";
+import { parseVolumeText } from "../additions/deploy/settings/volume_text.ts";
+import { type TlsMode, tlsModes } from "../additions/wherry_api/networking/tls_annotation.ts";
+import type { Cli } from "./cli.ts";
+import { UsageError } from "./errors.ts";
+import { collect } from "./flags.ts";
+import { readVariableFlags } from "./variable_flags.ts";
+
+/**
+ * The flags' types are declared by hand. The time and memory for inferring them grow exponentially with the number of
+ * options, and exceed any machine's for `wherry source add`.
+ */
+interface SettingFlags {
+  host?: string | false;
+  tls?: TlsMode;
+  port?: number | false;
+  probe?: string | false;
+  env?: string[];
+  envFile?: string[];
+  profile?: string[];
+  buildArg?: string[];
+  buildContext?: string;
+  target?: string;
+  volume?: string[];
+}
+
+/** Adds the flags to the command, whose type does not change. */
+export function withSettingFlags<T extends { addOption(option: never): unknown }>(command: T): T {
+  const options = [
+    new Option(
+      "--host <domain>",
+      "Serve the app at this domain with TLS; SERVICE=DOMAIN selects a Compose service",
+    ).argParser(parseHost),
+    new Option("--no-host", "Remove the domain"),
+    new Option("--tls <mode>", "How the domain gets its certificate (default: auto)").choices(tlsModes),
+    new Option("--port <port>", "Port on which the app listens (default: from EXPOSE)").argParser(parsePort),
+    new Option("--no-port", "Use the default port again"),
+    new Option("--probe <path>", "Path that is requested to check the app's domains (default: /)").argParser(
+      parseProbe,
+    ),
+    new Option("--no-probe", "Send no requests to check the app's domains"),
+    repeatable("-e, --env <name=value>", "Set a variable, or remove it with NAME-"),
+    repeatable("--env-file <file>", "Set the variables of a local file"),
+    repeatable("--profile <name>", 'Compose profile to enable, or "" for none'),
+    repeatable("--build-arg <name=value>", "Set an ARG of a Dockerfile app, or remove it with NAME-"),
+    new Option("--build-context <dir>", "Directory that a Dockerfile app is built from (default: the Dockerfile's)"),
+    new Option("--target <stage>", 'Stage of a Dockerfile app to build, or "" for the last'),
+    repeatable("-v, --volume <name:path>", "Mount a volume in a Dockerfile app, or remove it with PATH-"),
+  ];
+  // Safe cast: a command accepts any option, and `never` only keeps its type from being inferred.
+  for (const option of options) command.addOption(option as never);
+  return command;
+}
+
+const repeatable = (flags: string, help: string) => new Option(flags, `${help}; repeatable`).argParser(collect);
+
+/** A setting is undefined if its flag was not given. */
+export async function settingsChangeOf(cli: Cli, parsedFlags: object): Promise<SettingsChange> {
+  const flags: SettingFlags = parsedFlags;
+  const orRemoved = <T>(value: T | false | "") => (value === false || value === "" ? null : value);
+  return {
+    host: orRemoved(flags.host),
+    port: orRemoved(flags.port),
+    tls: flags.tls,
+    probe: flags.probe === false ? "off" : flags.probe,
+    profiles: flags.profile?.filter((profile) => profile !== ""),
+    variables: (flags.env ?? flags.envFile) && (await readVariableFlags(cli, flags)),
+    buildArgs: flags.buildArg && Object.fromEntries(flags.buildArg.map((text) => parseBuildArg(cli, text))),
+    buildContext: orRemoved(flags.buildContext),
+    target: orRemoved(flags.target),
+    volumes: flags.volume && Object.fromEntries(flags.volume.map(parseVolumeText)),
+  };
+}
+
+/** As in `docker build`, a name without a value takes the shell's value. */
+function parseBuildArg({ env }: Cli, text: string): [string, string | null] {
+  const [, name = "", removal, value = env.environment[name]] = /^([^=]+?)(?:(-)|=(.*))?$/s.exec(text) ?? [];
+  if (removal !== undefined) return [name, null];
+  if (name !== "" && value !== undefined) return [name, value];
+  throw new UsageError(`--build-arg ${JSON.stringify(text)} must be NAME=VALUE, or NAME- to remove an argument`);
+}
+
+function parseHost(text: string): string {
+  if (text === "") throw new UsageError("--host is empty: specify a domain, or remove it with --no-host");
+  return text;
+}
+
+function parseProbe(text: string): string {
+  if (text === "") throw new UsageError("--probe is empty: specify a path, or turn the probe off with --no-probe");
+  return text;
+}
+
+function parsePort(text: string): number {
+  if (/^[1-9]\d*$/.test(text) && Number(text) <= 65535) return Number(text);
+  throw new InvalidArgumentError("It must be a number from 1 to 65535.");
+}
