@@ -45,6 +45,15 @@ test.each<[string, ScenarioStep[]]>([
   expect([problems, hazards]).toEqual([[expect.stringMatching(/FROM app:1\n +COPY \.\/d \/d$/)], []]);
 });
 
+test.each([
+  ["a copy", mounting(html, small)],
+  ["a volume that starts empty", mounting(data)],
+  ["mounted in place on n1", mounting(data, small, "n1")],
+])("the plan says once that a mount is %s", async (kind, version) => {
+  expect((await planAfter([version])).notes.join()).toContain(kind);
+  expect((await planAfter([version, version])).notes).toEqual([]);
+});
+
 test("a directory that an earlier release replaced with a volume still deploys", async () => {
   expect((await planAfter([mounting(data, large), mounting(data, large)])).problems).toEqual([]);
 });

@@ -40,10 +40,10 @@ function describeKind({ backing }: RecordedMount): string | undefined {
   return `is mounted in place on ${backing.node ?? "its server"}, and a rollback leaves it as it is`;
 }
 
-/** Names the kind of each mount that is new or changes its kind. A new path on a server is as under Compose. */
+/** Names the kind of each mount that is new or changes its kind. An absolute path on a server is no surprise. */
 export function bindMountNotes(comparison: Comparison): string[] {
   const shown = bindMountsOf(comparison).filter(
-    ({ mount, old, isNew }) => isNew && (mount.backing.type === "hostPath" ? old !== undefined : !mount.omitsFiles),
+    ({ source, mount, old, isNew }) => isNew && (mount.backing.type === "hostPath" ? old !== undefined || source.startsWith(".") : !mount.omitsFiles),
   );
   return shown
     .filter(({ source }, at) => shown.findIndex((one) => one.source === source) === at)

@@ -50,6 +50,12 @@ test.each<[string, ScenarioStep[], string]>([
   expect(await updateOf(history)).toBe(expected);
 });
 
+test("a service that gains its first port stops first once, because it had nothing to serve", async () => {
+  const history = [version("image: app"), version(port, "2")];
+  expect(await updateOf(history)).toBe("stop-first with a probe");
+  expect(await updateOf([...history, version(port, "3")])).toBe("start-first with a probe");
+});
+
 test("a port that becomes known does not restart an unchanged service", async () => {
   const withoutPorts = { ...version("build: ."), images: { web: { image: built("1").image } } };
   expect(await updateOf([withoutPorts, version("build: .")])).toBe("stop-first");

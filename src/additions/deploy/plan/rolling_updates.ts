@@ -40,11 +40,12 @@ export function withRollingUpdates(observed: ClusterSnapshot, bundle: Bundle): B
     const unchanged = [manifest, withProbe, withProbeAndPortName].find(isTemplateUnchanged);
     const followsRule = followsOverlapRule(observed, bundle, manifest, live);
     if (startsFirst(observed, bundle, manifest, live, followsRule)) {
-      if (unchanged === undefined) return withRollingStrategy(withProbeAndPortName, hasNeverListened(observed, live));
+      const isProbed = withProbe !== manifest;
+      if (unchanged === undefined) return withRollingStrategy(withProbeAndPortName, isProbed && servesNothing(observed, manifest, live));
       const wasRolling = fieldOf(applied, "spec", "minReadySeconds") !== undefined;
       if (wasRolling) return withRollingStrategy(unchanged, fieldOf(applied, "spec", "strategy") !== undefined);
       // Without its probe, a restarted pod would count as ready before it listens.
-      return unchanged === manifest && withProbe !== manifest ? manifest : withRollingStrategy(unchanged, false);
+      return unchanged === manifest && isProbed ? manifest : withRollingStrategy(unchanged, false);
     }
     // A port that is published on the host's loopback address is often for a debugger that is not running.
     const needsProbe =
@@ -91,12 +92,19 @@ function followsOverlapRule(
 }
 
 /**
- * Whether the service runs, but no pod has passed its port probe. It may declare a port that it does not use, and a
- * rolling update would then never stop the old pod.
+ * Whether the running version has no port, or has never passed its port probe. It then needs no protection, and the new
+ * version may declare a port that it does not use, so that a rolling update would never stop the old pod.
  */
-function hasNeverListened({ objects }: ClusterSnapshot, live: AnyObject | undefined): boolean {
+function servesNothing({ objects }: ClusterSnapshot, manifest: Manifest, live: AnyObject | undefined): boolean {
+  if (live === undefined) return false;
+  const hasPort = objects.some(
+    (one) => isKind(one, "Service") && selects(one.object, live) && listAt(one.object, "spec", "ports").length > 0,
+  );
+  const isStopFirst = fieldOf(live, "spec", "strategy", "type") === "Recreate";
+  // Earlier releases did not list a built image's EXPOSE.
+  if (!hasPort && !runsBuiltImage(manifest) && isStopFirst) return true;
   const pods = objects
-    .flatMap((one) => (live !== undefined && isKind(one, "Pod") && isOwnedBy(one.object, live) ? [one.object] : []))
+    .flatMap((one) => (isKind(one, "Pod") && isOwnedBy(one.object, live) ? [one.object] : []))
     .filter((pod) => fieldOf(pod, "status", "phase") === "Running");
   const hasStarted = (pod: AnyObject) =>
     listAt(pod, "status", "containerStatuses").every((one) => fieldOf(one, "started"));
