@@ -13,7 +13,7 @@ import { findImagesToPin } from "./pinned_images.ts";
 import { awaitWorkloads, startTimeoutMs } from "./readiness.ts";
 import type { ProjectObject, TargetProject } from "./target.ts";
 
-export interface ServiceRequest extends Pick<RunRequest, "action" | "graceSeconds" | "allow"> {
+export interface ServiceRequest extends Pick<RunRequest, "action" | "rerunsExited" | "graceSeconds" | "allow"> {
   readonly workloads: readonly ProjectObject[];
 }
 

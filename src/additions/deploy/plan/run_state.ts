@@ -28,6 +28,8 @@ export interface RunRequest {
    * another service has taken over its data.
    */
   readonly workloads?: readonly string[] | undefined;
+  /** Whether "resume" also re-runs the services that exited by themselves, as `up --no-recreate` does. */
+  readonly rerunsExited?: boolean | undefined;
   /** Shortens the time that containers get to exit. */
   readonly graceSeconds?: number | undefined;
   /** The IDs of the hazards (risky changes) that the user has confirmed. */
@@ -73,7 +75,8 @@ export function planRunState(observed: ClusterSnapshot, request: RunRequest): Ru
   const hasExited = (one: LiveObject) => podsOf(one).length > 0 && podsOf(one).every((pod) => isFinished(pod.object));
   const canResume = ({ object }: LiveObject) => startPatch(object) !== undefined;
   const replacesPods = (one: LiveObject) =>
-    action === "restart" || (action === "start" && !isStopped(one.object) && hasExited(one));
+    action === "restart" ||
+    ((action === "start" || request.rerunsExited === true) && !isStopped(one.object) && hasExited(one));
 
   const mustStop = action === "stop" || (action === "restart" && graceSeconds !== undefined);
   // Check the pods too. After an interrupted stop, a workload can be marked as stopped while its pods are still

@@ -3,7 +3,6 @@ import { z } from "zod";
 import { objectName } from "../../../additions/compose/names.ts";
 import { withDependencies } from "../../../additions/compose/selection.ts";
 import type { ApplyResult } from "../../../additions/deploy/apply.ts";
-import { isStopped } from "../../../additions/deploy/execute/stopped.ts";
 import type { Manifest } from "../../../additions/deploy/manifest.ts";
 import type { Cli } from "../../cli.ts";
 import { planAnonymousVolumeRenewal } from "../../compose/anonymous_volumes.ts";
@@ -179,12 +178,10 @@ export function define(cli: Cli) {
         );
     };
     await checkDataNotInUseOnHost(cli, deployment);
-    // With --no-recreate, existing workloads are left out of the apply request, so stopped workloads would stay
-    // stopped. Resume them separately.
-    const stopped = existingWorkloads.filter(
-      ({ name, object }) => workloadNames.includes(name) && isSkippedByNoRecreate(name) && isStopped(object),
-    );
-    const resumeRequest = { action: "resume", workloads: stopped, allow: flags.allow } as const;
+    // With --no-recreate, existing workloads are left out of the apply request, so those that were stopped
+    // or have exited are started separately.
+    const skipped = existingWorkloads.filter(({ name }) => workloadNames.includes(name) && isSkippedByNoRecreate(name));
+    const resumeRequest = { action: "resume", rerunsExited: true, workloads: skipped, allow: flags.allow } as const;
     await checkCanStopOrStart(cli, target, resumeRequest);
     const hosts = await dockerHostsIfAllReachable(cli);
     const imagePlan = await planImages(cli, hosts, deployment, { ...flags, pullsMissing: volumeRenewal !== undefined });
