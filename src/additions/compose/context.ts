@@ -1,6 +1,6 @@
 import type { TlsMode } from "../wherry_api/networking/tls_annotation.ts";
+import type { RoutePort } from "./deployed_route.ts";
 import type { Project } from "./project.ts";
-import type { RoutePort } from "./route_port.ts";
 import type { ServiceSpec } from "./service_spec.ts";
 
 /** A Kubernetes object that was generated from a Compose file. */

@@ -1,7 +1,7 @@
 /** Creates a single-service Compose project for a directory that has a Dockerfile but no Compose file. */
 import { posix } from "node:path";
 import { ComposeError } from "./compose_error.ts";
-import type { BuiltImages } from "./context.ts";
+import type { BuiltImages, EarlierChoices } from "./context.ts";
 import type { DomainOptions } from "./domain.ts";
 import { normalisedProjectName } from "./namespace.ts";
 import type { Project, Source } from "./project.ts";
@@ -22,6 +22,7 @@ export interface DockerfileApp extends DomainOptions {
   readonly volumes?: Values | undefined;
   readonly setsPortVariable?: boolean | undefined;
   readonly images?: BuiltImages | undefined;
+  readonly earlier?: EarlierChoices | undefined;
   /** Whether there is a .env file beside the Dockerfile. */
   readonly hasEnvFile?: boolean | undefined;
 }
@@ -39,7 +40,8 @@ export function dockerfileProject(app: DockerfileApp): Project {
   const directory = posix.dirname(app.dockerfile.path);
   const context = buildContext ? posix.resolve(root, buildContext) : directory;
   const ports = candidatePorts(app);
-  const port = likelyHttpPort(ports) ?? ports[0];
+  const deployedPorts = ports.filter((one) => app.earlier?.routes.some((route) => route.port === one));
+  const port = likelyHttpPort(deployedPorts) ?? likelyHttpPort(ports) ?? ports[0];
   const mounts = Object.entries(app.volumes ?? {}).map(([path, text]) => mountOf(root, path, text));
   const web = {
     build: {

@@ -1,23 +1,10 @@
 /** Chooses the container port for a route that names none, whether it comes from `--host` or from labels. */
-import * as z from "zod/mini";
+
 import { mayServeHttp } from "../wherry_api/deploy/image_ports.ts";
 import type { ConversionContext } from "./context.ts";
+import type { RoutePort } from "./deployed_route.ts";
 import { isLoopback } from "./ports.ts";
 import type { ServiceSpec } from "./service_spec.ts";
-
-/** Where a deployed route leads. */
-export const RoutePort = z.object({
-  /** The host and the path, such as "shop.example.com/". */
-  route: z.string(),
-  workload: z.string(),
-  /** Undefined if the node takes the port from the image. */
-  port: z.optional(z.number()),
-  /** True for the domain of `--host`, which keeps its port when the hostname changes. */
-  isDomain: z.optional(z.boolean()),
-  /** All ports that the service was known to have. */
-  knownPorts: z.array(z.number()),
-});
-export type RoutePort = z.infer<typeof RoutePort>;
 
 const commonHttpPorts = [80, 8080, 3000, 8000, 5000];
 const sshPort = 22;

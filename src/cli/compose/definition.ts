@@ -1,7 +1,7 @@
 /** Finds and reads a Compose project's files, following the same rules as Docker Compose. */
 
 import { ComposeError } from "../../additions/compose/compose_error.ts";
-import type { BuiltImages } from "../../additions/compose/context.ts";
+import type { BuiltImages, EarlierChoices } from "../../additions/compose/context.ts";
 import { parseEnvFile } from "../../additions/compose/env_file.ts";
 import { composeFileNames, overrideFileNames } from "../../additions/compose/file_names.ts";
 import { normalisedProjectName } from "../../additions/compose/namespace.ts";
@@ -39,7 +39,7 @@ export interface ProjectDefinition {
    * Returns the project after its images have been built. Set only for an app that has a Dockerfile and no Compose
    * file, because such an app gets its port from the built image.
    */
-  readonly projectForImages?: (images: BuiltImages) => Project;
+  readonly projectForImages?: (images: BuiltImages, earlier?: EarlierChoices) => Project;
 }
 
 type DefinitionOptions = Omit<ProjectOptions, "files"> & Pick<ProjectDefinition, "settings">;

@@ -80,9 +80,12 @@ export async function planDeployment(
     options.images ?? (builds.length > 0 ? currentImages(await readBuildHistory(api, target), builds) : {});
   const { settings, projectForImages } = target.definition;
   const effects = { files: projectFiles(cli), directories: localDirectories(cli) };
-  const finalProject = projectForImages?.(images) ?? projectWithGuests;
   const convert = (earlier?: EarlierChoices) =>
-    convertApp(finalProject, effects, settings ?? {}, { ...options, images, earlier });
+    convertApp(projectForImages?.(images, earlier) ?? projectWithGuests, effects, settings ?? {}, {
+      ...options,
+      images,
+      earlier,
+    });
   const guessed = await convert();
   const earlier = await findEarlierChoices(api, async () => target, guessed);
   const converted = earlier === undefined ? guessed : await convert(earlier);

@@ -1,6 +1,6 @@
 /** Reads a local Compose project or Dockerfile for `wherry deploy`, and finds the matching app in the cluster. */
 
-import type { BuiltImages } from "../../additions/compose/context.ts";
+import type { BuiltImages, EarlierChoices } from "../../additions/compose/context.ts";
 import { dockerfileProject } from "../../additions/compose/dockerfile_app.ts";
 import { composeFileNames } from "../../additions/compose/file_names.ts";
 import { normalisedProjectName } from "../../additions/compose/namespace.ts";
@@ -140,8 +140,8 @@ async function dockerfileDefinition(
   const path = absolutePath(directory, relativePath);
   const dockerfile = { path, text: new TextDecoder().decode(detected.tree.get(relativePath)?.bytes) };
   const hasEnvFile = await cli.env.disk.exists(`${directoryOf(path)}/.env`);
-  const projectForImages = (images: BuiltImages) =>
-    dockerfileProject({ ...settings, name, root: directory, dockerfile, hasEnvFile, images });
+  const projectForImages = (images: BuiltImages, earlier?: EarlierChoices) =>
+    dockerfileProject({ ...settings, name, root: directory, dockerfile, hasEnvFile, images, earlier });
   const definition: ProjectDefinition = {
     name,
     givenName: name,

@@ -140,3 +140,20 @@ scenario("compose up builds only on request or if the image is missing", async (
   expect(await levelAfter("compose down", "compose up -d")).toBe("3");
   expect(cluster.node.builder.builds.map(({ spec }) => spec.noCache === true)).toEqual([false, false, false, true]);
 });
+
+scenario(
+  "a Dockerfile app keeps its port while it exposes it, and names a volume over its code",
+  async (shop, cluster) => {
+    const deploy = async (ports: string, flags = "") => {
+      const Dockerfile = `FROM base\nENV PROJECT=shop SERVICE=web\nCOPY page /www/\nVOLUME /www\nEXPOSE ${ports}`;
+      await cluster.writeProjectFiles(projectDir, { Dockerfile, page: ports });
+      const { code, stderr } = await shop.run(`deploy${flags}`);
+      const routedPorts = new Set(cluster.backendsOf({ host: "shop.example.com" }).map(({ port }) => port));
+      return [code, ...routedPorts, stderr.includes("/www is a volume")];
+    };
+    expect(await deploy("22 9000", ` ${hostFlag}`)).toEqual([0, 9000, false]);
+    expect(await deploy("80 9000")).toEqual([0, 9000, true]);
+    expect(await deploy("80 9000")).toEqual([0, 9000, false]);
+    expect(await deploy("4000")).toEqual([0, 4000, true]);
+  },
+);

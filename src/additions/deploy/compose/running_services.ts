@@ -27,9 +27,9 @@ export async function deployedServiceNames(api: RestClient, project: string, nam
 }
 
 /**
- * Wraps `reader`, which cannot see the cluster, so that a deploy keeps the inactive guests that are already deployed and
- * the choices of earlier deploys. The project is read again if they make a difference. `namespace` is the namespace that
- * the user chose, if any.
+ * Wraps `reader`, which cannot see the cluster, so that a deploy keeps the inactive guests that are already deployed
+ * and the choices of earlier deploys. The project is read again if they make a difference. `namespace` is the namespace
+ * that the user chose, if any.
  */
 export function withRunningGuestsPreserved(api: RestClient, reader: Reader, namespace: string | undefined): Reader {
   return async (firstInput) => {

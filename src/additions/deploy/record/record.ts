@@ -4,8 +4,8 @@
  */
 
 import * as z from "zod/mini";
+import { RoutePort } from "../../compose/deployed_route.ts";
 import { Backing, DataIdentity, Mount } from "../../compose/mounts.ts";
-import { RoutePort } from "../../compose/route_port.ts";
 
 export { recordKey, recordLabel } from "./keys.ts";
 

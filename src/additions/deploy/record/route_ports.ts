@@ -2,7 +2,7 @@
 
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { fieldOf, listAt } from "../../../lib/record.ts";
-import type { RoutePort } from "../../compose/route_port.ts";
+import type { RoutePort } from "../../compose/deployed_route.ts";
 import { imagePortName, imagePortsCondition, mayServeHttp } from "../../wherry_api/deploy/image_ports.ts";
 import { containersOf } from "./workloads.ts";
 
