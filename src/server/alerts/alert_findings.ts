@@ -6,6 +6,7 @@
 import { z } from "zod";
 import { backupProblem } from "../../additions/backup/backup_problem.ts";
 import { BackupState, scheduleObjectRef } from "../../additions/backup/schedule.ts";
+import { recordLabel, releasesKey } from "../../additions/deploy/record/keys.ts";
 import { isUnreachable } from "../../additions/diagnosis/causes/node_causes.ts";
 import type { Finding } from "../../additions/diagnosis/finding.ts";
 import { clusterCaName, isRenewedAutomatically } from "../../additions/diagnosis/findings/certificate_findings.ts";
@@ -108,12 +109,21 @@ export async function collectAlertFindings(sources: FindingSources): Promise<Fin
     ...appFindings,
     ...disks.flat(),
     ...(await gitSourceFindings(client)),
+    ...(await releaseFindings(client, clock.now())),
   ];
 }
 
 async function gitSourceFindings(client: Client): Promise<Finding[]> {
   const { listStoredSources, toApiSource: publicSource } = await import("../../additions/sources/stored_source.ts");
   return sourceFindings((await listStoredSources(client)).map((source) => publicSource(source)));
+}
+
+async function releaseFindings(client: Client, nowMs: number): Promise<Finding[]> {
+  const { items } = await client.list(configMapKind, { labelSelector: recordLabel });
+  // Most clusters never have such a release, and need not load the code.
+  const records = items.filter(({ data }) => data?.[releasesKey]?.includes('"isAutomatic"'));
+  if (records.length === 0) return [];
+  return (await import("../../additions/deploy/trial/findings.ts")).rollbackFindings(records, nowMs);
 }
 
 async function readBackupState(client: Client, nowMs: number): Promise<ClusterSnapshot["backups"]> {

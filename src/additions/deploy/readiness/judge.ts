@@ -7,7 +7,14 @@ import type { Observed } from "../../../kinds/kind.ts";
 import { timeMs } from "../../../kinds/meta/timestamp.ts";
 import { fieldOf, listAt } from "../../../lib/record.ts";
 import { hasProblem } from "../../diagnosis/diagnosis.ts";
-import { containerStatusesOf, hasCrashed, isReady, isRejected, lastTermination } from "../../diagnosis/pod_view.ts";
+import {
+  containerStatusesOf,
+  hasCrashed,
+  isReady,
+  isRejected,
+  lastTermination,
+  wasInterrupted,
+} from "../../diagnosis/pod_view.ts";
 import { mustKeepRunning } from "../../wherry_api/deploy/built_images.ts";
 import { hasCompleted } from "../../wherry_api/deploy/compose_settings.ts";
 import { isStopped } from "../execute/stopped.ts";
@@ -175,7 +182,9 @@ const isServer = (object: LiveWorkload["object"]) =>
 /** A pod that has ended does not count, because its controller replaces it or reports the failure. */
 function lastCrash(pods: readonly Observed<Pod>[], nowMs: number): Failure | undefined {
   const statuses = pods.flatMap((pod) =>
-    /^(Succeeded|Failed)$/.test(pod.status.phase ?? "") ? [] : containerStatusesOf(pod),
+    /^(Succeeded|Failed)$/.test(pod.status.phase ?? "")
+      ? []
+      : containerStatusesOf(pod).filter((one) => !wasInterrupted(pod, one)),
   );
   const crashes = statuses.filter(hasCrashed).flatMap((status): Failure[] => {
     const { exitCode, reason, finishedAt } = lastTermination(status) ?? {};

@@ -1,9 +1,12 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import { backupProblem } from "../../../additions/backup/backup_problem.ts";
+import { recordLabel } from "../../../additions/deploy/record/keys.ts";
+import { rollbackFindings } from "../../../additions/deploy/trial/findings.ts";
 import { sourceFindings } from "../../../additions/diagnosis/findings/source_findings.ts";
 import { readBackupObjects } from "../../../additions/volumes/backup/read_protection.ts";
 import { readList } from "../../../client/rest/object.ts";
 import { deploymentKind } from "../../../kinds/apps/deployment.ts";
+import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
@@ -213,6 +216,10 @@ function statusCommand(cli: Cli, checkOptions: { readonly isFresh: boolean }) {
         report.appProblems = apps.findings;
         areAppsUp = !apps.findings.some(({ severity }) => severity === "high");
       }
+      const records = await readList(api, configMapKind, undefined, { labelSelector: recordLabel }).catch(() => []);
+      const rollbacks = rollbackFindings(records, now);
+      lines.push(...findingLines(rollbacks));
+      if (rollbacks.length > 0) report.releaseProblems = rollbacks;
       if (sources.length > 0) {
         const findings = sourceFindings(sources);
         lines.push(`Git sources:\t${sourceCounts(sources)}`, ...findingLines(findings));

@@ -100,6 +100,9 @@ for (const seconds of [30, 55])
       await cluster.sleep(90_000);
       expect(await shop.levelEnvByService()).toEqual({ web: "1" });
       expect(await shop.mustRun("releases shop")).toMatch(/3 +deployed .*automatic rollback to 1\n2 +failed/);
+      expect((await shop.run("status")).stdout).toMatch(
+        /release 2 of shop has failed, and release 1 runs again.*crash/s,
+      );
     },
   );
 
