@@ -200,7 +200,7 @@ scenario("a viewer can list releases, and only an editor can roll back", async (
 scenario("a rollback to a release that keeps crashing does not report success", async (shop) => {
   await composeUp(shop, composeFile(service("web", { command: "sim sleep 2000 exit 1" })));
   await composeUp(shop, composeFile(service("web")));
-  expect((await shop.run("rollback shop --timeout 30s")).stderr).toContain("web is not ready");
+  expect((await shop.run("rollback shop --timeout 30s")).stderr).toMatch(/does not serve.*web.*keeps crashing/);
 });
 
 scenario("a rollback does not rerun a completed one-shot service", async (shop) => {
@@ -278,7 +278,7 @@ scenario(
   async (shop, cluster) => {
     const crashing = (level: string) => composeFile(serviceWithLevel("web", level, { command: "sim exit 1" }));
     await composeUp(shop, composeFile(serviceWithLevel("web", "1")));
-    await shop.deploy(crashing("2"));
+    await composeUp(shop, crashing("2"));
     await cluster.sleep(70_000);
     expect(await shop.mustRun("releases shop 2")).toMatch(/Outcome: +failed\nFailure: +Deployment web/);
     // Deploy the crashing files again as release 3. Release 4 replaces it before the leader has checked its health.
@@ -290,8 +290,11 @@ scenario(
     expect(await shop.levelEnvByService()).toEqual({ web: "1" });
 
     const pending = deployment("1", "late").replace('"image"', '"envFrom":[{"configMapRef":{"name":"web"}}],"image"');
-    await shop.deploy({ "web.yaml": pending }, { name: "late", namespace: "late" });
-    await cluster.sleep(70_000);
+    await cluster.post(`${deployPath}/apply`, {
+      files: [{ path: "web.yaml", text: pending }],
+      name: "late",
+      namespace: "late",
+    });
     expect(await shop.mustRun("releases late")).toMatch(/^1 +failed/m);
     await shop.mustRun("create configmap web -n late");
     await cluster.sleep(70_000);
@@ -299,22 +302,26 @@ scenario(
   },
 );
 
-scenario("a new project gets rolling updates from every entry point, and an older one keeps its order", async (shop) => {
-  const files = (level: string, more = {}) => composeFile(serviceWithLevel("web", level, { ports: ["8080:80"], ...more }));
-  const strategy = () => shop.mustRun("get deployment web -n shop -o jsonpath={.spec.strategy.type}");
-  await composeUp(shop, files("1"));
-  expect(await strategy()).toBe("RollingUpdate");
-  await shop.deploy(files("2"));
-  expect([await strategy(), await shop.levelEnvByService()]).toEqual(["RollingUpdate", { web: "2" }]);
-  await shop.mustRun("rollback shop");
-  expect(await strategy()).toBe("RollingUpdate");
-  await shop.mustRun("compose down");
-  // Without its record, the project is as an earlier release's `compose up` left it.
-  await composeUp(shop, files("1", { deploy: { update_config: { order: "stop-first" } } }));
-  await shop.mustRun("delete configmap wherry-project.shop -n shop");
-  await shop.deploy(files("2"));
-  expect(await strategy()).toBe("Recreate");
-});
+scenario(
+  "a new project gets rolling updates from every entry point, and an older one keeps its order",
+  async (shop) => {
+    const files = (level: string, more = {}) =>
+      composeFile(serviceWithLevel("web", level, { ports: ["8080:80"], ...more }));
+    const strategy = () => shop.mustRun("get deployment web -n shop -o jsonpath={.spec.strategy.type}");
+    await composeUp(shop, files("1"));
+    expect(await strategy()).toBe("RollingUpdate");
+    await shop.deploy(files("2"));
+    expect([await strategy(), await shop.levelEnvByService()]).toEqual(["RollingUpdate", { web: "2" }]);
+    await shop.mustRun("rollback shop");
+    expect(await strategy()).toBe("RollingUpdate");
+    await shop.mustRun("compose down");
+    // Without its record, the project is as an earlier release's `compose up` left it.
+    await composeUp(shop, files("1", { deploy: { update_config: { order: "stop-first" } } }));
+    await shop.mustRun("delete configmap wherry-project.shop -n shop");
+    await shop.deploy(files("2"));
+    expect(await strategy()).toBe("Recreate");
+  },
+);
 
 for (const command of ["down", "stop"])
   scenario(`a rollback does not rerun a service that completed before compose ${command}`, async (shop) => {
