@@ -36,6 +36,9 @@ export function fakeApiServer(
     if (plural === "selfsubjectreviews") return { status: { userInfo: { username: "ada" } } };
     if (method === "POST") return save(`${path}/${anyObject(body).metadata?.name}`, body);
     if (search.includes("watch")) return new Response("");
+    // There are no pods. A caller who may not list a workload's ReplicaSets judges it by its status alone.
+    if (plural === "replicasets" && search.includes("app.kubernetes.io"))
+      return Response.json({ kind: "Status", code: 403, reason: "Forbidden" }, { status: 403 });
     if (name === undefined) {
       const terms = new URLSearchParams(search).get("labelSelector")?.split(",") ?? [];
       const items = [...stored].flatMap(([key, object]) => {

@@ -7,6 +7,7 @@ import { readinessOf } from "../../additions/deploy/readiness/judge.ts";
 import { readSite } from "../../additions/deploy/readiness/site.ts";
 import { type LiveWorkload, readWorkloads } from "../../additions/deploy/readiness/workloads.ts";
 import { unattendedTimeoutMs } from "../../additions/deploy/trial/driver.ts";
+import { readAppliedReleases } from "../../additions/deploy/trial/rollback.ts";
 import { judgeTrial } from "../../additions/deploy/trial/rules.ts";
 import { sleep } from "../../env/clock.ts";
 import { fieldOf } from "../../lib/record.ts";
@@ -84,6 +85,8 @@ export async function awaitWorkloads(
     new Error(`${problem}. For details, run: wherry why ${name} -n ${namespace}`);
   const selected = (await listObjects(cli, target, workloadKinds)).filter(({ name }) => names.includes(name));
   const refs = selected.map((one) => refOf({ ...one, namespace }));
+  const id = { type: "compose", name: target.name, namespace } as const;
+  const earlierDomains = goal.needsDomains ? (await readAppliedReleases({ api }, id))[0]?.trial?.domains : undefined;
   const reported = new Set<string>();
   for (let round = 1; names.length > 0; round++) {
     goal.signal?.throwIfAborted();
@@ -99,8 +102,8 @@ export async function awaitWorkloads(
       const { domains, closedPorts } = await readSite(api, refs, workloads);
       const hasClosedPort = (name: string) => closedPorts.some(({ workload }) => workload.name === name);
       const judged = workloads.filter(({ ref }) => pending.includes(ref.name) && hasClosedPort(ref.name));
-      const { own, warnings } = judgeTrial(
-        { startedAt: "", workloads: refs },
+      const { own, others, warnings } = judgeTrial(
+        { startedAt: "", workloads: refs, domains: earlierDomains },
         { workloads: judged, closedPorts, issues: [], domains: pending.length === 0 ? domains : [] },
         {
           nowMs: clock.now(),
@@ -108,7 +111,7 @@ export async function awaitWorkloads(
           timeoutMs: Number.isFinite(goal.timeoutMs) ? goal.timeoutMs : unattendedTimeoutMs,
         },
       );
-      const [issue] = own;
+      const [issue] = [...own, ...others];
       if (issue?.isFailing) throw failureError(`${issue.object.name}: ${issue.message}`, issue.object.name);
       if (issue && round > 10 && !reported.has(issue.message)) {
         reported.add(issue.message);

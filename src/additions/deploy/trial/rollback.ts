@@ -20,7 +20,7 @@ import { findPendingOneShotStep } from "./migration.ts";
 import type { Trial } from "./rules.ts";
 
 /** The applied releases, newest first. Empty if the caller may not read them. */
-export const readAppliedReleases = async ({ api }: DeployContext, id: DeploymentId) =>
+export const readAppliedReleases = async ({ api }: Pick<DeployContext, "api">, id: DeploymentId) =>
   appliedReleases((await readReleases(api, id).catch(ignoreForbiddenOrNotFound)) ?? []);
 
 export type RollbackOutcome =

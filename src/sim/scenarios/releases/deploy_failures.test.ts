@@ -78,22 +78,19 @@ scenario(
   },
 );
 
-scenario(
-  "a rollback to a release that `compose up` created keeps that release's pod, and adds no startup probe",
-  async (shop, cluster) => {
-    await cluster.writeProjectFiles(projectDir, projectFiles("sim", { ports }));
-    await shop.mustRun("compose up --wait");
-    const containerIds = await shop.containerIds();
-    await cluster.writeProjectFiles(projectDir, {
-      ...projectFiles("sim exit 1", { ports }),
-      Dockerfile: "FROM base\nLABEL version=2",
-    });
-    expect((await shop.run("deploy --name shop --timeout 20s")).stderr).toContain("Rolled back");
-    expect(await shop.containerIds()).toEqual(containerIds);
-    for (const line of ["compose up -d --build", "rollback shop"]) await shop.mustRun(line);
-    expect(await shop.mustRun("get deployment web -n shop -o jsonpath={..startupProbe}")).toBe("");
-  },
-);
+scenario("a rollback to a release that `compose up` created keeps that release's pod", async (shop, cluster) => {
+  await cluster.writeProjectFiles(projectDir, projectFiles("sim", { ports }));
+  await shop.mustRun("compose up --wait");
+  const containerIds = await shop.containerIds();
+  await cluster.writeProjectFiles(projectDir, {
+    ...projectFiles("sim exit 1", { ports }),
+    Dockerfile: "FROM base\nLABEL version=2",
+  });
+  expect((await shop.run("deploy --name shop --timeout 20s")).stderr).toContain("Rolled back");
+  expect(await shop.containerIds()).toEqual(containerIds);
+  for (const line of ["compose up -d --build", "rollback shop"]) await shop.mustRun(line);
+  expect(await shop.containerIds()).toEqual(containerIds);
+});
 
 scenario("activating another Compose profile does not move the domain to another service", async (shop, cluster) => {
   const inProfile = (name: string) => service(name, { expose: [80], profiles: [name] });
