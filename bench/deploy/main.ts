@@ -80,11 +80,17 @@ const git = await GitServer.start({ networkNamespace: host.name });
 const report = (title: string, results: readonly Measurement[]) => print(`deploy, ${title}`, results, values.json);
 const sum = (numbers: readonly number[]) => numbers.reduce((total, value) => total + value, 0);
 
+const memoryKinds = ["PSS", "anonymous", "anonymous, server only"] as const;
+
 /** The memory of Wherry's processes, in MB. */
-async function memoryAtRest(): Promise<{ readonly PSS: number; readonly anonymous: number }> {
+async function memoryAtRest(): Promise<Record<(typeof memoryKinds)[number], number>> {
   await Bun.sleep(restSeconds * 1000);
   const pids = processesOf(executable, host.directory);
-  return { PSS: sum(pids.map(proportionalSetSize)) / 1e6, anonymous: sum(pids.map(anonymousSize)) / 1e6 };
+  return {
+    PSS: sum(pids.map(proportionalSetSize)) / 1e6,
+    anonymous: sum(pids.map(anonymousSize)) / 1e6,
+    "anonymous, server only": anonymousSize(host.pid) / 1e6,
+  };
 }
 
 function usageNow(): { readonly cpuSeconds: number; readonly dockerBytes: number } {
@@ -123,10 +129,11 @@ try {
   await shell.startNode();
   const Compose = await composeDeployer(shell, git, megabytes, composePath);
   await shell.run("wherry run baseline --image=busybox:1.36 --port=80 --expose -- httpd -f");
-  const before = await memoryAtRest();
+  const withoutSource = await memoryAtRest();
   await shell.run("wherry delete pod,service baseline --grace-period=1 --wait=false");
   const deployers = { Wherry: await wherryDeployer(shell, git, megabytes), Compose };
 
+  const before = await memoryAtRest();
   const usageBefore = usageNow();
   const quick = await measureBoth(deployers, 0);
   const used = usageNow();
@@ -155,10 +162,10 @@ try {
   );
 
   const after = await memoryAtRest();
-  const memory = (["PSS", "anonymous"] as const).map((kind) =>
-    comparison(kind, after[kind], "MB", "before", before[kind]),
-  );
-  report("Wherry's memory at rest after the builds", memory);
+  const memory = (name: string, base: typeof after) =>
+    memoryKinds.map((kind) => comparison(kind, after[kind], "MB", name, base[kind]));
+  report("memory at rest, against the time before these deploys (aim: 10 MB more)", memory("before", before));
+  report("memory at rest, against a node that has never deployed", memory("before", withoutSource));
 } catch (error) {
   console.error(host.nodeLog().slice(-4000));
   throw error;

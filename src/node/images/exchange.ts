@@ -41,6 +41,8 @@ export class ImageExchange {
   readonly #options: ExchangeOptions;
   /** The transfers in flight, by image name. Pods that need the same image share a transfer. */
   readonly #inFlight = new Map<string, Promise<FetchedImage | undefined>>();
+  /** Reads an image without its lowest layers, if that is possible without exporting all of it. Set by builds. */
+  readUpperLayers: ((tag: string, skippedLayerCount: number) => AsyncIterable<Uint8Array> | undefined) | undefined;
 
   constructor(options: ExchangeOptions) {
     this.#options = options;
@@ -75,9 +77,11 @@ export class ImageExchange {
     skippedLayerCount = 0,
   ): Promise<AsyncIterable<Uint8Array> | undefined> {
     const currentOffer = await this.offer(image);
-    return currentOffer?.id === id
-      ? this.#options.runtime.saveImage(currentOffer.tag, signal, skippedLayerCount)
-      : undefined;
+    if (currentOffer?.id !== id) return undefined;
+    const { tag } = currentOffer;
+    return (
+      this.readUpperLayers?.(tag, skippedLayerCount) ?? this.#options.runtime.saveImage(tag, signal, skippedLayerCount)
+    );
   }
 
   /**

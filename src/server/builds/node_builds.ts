@@ -68,6 +68,7 @@ export async function openNodeBuilds(
   const builtImages = new BuiltImages(runtime, nodeRpc, clock, async (pendingBytes) =>
     diskShortageError(config.nodeName, await measureResources(), pendingBytes),
   );
+  images.readUpperLayers = (tag, skippedLayerCount) => builtImages.readUpperLayers(tag, skippedLayerCount);
   const queue = new BuildQueue({
     nodeName: config.nodeName,
     settings: config.builds,

@@ -79,10 +79,16 @@ export class BuiltImages {
     return (await this.#runtime.imageStatus(requireBuiltImageName(image))) !== undefined;
   }
 
+  /** Reads from the build cache if this node has just built the image, and the receiver has its lowest layers. */
+  readUpperLayers(image: string, skippedLayerCount: number): AsyncIterable<Uint8Array> | undefined {
+    return skippedLayerCount > 0 ? this.#recent(image)?.upperLayers?.(skippedLayerCount) : undefined;
+  }
+
   async archive(image: string, skippedLayerCount: number, signal: AbortSignal): Promise<AsyncIterable<Uint8Array>> {
-    const upperLayers = skippedLayerCount > 0 ? this.#recent(image)?.upperLayers : undefined;
-    if (upperLayers !== undefined) return upperLayers(skippedLayerCount);
-    return this.#runtime.saveImage(requireBuiltImageName(image), signal, skippedLayerCount);
+    return (
+      this.readUpperLayers(image, skippedLayerCount) ??
+      this.#runtime.saveImage(requireBuiltImageName(image), signal, skippedLayerCount)
+    );
   }
 
   /**
