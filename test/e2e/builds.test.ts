@@ -5,7 +5,7 @@
 
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { type ChildProcess, spawn } from "node:child_process";
-import { mkdir, readdir, symlink, utimes, writeFile } from "node:fs/promises";
+import { mkdir, readdir, rm, symlink, utimes, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { dockerdCommand, isDebian, pathForBuilds } from "../../scripts/docker_releases.ts";
 import { type CommandResult, eventually, must } from "./support/command.ts";
@@ -274,6 +274,36 @@ echo "= OOM score: $(cat /proc/self/oom_score_adj)"`,
     expect({ code, stderr }).toMatchObject({ code: 0, stderr: expect.stringContaining("configs: []") });
     for (const text of [registryPassword, "***"]) expect(stderr).not.toContain(text);
     expect(await docker(server, "inspect", "-f", "{{.Config.Labels.team}}", stdout.trim())).toBe("a, b\n");
+  });
+
+  test("returns the earlier image after the cache is lost, unless the base image has moved", async () => {
+    const lines = ["FROM busybox:1.36 AS step", "RUN head -c 9 /dev/urandom >/a", `FROM ${registry}/base:1`];
+    const imageOf = async (...flags: string[]) => {
+      const { code, stdout, stderr } = await build("reused", [...lines, "COPY --from=step /a /"], ...flags);
+      expect({ code, stderr }).toMatchObject({ code: 0 });
+      return stdout.trim();
+    };
+    const first = await imageOf();
+    const uid = await wherry("get", "namespace", "default", "-o", "jsonpath={.metadata.uid}");
+    await rm(join(agent.directory, "data", "build-cache", uid), { recursive: true });
+    expect(await imageOf()).toBe(first);
+    const uncached = await imageOf("--no-cache");
+    expect(uncached).not.toBe(first);
+    await outside.inside("curl", "-fs", "--noproxy", "*", "-u", `ann:${registryPassword}`, "127.0.0.1:5000/move");
+    expect([first, uncached]).not.toContain(await imageOf());
+  });
+
+  test("loads only the changed layers into the Docker of either node", async () => {
+    const lines = ["FROM busybox:1.36", "RUN head -c 20000000 /dev/urandom >/large"];
+    const writtenBytes = async (host: DockerInNamespace) => {
+      const pid = await Bun.file(join(host.directory, "docker.pid")).text();
+      return Number(/wchar: (\d+)/.exec(await Bun.file(`/proc/${pid.trim()}/io`).text())?.[1]);
+    };
+    expect(await build("large", [...lines, "RUN echo one >/small"])).toMatchObject({ code: 0 });
+    const before = (await writtenBytes(server)) + (await writtenBytes(agent));
+    const { stdout } = await build("large", [...lines, "RUN echo two >/small"]);
+    expect((await writtenBytes(server)) + (await writtenBytes(agent)) - before).toBeLessThan(10e6);
+    expect(await docker(server, "run", "--rm", "--network=none", stdout.trim(), "cat", "/small")).toBe("two\n");
   });
 
   test("queries the registry with --pull, and has no login of another namespace", async () => {

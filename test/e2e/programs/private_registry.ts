@@ -1,6 +1,6 @@
 /**
  * A registry that requires a login: `private_registry.ts PORT USER:PASSWORD`. Every name and tag refers to the same
- * image, which contains the empty file /private.
+ * image, which contains the empty file /private. A request for /move makes them refer to a new image.
  */
 import { createHash } from "node:crypto";
 import { processArchitecture } from "../../../src/env/architecture.ts";
@@ -22,8 +22,14 @@ const layer = addBlob(
   Buffer.concat([tarHeader({ path: "private", type: "file", mode: 0o644, size: 0 }), tarEnd]),
 );
 const rootfs = { type: "layers", diff_ids: [layer.digest] };
-const config = addJson("config", { os: "linux", architecture: processArchitecture(), rootfs });
-const manifest = addJson("manifest", { schemaVersion: 2, config, layers: [layer] });
+
+function addImage() {
+  const settings = { Env: [`VERSION=${blobs.size}`] };
+  const config = addJson("config", { os: "linux", architecture: processArchitecture(), rootfs, config: settings });
+  return addJson("manifest", { schemaVersion: 2, config, layers: [layer] });
+}
+
+let manifest = addImage();
 
 Bun.serve({
   port: Number(port),
@@ -31,6 +37,7 @@ Bun.serve({
   fetch({ headers, url }) {
     if (headers.get("authorization") !== `Basic ${btoa(login)}`)
       return new Response(null, { status: 401, headers: { "www-authenticate": 'Basic realm="test"' } });
+    if (url.endsWith("/move")) manifest = addImage();
     return blobs.get(/sha256:\w+$/.exec(url)?.[0] ?? manifest.digest)?.clone() ?? new Response(null, { status: 404 });
   },
 });
