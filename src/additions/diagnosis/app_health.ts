@@ -3,13 +3,14 @@
  * See DESIGN.md. The functions here are pure.
  */
 
+import { isFailedCheck } from "../wherry_api/networking/checks.ts";
 import type { Job } from "../../kinds/batch/job.ts";
 import { podSummary } from "../../kinds/core/pod/summary.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import { servesUnready } from "../../kinds/core/service/annotations.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { timeMs } from "../../kinds/meta/timestamp.ts";
-import { domainProblems } from "./causes/domain_causes.ts";
+import { checksOfApp, domainProblems } from "./causes/domain_causes.ts";
 import { ingressProblems } from "./causes/ingress_causes.ts";
 import { serviceProblems } from "./causes/service_causes.ts";
 import { awaitedPort, hasStartedWithin, portGraceMs } from "./closed_ports.ts";
@@ -127,8 +128,7 @@ export function appHealth(input: HealthInput): Health {
   // down. The controller's other pods may still be serving.
   const isOperatorPod =
     kind === "Pod" && input.pods.some(({ metadata }) => metadata.ownerReferences?.some(isController));
-  const isRunning = ({ status }: Observed<Pod>) => status.containerStatuses?.every(({ state }) => state?.running);
-  const isServing = ready > 0 || (input.services.some(servesUnready) && active.some(isRunning));
+  const isServing = ready > 0 || (input.services.some(servesUnready) && areUnreadyPodsServing(active, input));
   if (hasPodProblem && !isServing) return healthOf(isOperatorPod ? "degraded" : "down", podsReason);
   const outage = problems.find(({ impact }) => impact === "down");
   if (outage !== undefined) return healthOf("down", outage.cause.summary);
@@ -146,6 +146,14 @@ export function readinessText(health: Pick<Health, "ready" | "wanted" | "rollout
   const { ready, wanted, rollout, failingPods } = health;
   const countsOldPods = rollout !== undefined && ready >= wanted && failingPods.length > 0;
   return countsOldPods ? "a pod is failing during the rollout" : `${ready} of ${wanted} pods ready`;
+}
+
+/** Judges pods that get traffic although they are not ready, as those of a Compose service do. */
+function areUnreadyPodsServing(pods: readonly Observed<Pod>[], input: HealthInput): boolean {
+  const running = pods.filter(({ status }) => status.containerStatuses?.every(({ state }) => state?.running));
+  const domains = checksOfApp(input, input.domainChecks).filter(({ result }) => result !== "notChecked");
+  if (domains.length > 0) return running.length > 0 && !domains.every(isFailedCheck);
+  return running.some((pod) => awaitedPort(pod, input.portChecks) === undefined);
 }
 
 /** A failed check comes first and replaces the same conclusion from the objects, because it names the domain. */
@@ -185,13 +193,21 @@ function failedAtMs(pod: Observed<Pod>): number {
  */
 const startupGraceMs = 10 * 60_000;
 
+/** Long enough for a terminating pod to free its place. */
+const unschedulableGraceMs = 45_000;
+
+/** A pod that waits for its volumes does not count, because provisioning can be slow. */
+const fitsNoNode = ({ status, metadata }: Observed<Pod>, nowMs: number) =>
+  !isWithinGracePeriod(metadata.creationTimestamp, nowMs, unschedulableGraceMs) &&
+  status.conditions?.some(({ reason, message = "" }) => reason === "Unschedulable" && !/volume/i.test(message)) === true;
+
 function isStarting(pod: Observed<Pod>, { nowMs, portChecks }: HealthInput): boolean {
   const statuses = containerStatusesOf(pod);
   const hasError = statuses.some(
     (one) =>
       !wasInterrupted(pod, one) && (hasCrashed(one) || /BackOff|Err|Invalid/.test(one.state?.waiting?.reason ?? "")),
   );
-  if (hasFailed(pod) || hasError) return false;
+  if (hasFailed(pod) || hasError || fitsNoNode(pod, nowMs)) return false;
   const awaited = awaitedPort(pod, portChecks);
   if (awaited?.isAdded) return hasStartedWithin([pod], portGraceMs(awaited.check), nowMs);
   if (isWithinGracePeriod(pod.metadata.creationTimestamp, nowMs)) return true;

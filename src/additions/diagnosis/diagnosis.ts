@@ -113,3 +113,6 @@ export interface TimelineStep {
 
 export const hasProblem = (state: HealthState): state is "degraded" | "down" | "failed" =>
   state === "degraded" || state === "down" || state === "failed";
+
+/** Capitalises a summary or a remedy, unless it starts with a domain. */
+export const asSentence = (text: string) => text.replace(/^[a-z](?=[a-z]* )/, (letter) => letter.toUpperCase());

@@ -1,4 +1,4 @@
-import type { Diagnosis, TimelineStep } from "../../additions/diagnosis/diagnosis.ts";
+import { asSentence, type Diagnosis, type TimelineStep } from "../../additions/diagnosis/diagnosis.ts";
 import { humanDuration } from "../../lib/duration.ts";
 import { printable } from "../output/table.ts";
 import { wrapText } from "../output/word_wrap.ts";
@@ -15,10 +15,10 @@ export function whyText(diagnosis: Diagnosis, nowMs: number, width: number): str
   const [mainCause, ...otherCauses] = diagnosis.causes;
   if (mainCause === undefined) text.push("", "No problems found.");
   else {
-    text.push("", ...wrapText(`Why: ${capitalize(mainCause.summary)}`, width, "     "));
+    text.push("", ...wrapText(`Why: ${asSentence(mainCause.summary)}`, width, "     "));
     if (mainCause.evidence !== undefined && mainCause.evidence !== "")
       text.push(...wrapText(printable(mainCause.evidence.replaceAll("\n", " ")), width, "     ", "     "));
-    for (const { summary } of otherCauses) text.push(...wrapText(`Also: ${capitalize(summary)}`, width, "     "));
+    for (const { summary } of otherCauses) text.push(...wrapText(`Also: ${asSentence(summary)}`, width, "     "));
   }
   if (diagnosis.timeline.length > 0) {
     const shown = diagnosis.timeline.slice(-maxStepsShown);
@@ -46,8 +46,7 @@ export function whyText(diagnosis: Diagnosis, nowMs: number, width: number): str
     );
   // Do not wrap the command, so that it can be copied.
   for (const { remedy } of diagnosis.causes.slice(0, 1))
-    text.push("", ...wrapText(`${capitalize(remedy.text)}:`, width), `  ${remedy.command}`);
+    text.push("", ...wrapText(`${asSentence(remedy.text)}:`, width), `  ${remedy.command}`);
   return text.join("\n");
 }
 
-const capitalize = (text: string) => text.slice(0, 1).toUpperCase() + text.slice(1);

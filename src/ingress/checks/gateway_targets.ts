@@ -12,6 +12,7 @@ import {
   type CheckTarget,
   type Domain,
   type Finding,
+  maxTargetsPerRoute,
   notChecked,
   notServed,
   type PlacedRoute,
@@ -43,11 +44,10 @@ export function gatewayTargets(input: GatewayCheckInput): CheckTarget[] {
         ]),
     );
     const hosts = report.route.spec.hostnames?.length ? report.route.spec.hostnames : [""];
-    return hosts.flatMap((host) =>
-      [...backends].map(([key, { service, port }]) =>
-        routeTarget(report, { route, host: host.toLowerCase(), path: "/", service }, { key, port }, input),
-      ),
-    );
+    return hosts
+      .flatMap((host) => [...backends].map(([key, backend]) => ({ host: host.toLowerCase(), key, ...backend })))
+      .slice(0, maxTargetsPerRoute)
+      .map(({ host, service, ...backend }) => routeTarget(report, { route, host, path: "/", service }, backend, input));
   });
 }
 
@@ -107,7 +107,7 @@ function isShadowed({ listener, host, route }: PlacedRoute): boolean {
     JSON.stringify([path, method, headers, query]);
   const backendsOf = ({ backends }: PlacedRoute["route"]) => backends.map(({ key }) => key).join();
   const match = matchOf(route);
-  const first = listener.hosts.find(({ name }) => name === host)?.routes.find((other) => matchOf(other) === match);
+  const first = listener.hosts.find(({ name }) => name === host)?.routes.find((other) => other.path.value === route.path.value && matchOf(other) === match);
   return first !== undefined && first.backends.length > 0 && backendsOf(first) !== backendsOf(route);
 }
 

@@ -14,6 +14,7 @@ import {
   type CheckTarget,
   type Domain,
   type Finding,
+  maxTargetsPerRoute,
   notChecked,
   notServed,
   type PlacedRoute,
@@ -77,7 +78,7 @@ function rulesOf(ingress: Observed<Ingress>): Rule[] {
     }),
   );
   const byBackend = Map.groupBy(all, ({ domain, port }) => `${domain.host} ${domain.service?.name}:${port}`);
-  return [...byBackend.values()].flatMap((same) =>
+  return [...byBackend.values()].slice(0, maxTargetsPerRoute).flatMap((same) =>
     same.sort((a, b) => a.domain.path.length - b.domain.path.length).slice(0, 1),
   );
 }

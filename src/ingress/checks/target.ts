@@ -5,6 +5,9 @@ import { checkAnnotation, checkOff, checkValueProblem } from "../../kinds/networ
 import type { HttpBackend, HttpListener, HttpRoute, HttpState } from "../http_state.ts";
 import { literalPrefix } from "../regex/regex_plan.ts";
 
+/** Limits the work for one object, which may have thousands of hosts. Its other domains get no check. */
+export const maxTargetsPerRoute = 100;
+
 export type Domain = Pick<DomainCheck, "route" | "host" | "path" | "service">;
 export type Finding = Pick<DomainCheck, "result" | "cause" | "reason">;
 

@@ -442,6 +442,7 @@ test.each(restoreCommands)("%s reports the hostnames and ports that another name
       const objects = [
         { apiVersion: "v1", kind: "Service", metadata, spec: { type: "LoadBalancer", ports: [{ port: 8099 }] } },
         { apiVersion: "networking.k8s.io/v1", kind: "Ingress", metadata, spec: { rules: [{ host: "shop.test" }] } },
+        { apiVersion: "gateway.networking.k8s.io/v1", kind: "HTTPRoute", metadata, spec: { hostnames: ["shop.test"] } },
       ];
       for (const object of objects) await wherry("create -f -", JSON.stringify(object));
     };
@@ -454,6 +455,7 @@ test.each(restoreCommands)("%s reports the hostnames and ports that another name
     await wherry("wait namespace/blog --for jsonpath={.metadata.annotations.wherry\\.io/hosts}");
     const output = await wherry(command);
     expect(output).toContain('the host shop.test of ingresses/web belongs to namespace "blog"');
+    expect(output).toContain('the host shop.test of httproutes/web belongs to namespace "blog"');
     expect(output).toContain('the port 8099/TCP of services/web is held by a Service in namespace "blog"');
   }),
 );

@@ -100,6 +100,7 @@ scenario("status, why and the alert name the cause for each way of breaking a si
     broken: [site("broken", fails), "broken.test answers with status 500"],
     bare: [[deployment("bare", serves), ingress("bare")], "the service bare, which does not exist"],
     classy: [site("classy", serves, ingress("classy", {}, { ingressClassName: "public" })), 'no IngressClass "public"'],
+    twin: [site("twin", serves, { ...ingress("mute", {}, {}, "twin"), metadata: { name: "twin" } }), "Ingress default/mute has it"],
     routed: [site("routed", fails, httpRoute("routed")), "routed.test answers with status 500"],
     refused: [
       site("refused", serves, httpRoute("refused", { name: "g", sectionName: "x" })),
@@ -119,6 +120,7 @@ scenario("status, why and the alert name the cause for each way of breaking a si
     expect((await why(shop, name)).causes.map(({ summary }) => summary)).toEqual([expect.stringContaining(cause)]);
     expect(alerts.join()).toContain(JSON.stringify(cause).slice(1, -1));
   }
+  expect(await shop.mustRun("why broken")).toContain("Why: broken.test answers");
   expect(await shop.mustRun("get events")).toContain("ClassUnknown");
 });
 

@@ -1,6 +1,6 @@
 import { useLayoutEffect, useRef } from "preact/hooks";
 import { diagnose } from "../../../../diagnosis/causes/diagnose.ts";
-import type { Cause } from "../../../../diagnosis/diagnosis.ts";
+import { asSentence, type Cause } from "../../../../diagnosis/diagnosis.ts";
 import type { Observation } from "../../../../diagnosis/observation.ts";
 import { Command } from "../../components.tsx";
 import { linkTo } from "../../hooks.ts";
@@ -30,7 +30,7 @@ export function DiagnosisCard({ app, observation, canRollBack }: DiagnosisCardPr
     <section class={`card why tone-${app.status.state === "degraded" ? "warning" : "bad"}`}>
       <h2>
         <Icon name="warning" />
-        <span>{cause?.summary ?? app.status.reason}</span>
+        <span>{asSentence(cause?.summary ?? app.status.reason ?? "")}</span>
       </h2>
       {cause?.evidence !== undefined && <p class="evidence">{cause.evidence}</p>}
       {lines !== undefined && (
