@@ -1,5 +1,5 @@
-import { serveUnreadyAnnotation } from "../../kinds/core/service/annotations.ts";
 import { describe, expect, test } from "bun:test";
+import { serveUnreadyAnnotation } from "../../kinds/core/service/annotations.ts";
 import { type ClusterObjects, clusterApps } from "./apps.ts";
 import { diagnose } from "./causes/diagnose.ts";
 import type { HealthState } from "./diagnosis.ts";
@@ -138,20 +138,6 @@ const cases: readonly (readonly [name: string, given: object, state: HealthState
   ],
   ["a DaemonSet that was just changed", rollingDaemonSet("RollingUpdate", 1), "healthy"],
   ["a DaemonSet with the OnDelete update strategy", rollingDaemonSet("OnDelete", 5), "healthy"],
-  [
-    "a pod that has fitted no node for a minute",
-    { pods: [terminatedPod({ phase: "Pending", conditions: [{ reason: "Unschedulable" }] }, createdJustNow)] },
-    ["AppDown shop/web high"],
-  ],
-  ...(["serverError", "answered"] as const).map((result): [string, object, string[]] => [
-    `an unready pod that gets traffic, if its domain's result is ${result}`,
-    {
-      pods: [unreadyPod({ running: { startedAt: timeAgo(60) } })],
-      services: [service({}, {}, { annotations: { [serveUnreadyAnnotation]: "true" } })],
-      domainChecks: [{ route: {}, service: { namespace: "shop", name: "web" }, result }],
-    },
-    [result === "answered" ? "AppDegraded shop/web medium" : "AppDown shop/web high"],
-  ]),
   ["no replicas", { deployments: deployment(0), pods: [] }, "stopped"],
   ["a one-shot Compose service that has finished", { pods: [terminatedPod({ phase: "Succeeded" })] }, "completed"],
   [
@@ -386,6 +372,20 @@ test.each([
 test.each<[string, object, string[]]>([
   ["several failing pods", { deployments: deployment(2), pods: [crashingPod, crashingPod] }, ["AppDown shop/web high"]],
   ["a missing replica", { deployments: deployment(2) }, ["AppDegraded shop/web medium"]],
+  [
+    "a pod that has fitted no node for a minute",
+    { pods: [terminatedPod({ phase: "Pending", conditions: [{ reason: "Unschedulable" }] }, createdJustNow)] },
+    ["AppDown shop/web high"],
+  ],
+  ...(["serverError", "answered"] as const).map((result): [string, object, string[]] => [
+    `an unready pod that gets traffic, if its domain's result is ${result}`,
+    {
+      pods: [unreadyPod({ running: { startedAt: timeAgo(60) } })],
+      services: [service({}, {}, { annotations: { [serveUnreadyAnnotation]: "true" } })],
+      domainChecks: [{ route: {}, service: { namespace: "shop", name: "web" }, result }],
+    },
+    [result === "answered" ? "AppDegraded shop/web medium" : "AppDown shop/web high"],
+  ]),
   ["no replicas", { deployments: deployment(0), pods: [] }, []],
   [
     "one restart",

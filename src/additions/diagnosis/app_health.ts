@@ -3,13 +3,13 @@
  * See DESIGN.md. The functions here are pure.
  */
 
-import { isFailedCheck } from "../wherry_api/networking/checks.ts";
 import type { Job } from "../../kinds/batch/job.ts";
 import { podSummary } from "../../kinds/core/pod/summary.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import { servesUnready } from "../../kinds/core/service/annotations.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { timeMs } from "../../kinds/meta/timestamp.ts";
+import { isFailedCheck } from "../wherry_api/networking/checks.ts";
 import { checksOfApp, domainProblems } from "./causes/domain_causes.ts";
 import { ingressProblems } from "./causes/ingress_causes.ts";
 import { serviceProblems } from "./causes/service_causes.ts";
@@ -199,7 +199,8 @@ const unschedulableGraceMs = 45_000;
 /** A pod that waits for its volumes does not count, because provisioning can be slow. */
 const fitsNoNode = ({ status, metadata }: Observed<Pod>, nowMs: number) =>
   !isWithinGracePeriod(metadata.creationTimestamp, nowMs, unschedulableGraceMs) &&
-  status.conditions?.some(({ reason, message = "" }) => reason === "Unschedulable" && !/volume/i.test(message)) === true;
+  status.conditions?.some(({ reason, message = "" }) => reason === "Unschedulable" && !/volume/i.test(message)) ===
+    true;
 
 function isStarting(pod: Observed<Pod>, { nowMs, portChecks }: HealthInput): boolean {
   const statuses = containerStatusesOf(pod);

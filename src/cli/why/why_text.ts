@@ -49,4 +49,3 @@ export function whyText(diagnosis: Diagnosis, nowMs: number, width: number): str
     text.push("", ...wrapText(`${asSentence(remedy.text)}:`, width), `  ${remedy.command}`);
   return text.join("\n");
 }
-

@@ -107,7 +107,9 @@ function isShadowed({ listener, host, route }: PlacedRoute): boolean {
     JSON.stringify([path, method, headers, query]);
   const backendsOf = ({ backends }: PlacedRoute["route"]) => backends.map(({ key }) => key).join();
   const match = matchOf(route);
-  const first = listener.hosts.find(({ name }) => name === host)?.routes.find((other) => other.path.value === route.path.value && matchOf(other) === match);
+  const first = listener.hosts
+    .find(({ name }) => name === host)
+    ?.routes.find((other) => other.path.value === route.path.value && matchOf(other) === match);
   return first !== undefined && first.backends.length > 0 && backendsOf(first) !== backendsOf(route);
 }
 

@@ -78,9 +78,9 @@ function rulesOf(ingress: Observed<Ingress>): Rule[] {
     }),
   );
   const byBackend = Map.groupBy(all, ({ domain, port }) => `${domain.host} ${domain.service?.name}:${port}`);
-  return [...byBackend.values()].slice(0, maxTargetsPerRoute).flatMap((same) =>
-    same.sort((a, b) => a.domain.path.length - b.domain.path.length).slice(0, 1),
-  );
+  return [...byBackend.values()]
+    .slice(0, maxTargetsPerRoute)
+    .flatMap((same) => same.sort((a, b) => a.domain.path.length - b.domain.path.length).slice(0, 1));
 }
 
 /** `hostRoutes` are the namespace's routes on the rule's host, because another of its Ingresses may serve the rule. */

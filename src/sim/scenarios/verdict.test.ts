@@ -100,7 +100,10 @@ scenario("status, why and the alert name the cause for each way of breaking a si
     broken: [site("broken", fails), "broken.test answers with status 500"],
     bare: [[deployment("bare", serves), ingress("bare")], "the service bare, which does not exist"],
     classy: [site("classy", serves, ingress("classy", {}, { ingressClassName: "public" })), 'no IngressClass "public"'],
-    twin: [site("twin", serves, { ...ingress("mute", {}, {}, "twin"), metadata: { name: "twin" } }), "Ingress default/mute has it"],
+    twin: [
+      site("twin", serves, { ...ingress("mute", {}, {}, "twin"), metadata: { name: "twin" } }),
+      "Ingress default/mute has it",
+    ],
     routed: [site("routed", fails, httpRoute("routed")), "routed.test answers with status 500"],
     refused: [
       site("refused", serves, httpRoute("refused", { name: "g", sectionName: "x" })),
