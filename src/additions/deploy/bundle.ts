@@ -1,4 +1,5 @@
 /** A bundle is a set of objects that are previewed and applied together. */
+
 import type { RestClient } from "../../client/rest/api_connection.ts";
 import { customKinds } from "../../client/rest/custom_kinds.ts";
 import { type DiscoveredGroup, discover } from "../../client/rest/discovery.ts";
@@ -18,6 +19,8 @@ import { keyOf, type Manifest, refOf } from "./manifest.ts";
 import type { ParsedObject, Reader, ReadResult } from "./read/input.ts";
 import { withoutAppliedByAnnotation } from "./record/membership.ts";
 import type { Owner } from "./record/record.ts";
+import type { AppDefinition } from "./settings/definition.ts";
+import type { SavedSettings } from "./settings/saved.ts";
 
 export interface Bundle {
   /** The namespace of the objects that do not specify one. */
@@ -43,6 +46,10 @@ export interface Bundle {
   readonly replacedByDotEnv?: readonly string[] | undefined;
   /** The hostname that the user gave with `wherry deploy --host`. */
   readonly domain?: string | undefined;
+  /** The files and settings that the objects were made from. The release stores them. */
+  readonly definition?: AppDefinition | undefined;
+  /** The settings of a `wherry deploy`. If its build fails, they are kept for the next one. */
+  readonly requestedSettings?: SavedSettings | undefined;
   /** The manager of this deployment, such as a Git source (default: a user who deploys manually). */
   readonly owner?: Owner | undefined;
   /**

@@ -6,14 +6,15 @@ import { type CheckedPlan, checkPlan } from "./dry_run.ts";
 import { execute } from "./execute/execute.ts";
 import { withLock } from "./execute/lock.ts";
 import { deleteGeneratedValues } from "./generated_values.ts";
+import { keyOf, refOf } from "./manifest.ts";
 import type { RemovalRequest } from "./plan/plan.ts";
 import { planRemoval } from "./plan/removal.ts";
+import { podTemplateOf } from "./plan/usage.ts";
 import type { Preview, PreviewOptions } from "./preview.ts";
 import { observeRemoval } from "./record/observe.ts";
 import type { DeploymentId, RecordedMount } from "./record/record.ts";
 import { deleteReleases } from "./releases/content.ts";
 import { recordPodStates } from "./releases/recorder.ts";
-import { savedFilesLabel } from "./route/protocol.ts";
 
 export type RemovalOptions = Pick<PreviewOptions, "digest" | "graceSeconds">;
 
@@ -50,16 +51,19 @@ export async function applyRemoval(
  * Returns the projects and apps that this request removes completely. The caller must also delete their releases (the
  * deploy history), because each release contains a copy of the deployed files and variables.
  */
-function fullyRemovedDeployments({ plan }: CheckedPlan, request: RemovalRequest): DeploymentId[] {
+function fullyRemovedDeployments({ plan, observed }: CheckedPlan, request: RemovalRequest): DeploymentId[] {
   const { namespace, project, forgets, workloads, keepsServicesAndConfig } = request;
   if (project !== undefined) {
     const isFullyRemoved =
       (plan.record === undefined && !keepsServicesAndConfig) || (forgets && workloads === undefined);
     return isFullyRemoved ? [{ type: "compose", name: project, namespace }] : [];
   }
-  return plan.steps.flatMap((step): DeploymentId[] => {
-    const name = step.type === "delete" ? step.target.object.metadata?.labels?.[savedFilesLabel] : undefined;
-    return name === undefined ? [] : [{ type: "manifests", name, namespace }];
+  const deleted = plan.steps.flatMap((step) => (step.type === "delete" ? keyOf(refOf(step.target)) : []));
+  const running = observed.objects.filter(({ object }) => podTemplateOf(object)).map((one) => keyOf(refOf(one)));
+  return observed.otherRecords.flatMap(({ id, objects }) => {
+    const own = objects.map(keyOf).filter((key) => running.includes(key));
+    const isRemoved = own.length > 0 && own.every((key) => deleted.includes(key));
+    return forgets && isRemoved && id.type === "manifests" && id.namespace === namespace ? id : [];
   });
 }
 

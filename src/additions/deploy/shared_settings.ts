@@ -4,6 +4,7 @@ import type { RestClient } from "../../client/rest/api_connection.ts";
 import { findObject } from "../../client/rest/object.ts";
 import { isForbidden } from "../../kinds/meta/status_error.ts";
 import { type Bundle, resolveBundle } from "./bundle.ts";
+import type { ConversionSettings } from "./read/convert.ts";
 import type { ReadResult } from "./read/input.ts";
 import {
   parseSettingsSecret,
@@ -12,7 +13,14 @@ import {
   settingsSecret,
   withoutRolledBackSettings,
 } from "./settings/saved.ts";
-import { type Settings, settingsOf } from "./settings/schema.ts";
+import { settingsOf } from "./settings/schema.ts";
+
+interface SaveChoices {
+  /** True to create the Secret also for a Compose project without a domain. */
+  readonly creates?: boolean | undefined;
+  /** The variables that the user has seen, so that one that is missing from the request is removed. */
+  readonly replaces?: object | undefined;
+}
 
 /**
  * Adds the Secret that stores the app's settings to the objects that a deploy applies. Nothing is added if the user may
@@ -26,7 +34,8 @@ export async function withSettingsSecret(
   api: RestClient,
   bundle: Bundle,
   readResult: ReadResult,
-  request: Settings,
+  request: ConversionSettings,
+  { creates = false, replaces = {} }: SaveChoices = {},
 ): Promise<Bundle> {
   const { namespace, projectName: name } = bundle;
   if (name === undefined) return bundle;
@@ -34,10 +43,11 @@ export async function withSettingsSecret(
     if (!isForbidden(error)) throw error;
     return "forbidden" as const;
   });
-  if (secret === "forbidden" || !(secret || request.host || request.probe || readResult.isDockerfileApp)) return bundle;
+  if (secret === "forbidden" || !(creates || secret || request.host || request.probe || readResult.isDockerfileApp))
+    return bundle;
   const stored = parseSettingsSecret(secret);
   const previousSettings = stored && (await withoutRolledBackSettings(api, { name, namespace }, stored));
-  const object = settingsSecret(name, settingsToSave(request, readResult, previousSettings));
+  const object = settingsSecret(name, settingsToSave(request, readResult, previousSettings, replaces));
   const { manifests } = await resolveBundle(
     api,
     { ...readResult, objects: [{ source: "settings", object }] },
@@ -46,21 +56,26 @@ export async function withSettingsSecret(
   return { ...bundle, manifests: [...manifests, ...bundle.manifests] };
 }
 
-function settingsToSave(request: Settings, read: ReadResult, previous: SavedSettings | undefined): SavedSettings {
+function settingsToSave(
+  request: ConversionSettings,
+  read: ReadResult,
+  previous: SavedSettings | undefined,
+  replaces: object,
+): SavedSettings {
   const isDockerfileApp = read.isDockerfileApp === true;
   // Keep saved variables that the Compose files no longer use, because they may include the password for a removed
   // service's data.
   const isUnused = (name: string) =>
     !isDockerfileApp && !read.readsDotEnv && !read.variables.some((one) => one.name === name);
   const kept = Object.entries(previous?.variables ?? {}).filter(
-    ([name]) => request.variables && (name in request.variables || isUnused(name)),
+    ([name]) => request.variables && (name in request.variables || (isUnused(name) && !(name in replaces))),
   );
   return {
     ...settingsOf(request),
-    hostService: read.domain?.service,
+    hostService: read.domain?.service ?? request.hostService,
     // The earlier order is kept, so that a repeated request leaves the Secret unchanged.
     variables: { ...Object.fromEntries(kept), ...request.variables },
-    ignoresDotEnv: previous?.ignoresDotEnv,
+    ignoresDotEnv: request.ignoresDotEnv ?? previous?.ignoresDotEnv,
     files: previous?.isDockerfileApp === isDockerfileApp ? previous.files : undefined,
     isDockerfileApp,
     directories: previous?.directories ?? [],

@@ -93,7 +93,7 @@ export function unrecordedOwnerHazards(bundle: Bundle, others: readonly StoredSo
 
 /**
  * Returns a hazard if a new source omits settings, such as `--host`, that an earlier deploy saved for the project.
- * Inheriting the saved settings instead would allow privilege escalation. Any user who can edit the namespace can
+ * Inheriting all of them instead would allow privilege escalation. Any user who can edit the namespace can
  * change those settings, and the source would apply them with its own, possibly greater, permissions.
  */
 export function droppedSettingsHazards(

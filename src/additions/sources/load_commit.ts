@@ -15,7 +15,8 @@ import { unusedVariablesNotes } from "../deploy/read/convert.ts";
 import { withGenerated } from "../deploy/read/generated.ts";
 import { limits, type ReadResult } from "../deploy/read/input.ts";
 import { withEventLoopYield } from "../deploy/route/event_loop.ts";
-import { mergeSettings } from "../deploy/settings/schema.ts";
+import { type AppDefinition, isUsedByServices, type StoredFile, withoutBuildValues } from "../deploy/settings/definition.ts";
+import { mergeSettings, type Settings } from "../deploy/settings/schema.ts";
 import { withSettingsSecret } from "../deploy/shared_settings.ts";
 import type { Images } from "./builds/stored_builds.ts";
 import { NeedsApproval } from "./commit_check.ts";
@@ -91,6 +92,8 @@ export interface OpenCommit {
   readonly fetched: FetchedCommit;
   readonly tree: CommitTree;
   readonly readResult: ReadResult;
+  /** The files that `readResult` was read from. */
+  usedFiles(): StoredFile[];
   /**
    * Converts the commit to Kubernetes objects. If `images` is omitted, services that need a build get placeholder
    * images. Throws DeployError for invalid files.
@@ -134,7 +137,7 @@ async function readCommit(
   { name, draft, defaultNamespace = "default" }: CommitRequest,
   commit: Commit,
   files: CommitFiles,
-): Promise<Pick<OpenCommit, "readResult" | "convert">> {
+): Promise<Pick<OpenCommit, "readResult" | "usedFiles" | "convert">> {
   const { spec, variables, namespace, type, isDockerfileApp } = draft;
   // Earlier versions accepted profiles for a Dockerfile app. The merge drops them.
   const stored = sourceSettings(draft);
@@ -160,7 +163,11 @@ async function readCommit(
     const resolved = await resolveBundle(api, read, requiredNamespace, namespace ?? defaultNamespace);
     // Do not save the variables with the project's settings. They can include build secrets, which the namespace's
     // editors must not see.
-    const bundle = await withSettingsSecret(api, resolved, read, { ...settings, variables: undefined });
+    const definition = definitionOf(read, files, { ...settings, variables }, images ?? {});
+    const bundle = await withSettingsSecret(api, { ...resolved, definition }, read, {
+      ...settings,
+      variables: undefined,
+    });
     const unused = read.unusedVariables?.filter((variable) => variable in variables) ?? [];
     const owner = { type: "source", name } as const;
     return {
@@ -173,7 +180,25 @@ async function readCommit(
       domain: read.domain,
     };
   };
-  return { readResult: firstRead, convert };
+  return { readResult: firstRead, usedFiles: () => files.usedBy(firstRead), convert };
+}
+
+/**
+ * Returns what the release stores. Editors of the namespace can read it but may have no access to the repository, so it
+ * has only the variables that reach a service, and .env only if a service reads it.
+ */
+function definitionOf(read: ReadResult, files: CommitFiles, settings: Settings, images: Images): AppDefinition {
+  const { services = [], paths, isDockerfileApp, readsDotEnv } = read;
+  const used = Object.entries(settings.variables ?? {}).filter(([name]) => isUsedByServices(services, name));
+  const isBuildOnly = ([name]: readonly [string, string]) =>
+    read.variables.some((one) => one.name === name && one.isBuildOnly);
+  return {
+    files: files.usedBy(read).filter(({ path }) => readsDotEnv || !/(^|\/)\.env$/.test(path)),
+    paths,
+    settings: { ...settings, isDockerfileApp, variables: Object.fromEntries(used.filter((one) => !isBuildOnly(one))) },
+    environment: withoutBuildValues(Object.fromEntries(used.filter(isBuildOnly)), read.variables),
+    keptImages: read.type === "compose" ? images : undefined,
+  };
 }
 
 function otherNamespaceNotes({ namespace, manifests }: Bundle): string[] {

@@ -255,7 +255,7 @@ export const SourceStatus = z.object({
     })
     .optional(),
   error: Failure.optional(),
-  /** The last applies, newest first. */
+  /** The last applies, newest first. The API derives them from the releases. Only earlier versions stored them. */
   history: z
     .array(z.object({ commit: Commit, at: z.string(), isOk: z.boolean(), release: z.number().optional() }))
     .optional(),

@@ -6,6 +6,7 @@
  * - A source's `revision` is a random token, not a Git revision. Changing it triggers a sync.
  */
 
+import { type NewSourceFiles, savedVariables } from "./saved_variables.ts";
 import { nameSuffix } from "../../env/random.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { isAlreadyExists, isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
@@ -63,6 +64,8 @@ interface DraftValidationRequest {
   readonly defaultNamespace?: string;
   readonly revision: string;
   readonly allow: readonly string[] | undefined;
+  /** The variables that the request for a new source sets or removes. */
+  readonly given?: NewSource["variables"];
 }
 
 export class SourceService {
@@ -105,7 +108,7 @@ export class SourceService {
     if (others.length >= maxSources) throw conflict(`the cluster already has ${maxSources} sources. Remove one first`);
     const revision = this.#newRevision();
     const definition = await this.#validateDraft(
-      { name, draft, defaultNamespace, revision, allow: request.allow },
+      { name, draft, defaultNamespace, revision, allow: request.allow, given: request.variables },
       signal,
     );
     const data = { ...signedData(signingKey, name, definition), control: encodeValue({ revision }) };
@@ -271,13 +274,26 @@ export class SourceService {
    * definition.
    */
   async #validateDraft(request: DraftValidationRequest, signal: AbortSignal): Promise<Definition> {
-    const { name, draft, source, defaultNamespace, revision, allow = [] } = request;
+    const { name, source, defaultNamespace, revision, allow = [] } = request;
+    let { draft } = request;
     const attempt = createAttemptContext(this.#context, draft, signal);
     try {
       const ref = await resolveNewestCommit(this.#context, draft, signal);
+      let files: NewSourceFiles | undefined;
       const load = (one: DraftDefinition) =>
-        withCommit(this.#context, attempt, { name, draft: one, ref, defaultNamespace }, (open) => open.convert());
+        withCommit(this.#context, attempt, { name, draft: one, ref, defaultNamespace }, (open) => {
+          files = { read: open.readResult, files: open.usedFiles() };
+          return open.convert();
+        });
       let loaded = await load(draft);
+      const app = { name, namespace: draft.namespace };
+      const taken = Object.entries(source === undefined && files ? await savedVariables(attempt.api, app, files) : {}).filter(
+        ([variable]) => !Object.hasOwn(request.given ?? {}, variable),
+      );
+      if (taken.length > 0) {
+        draft = { ...draft, variables: { ...Object.fromEntries(taken), ...draft.variables } };
+        loaded = await load(draft);
+      }
       // If the path changed, retry without the stored type, because the new path may hold manifests instead of a
       // Compose file or vice versa. Such a switch is then reported as a hazard.
       if ("error" in loaded && source !== undefined && source.definition.spec.path !== draft.spec.path)

@@ -30,6 +30,12 @@ export interface ProjectDefinition {
   withName(name: string): Promise<ProjectDefinition>;
   /** The contents of the files in `paths`. */
   readonly texts: readonly string[];
+  /** The Compose files and the files that they include, by absolute path. */
+  readonly readTexts: ReadonlyMap<string, string>;
+  /** True if --env-file replaces .env. */
+  readonly ignoresDotEnv?: boolean | undefined;
+  /** The directory that a Dockerfile app's paths are relative to. */
+  readonly root?: string | undefined;
   /** The generated values of variables such as SERVICE_PASSWORD_DB. They are stored in the cluster on deploy. */
   readonly generated: Readonly<Record<string, string>>;
   withGenerated(values: ProjectDefinition["generated"]): Promise<ProjectDefinition>;
@@ -132,13 +138,21 @@ export async function readDefinition(
   generated: ProjectDefinition["generated"] = {},
 ): Promise<ProjectDefinition> {
   const environment = { ...options.environment, ...settings?.variables, ...generated };
+  const envFiles = options.envFiles ?? (settings?.ignoresDotEnv ? [] : undefined);
+  const readTexts = new Map(sources.map(({ path, text }) => [path, text]));
+  const dotEnvPaths = envFiles ?? [`${options.directory ?? directoryOf(sources[0]?.path ?? "")}/.env`];
+  const readText = async (path: string) => {
+    const text = await projectFiles(cli).readText(path);
+    if (text !== undefined && !dotEnvPaths.includes(path)) readTexts.set(path, text);
+    return text;
+  };
   const read = (name: string | undefined, profiles: readonly string[]) =>
     readProject(sources, {
       ...options,
       environment: name === undefined ? environment : { ...environment, COMPOSE_PROJECT_NAME: name },
-      envFiles: options.envFiles ?? (settings?.ignoresDotEnv ? [] : undefined),
+      envFiles,
       profiles,
-      files: projectFiles(cli),
+      files: { readText },
     });
 
   async function buildDefinition(name: string, givenName = name, overriddenName?: string): Promise<ProjectDefinition> {
@@ -150,6 +164,8 @@ export async function readDefinition(
     const paths = sources.map(({ path }) => path);
     return {
       ...{ name, givenName, overriddenName, paths, fullProject, enabledProject, generated, settings },
+      readTexts,
+      ignoresDotEnv: envFiles !== undefined || undefined,
       texts: sources.map(({ text }) => text),
       withName: (other) => buildDefinition(other),
       withGenerated: (values) => readDefinition(cli, sources, { ...options, settings }, name, values),

@@ -34,6 +34,7 @@ import { checkPreview, reportAllowedHazards, withAllowFlagHints } from "./hazard
 import { checkNotWrittenByDocker } from "./import/docker_project.ts";
 import { checkNoImportInProgress } from "./import/record.ts";
 import { releasePortReservations } from "./port_reservations.ts";
+import { DefinitionCollector } from "./stored_definition.ts";
 import { projectExists, readNamespace, type TargetWithFiles } from "./target.ts";
 import { serviceNamesIn } from "./workload_fields.ts";
 
@@ -79,13 +80,10 @@ export async function planDeployment(
   const images =
     options.images ?? (builds.length > 0 ? currentImages(await readBuildHistory(api, target), builds) : {});
   const { settings, projectForImages } = target.definition;
-  const effects = { files: projectFiles(cli), directories: localDirectories(cli) };
+  const collector = new DefinitionCollector(projectFiles(cli), localDirectories(cli));
+  const projectWith = (earlier?: EarlierChoices) => projectForImages?.(images, earlier) ?? projectWithGuests;
   const convert = (earlier?: EarlierChoices) =>
-    convertApp(projectForImages?.(images, earlier) ?? projectWithGuests, effects, settings ?? {}, {
-      ...options,
-      images,
-      earlier,
-    });
+    convertApp(projectWith(earlier), collector.effects, settings ?? {}, { ...options, images, earlier });
   const guessed = await convert();
   const earlier = await findEarlierChoices(api, async () => target, guessed);
   const converted = earlier === undefined ? guessed : await convert(earlier);
@@ -99,6 +97,8 @@ export async function planDeployment(
     ...composeBundle({ ...converted, objects }, target.namespace, source),
     projectName: target.name,
     generated: target.definition.generated,
+    definition: await collector.definitionOf(target.definition, projectWith(earlier), converted, images),
+    requestedSettings: target.hasNewSettings ? settings : undefined,
   };
   const names = services.map(objectName);
   const workloads = bundle.manifests.filter(

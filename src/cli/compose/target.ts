@@ -42,6 +42,8 @@ export interface TargetProject {
 }
 
 export interface TargetWithFiles extends TargetProject {
+  /** True if the definition's settings include the flags of this command, and those of an earlier failed build. */
+  readonly hasNewSettings?: boolean | undefined;
   readonly definition: ProjectDefinition;
 }
 

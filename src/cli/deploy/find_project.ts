@@ -7,6 +7,7 @@ import { normalisedProjectName } from "../../additions/compose/namespace.ts";
 import { readRecord } from "../../additions/deploy/record/store.ts";
 import { appsDeployedFrom, readSettings, type SavedSettings } from "../../additions/deploy/settings/saved.ts";
 import { appKindOf, checkSettings } from "../../additions/deploy/settings/schema.ts";
+import { findPendingSettings } from "../../additions/deploy/settings/stored_definition.ts";
 import type { Cli } from "../cli.ts";
 import {
   checkedProjectName,
@@ -42,7 +43,8 @@ export async function findProject(
 ): Promise<TargetWithFiles> {
   const { api } = await cli.session();
   const target = await resolveTarget(cli, await readWithoutSettings(cli, request, detectedWithoutSettings));
-  const saved = await readSettings(api, target);
+  const pending = await findPendingSettings(api, target);
+  const saved = pending ?? (await readSettings(api, target));
   if (request.name === undefined && !saved?.directories.includes(request.directory))
     await checkNameIsUnambiguous(cli, target, request.directory, saved);
   const detected = await detectAppType(cli, request.directory, filesToDeploy(saved, request));
@@ -58,10 +60,13 @@ export async function findProject(
     : await dockerfileDefinition(cli, name, request.directory, detected, settings);
   await cli.warn(`Deploying ${name} from ${definition.paths.map(baseName).join(", ")} to the namespace ${namespace}`);
   const reused = describeReusedSettings(settings, request);
-  if (reused.length > 0) await cli.warn(printableLines(`Kept from the last deploy: ${reused.join(", ")}`));
+  if (reused.length > 0)
+    await cli.warn(
+      printableLines(`Kept from the last deploy${pending ? ", whose build failed" : ""}: ${reused.join(", ")}`),
+    );
   for (const note of detected.notes) await cli.warn(`note: ${note}. To deploy other files, name them with -f`);
   if (projectSources !== undefined) await warnAboutOverriddenVariables(cli, projectSources, settings);
-  return withGeneratedValues(cli, { name, namespace, definition });
+  return withGeneratedValues(cli, { name, namespace, definition, hasNewSettings: true });
 }
 
 async function readWithoutSettings(
@@ -148,6 +153,8 @@ async function dockerfileDefinition(
     overriddenName: undefined,
     paths: [path],
     texts: [],
+    readTexts: new Map(),
+    root: directory,
     generated: {},
     settings,
     projectForImages,

@@ -5,6 +5,7 @@ import { fieldManagerForUser } from "../../additions/deploy/change_author.ts";
 import { deployApp } from "../../additions/deploy/deploy_app.ts";
 import { type Preview, preview } from "../../additions/deploy/preview.ts";
 import { currentUser } from "../../additions/deploy/releases/recorder.ts";
+import { toStoredFiles } from "../../additions/deploy/settings/definition.ts";
 import { isSet, settingNames, settingRules } from "../../additions/deploy/settings/schema.ts";
 import type { Cli } from "../cli.ts";
 import { checkPreview, reportAllowedHazards } from "../compose/hazards.ts";
@@ -33,7 +34,9 @@ export async function deployManifests(
     throw new UsageError(`"${name}" is not a valid name: use at most 63 lower-case letters, digits and hyphens`);
   const { api, namespace } = await cli.session();
   const parsedFiles = await readInThisProcess({ files: tree, paths, type: "manifests" });
-  const bundle = { ...(await resolveBundle(api, parsedFiles, cli.flags.namespace, namespace)), name, notes };
+  const files = toStoredFiles(tree, (path) => paths.includes(path));
+  const resolved = await resolveBundle(api, parsedFiles, cli.flags.namespace, namespace);
+  const bundle = { ...resolved, name, notes, definition: { files, paths, settings: {} } };
   const context = { ...(await deployContext(cli)), manager: fieldManagerForUser(await currentUser(api), "deploy") };
   const options = { allow, prunes, howToPrune: "add --remove-orphans" };
   await cli.warn(`Deploying ${name} from ${paths.length === 1 ? paths[0] : `${paths.length} manifest files`}`);

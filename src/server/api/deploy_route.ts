@@ -5,6 +5,7 @@
 
 import { maxRequestBytes, operationIdParameter } from "../../additions/deploy/route/protocol.ts";
 import {
+  parseAppRequest,
   parseProjectRequest,
   parseReleaseRequest,
   parseRemoveRequest,
@@ -44,6 +45,7 @@ export function deployRoute(options: Omit<DeployServiceOptions, "findSource">) {
     };
     const handle = new Map<string, (body: Uint8Array) => Response | Promise<Response>>([
       ["inspect", async (body) => jsonResponse(200, await service.inspect(caller, parseRequest(body)))],
+      ["saved", async (body) => jsonResponse(200, await service.saved(caller, parseAppRequest(body)))],
       ["preview", async (body) => jsonResponse(200, await service.preview(caller, parseRequest(body)))],
       ["apply", (body) => streamRunEvents(() => service.apply(caller, parseRequest(body)))],
       [

@@ -3,6 +3,7 @@
  * sources/source_service.ts.
  */
 
+import { withHistory } from "../../additions/sources/history.ts";
 import type { z } from "zod";
 import { hazardText } from "../../additions/deploy/plan/hazard.ts";
 import { logPage } from "../../additions/sources/builds/build_log.ts";
@@ -71,11 +72,12 @@ export async function serveSources(options: SourceRouteOptions, request: Request
     if (name === "" && request.method === "GET") {
       const sources = await service.list();
       const pollTimes = sources.length === 0 ? {} : await lastPollTimes(options);
-      return jsonResponse(200, { items: sources.map((source) => toApiSource(source, pollTimes[source.uid])) });
+      const complete = await Promise.all(sources.map((source) => withHistory(options.context, source)));
+      return jsonResponse(200, { items: complete.map((source) => toApiSource(source, pollTimes[source.uid])) });
     }
     const source = await handleSourceRequest(options, service, request, name, action);
     const pollTimes = request.method === "GET" ? await lastPollTimes(options) : {};
-    return jsonResponse(name === "" ? 201 : 200, toApiSource(source, pollTimes[source.uid]));
+    return jsonResponse(name === "" ? 201 : 200, toApiSource(await withHistory(options.context, source), pollTimes[source.uid]));
   } catch (error) {
     if (!(error instanceof SourceError)) throw error;
     // A hazard is a risky change that a user must approve before it is deployed.

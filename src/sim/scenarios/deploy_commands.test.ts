@@ -1,4 +1,5 @@
 /** Tests the command line, the deploy route and Git sources on a simulated server. */
+import { savedRequest } from "./shop.test_support.ts";
 import { expect } from "bun:test";
 import { deployPath } from "../../additions/deploy/route/protocol.ts";
 import { imageVolumeKey } from "../../additions/wherry_api/storage/image_volumes.ts";
@@ -209,6 +210,12 @@ scenario(
     const job = (name: string) => JSON.stringify({ apiVersion: "batch/v1", kind: "Job", metadata: { name }, spec });
     await shop.deploy({ "a.yaml": `${job("a")}\n---\n${job("b")}` }, { name: "tools", namespace: "shop" });
     await shop.mustRun("delete configmap wherry-manifests.tools -n shop");
+    const request = { files: [{ path: "a.yaml", text: job("a") }], name: "tools" };
+    await cluster.post("/api/v1/namespaces/shop/secrets", {
+      metadata: { name: "wherry-deploy-tools", labels: { "wherry.io/deployed-files": "tools" } },
+      stringData: { "request.json": JSON.stringify(request), "objects.json": JSON.stringify([ref("a"), ref("b")]) },
+    });
+    expect(await savedRequest(cluster, "tools")).toMatchObject(request);
     for (const [name, isKept] of [
       ["a", true],
       ["b", false],

@@ -100,3 +100,8 @@ export const scenario = (title: string, work: (shop: Shop, cluster: SimCluster) 
 
 export const configMap = (name: string, namespace = "shop") =>
   JSON.stringify({ apiVersion: "v1", kind: "ConfigMap", metadata: { name, namespace }, data: { a: name } });
+
+/** Returns what the console's editor shows for the app `name` in the namespace shop. */
+export async function savedRequest(cluster: { post(path: string, body: object): Promise<string> }, name = "shop") {
+  return JSON.parse(await cluster.post("/wherry/v1/deploy/saved", { namespace: "shop", name })).request;
+}

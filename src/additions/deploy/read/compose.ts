@@ -1,3 +1,4 @@
+import { posix } from "node:path";
 import { describePasteMistake } from "../../../lib/yaml/documents.ts";
 import { ComposeError } from "../../compose/compose_error.ts";
 import { dockerfileProject } from "../../compose/dockerfile_app.ts";
@@ -12,7 +13,7 @@ import { type DeployInput, failedRead, type ReadResult } from "./input.ts";
 import { fieldLines } from "./lines.ts";
 import { imagesOrPlaceholders, withProjectRelativePaths } from "./project_relative_paths.ts";
 import { decodeUtf8 } from "./text.ts";
-import { TreeFiles, toVirtualPath, withRelativePaths } from "./tree_files.ts";
+import { TreeFiles, withRelativePaths } from "./tree_files.ts";
 import { variablesIn } from "./variables.ts";
 
 /**
@@ -23,7 +24,7 @@ export async function readCompose(input: DeployInput, paths: readonly string[]):
   const texts = new Map(
     paths.map((path) => [path, decodeUtf8(path, input.files.get(path)?.bytes ?? new Uint8Array())]),
   );
-  const files = new TreeFiles(input.files);
+  const files = new TreeFiles(input.files, input.origin);
   const envFile = (paths[0] ?? "").replace(/[^/]*$/, ".env");
   const read = async () => {
     // A "guest" is a service that runs in another service's pod. A running guest is kept even if its profile is
@@ -43,7 +44,9 @@ export async function readCompose(input: DeployInput, paths: readonly string[]):
   const missingRequiredFiles = [...files.missingTextPaths].filter((path) => result.problem?.includes(path));
   return {
     ...result,
-    variables: variablesIn([...texts.values(), ...includedYamlTexts], files.texts.get(envFile) ?? ""),
+    variables: variablesIn([...texts.values(), ...includedYamlTexts], files.texts.get(envFile) ?? "").map((one) =>
+      one.name in (input.environment ?? {}) ? { ...one, isNeeded: false, fallback: undefined, isInEnvFile: true } : one,
+    ),
     missingFiles: [...missingRequiredFiles, ...files.missingMounts],
     requestedPaths: files.requestedPaths,
     // If the project builds an image, report no unused files, because the build may read any of them.
@@ -55,13 +58,13 @@ export async function readCompose(input: DeployInput, paths: readonly string[]):
 
 /** Converts a Dockerfile to the objects of an app with one service. */
 export async function readDockerfileApp(input: DeployInput, path: string): Promise<ReadResult> {
-  const files = new TreeFiles(input.files);
+  const files = new TreeFiles(input.files, input.origin);
   try {
     const project = dockerfileProject({
       ...input,
       name: input.project || input.defaultProject || "",
-      root: toVirtualPath("").slice(0, -1),
-      dockerfile: { path: toVirtualPath(path), text: new TextDecoder().decode(input.files.get(path)?.bytes) },
+      root: files.root,
+      dockerfile: { path: posix.join(files.root, path), text: new TextDecoder().decode(input.files.get(path)?.bytes) },
       hasEnvFile: input.files.has(path.replace(/[^/]*$/, ".env")),
     });
     return { ...(await convert(input, project, path, files)), requestedPaths: files.requestedPaths };
@@ -72,7 +75,7 @@ export async function readDockerfileApp(input: DeployInput, path: string): Promi
 }
 
 async function convert(input: DeployInput, project: Project, source: string, files: TreeFiles): Promise<ReadResult> {
-  const images = imagesOrPlaceholders(project, input);
+  const images = input.keptImages ?? imagesOrPlaceholders(project, input);
   const { files: _, ...settings } = input;
   const converted = await convertApp(project, { files, directories: files }, settings, {
     images,
@@ -85,7 +88,12 @@ async function convert(input: DeployInput, project: Project, source: string, fil
     project: project.name,
     services,
     declared,
-    builds: builds.filter(isBuiltHere).map(withProjectRelativePaths),
+    builds: input.keptImages ? [] : builds.filter(isBuiltHere).map(withProjectRelativePaths),
+    keptBuilds:
+      input.keptImages &&
+      Object.fromEntries(
+        builds.map(({ service, build }) => [service, JSON.stringify([build, project.dockerfile?.text])]),
+      ),
     domain,
     unusedVariables,
     readsDotEnv: converted.readsDotEnv,
@@ -93,7 +101,7 @@ async function convert(input: DeployInput, project: Project, source: string, fil
     notes: [
       ...notes.map(withRelativePaths),
       ...builds
-        .filter((build) => !isBuiltHere(build))
+        .filter((build) => !isBuiltHere(build) && !input.keptImages)
         .map(({ image }) => `${image} is not built here, so the nodes use the image that they have or can pull`),
     ],
     variables: [],
@@ -106,11 +114,18 @@ async function readNamedProject(
   texts: ReadonlyMap<string, string>,
   files: TreeFiles,
 ): Promise<Project> {
-  const sources = [...texts].map(([path, text]) => ({ path: toVirtualPath(path), text }));
+  const sources = [...texts].map(([path, text]) => ({ path: posix.join(files.root, path), text }));
   const read = (name: string | undefined) =>
     readProject(sources, {
-      environment: { PWD: ".", ...input.variables, ...(name ? { COMPOSE_PROJECT_NAME: name } : {}) },
+      environment: {
+        PWD: ".",
+        ...input.environment,
+        ...input.variables,
+        ...(name ? { COMPOSE_PROJECT_NAME: name } : {}),
+      },
       profiles: input.profiles ?? [],
+      directory: input.origin?.directory,
+      envFiles: input.ignoresDotEnv ? [] : undefined,
       files,
     });
   const project = await read(input.project);

@@ -2,10 +2,12 @@
  * The input and output types of the reader, which parses uploaded Compose files or manifests into objects. The result
  * must be JSON-serializable, because a server runs the reader in a child process.
  */
+
 import type { AnyObject } from "../../../client/rest/object.ts";
 import type { BuiltImages, Domain, EarlierChoices } from "../../compose/context.ts";
 import type { ServiceInfo } from "../../compose/mounts.ts";
 import type { ServiceBuild } from "../../compose/service_builds.ts";
+import type { AppDefinition } from "../settings/definition.ts";
 import type { ConversionSettings } from "./convert.ts";
 
 export type InputType = "compose" | "manifests";
@@ -18,7 +20,9 @@ export interface TreeFile {
 /** Regular files by relative path, such as "web/nginx.conf". */
 export type FileTree = ReadonlyMap<string, TreeFile>;
 
-export interface DeployInput extends Omit<ConversionSettings, "files"> {
+export interface DeployInput
+  extends Omit<ConversionSettings, "files">,
+    Pick<AppDefinition, "environment" | "origin" | "keptImages"> {
   readonly files: FileTree;
   /**
    * The files or directories to deploy (default: the root). In a directory, the reader looks for a Compose file first,
@@ -69,6 +73,10 @@ export interface Variable {
   /** True if the file gives no default for the variable. */
   readonly isNeeded: boolean;
   readonly isInEnvFile: boolean;
+  /** True if only `build` sections use the variable. */
+  readonly isBuildOnly?: boolean | undefined;
+  /** True if the variable can decide what is built, or which files are read. */
+  readonly selectsFiles?: boolean | undefined;
   /**
    * The type of value to generate if the variable is unset. Only set for the "magic" variables of Coolify templates,
    * such as SERVICE_PASSWORD_DB.
@@ -102,6 +110,10 @@ export interface ReadResult {
   readonly inactiveGuests?: readonly string[] | undefined;
   readonly notes: readonly string[];
   readonly variables: readonly Variable[];
+  /** The selected Compose files, manifests or Dockerfile. */
+  readonly paths?: readonly string[] | undefined;
+  /** With `keptImages`, the inputs of each service's build as text, by service. */
+  readonly keptBuilds?: Readonly<Record<string, string>> | undefined;
   /** See `ConvertedApp`. */
   readonly unusedVariables?: readonly string[] | undefined;
   /** True if a service has `env_file: .env`, so that it receives every variable. */

@@ -20,7 +20,7 @@ export async function readInput(input: DeployInput): Promise<ReadResult> {
       ? await readDockerfileApp(input, paths[0] ?? "")
       : await (type === "compose" ? readCompose : readAllManifests)(input, paths);
     checkSize(result.objects);
-    return { ...result, type, isDockerfileApp, notes: [...notes, ...result.notes].slice(0, limits.objects) };
+    return { ...result, type, paths, isDockerfileApp, notes: [...notes, ...result.notes].slice(0, limits.objects) };
   } catch (error) {
     if (error instanceof DeployError) return failedRead(error.message);
     if (error instanceof RangeError)

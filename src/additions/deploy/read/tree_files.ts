@@ -1,7 +1,9 @@
+import { posix } from "node:path";
 import type { LocalDirectories, LocalFile } from "../../compose/context.ts";
 import type { ProjectFiles } from "../../compose/project.ts";
 import { placeholderFilePattern } from "../../compose/volumes/binds.ts";
 import { DeployError } from "../context.ts";
+import type { HostOrigin } from "../settings/definition.ts";
 import type { FileTree, TreeFile } from "./input.ts";
 import { decodeUtf8 } from "./text.ts";
 
@@ -35,13 +37,25 @@ export class TreeFiles implements ProjectFiles, LocalDirectories {
   readonly missingMounts = new Set<string>();
   readonly #tree: FileTree;
 
-  constructor(tree: FileTree) {
+  readonly #origin: HostOrigin | undefined;
+  /** The absolute path that the tree's paths are relative to. */
+  readonly root: string;
+
+  /** With `origin`, the tree stands for that host's files, at their original paths. */
+  constructor(tree: FileTree, origin?: HostOrigin) {
     this.#tree = tree;
+    this.#origin = origin;
+    this.root = origin?.root ?? virtualRoot;
+  }
+
+  #relative(path: string): string {
+    return this.#origin === undefined ? toRelativePath(path) : posix.relative(this.root, path);
   }
 
   async readText(path: string): Promise<string | undefined> {
-    const name = toRelativePath(path);
+    const name = this.#relative(path);
     const file = this.#tree.get(name);
+    if (this.#origin?.texts[path] !== undefined) return this.#origin.texts[path];
     if (file === undefined) return void this.missingTextPaths.add(name);
     // Only YAML and JSON must be valid UTF-8. The other files are env files, whose comments may use another encoding.
     // The env file parser validates the values itself.
@@ -51,21 +65,34 @@ export class TreeFiles implements ProjectFiles, LocalDirectories {
   }
 
   async read(path: string): ReturnType<LocalDirectories["read"]> {
-    const name = toRelativePath(path);
+    const name = this.#relative(path);
     const file = this.#tree.get(name);
     this.#mounted.add(name);
     const prefix = name === "" ? "" : `${name}/`;
-    const files =
+    const known = this.#origin?.mounts[path];
+    if (known !== undefined && (known.files === "tooLarge" || !known.isEditable))
+      return { kind: known.kind, files: known.files === "tooLarge" ? known.files : known.files.map(decodeFile) };
+    const found =
       file === undefined
         ? [...this.#tree]
             .filter(([other]) => other.startsWith(prefix) && !placeholderFilePattern.test(other))
             .sort(([a], [b]) => (a < b ? -1 : 1))
             .map(([other, entry]) => localFile(other.slice(prefix.length), other, entry))
         : [localFile("", name, file)];
+    const files = Array.isArray(known?.files) ? this.#asOnHost(name, known.files, found) : found;
     if (files.length === 0) return void this.missingMounts.add(name);
     const isTooLarge =
       files.length > maxCopiedFiles || files.reduce((sum, one) => sum + one.bytes.length, 0) > maxCopiedBytes;
     return { kind: file === undefined ? "directory" : "file", files: isTooLarge ? "tooLarge" : files };
+  }
+
+  /** Restores the order and the modes that the files had on the host, because a pod's template depends on both. */
+  #asOnHost(name: string, known: readonly { path: string; mode: number }[], found: readonly LocalFile[]): LocalFile[] {
+    const kept = known.flatMap(({ path, mode }) => {
+      const bytes = this.#tree.get(posix.join(name, path))?.bytes;
+      return bytes === undefined ? [] : { path, mode, bytes };
+    });
+    return [...kept, ...found.filter(({ path }) => !known.some((one) => one.path === path))];
   }
 
   get requestedPaths(): string[] {
@@ -76,11 +103,16 @@ export class TreeFiles implements ProjectFiles, LocalDirectories {
     return this.texts.has(path) || [...this.#mounted].some((name) => name === "" || `${path}/`.startsWith(`${name}/`));
   }
 
-  /** Returns no node, because uploaded files are not on any node's disk. */
-  async nodeName(): Promise<undefined> {
-    return undefined;
+  /** Uploaded files are not on any node's disk. */
+  async nodeName(): Promise<string | undefined> {
+    return this.#origin?.node;
   }
 }
+
+const decodeFile = ({ path, mode, base64 = "" }: { path: string; mode: number; base64?: string | undefined }) => ({
+  ...{ path, mode },
+  bytes: Buffer.from(base64, "base64"),
+});
 
 function toRelativePath(path: string): string {
   if (path === virtualRoot || path.startsWith(`${virtualRoot}/`)) return path.slice(virtualRoot.length + 1);

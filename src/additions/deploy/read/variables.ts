@@ -5,6 +5,7 @@ import type { Variable } from "./input.ts";
 
 const maxVariables = 500;
 const variableReferencePattern = /\$\$|\$\{([A-Za-z_]\w*)(?::?([-+?])([^}$]*))?|\$([A-Za-z_]\w*)/g;
+const fileKeys = ["build", "volumes", "env_file", "label_file", "extends", "include", "file"];
 const builtInVariables = ["COMPOSE_PROJECT_NAME", "PWD"];
 
 /**
@@ -20,7 +21,10 @@ export function variablesIn(texts: readonly string[], envFile: string): Variable
   /** The names that are used somewhere without a default. */
   const withoutDefault = new Set<string>();
   const domainVariables = new Set<string>();
-  const addVariable = (name: string, isNeeded: boolean, fallback?: string) => {
+  const [outsideBuilds, selectingFiles] = [new Set<string>(), new Set<string>()];
+  const addVariable = (name: string, keys: readonly string[], isNeeded: boolean, fallback?: string) => {
+    if (!(keys[0] === "services" && keys[2] === "build")) outsideBuilds.add(name);
+    if (keys.some((key, at) => fileKeys.includes(key) && at !== 1)) selectingFiles.add(name);
     if (!fallback) withoutDefault.add(name);
     const existing = found.get(name);
     if (builtInVariables.includes(name) || (existing !== undefined && (existing.isNeeded || !isNeeded))) return;
@@ -34,20 +38,26 @@ export function variablesIn(texts: readonly string[], envFile: string): Variable
         for (const [name, text] of entriesOf(value)) {
           const isDomain = declaredRoute(service, name, text, isCoolify) !== undefined;
           if (isDomain) domainVariables.add(name);
-          if (isDomain || (text === null && /^[A-Za-z_]\w*$/.test(name))) addVariable(name, false);
+          if (isDomain || (text === null && /^[A-Za-z_]\w*$/.test(name))) addVariable(name, [], false);
         }
       },
-      Scalar: (position, { value }) => {
+      Scalar: (position, { value }, ancestors) => {
         if (position === "key" || typeof value !== "string") return;
+        const keys = ancestors.filter(isPair).map(({ key }) => String(key));
         for (const [, braced, operator, operand, name = braced] of value.matchAll(variableReferencePattern))
           if (name !== undefined)
-            addVariable(name, operator !== "-" && operator !== "+", operator === "-" ? operand : undefined);
+            addVariable(name, keys, operator !== "-" && operator !== "+", operator === "-" ? operand : undefined);
       },
     });
   // Variables for the same domain, such as SERVICE_URL_APP and SERVICE_FQDN_APP, share one domain ID.
   const domainIds = new Set([...domainVariables].map(canonicalVariableName));
   const domainIdsInEnvFile = new Set([...inEnvFile].map((name = "") => canonicalVariableName(name)));
   return [...found.values()]
+    .map((variable) => ({
+      ...variable,
+      ...(!outsideBuilds.has(variable.name) && { isBuildOnly: true }),
+      ...(selectingFiles.has(variable.name) && { selectsFiles: true }),
+    }))
     .flatMap((variable): Variable[] => {
       const { name } = variable;
       const id = canonicalVariableName(name);

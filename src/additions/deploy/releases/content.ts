@@ -21,7 +21,7 @@ import { appliedReleases } from "./release.ts";
 
 /** The label on a release's Secret. Its value is the app's name. */
 const releaseLabel = "wherry.io/release-of";
-const [contentKey, logKey, buildLogKey] = ["content.json.gz", "log", "build.log.gz"];
+const [contentKey, logKey, buildLogKey, pendingKey] = ["content.json.gz", "log", "build.log.gz", "pending.json"];
 /** The maximum size of the compressed content. It leaves room for the log within a Secret's limit of 1 MiB. */
 const maxStoredBytes = 1_000_000;
 const maxBuildLogBytes = 100_000;
@@ -57,10 +57,9 @@ const ReleaseContent = z.object({
    * role can write (see scope.ts).
    */
   omitted: z.array(z.object({ title: z.string(), isWorkload: z.boolean() })),
-  /**
-   * The original request, if the app was deployed from the web console. It contains the files and variables that the
-   * user can edit in the console.
-   */
+  /** The files and settings (see settings/definition.ts). Null if they were not stored, and absent in older releases. */
+  definition: z.optional(z.unknown()),
+  /** The console's request, which earlier versions stored instead of `definition`. */
   request: z.optional(z.unknown()),
 });
 export type ReleaseContent = z.infer<typeof ReleaseContent>;
@@ -73,7 +72,17 @@ const decodeSecretValue = (secret: unknown, key: string) =>
 export interface ReleaseLogs {
   readonly log: string;
   readonly buildLog?: string | undefined;
+  /** The settings of a deploy whose build failed. */
+  readonly pendingSettings?: object | undefined;
 }
+
+function compressContent(content: ReleaseContent): Buffer | undefined {
+  const json = Buffer.from(JSON.stringify(content));
+  const compressed = json.length <= maxExpandedBytes ? gzipSync(json) : undefined;
+  return compressed !== undefined && compressed.length <= maxStoredBytes ? compressed : undefined;
+}
+
+export const fitsInRelease = (content: ReleaseContent): boolean => compressContent(content) !== undefined;
 
 /** Compresses the build log. If the log exceeds `maxBytes`, only its end is kept, because errors come last. */
 function compressBuildLog(buildLog: string, maxBytes: number): string {
@@ -92,13 +101,10 @@ export async function writeContent(
   id: DeploymentId,
   number: number,
   content: ReleaseContent | undefined,
-  { log, buildLog }: ReleaseLogs,
+  { log, buildLog, pendingSettings }: ReleaseLogs,
 ): Promise<boolean> {
-  const json = Buffer.from(content === undefined ? "" : JSON.stringify(content));
-  const compressed = gzipSync(json);
-  const canStoreContent =
-    content !== undefined && json.length <= maxExpandedBytes && compressed.length <= maxStoredBytes;
-  const buildLogLimitBytes = Math.min(maxBuildLogBytes, maxStoredBytes - (canStoreContent ? compressed.length : 0));
+  const compressed = content && compressContent(content);
+  const buildLogLimitBytes = Math.min(maxBuildLogBytes, maxStoredBytes - (compressed?.length ?? 0));
   const name = secretName(id, number);
   const existingSecret = await findObject(api, pathOf(id, number));
   if (existingSecret !== undefined && existingSecret.metadata?.labels?.[releaseLabel] === undefined)
@@ -116,7 +122,8 @@ export async function writeContent(
     data: {
       [logKey]: Buffer.from(log).toString("base64"),
       ...(buildLog ? { [buildLogKey]: compressBuildLog(buildLog, buildLogLimitBytes) } : {}),
-      ...(canStoreContent ? { [contentKey]: compressed.toString("base64") } : {}),
+      ...(pendingSettings && { [pendingKey]: Buffer.from(JSON.stringify(pendingSettings)).toString("base64") }),
+      ...(compressed ? { [contentKey]: compressed.toString("base64") } : {}),
     },
   };
   await api.json(
@@ -124,7 +131,7 @@ export async function writeContent(
       ? { method: "POST", path: resourcePath(secretKind, id.namespace), body }
       : { method: "PUT", path: pathOf(id, number), body },
   );
-  return canStoreContent;
+  return compressed !== undefined;
 }
 
 /**
@@ -166,6 +173,16 @@ export async function readContent(api: RestClient, id: DeploymentId, number: num
   try {
     const json = gunzipSync(decodeSecretValue(secret, contentKey), { maxOutputLength: maxExpandedBytes });
     return ReleaseContent.parse(JSON.parse(json.toString()));
+  } catch {
+    return undefined;
+  }
+}
+
+/** Returns undefined if the settings are missing or damaged. */
+export async function readPendingSettings(api: RestClient, id: DeploymentId, number: number): Promise<unknown> {
+  const json = decodeSecretValue(await findObject(api, pathOf(id, number)), pendingKey).toString();
+  try {
+    return JSON.parse(json);
   } catch {
     return undefined;
   }

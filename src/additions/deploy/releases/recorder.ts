@@ -18,10 +18,19 @@ import type { DeploymentId } from "../record/record.ts";
 import { ignoreForbiddenOrNotFound, readRecord, writeRecord } from "../record/store.ts";
 import { interruptTrial, planTrial } from "../trial/open.ts";
 import type { Trial } from "../trial/rules.ts";
-import { deleteUnlistedContent, type ReleaseContent, writeContent } from "./content.ts";
+import {
+  deleteUnlistedContent,
+  fitsInRelease,
+  type ReleaseContent,
+  readBuildLog,
+  readContent,
+  readDeployLog,
+  writeContent,
+} from "./content.ts";
 import { lastWriteTime, readReleases, updateRelease, updateReleases } from "./ledger.ts";
 import { listWorkloads, withImageIds, withPodStates } from "./pods.ts";
 import { appliedReleases, maxTrialWorkloads, type Release, type StoredTrial, withCurrentRelease } from "./release.ts";
+import { findOutOfScope, kindAndName } from "./scope.ts";
 import { changeSummary, type Snapshot, snapshotOf } from "./snapshot.ts";
 
 /** Describes where a deploy comes from. */
@@ -35,7 +44,6 @@ export interface ReleaseOrigin extends Pick<Release, "source" | "commit" | "rest
   readonly followsUnrecordedDeploy?: boolean | undefined;
   /** The output of the builds, with secrets masked. Only its end is stored. */
   readonly buildLog?: string | undefined;
-  readonly request?: ReleaseContent["request"];
   /**
    * Set only for a rollback. Lists the objects that cannot be rolled back, because the original release did not store
    * them (see scope.ts).
@@ -82,10 +90,10 @@ export class ReleaseRecorder {
     if (this.#currentRelease === undefined) return undefined;
     const { id, number, snapshot } = this.#currentRelease;
     const { api } = this.#context;
-    const { request, buildLog, omitted = snapshot.content.omitted } = this.#origin;
+    const { buildLog, omitted = snapshot.content.omitted } = this.#origin;
     let isSaved = false;
     await this.#runAndReportFailure(async () => {
-      const content = { ...snapshot.content, omitted, request };
+      const content = await this.#withDefinition({ ...snapshot.content, omitted });
       isSaved = await writeContent(api, id, number, content, {
         log: formatEventLog(this.events, maxLogLength),
         buildLog,
@@ -124,7 +132,9 @@ export class ReleaseRecorder {
     // were not recorded, the next rollback would choose the same release again instead of an older one.
     const staysOnSameRelease =
       restoredReleaseNumber === undefined || restoredReleaseNumber === (latest?.restores ?? latest?.number);
-    if (changesNothing && staysOnSameRelease && latest?.outcome === "deployed") return;
+    await this.#dropPendingSettings(id, previousReleases);
+    if (changesNothing && staysOnSameRelease && latest?.outcome === "deployed")
+      return this.#updateDefinition(id, latest.number).catch(ignoreForbiddenOrNotFound);
     const snapshot = snapshotOf(this.#bundle, observed, this.#manifestFilter);
     const isRollback = restoredReleaseNumber !== undefined;
     const { trial, workloads } = await planTrial(this.#context, id, checked, {
@@ -157,6 +167,38 @@ export class ReleaseRecorder {
     const started = { ...trial, startedAt: trial.startedAt || ((await lastWriteTime(api, id)) ?? newRelease.at) };
     await updateRelease(api, id, newRelease.number, { trial: started });
     this.trial = { ...started, release: newRelease.number, workloads };
+  }
+
+  /** Adds the files and settings, unless they define more than an editor may write, or do not fit. */
+  async #withDefinition(content: ReleaseContent): Promise<ReleaseContent> {
+    const { definition, namespace, manifests } = this.#bundle;
+    const outOfScope = findOutOfScope(namespace, manifests.map(refOf));
+    const complete = { ...content, definition, request: undefined };
+    if (definition !== undefined && outOfScope === undefined && fitsInRelease(complete)) return complete;
+    const cause = outOfScope
+      ? `editors of the namespace ${namespace} could change them, but may not write ${kindAndName(outOfScope)}`
+      : "they are larger than 1 MB after compression. Copy large files into an image";
+    if (definition !== undefined && (outOfScope === undefined || this.#origin.via === "console"))
+      await this.#context.report({ type: "note", text: `the files are not saved for later editing, because ${cause}` });
+    return { ...complete, definition: null };
+  }
+
+  /** Files can change without changing an object, for example by a comment. */
+  async #updateDefinition(id: DeploymentId, number: number): Promise<void> {
+    const { api } = this.#context;
+    const stored = this.#bundle.definition && (await readContent(api, id, number));
+    const content = stored && (await this.#withDefinition(stored));
+    if (content === undefined || JSON.stringify(content.definition) === JSON.stringify(stored?.definition)) return;
+    const logs = { log: await readDeployLog(api, id, number), buildLog: await readBuildLog(api, id, number) };
+    await writeContent(api, id, number, content, logs);
+  }
+
+  async #dropPendingSettings(id: DeploymentId, releases: readonly Release[]): Promise<void> {
+    const failed = releases.find(({ hasPendingSettings }) => hasPendingSettings);
+    if (failed === undefined) return;
+    await updateReleases(this.#context.api, id, (all) => all.map((one) => ({ ...one, hasPendingSettings: undefined })));
+    const text = `the flags of release ${failed.number}, whose build failed, are not applied. Give them again if you need them`;
+    if (this.#bundle.requestedSettings === undefined) await this.#context.report({ type: "note", text });
   }
 
   async #runAndReportFailure(work: () => Promise<void>): Promise<void> {
@@ -198,7 +240,8 @@ export async function recordFailedBuild(
     // The releases are stored with the deployment record. If the app has no record yet, create an empty record.
     if ((await readRecord(api, id)) === undefined && (await observe(api, bundle)).record === undefined)
       await writeRecord(api, { version: 1, id, owner: bundle.owner ?? { type: "user" }, objects: [], services: [] });
-    const fields = await originFields(context, origin);
+    const pendingSettings = bundle.requestedSettings;
+    const fields = { ...(await originFields(context, origin)), hasPendingSettings: pendingSettings && true };
     const releases = await updateReleases(api, id, (earlier) => [
       { number: nextNumber(earlier), ...fields, outcome: "failed", isFailedBuild: true, images: [], changes: [] },
       ...earlier,
@@ -207,7 +250,7 @@ export async function recordFailedBuild(
     if (number === undefined) return undefined;
     await deleteUnlistedContent(api, id).catch(ignoreForbiddenOrNotFound);
     const log = "error: the build failed, so nothing was changed";
-    await writeContent(api, id, number, undefined, { log, buildLog: origin.buildLog });
+    await writeContent(api, id, number, undefined, { log, buildLog: origin.buildLog, pendingSettings });
     return number;
   } catch (error) {
     const text = `the log of the failed build was not saved: ${describeRbacDenial(error) ?? describeError(error)}`;

@@ -1,6 +1,5 @@
 /** Deploys a stored release again, with the caller's permissions. */
 
-import { describeError } from "../../../env/log.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
 import { fieldOf, isRecord } from "../../../lib/record.ts";
 import type { LocalDirectories } from "../../compose/context.ts";
@@ -9,16 +8,13 @@ import { type Bundle, resolveBundle } from "../bundle.ts";
 import { fieldManagerForUser } from "../change_author.ts";
 import { type DeployContext, DeployError } from "../context.ts";
 import { type InspectImage, inspectThroughApi } from "../execute/pinned_images.ts";
-import { describeRbacDenial } from "../failure_text.ts";
 import { keyOf, type Manifest, refOf } from "../manifest.ts";
 import type { LiveObject, PlanOptions } from "../plan/plan.ts";
 import { belongsToAny, podTemplateOf } from "../plan/usage.ts";
-import type { Preview } from "../preview.ts";
 import type { DeploymentId, Owner } from "../record/record.ts";
 import { readRecord } from "../record/store.ts";
 import { findByKindAndName, isKind, isTopLevelWorkload } from "../record/workloads.ts";
-import { parseRequest } from "../route/request.ts";
-import { saveFiles } from "../route/saved_files.ts";
+import { definitionIn } from "../settings/stored_definition.ts";
 import { isConfigMapOrSecret, replacesPodsOnUpdate, workloadsWithChangedConfig } from "./changed_config.ts";
 import { type ReleaseContent, readContent } from "./content.ts";
 import { withReleaseImages } from "./images.ts";
@@ -124,6 +120,7 @@ export async function prepareRollback(
       : belongsToAny(object, restoredWorkloads) || !belongsToAny(object, jobs);
   const bundle = {
     ...storedBundle,
+    definition: definitionIn(content),
     manifests,
     notes,
     fileNotes: undefined,
@@ -142,23 +139,18 @@ export async function prepareRollback(
 /** Applies a prepared rollback as a new release. Throws as `applyBundle` does. */
 export async function applyRollback(
   context: DeployContext,
-  { id, release, content, bundle, options: planOptions }: Rollback,
+  { release, content, bundle, options: planOptions }: Rollback,
   origin: Pick<ReleaseOrigin, "via" | "user" | "source">,
   options: Omit<ApplyBundleOptions, "only" | "release">,
 ): Promise<ApplyResult> {
   const user = origin.user ?? (await currentUser(context.api));
   const { commit, number, restores = number } = release;
-  const { request, omitted } = content;
-  const onChecked = async (preview: Preview) => {
-    await options.onChecked?.(preview);
-    await restoreSavedFiles(context, id, request, preview);
-  };
+  const { omitted } = content;
   const result = await applyBundle({ manager: fieldManagerForUser(user, "rollback"), ...context }, bundle, {
     ...options,
     ...planOptions,
     scope: (target) => [planOptions, options].every(({ scope }) => scope?.(target) !== false),
-    onChecked,
-    release: { ...origin, user, commit, restores, request, omitted },
+    release: { ...origin, user, commit, restores, omitted },
   });
   await deleteStuckPods(context, bundle.manifests);
   return result;
@@ -227,26 +219,4 @@ function withCurrentClaimSize(manifest: Manifest, objects: readonly LiveObject[]
   if (!claim || !isRecord(object.spec)) return manifest;
   const resources = fieldOf(claim.object, "spec", "resources");
   return { ...manifest, object: { ...object, spec: { ...object.spec, resources } } };
-}
-
-/**
- * The web console keeps a copy of the deployed files and variables for editing. This function resets that copy to the
- * restored release, so that the user's next edit is based on that release.
- */
-async function restoreSavedFiles(context: DeployContext, id: DeploymentId, stored: unknown, preview: Preview) {
-  if (stored === undefined) return;
-  const objects = id.type === "compose" ? [] : preview.changes.filter(({ action }) => action !== "delete");
-  try {
-    const request = parseRequest(Buffer.from(JSON.stringify(stored)));
-    const saved = { namespace: id.namespace, name: preview.project ?? id.name };
-    await saveFiles(
-      context.api,
-      saved,
-      request,
-      objects.map(({ object }) => object),
-    );
-  } catch (error) {
-    const text = `the console still has the newer files: ${describeRbacDenial(error) ?? describeError(error)}`;
-    await context.report({ type: "note", text });
-  }
 }

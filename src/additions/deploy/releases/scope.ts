@@ -21,3 +21,7 @@ export const isAllowedInRelease = (namespace: string, object: ObjectRef): boolea
 
 /** Returns a string such as "Deployment/web". */
 export const kindAndName = ({ kind, name }: Pick<ObjectRef, "kind" | "name">): string => `${kind}/${name}`;
+
+/** Returns the first object that the app's saved files may not define. The app's own Namespace is never applied from them. */
+export const findOutOfScope = (namespace: string, objects: readonly ObjectRef[]): ObjectRef | undefined =>
+  objects.find((one) => !isAllowedInRelease(namespace, one) && !(one.kind === "Namespace" && one.name === namespace));

@@ -5,17 +5,22 @@ import { findObject } from "../../../client/rest/object.ts";
 import type { BuiltImages } from "../../compose/context.ts";
 import { treeBuildFiles } from "../builds/build_files.ts";
 import { type Bundle, resolveBundle } from "../bundle.ts";
+import { findProjectNamespace } from "../compose/project_namespace.ts";
 import { withRunningGuestsPreserved } from "../compose/running_services.ts";
 import { type DeployContext, DeployError } from "../context.ts";
-import { readWithGeneratedValues } from "../generated_values.ts";
+import { type ProjectRef, readWithGeneratedValues } from "../generated_values.ts";
+import { refOf } from "../manifest.ts";
 import type { PreviewOptions } from "../preview.ts";
-import type { Reader, ReadResult } from "../read/input.ts";
+import { unusedVariablesNotes } from "../read/convert.ts";
+import type { DeployInput, Reader, ReadResult } from "../read/input.ts";
 import { ignoreForbiddenOrNotFound, readRecord } from "../record/store.ts";
+import { findOutOfScope, isAllowedInRelease, kindAndName } from "../releases/scope.ts";
+import { type AppDefinition, toFileTree } from "../settings/definition.ts";
 import { parseSettingsSecret, settingsPath } from "../settings/saved.ts";
+import { AppSettings, type Settings, withOptIns } from "../settings/schema.ts";
+import { readDefinition, readLegacyObjects, readLegacyRequest } from "../settings/stored_definition.ts";
 import { withSettingsSecret } from "../shared_settings.ts";
-import type { DeployRequest } from "./protocol.ts";
-import { toDeployInput } from "./request.ts";
-import { readSavedObjects, readSavedRequest, type SavedFilesRef } from "./saved_files.ts";
+import type { AppRequest, DeployRequest } from "./protocol.ts";
 import { seededRandom } from "./seed.ts";
 import { type BuildPlan, planBuilds } from "./uploaded_builds.ts";
 
@@ -23,6 +28,10 @@ export interface LoadOptions {
   readonly read: Reader;
   /** The seed of generated variables (see seed.ts). */
   readonly seed: string;
+  /** True for `wherry deploy`, whose variables are always saved for later deploys of the directory. */
+  readonly isCommand?: boolean | undefined;
+  /** True if the variables came from --env-file, which replaces .env. */
+  readonly hasEnvFile?: boolean | undefined;
   /** Called each time the files are parsed. */
   readonly onRead?: (read: ReadResult) => void;
 }
@@ -30,13 +39,6 @@ export interface LoadOptions {
 export interface LoadedRequest {
   /** The objects to apply, with a placeholder image for each service that must be built. */
   readonly bundle: Bundle;
-  /** Where the files are saved for later editing. */
-  readonly savedFilesRef: SavedFilesRef | undefined;
-  /**
-   * The app's hostname, to be saved in its settings. For a Compose project it has the form SERVICE=HOST, so that the
-   * hostname stays with the same service if the files are edited later.
-   */
-  readonly host: string | undefined;
   readonly options: PreviewOptions;
   /** Undefined if no service has a build. */
   readonly buildPlan?: BuildPlan;
@@ -46,58 +48,143 @@ export interface LoadedRequest {
 
 const howToPrune = "go back and select the option to delete what is no longer in the files";
 
+/** Returns the request that deploys the definition again. */
+export function savedRequestOf({ namespace, name }: AppRequest, definition: AppDefinition): DeployRequest {
+  const { files, paths, buildsNamedImages } = definition;
+  const settings = AppSettings.parse(definition.settings);
+  return { ...settings, files, paths, buildsNamedImages, name, namespace, saved: { namespace, name } };
+}
+
+/** Finds the app with this name, a Compose project before manifests, and reads its definition. */
+export async function findSavedApp(api: RestClient, app: AppRequest) {
+  const record =
+    (await readRecord(api, { type: "compose", ...app })) ?? (await readRecord(api, { type: "manifests", ...app }));
+  const id = record?.id ?? { type: "manifests", ...app };
+  const ownId = { type: id.type, name: id.name, namespace: app.namespace };
+  const definition = await readDefinition(api, ownId, { acceptsOlderFiles: true });
+  return { id: ownId, definition, isFromGit: record?.owner.type === "source" };
+}
+
+/** Returns the request's definition. An edit of saved files keeps what the request cannot express, such as the origin. */
+export async function definitionOfRequest(api: RestClient, request: DeployRequest) {
+  const base = request.saved && (await findSavedApp(api, request.saved)).definition;
+  const { files, paths, buildsNamedImages, host, saved } = request;
+  if (base?.keptImages && (request.name !== saved?.name || request.namespace !== saved?.namespace))
+    throw new DeployError(
+      `the files of ${saved?.name} depend on its directory, so its name and namespace cannot be changed here`,
+    );
+  const { hostService, ignoresDotEnv, isDockerfileApp } = base?.settings ?? {};
+  const settings = {
+    ...withOptIns(base?.settings, AppSettings.parse(request)),
+    hostService: host === base?.settings.host ? hostService : undefined,
+    ...(base?.keptImages && { ignoresDotEnv, isDockerfileApp }),
+  };
+  return { base, definition: { ...base, files, paths, buildsNamedImages, settings } satisfies AppDefinition };
+}
+
+export function toDeployInput({ settings, files, ...rest }: AppDefinition, request: DeployRequest): DeployInput {
+  return {
+    ...rest,
+    ...settings,
+    files: toFileTree(files),
+    namespace: request.namespace,
+    project: request.name || undefined,
+  };
+}
+
 /** Throws DeployError if the files are invalid. */
 export async function loadRequest(
   context: DeployContext,
   request: DeployRequest,
-  { read: parseFiles, seed, onRead }: LoadOptions,
+  { read: parseFiles, seed, onRead, isCommand, hasEnvFile }: LoadOptions,
 ): Promise<LoadedRequest> {
   const { api } = context;
-  const { variables = {}, namespace, allow, prune: prunes, recreate = false } = request;
-  const input = toDeployInput(request);
+  const { variables = {}, namespace, allow, prune: prunes, recreate = false, noCache = false } = request;
+  const { base, definition: requested } = await definitionOfRequest(api, request);
   // A "guest" is a Compose service that runs in another service's pod. Keep the guests that are already running, even
   // if the request's Compose profiles do not select them.
   const readInput = withRunningGuestsPreserved(api, parseFiles, namespace);
-  const load = async (images?: BuiltImages) => {
-    const readWithVariables = async (values: typeof variables) => {
-      const result = await readInput({ ...input, images, variables: values });
-      onRead?.(result);
+  const read = async (definition: AppDefinition, images?: BuiltImages) => {
+    const input = { ...toDeployInput(definition, request), images };
+    const readWith = async (values: typeof variables) => {
+      const result = await readInput({ ...input, variables: values });
+      if (definition !== base) onRead?.(result);
       return result;
     };
-    const { read, generated } = await readWithGeneratedValues(
-      api,
-      seededRandom(seed),
-      readWithVariables,
-      variables,
-      namespace,
-    );
-    const resolved = await resolveRequest(api, read, request);
-    const bundle = read.isDockerfileApp ? await withPreviouslyUsedVariables(api, resolved.bundle) : resolved.bundle;
-    const host = read.domain && !read.isDockerfileApp ? `${read.domain.service}=${read.domain.host}` : request.host;
-    const replacedByDotEnv =
-      resolved.savedFilesRef && (await findVariablesReplacedByDotEnv(api, resolved.savedFilesRef, read, request));
-    const bundleWithSettings = await withSettingsSecret(api, { ...bundle, generated, replacedByDotEnv }, read, {
-      ...request,
-      variables,
-      host,
-    });
-    return { ...resolved, bundle: bundleWithSettings, host, builds: read.builds ?? [] };
+    const given = definition.settings.variables ?? {};
+    return readWithGeneratedValues(api, seededRandom(seed), readWith, given, namespace);
   };
-  const bundleWith = async (images: BuiltImages) => (await load(images)).bundle;
-  const { bundle, builds, savedFilesRef, previous, host } = await load();
+  let definition: AppDefinition = hasEnvFile
+    ? { ...requested, settings: { ...requested.settings, ignoresDotEnv: true } }
+    : requested;
+  let first = await read(definition);
+  const name = first.read.project;
+  const project =
+    name === undefined ? undefined : { name, namespace: namespace || (await findProjectNamespace(api, name)) };
+  const before = base?.settings ?? (project && (await findEarlierSettings(api, project)));
+  const settings = { ...definition.settings, setsPortVariable: false, extendsDotEnv: false };
+  const { setsPortVariable, extendsDotEnv } = withOptIns(before, settings);
+  definition = { ...definition, settings: { ...settings, setsPortVariable, extendsDotEnv } };
+  if (base === undefined && !(setsPortVariable && extendsDotEnv)) first = await read(definition);
+  if (base?.keptImages && first.read.problem === undefined)
+    requireSameBuilds((await read(base)).read, first.read, noCache);
+  const load = async ({ read: result, generated }: typeof first) => {
+    const resolved = await resolveRequest(api, result, request);
+    const bundle =
+      result.isDockerfileApp && !isCommand ? await withPreviouslyUsedVariables(api, resolved.bundle) : resolved.bundle;
+    const { domain, isDockerfileApp, unusedVariables = [] } = result;
+    // The hostname stays with its service if the files are edited later.
+    const isPinned = isDockerfileApp || definition.keptImages !== undefined;
+    const host = domain && !isPinned ? `${domain.service}=${domain.host}` : request.host;
+    const toSave = { ...definition.settings, host, hostService: domain?.service ?? definition.settings.hostService };
+    const isNew = (variable: string) => variable in variables && variables[variable] !== before?.variables?.[variable];
+    const replacedByDotEnv = isCommand || definition.keptImages ? [] : replacedVariables(result, variables, before);
+    const complete = {
+      ...{ ...bundle, generated, replacedByDotEnv, definition: { ...definition, settings: toSave } },
+      notes: [...bundle.notes, ...unusedVariablesNotes(unusedVariables.filter(isNew))],
+    };
+    const choices = { creates: isCommand || base?.origin !== undefined, replaces: base?.settings.variables };
+    return { ...resolved, bundle: await withSettingsSecret(api, complete, result, { ...toSave, variables }, choices) };
+  };
+  const bundleWith = async (images: BuiltImages) => (await load(await read(definition, images))).bundle;
+  const { bundle, previous } = await load(first);
   const options: PreviewOptions = {
-    previous,
-    allow,
-    prunes,
-    howToPrune,
-    refreshesServices: true,
-    mustRecreate: () => recreate,
+    ...{ previous, allow, prunes, howToPrune, refreshesServices: true, mustRecreate: () => recreate },
+    ...(request.saved && editorsScope(bundle)),
   };
-  if (builds.length === 0) return { bundle, savedFilesRef, host, options, bundleWith };
-  const earlierBuilds = request.builds ?? (savedFilesRef && (await readSavedRequest(api, savedFilesRef)))?.builds ?? [];
-  const project = { bundle, builds, files: treeBuildFiles(input.files) };
-  const buildPlan = await planBuilds(context, project, earlierBuilds, recreate);
-  return { bundle: await bundleWith(buildPlan.images), savedFilesRef, host, options, buildPlan, bundleWith };
+  const { builds = [] } = first.read;
+  if (builds.length === 0) return { bundle, options, bundleWith };
+  const earlierBuilds = request.builds ?? (project && (await readLegacyRequest(api, project)))?.builds ?? [];
+  const files = treeBuildFiles(toFileTree(request.files));
+  const buildPlan = await planBuilds(context, { bundle, builds, files }, earlierBuilds, recreate, noCache);
+  return { bundle: await bundleWith(buildPlan.images), options, buildPlan, bundleWith };
+}
+
+async function findEarlierSettings(api: RestClient, project: ProjectRef): Promise<Settings | undefined> {
+  const secret = await findObject(api, settingsPath(project)).catch(ignoreForbiddenOrNotFound);
+  const id = { type: "compose", ...project } as const;
+  return parseSettingsSecret(secret) ?? (await readDefinition(api, id, { acceptsOlderFiles: true }))?.settings;
+}
+
+function requireSameBuilds(before: ReadResult, { keptBuilds = {} }: ReadResult, rebuilds: boolean): void {
+  const changed = Object.keys(keptBuilds).find(
+    (service) => rebuilds || keptBuilds[service] !== before.keptBuilds?.[service],
+  );
+  if (changed !== undefined)
+    throw new DeployError(
+      `nothing was changed, because ${changed} would have to be built again, and its source code is not stored in the cluster. Run wherry deploy in the app's directory`,
+    );
+}
+
+/** Limits a deploy of saved files to what an editor may write, because any editor may have written those files. */
+function editorsScope({ namespace, manifests }: Bundle): Pick<PreviewOptions, "only" | "scope"> {
+  const outOfScope = findOutOfScope(namespace, manifests.map(refOf));
+  if (outOfScope !== undefined)
+    throw new DeployError(
+      `${kindAndName(outOfScope)} cannot be deployed from saved files, because editors of the namespace ${namespace} can change those files. Review the files, and deploy them as new files`,
+    );
+  const isAllowed = (one: Parameters<typeof refOf>[0]) => isAllowedInRelease(namespace, refOf(one));
+  return { scope: isAllowed, ...(!manifests.every(isAllowed) && { only: isAllowed }) };
 }
 
 /**
@@ -122,21 +209,13 @@ async function withPreviouslyUsedVariables(api: RestClient, bundle: Bundle): Pro
  * development values. Variables that the request sets are not listed, because the request takes precedence over the
  * file.
  */
-async function findVariablesReplacedByDotEnv(
-  api: RestClient,
-  savedFilesRef: SavedFilesRef,
-  readResult: ReadResult,
-  request: DeployRequest,
+function replacedVariables(
+  { variables: used }: ReadResult,
+  given: Settings["variables"],
+  before: Settings | undefined,
 ) {
-  const fromDotEnv = readResult.variables.filter(
-    ({ name, isInEnvFile }) => isInEnvFile && request.variables?.[name] === undefined,
-  );
-  if (fromDotEnv.length === 0) return [];
-  const settings = parseSettingsSecret(
-    await findObject(api, settingsPath(savedFilesRef)).catch(ignoreForbiddenOrNotFound),
-  );
-  const variables = (settings ?? (await readSavedRequest(api, savedFilesRef)))?.variables ?? {};
-  return fromDotEnv.map(({ name }) => name).filter((name) => Object.hasOwn(variables, name));
+  const isReplaced = (name: string) => given?.[name] === undefined && Object.hasOwn(before?.variables ?? {}, name);
+  return used.flatMap(({ name, isInEnvFile }) => (isInEnvFile && isReplaced(name) ? name : []));
 }
 
 async function resolveRequest(api: RestClient, readResult: ReadResult, request: DeployRequest) {
@@ -144,17 +223,7 @@ async function resolveRequest(api: RestClient, readResult: ReadResult, request: 
   const name = bundle.project ?? request.name;
   if (name && !/^[a-z0-9]([a-z0-9-]*[a-z0-9])?$/.test(name))
     throw new DeployError(`"${name}" is not a valid name: use lower-case letters, digits and hyphens`);
+  if (!name || bundle.project !== undefined) return { bundle, previous: [] };
   const namespace = bundle.manifests.find((manifest) => manifest.namespace)?.namespace ?? bundle.namespace;
-  const savedFilesRef: SavedFilesRef | undefined = name ? { namespace, name } : undefined;
-  if (name && bundle.project === undefined && (await readRecord(api, { type: "compose", name, namespace }))) {
-    const note = `the files are not saved for later editing, because the Compose project ${name} has this name`;
-    return { bundle: { ...bundle, name, notes: [...bundle.notes, note] }, savedFilesRef: undefined, previous: [] };
-  }
-  const previous =
-    savedFilesRef !== undefined && bundle.project === undefined ? await readSavedObjects(api, savedFilesRef) : [];
-  return {
-    bundle: bundle.project === undefined ? { ...bundle, name: savedFilesRef?.name } : bundle,
-    savedFilesRef,
-    previous,
-  };
+  return { bundle: { ...bundle, name }, previous: await readLegacyObjects(api, { namespace, name }) };
 }

@@ -14,10 +14,10 @@ import type { AppSettings } from "../settings/schema.ts";
 import type { Conclusion } from "../trial/run.ts";
 
 export const deployPath = "/wherry/v1/deploy";
-/** The maximum request size. A request must fit into the Secret in which it is saved. */
+/** The maximum request size. Its files must fit into a release. */
 export const maxRequestBytes = 900_000;
 
-/** The label on the Secret that stores a deployment's last DeployRequest. Its value is the deployment's name. */
+/** The label on the Secret in which earlier versions stored an app's last DeployRequest. Its value is the deployment's name. */
 export const savedFilesLabel = "wherry.io/deployed-files";
 export const savedRequestKey = "request.json";
 /** The key in that Secret for the deployed objects, as a list of ObjectRefs. Used only for plain manifests. */
@@ -58,6 +58,10 @@ export interface DeployRequest extends AppSettings {
    * saves the request.
    */
   readonly builds?: readonly SavedBuild[] | undefined;
+  /** The app whose saved files these are. They are limited to what its namespace's editors may write. */
+  readonly saved?: AppRequest | undefined;
+  /** Runs every build step again. */
+  readonly noCache?: boolean | undefined;
   /** The IDs of the confirmed hazards. This and the following fields are not saved. */
   readonly allow?: readonly string[] | undefined;
   /** The digest of the preview that the user saw. */
@@ -66,6 +70,17 @@ export interface DeployRequest extends AppSettings {
   readonly prune?: boolean | undefined;
   /** Runs the builds and replaces the pods even if nothing has changed. */
   readonly recreate?: boolean | undefined;
+}
+
+/** The body of `saved`, which responds with a SavedApp. */
+export interface AppRequest {
+  readonly namespace: string;
+  readonly name: string;
+}
+
+export interface SavedApp {
+  /** Deploys the app as it is. Undefined if the app has no saved files that the user may read, or is from Git. */
+  readonly request?: DeployRequest | undefined;
 }
 
 /**
@@ -123,6 +138,7 @@ export interface Inspection {
   readonly missingFiles: readonly string[];
   readonly isDockerfileApp?: boolean | undefined;
   readonly unusedFiles?: readonly string[] | undefined;
+  readonly readsDotEnv?: boolean | undefined;
 }
 
 /** The response to `preview`. If the `preview` field is missing, `problem` gives the reason. */
@@ -148,17 +164,6 @@ export type ApplyEvent =
  * operation's events.
  */
 export const operationIdParameter = "run";
-
-/** The key in the saved-files Secret that holds a list of PastDeployment, newest first. */
-export const savedHistoryKey = "history.json";
-
-export interface PastDeployment {
-  /** When the deploy finished, as RFC 3339. */
-  readonly at: string;
-  readonly user: string;
-  readonly isOk: boolean;
-  readonly log: string;
-}
 
 /** The name of the Secret with a project's saved domain and variables. */
 export const savedSettingsSecretName = (project: string) => `wherry-settings-${project}`;

@@ -1,10 +1,11 @@
 import { z } from "zod";
 import { badRequest } from "../../../kinds/meta/status_error.ts";
 import { BuiltImage } from "../../builds/protocol.ts";
-import type { DeployInput } from "../read/input.ts";
-import { AppSettings, settingsOf } from "../settings/schema.ts";
+import { StoredFile } from "../settings/definition.ts";
+import { AppSettings } from "../settings/schema.ts";
 import type { TrialRequest } from "../trial/run.ts";
 import type {
+  AppRequest,
   DeployRequest,
   ProjectRequest,
   ReleaseRequest,
@@ -14,19 +15,15 @@ import type {
 } from "./protocol.ts";
 
 const ShortString = z.string().max(1024);
-const File = z
-  .strictObject({
-    path: ShortString,
-    text: z.string().optional(),
-    base64: z.base64().optional(),
-    isExecutable: z.boolean().optional(),
-  })
-  .refine(({ text, base64 }) => (text === undefined) !== (base64 === undefined), "expected either text or base64");
 /** A "hazard" is a risky change that the user must confirm. */
 const ConfirmedHazardIds = z.array(ShortString).max(500).optional();
-const Request = z.strictObject({
+const App = z.strictObject({
+  namespace: z.string().regex(/^[a-z0-9-]{1,63}$/),
+  name: z.string().regex(/^\w[\w.-]{0,200}$/),
+});
+export const DeployRequestSchema = z.strictObject({
   files: z
-    .array(File)
+    .array(StoredFile)
     .min(1)
     .max(500)
     .refine((files) => new Set(files.map(({ path }) => path)).size === files.length, "two files have the same path"),
@@ -41,6 +38,8 @@ const Request = z.strictObject({
     .array(z.object({ fingerprint: ShortString, built: BuiltImage }))
     .max(500)
     .optional(),
+  saved: App.optional(),
+  noCache: z.boolean().optional(),
   allow: ConfirmedHazardIds,
   // The digest of the preview that the user saw.
   digest: ShortString.optional(),
@@ -100,7 +99,8 @@ const Removal = z
  */
 const maxValues = 10_000;
 
-export const parseRequest = (body: Uint8Array): DeployRequest => parse(Request, body);
+export const parseRequest = (body: Uint8Array): DeployRequest => parse(DeployRequestSchema, body);
+export const parseAppRequest = (body: Uint8Array): AppRequest => parse(App, body);
 export const parseRemoveRequest = (body: Uint8Array): RemoveRequest => parse(Removal, body);
 export const parseProjectRequest = (body: Uint8Array): ProjectRequest => parse(Project, body);
 export const parseStartRequest = (body: Uint8Array): StartRequest => parse(Start, body);
@@ -124,14 +124,4 @@ function parse<T>(schema: z.ZodType<T>, body: Uint8Array): T {
   if (error === undefined) return data;
   const [issue] = error.issues;
   throw badRequest(`the request is invalid: ${issue?.path.join(".") || "body"}: ${issue?.message}`);
-}
-
-export function toDeployInput(request: DeployRequest): DeployInput {
-  const { files, name, paths, namespace, buildsNamedImages } = request;
-  const tree = files.map(({ path, text, base64 = "", isExecutable }) => {
-    const bytes = text === undefined ? Buffer.from(base64, "base64") : Buffer.from(text);
-    return [path, { bytes, isExecutable }] as const;
-  });
-  const settings = { ...settingsOf(request), paths, namespace, buildsNamedImages };
-  return { ...settings, files: new Map(tree), project: name || undefined };
 }

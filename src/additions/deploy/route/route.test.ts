@@ -88,7 +88,7 @@ test("previews, applies and updates a Compose project", async () => {
       "created Deployment/old",
       "ok",
     ]);
-    expect(await listNames(secretsPath)).toEqual(["wherry-deploy-shop", "wherry-project.shop.release-1"]);
+    expect(await listNames(secretsPath)).toEqual(["wherry-project.shop.release-1"]);
     expect((await preview(first)).changed).toEqual([]);
 
     const second = await preview(requestWithFile(shopComposeFile("nginx:2")));
@@ -352,8 +352,9 @@ test("after a service is renamed, start skips the old name, and later deploys ke
     expect(await run("start")).toContain("db is not started");
     expect(await listNames("/api/v1/namespaces/shop/pods")).toEqual([expect.stringMatching(/^pg-/)]);
 
-    const savedFiles = async () => (await send(`${secretsPath}/wherry-deploy-shop`)).text();
+    const savedFiles = async () => (await send("/wherry/v1/deploy/saved", { namespace: "shop", name: "shop" })).text();
     const before = await savedFiles();
+    expect(before).toContain("services");
     expect((await apply(requestWithFile(configMap("a"), { name: "shop", namespace: "shop" }))).at(-1)).toBe("ok");
     expect(await savedFiles()).toBe(before);
 

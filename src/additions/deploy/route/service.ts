@@ -27,9 +27,17 @@ import { startProject, stopProject } from "../stop_start.ts";
 import type { TrialRequest } from "../trial/run.ts";
 import { applyRequest } from "./apply_request.ts";
 import { withEventLoopYield } from "./event_loop.ts";
-import { type LoadOptions, loadRequest } from "./load_request.ts";
+import {
+  definitionOfRequest,
+  findSavedApp,
+  type LoadOptions,
+  loadRequest,
+  savedRequestOf,
+  toDeployInput,
+} from "./load_request.ts";
 import type {
   ApplyEvent,
+  AppRequest,
   DeployRequest,
   Inspection,
   PreviewResponse,
@@ -39,9 +47,9 @@ import type {
   ReleaseRollbackRequest,
   RemoveRequest,
   RollbackPreview,
+  SavedApp,
   StartRequest,
 } from "./protocol.ts";
-import { toDeployInput } from "./request.ts";
 import { Run } from "./runs.ts";
 import { joinDigest, splitDigest } from "./seed.ts";
 import { Trials } from "./trials.ts";
@@ -84,12 +92,20 @@ export class DeployService {
     return runInSlot(async () => {
       // Use a placeholder project name, because the user may not have entered a name yet. Without a name, parsing would
       // stop before it has found all of the required files.
-      const readResult = await readWithPlaceholders(this.#reader(request, "unnamed"), request.variables ?? {});
+      const input = toDeployInput((await definitionOfRequest(caller.api, request)).definition, request);
+      const read = (variables: Variables) =>
+        (this.#options.read ?? readInThisProcess)({ ...input, variables, defaultProject: "unnamed" });
+      const readResult = await readWithPlaceholders(read, request.variables ?? {});
       return {
         ...inspectionOf(readResult),
         project: readResult.project === "unnamed" ? undefined : readResult.project,
       };
     });
+  }
+
+  async saved({ api }: Caller, app: AppRequest): Promise<SavedApp> {
+    const { id, definition, isFromGit } = await findSavedApp(api, app);
+    return { request: definition && !isFromGit ? savedRequestOf(id, definition) : undefined };
   }
 
   preview(caller: Caller, request: DeployRequest): Promise<PreviewResponse> {
@@ -127,12 +143,12 @@ export class DeployService {
       const variables = { ...loaded.bundle.generated, ...request.variables };
       const follow: FollowTrial = (trial) =>
         this.#trials.start({ api: caller.api, report: send }, trial, { via: "console", user, variables });
-      const isOk = await applyRequest(context, { ...loaded, request, user, digest, send, follow });
+      const isOk = await applyRequest(context, { ...loaded, user, digest, send, follow });
       const fields = {
         area: "deploy",
         user,
         namespace: loaded.bundle.namespace,
-        name: loaded.savedFilesRef?.name,
+        name: loaded.bundle.project ?? loaded.bundle.name,
         isOk,
       };
       this.#options.log.info("applied a user's files", fields);
@@ -255,11 +271,6 @@ export class DeployService {
     return loadRequest(context, request, { ...options, read: this.#options.read ?? readInThisProcess });
   }
 
-  #reader(request: DeployRequest, defaultProject: string): (variables: Variables) => Promise<ReadResult> {
-    return (variables) =>
-      (this.#options.read ?? readInThisProcess)({ ...toDeployInput(request), variables, defaultProject });
-  }
-
   /**
    * Reserves a request slot, and returns a function that runs the work and then releases the slot. That function must
    * be called exactly once.
@@ -305,6 +316,7 @@ function inspectionOf({
   missingFiles,
   unusedFiles,
   isDockerfileApp,
+  readsDotEnv,
 }: ReadResult): Inspection {
-  return { problem, project, variables, missingFiles, unusedFiles, isDockerfileApp };
+  return { problem, project, variables, missingFiles, unusedFiles, isDockerfileApp, readsDotEnv };
 }

@@ -3,7 +3,9 @@
  * loaded in full. A large commit is loaded on demand: the reader reports the paths it needs, they are loaded, and the
  * reader runs again.
  */
+
 import type { DeployInput, Reader, ReadResult, TreeFile } from "../../deploy/read/input.ts";
+import { type StoredFile, toStoredFiles } from "../../deploy/settings/definition.ts";
 import { SourceError } from "../source_error.ts";
 import {
   type CommitTree,
@@ -51,6 +53,11 @@ export class CommitFiles {
     this.#limits = limits;
     this.#path = path;
     this.#directory = tree.isDirectory(resolvedPath) ? path : parentOf(path);
+  }
+
+  /** Returns the files that the result was read from, without the build contexts. */
+  usedBy({ paths = [], requestedPaths = [] }: ReadResult): StoredFile[] {
+    return toStoredFiles(this.#files, (path) => [...paths, ...requestedPaths].some((used) => isWithin(path, used)));
   }
 
   get notes(): string[] {

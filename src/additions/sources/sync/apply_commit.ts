@@ -25,8 +25,6 @@ import { shortCommit } from "../source_text.ts";
 import type { StoredSource } from "../stored_source.ts";
 import type { SyncState } from "./sync_state.ts";
 
-const historyLength = 10;
-
 /**
  * Adopts a commit that a previous leader or an older Wherry version has already applied. The commit is not applied
  * again, but its record is written if there is none yet.
@@ -73,7 +71,7 @@ export async function applyCommit(
   const { clock, log } = state.context;
   const { name, definition, revision } = source;
   const { commit, bundle } = loaded;
-  const { applied: previousApply, objects, deployment, history = [] } = state.status;
+  const { applied: previousApply, objects, deployment } = state.status;
   const allow = approvedHazardIds(state, source, commit);
   const options = { ...state.previewOptions(source), allow, refreshesServices: true };
   const { unfinished } = state.status;
@@ -145,7 +143,6 @@ export async function applyCommit(
       // adds no release, so it keeps the previous value.
       hasRelease: result.release !== undefined || previousApply === undefined || previousApply.hasRelease,
     },
-    history: [{ commit, at, isOk: result.isOk, release: result.release }, ...history].slice(0, historyLength),
   });
   log.info("applied a commit", { source: name, commit: commit.id, user: definition.user.name });
 }
@@ -166,7 +163,6 @@ export function recordInterruptedApply(
     unfinished: undefined,
     trial: undefined,
     applied: { commit, revision, at, error: failureOf(new SourceError("ApplyFailed", text), definition, commit) },
-    history: [{ commit, at, isOk: false }, ...(state.status.history ?? [])].slice(0, historyLength),
   });
 }
 

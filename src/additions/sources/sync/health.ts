@@ -93,7 +93,7 @@ async function rollBack(
   failure: NonNullable<Trial["failure"]>,
 ) {
   const { name, definition } = source;
-  const { applied, objects, deployment: id, history = [] } = state.status;
+  const { applied, objects, deployment: id } = state.status;
   if (applied === undefined || id === undefined) return;
   const secrets = await readValuesToMask(state, source, attempt);
   const outcome = await rollBackTrial(attempt, {
@@ -133,7 +133,6 @@ async function rollBack(
     removed: changes.flatMap(({ object, action }) => (action === "orphan" ? pickObjectRefFields(object) : [])),
     // Keep the rolled-back commit in `applied`, so that later polls do not deploy it again.
     applied: { ...applied, at: rfc3339(state.context.clock.now()), error },
-    history: history.map((entry, index) => (index === 0 ? { ...entry, isOk: false } : entry)),
   });
   state.context.log.warn("rolled back a commit", { source: name, commit: applied.commit.id, release });
 }

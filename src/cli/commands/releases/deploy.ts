@@ -7,6 +7,7 @@ import { findProject } from "../../deploy/find_project.ts";
 import { deployManifests } from "../../deploy/manifests.ts";
 import { deployProject } from "../../deploy/project.ts";
 import { reportDeploy } from "../../deploy/report.ts";
+import { deploySavedApp, findAppToReconfigure } from "../../deploy/saved_app.ts";
 import type { DeployRequest } from "../../deploy/settings.ts";
 import { UsageError } from "../../errors.ts";
 import { collect, parseDurationMs } from "../../flags.ts";
@@ -20,6 +21,7 @@ export function define(cli: Cli) {
     .argument("[dir]", "Directory with a Compose file, a Dockerfile or manifests (default: .)")
     .option("--name <name>", "Name of the app; required for manifests (default: the project's or the directory's name)")
     .option("-f, --file <path>", "Compose file, Dockerfile or manifests to use, relative to DIR; repeatable", collect)
+    .option("--saved-files", "Deploy the files of the app's newest release instead of a directory; needs --name")
     .option("--no-cache", "Run every build step again")
     .option("--remove-orphans", "Remove what is no longer in the files, except volumes")
     .addOption(allowOption)
@@ -28,9 +30,10 @@ export function define(cli: Cli) {
     .option("--dry-run", "Print what would change, and build and change nothing")
     .addHelpText(
       "after",
-      "\nLater deploys of a project keep its domain, port, variables, files and profiles.\n\nExamples:\n  wherry deploy --host shop.example.com --env-file production.env\n  wherry deploy\n  wherry deploy ./k8s --name shop",
+      "\nLater deploys of a project keep its settings. With --name, they can be changed without the directory.\n\nExamples:\n  wherry deploy --host shop.example.com --env-file production.env\n  wherry deploy\n  wherry deploy --name shop -e LOG_LEVEL=debug\n  wherry deploy ./k8s --name shop",
     )
-    .action(async (path = ".", flags) => {
+    .action(async (givenPath, flags) => {
+      const path = givenPath ?? ".";
       rejectEmptyNamespace(cli.flags);
       const directory = absolutePath(cli.env.workingDirectory, path);
       if (path === "" || (await cli.env.files.kindOf(directory)) !== "directory")
@@ -49,6 +52,13 @@ export function define(cli: Cli) {
         rollsBack: flags.autoRollback,
         isDryRun: flags.dryRun,
       };
+      const namesFiles = givenPath !== undefined || flags.file !== undefined;
+      if (namesFiles && flags.savedFiles) throw new UsageError("--saved-files cannot be combined with DIR or --file");
+      const savedApp = namesFiles ? undefined : await findAppToReconfigure(cli, request, flags.savedFiles === true);
+      if (savedApp !== undefined) {
+        const deployed = await withAllowFlagHints(deploySavedApp(cli, savedApp, request));
+        return deployed && reportDeploy(cli, deployed);
+      }
       const detected = await detectAppType(cli, directory, { files: request.files });
       const applied =
         detected.type === "manifests"

@@ -7,10 +7,11 @@ export function define(cli: Cli) {
     .description("Apply a source's newest commit now, and revert changes that were made in the cluster")
     .argument("<name>", "Name of the source")
     .option("--rebuild", "Build the images again, even if their files have not changed")
+    .option("--no-cache", "The same as --rebuild")
     .addOption(timeoutOption)
     .addOption(jsonOption)
     .addHelpText("after", "\nExamples:\n  wherry source sync shop")
     .action(async (name, flags) =>
-      waitAndReportSync(cli, await callSourceApi(cli, "POST", [name, flags.rebuild ? "rebuild" : "sync"]), flags),
+      waitAndReportSync(cli, await callSourceApi(cli, "POST", [name, flags.rebuild || !flags.cache ? "rebuild" : "sync"]), flags),
     );
 }

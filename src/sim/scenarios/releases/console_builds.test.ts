@@ -3,6 +3,7 @@
  * then deploys with the preview's digest. A hazard is a risky change that the user must confirm by listing its ID in
  * `allow`. IDs that start with "blank:" mean that a saved value would be lost.
  */
+import { savedRequest } from "../shop.test_support.ts";
 import { expect } from "bun:test";
 import { type DeployRequest, deployPath, type PreviewResponse } from "../../../additions/deploy/route/protocol.ts";
 import { composeFile, projectDir, type Shop, scenario, service } from "../shop.test_support.ts";
@@ -42,13 +43,11 @@ scenario("changing a variable does not rebuild the image, even after a rollback"
 
 scenario(
   "a failed build is recorded as a failed release, and changes neither the app nor its saved files",
-  async (shop) => {
+  async (shop, cluster) => {
     await deploy(shop, appRequest(""));
-    const savedRequest = async () =>
-      JSON.parse(await shop.mustRun("get secret wherry-deploy-shop -n shop -o json")).data["request.json"];
-    const before = [await shop.containerIds(), await savedRequest()];
+    const before = [await shop.containerIds(), await savedRequest(cluster)];
     expect(await deploy(shop, appRequest("RUN exit 1"))).toMatch(/cannot build web.*"isOk":false/s);
-    expect([await shop.containerIds(), await savedRequest()]).toEqual(before);
+    expect([await shop.containerIds(), await savedRequest(cluster)]).toEqual(before);
     expect(await shop.releaseOutcomes()).toEqual(["2 failed", "1 deployed"]);
     const id = { type: "compose", namespace: "shop", name: "shop" };
     expect(await post(shop, "release-log", { id, number: 2 })).toContain("exit 1");

@@ -2,6 +2,7 @@
  * Tests releases (the recorded deploys of an app) and manual rollbacks. The environment variable LEVEL shows which
  * version of a service is running. `shop.deploy` deploys as the web console does.
  */
+import { savedRequest } from "../shop.test_support.ts";
 import { expect } from "bun:test";
 import { gzipSync } from "node:zlib";
 import { deployPath } from "../../../additions/deploy/route/protocol.ts";
@@ -122,8 +123,7 @@ scenario(
       await shop.deploy({ "app.yaml": deployment(level) }, { name: "shop", namespace: "shop" });
     await shop.mustRun("rollback shop");
     expect(await shop.levelEnvByService()).toEqual({ web: "first" });
-    const { data } = JSON.parse(await shop.mustRun("get secret wherry-deploy-shop -n shop -o json"));
-    expect(atob(data["request.json"])).toContain("first");
+    expect((await savedRequest(cluster)).files[0].text).toContain("first");
     const workloads = [{ apiVersion: "apps/v1", kind: "Deployment", name: "web" }];
     await cluster.post(`${deployPath}/remove`, { namespace: "shop", workloads, forgets: true });
     expect(await shop.mustRun("get secrets -n shop -o name")).not.toContain("release");

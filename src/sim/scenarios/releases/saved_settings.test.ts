@@ -3,7 +3,7 @@
  * web console or a Git source.
  */
 import { expect } from "bun:test";
-import { composeFile, projectDir, scenario, service } from "../shop.test_support.ts";
+import { composeFile, projectDir, savedRequest, scenario, service } from "../shop.test_support.ts";
 
 const environment = { PROJECT: "shop", SERVICE: "web", LEVEL: "$LEVEL" };
 const files = composeFile(service("web", { expose: [80], environment }));
@@ -45,10 +45,9 @@ scenario(
   },
 );
 
-scenario("a service that is added in the console does not take over the domain", async (shop) => {
+scenario("a service that is added in the console does not take over the domain", async (shop, cluster) => {
   await shop.deploy(composeFile(service("web")), { host: "shop.example.com", port: 80 });
-  const { data } = JSON.parse(await shop.mustRun("get secret wherry-deploy-shop -n shop -o json"));
-  const savedRequest = JSON.parse(atob(data["request.json"]));
-  await shop.deploy(composeFile(service("web"), service("admin", { expose: [80] })), savedRequest);
+  const { host, port } = await savedRequest(cluster);
+  await shop.deploy(composeFile(service("web"), service("admin", { expose: [80] })), { host, port });
   expect(await shop.mustRun("get ingress -n shop -o name")).toMatch(/^\S+web-routes\s*$/);
 });

@@ -98,7 +98,15 @@ function settingsOf(form: SourceForm) {
  */
 export function changedFieldsOf(form: SourceForm, initial: SourceForm): SourceChange {
   // In an update, null removes a setting.
-  const withNulls = (values: SourceForm) => ({ host: null, port: null, ...settingsOf(values) });
+  const withNulls = (values: SourceForm) => {
+    const settings = settingsOf(values);
+    const entries = (key: "buildArgs" | "volumes") => ({
+      ...Object.fromEntries(Object.keys(domainOf(initial)[key] ?? {}).map((name) => [name, null])),
+      ...settings[key],
+    });
+    const removed = { host: null, port: null, probe: null, buildContext: null, target: null };
+    return { ...removed, ...settings, buildArgs: entries("buildArgs"), volumes: entries("volumes") };
+  };
   const change = editedFields(withNulls(initial), withNulls(form));
   return change.url === undefined ? change : { ...change, keepCredentials: form.keepCredentials };
 }

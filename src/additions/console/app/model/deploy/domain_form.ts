@@ -1,25 +1,71 @@
-/** The form fields for assigning a domain name to an app that is deployed from a Compose file or a Dockerfile. */
+/** The form fields for an app's settings, other than its variables and profiles. */
 
-import type { DomainOptions } from "../../../../compose/domain.ts";
+import type { AppSettings } from "../../../../deploy/settings/schema.ts";
+import { parseVolumeText, volumeText } from "../../../../deploy/settings/volume_text.ts";
 import type { TlsMode } from "../../../../wherry_api/networking/tls_annotation.ts";
 
 export interface DomainForm {
   readonly host: string;
   readonly port: string;
   readonly tls: TlsMode;
+  readonly probe: string;
+  /** Lines of NAME=value. */
+  readonly buildArgs: string;
+  readonly buildContext: string;
+  readonly target: string;
+  /** Lines of NAME:/PATH. */
+  readonly volumes: string;
 }
 
-export const domainFormOf = ({ host = "", port, tls = "auto" }: DomainOptions): DomainForm => ({
-  host,
-  tls,
-  port: `${port ?? ""}`,
-});
+type FormSettings = Omit<AppSettings, "variables" | "profiles">;
+
+export function domainFormOf(settings: FormSettings): DomainForm {
+  const {
+    host = "",
+    port,
+    tls = "auto",
+    probe = "",
+    buildContext = "",
+    target = "",
+    buildArgs = {},
+    volumes = {},
+  } = settings;
+  return {
+    ...{ host, tls, probe, buildContext, target },
+    port: `${port ?? ""}`,
+    buildArgs: Object.entries(buildArgs)
+      .map(([name, value]) => `${name}=${value}`)
+      .join("\n"),
+    volumes: Object.entries(volumes).map(volumeText).join("\n"),
+  };
+}
+
+const linesOf = (text: string) => text.split("\n").flatMap((line) => line.trim() || []);
+
+function parseBuildArg(line: string): [string, string] {
+  const at = line.indexOf("=");
+  if (at < 1) throw new Error(`The build argument "${line}" is not NAME=value.`);
+  return [line.slice(0, at), line.slice(at + 1)];
+}
 
 /**
- * Converts the form to deploy options, omitting empty fields. A pasted URL such as https://shop.example.com/ is reduced
- * to its hostname.
+ * Converts the form to settings, omitting empty fields. A pasted URL such as https://shop.example.com/ is reduced to
+ * its hostname. Throws if a build argument is malformed.
  */
-export function domainOf(form: DomainForm): DomainOptions {
+export function domainOf(form: DomainForm): FormSettings {
   const host = form.host.trim().replace(/^https?:\/\/|\/$/g, "");
-  return { ...(host ? { host, tls: form.tls } : {}), ...(form.port ? { port: Number(form.port) } : {}) };
+  const [probe, buildContext, target] = [form.probe.trim(), form.buildContext.trim(), form.target.trim()];
+  const buildArgs = linesOf(form.buildArgs).map(parseBuildArg);
+  const volumes = linesOf(form.volumes)
+    .map(parseVolumeText)
+    .flatMap(([path, source]) => (source === null ? [] : [[path, source]]));
+  return {
+    ...(host ? { host, tls: form.tls } : {}),
+    ...(form.port ? { port: Number(form.port) } : {}),
+    ...(probe ? { probe } : {}),
+    ...(buildContext ? { buildContext } : {}),
+    ...(target ? { target } : {}),
+    ...(buildArgs.length > 0 ? { buildArgs: Object.fromEntries(buildArgs) } : {}),
+    ...(volumes.length > 0 ? { volumes: Object.fromEntries(volumes) } : {}),
+  };
 }

@@ -23,6 +23,12 @@ export interface FileForm extends DomainForm {
   readonly buildsNamedImages: boolean;
   /** Whether to delete objects that are no longer in the files. This option applies to one deploy and is not saved. */
   readonly prune: boolean;
+  /** Whether to run every build step again. It is not saved either. */
+  readonly noCache: boolean;
+  /** Set if the form edits an app's saved files. */
+  readonly saved?: DeployRequest["saved"];
+  /** The saved files that are deployed, if the others are only mounted or included. */
+  readonly paths?: DeployRequest["paths"];
 }
 
 export const emptyFileForm: FileForm = {
@@ -34,6 +40,7 @@ export const emptyFileForm: FileForm = {
   ...domainFormOf({}),
   buildsNamedImages: false,
   prune: false,
+  noCache: false,
 };
 
 const pastedManifestName = "manifest.yaml";
@@ -87,12 +94,19 @@ export function requestOf(
   const shouldKeep = (name: string) =>
     Object.hasOwn(savedVariables, name) || (usedVariables?.some((one) => one.name === name) ?? true);
   const paths = files.map(({ path }) => path);
+  // Manifests are selected again, so that an added one is deployed.
+  const keepsPaths = form.paths?.every((path) =>
+    files.some((file) => file.path === path && !/^\W*(apiVersion|kind)["']?\s*:/m.test(file.text ?? "")),
+  );
   return {
     files,
     // List the files to deploy in `paths`. Otherwise the server would choose them itself: it prefers a Compose file,
     // and skips a malformed manifest instead of reporting the error.
     ...(paths.includes(pastedManifestName) ? { paths: paths.filter((path) => /\.(ya?ml|json)$/.test(path)) } : {}),
     ...(paths.length === 1 ? { paths } : {}),
+    ...(keepsPaths ? { paths: form.paths } : {}),
+    ...(form.saved ? { saved: form.saved } : {}),
+    ...(form.noCache ? { noCache: true } : {}),
     variables: Object.fromEntries(Object.entries(form.variables).filter(([name, value]) => value && shouldKeep(name))),
     profiles: form.profiles.split(/[\s,]+/).filter(Boolean),
     name: form.name.trim(),
@@ -113,7 +127,7 @@ export const revertsChanges = (preview: Pick<Preview, "changes"> | undefined): b
 export function formOf(request: DeployRequest): FileForm {
   const { files, variables = {}, name = "", namespace = "", profiles = [], buildsNamedImages = false } = request;
   const settings = { name, namespace, profiles: profiles.join(", "), buildsNamedImages, ...domainFormOf(request) };
-  return { files, variables, ...settings, prune: false };
+  return { files, variables, ...settings, saved: request.saved, paths: request.paths, prune: false, noCache: false };
 }
 
 /**

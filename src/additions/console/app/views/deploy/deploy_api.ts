@@ -2,6 +2,7 @@ import type { RemovalRequest } from "../../../../deploy/plan/plan.ts";
 import type { Preview } from "../../../../deploy/preview.ts";
 import {
   type ApplyEvent,
+  type AppRequest,
   type DeployRequest,
   deployPath,
   type Inspection,
@@ -11,11 +12,9 @@ import {
   type ReleaseRequest,
   type ReleaseRollbackRequest,
   type RollbackPreview,
-  savedFilesSecretName,
-  savedRequestKey,
+  type SavedApp,
 } from "../../../../deploy/route/protocol.ts";
 import { fetchJson } from "../../api.ts";
-import { pathOf } from "../../model/paths.ts";
 import { type ConfigObject, decodeValue } from "../../model/settings/entries.ts";
 import { startAndFollowRun } from "./run_stream.ts";
 import { strings } from "./strings.ts";
@@ -66,13 +65,6 @@ export const confirmationFieldsOf = (preview: Preview) => ({ digest: preview.dig
 export const applyFiles = async (request: DeployRequest, onEvents: (events: readonly ApplyEvent[]) => void) =>
   startAndFollowRun("apply", bodyOf(request), onEvents);
 
-/**
- * Returns the API path of the Secret that stores a project's deployed files. Underscores in the project's name become
- * hyphens.
- */
-export const savedFilesSecretPath = (namespace: string, name: string) =>
-  pathOf("v1", "secrets", namespace, savedFilesSecretName(name.replaceAll("_", "-")));
-
 /** Parses the value under `key` in the Secret as JSON. Returns undefined if the value is missing or malformed. */
 export function parseSavedJson({ data }: ConfigObject, key: string): unknown {
   try {
@@ -82,18 +74,10 @@ export function parseSavedJson({ data }: ConfigObject, key: string): unknown {
   }
 }
 
-export function savedRequestOf(secret: ConfigObject): DeployRequest | undefined {
-  // Validate only the `files` field here. The server validates the other fields when the saved request is deployed
-  // again.
-  const request = parseSavedJson(secret, savedRequestKey) as DeployRequest | undefined;
-  const files = request?.files;
-  return Array.isArray(files) && files[0] && files.every((file) => typeof file?.path === "string")
-    ? request
-    : undefined;
-}
+export const findSavedApp = (app: AppRequest) => queryDeployApi<SavedApp>("saved", app);
 
 export async function readSavedRequest(namespace: string, name: string): Promise<DeployRequest> {
-  const request = savedRequestOf(await fetchJson<ConfigObject>(savedFilesSecretPath(namespace, name)));
+  const { request } = await findSavedApp({ namespace, name });
   if (request === undefined) throw new Error(strings.file.savedFilesUnreadable(name));
   return request;
 }

@@ -1,8 +1,9 @@
 import { useEffect, useRef, useState } from "preact/hooks";
-import { type Inspection, savedFilesLabel } from "../../../../deploy/route/protocol.ts";
-import { metadataListMediaType } from "../../../../diagnosis/causes/ingress_causes.ts";
+import { recordKey, releasesKey } from "../../../../deploy/record/keys.ts";
+import type { Inspection } from "../../../../deploy/route/protocol.ts";
 import { Card, Failure } from "../../components.tsx";
-import { linkTo, usePolled } from "../../hooks.ts";
+import { linkTo } from "../../hooks.ts";
+import { domainFormOf } from "../../model/deploy/domain_form.ts";
 import {
   emptyFileForm,
   type FileForm,
@@ -12,7 +13,8 @@ import {
   requestOf,
   revertsChanges,
 } from "../../model/deploy/file_form.ts";
-import { pathOf } from "../../model/paths.ts";
+import { parseRecord } from "../../model/origins.ts";
+import { useRecordConfigMaps } from "../../origins.ts";
 import { Field, Icon, Notice, useAction } from "../../ui/index.ts";
 import type { ViewProps } from "../../view_props.ts";
 import { inspectFiles, previewFiles, readSavedRequest } from "./deploy_api.ts";
@@ -87,7 +89,7 @@ function FileFormView({ initial, readSaved, isRedeploy, nowMs, namespaceFilter }
       if (request === undefined) throw new Error(texts.noFiles);
       const response = await previewFiles({ ...request, recreate });
       const { preview, problem = "", variables, servicesToBuild } = response;
-      const usedVariables = response.isDockerfileApp ? undefined : variables;
+      const usedVariables = response.isDockerfileApp || response.readsDotEnv ? undefined : variables;
       const wasShown = (name: string) => inspection?.variables.some((one) => one.name === name);
       const foundNewVariables = variables.some(
         (one) => lacksValue(one) && !wasShown(one.name) && !request.variables?.[one.name],
@@ -148,7 +150,9 @@ function FileFormView({ initial, readSaved, isRedeploy, nowMs, namespaceFilter }
   });
   return (
     <form onSubmit={submit}>
-      {requestOf(form) === undefined && <SavedFilesLinks namespace={namespaceFilter} />}
+      {form.files.every(({ path, text = "" }) => path === "" && text.trim() === "") && (
+        <SavedFilesLinks namespace={namespaceFilter} />
+      )}
       {hasClusterDrifted && <Notice tone="warning">{strings.review.revertWarning}</Notice>}
       <FileEditor
         files={form.files}
@@ -163,7 +167,7 @@ function FileFormView({ initial, readSaved, isRedeploy, nowMs, namespaceFilter }
       <Variables
         variables={inspection?.variables ?? []}
         values={form.variables}
-        canAdd={inspection?.isDockerfileApp}
+        canAdd={inspection?.isDockerfileApp || inspection?.readsDotEnv}
         onChange={(name, value) =>
           setForm((before) => ({ ...before, variables: { ...before.variables, [name]: value } }))
         }
@@ -180,7 +184,13 @@ function FileFormView({ initial, readSaved, isRedeploy, nowMs, namespaceFilter }
             <input {...inputProps("profiles")} />
           </Field>
         </div>
-        <DomainFields values={form} onChange={update} />
+        <DomainFields values={form} onChange={update} isDockerfileApp={inspection?.isDockerfileApp} />
+        {(inspection?.isDockerfileApp || form.files.some(({ text = "" }) => /\bbuild"?:/.test(text))) && (
+          <label class="choice">
+            <input type="checkbox" checked={form.noCache} onChange={() => update({ noCache: !form.noCache })} />
+            {texts.noCache}
+          </label>
+        )}
         {form.files.some(({ text = "" }) => /\bbuild"?:/.test(text)) && (
           <label class="choice">
             <input
@@ -227,7 +237,7 @@ function useInspection(form: FileForm) {
   const [inspection, setInspection] = useState<Inspection>();
   const queue = useRef<Promise<unknown>>(Promise.resolve());
   useEffect(() => {
-    const request = requestOf(form);
+    const request = requestOf({ ...form, ...domainFormOf({}) });
     if (request === undefined) return setInspection(undefined);
     let isCurrent = true;
     const inspect = async () => {
@@ -246,29 +256,25 @@ function useInspection(form: FileForm) {
   return [inspection, setInspection] as const;
 }
 
-interface SecretList {
-  readonly items?: readonly {
-    readonly metadata: { readonly namespace: string; readonly labels: Readonly<Record<string, string>> };
-  }[];
-}
-
-/** Links to the saved files of earlier deployments. It is empty for a user who may not list Secrets. */
+/** Links to the saved files of the apps that are not from Git. */
 function SavedFilesLinks({ namespace }: { readonly namespace: string | undefined }) {
-  const path = `${pathOf("v1", "secrets", namespace)}?labelSelector=${savedFilesLabel}`;
-  const items = usePolled<SecretList>(path, 60_000, metadataListMediaType).value?.items ?? [];
-  if (items.length === 0) return null;
+  const apps = useRecordConfigMaps(namespace).items.flatMap(({ metadata, data }) =>
+    parseRecord(data?.[recordKey]).flatMap(({ id, owner }) =>
+      owner.type === "source" || data?.[releasesKey] === undefined
+        ? []
+        : { ...id, namespace: metadata.namespace ?? "" },
+    ),
+  );
+  if (apps.length === 0) return null;
   return (
     <Card title={texts.savedFilesTitle}>
       <div class="buttons">
-        {items.map(({ metadata: { namespace: secretNamespace, labels } }) => {
-          const name = labels[savedFilesLabel] ?? "";
-          return (
-            <a key={`${secretNamespace}/${name}`} class="button" href={linkTo("deploy", "file", secretNamespace, name)}>
-              <Icon name="edit" />
-              {texts.edit(secretNamespace === name ? name : `${name} (${secretNamespace})`)}
-            </a>
-          );
-        })}
+        {apps.map(({ type, namespace: own, name }) => (
+          <a key={`${own}/${type}/${name}`} class="button" href={linkTo("deploy", "file", own, name)}>
+            <Icon name="edit" />
+            {texts.edit(own === name ? name : `${name} (${own})`)}
+          </a>
+        ))}
       </div>
     </Card>
   );

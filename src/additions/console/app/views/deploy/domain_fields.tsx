@@ -6,10 +6,19 @@ import { strings } from "./strings.ts";
 interface DomainFieldsProps {
   readonly values: DomainForm;
   readonly onChange: (change: Partial<DomainForm>) => void;
+  readonly isDockerfileApp?: boolean | undefined;
 }
 
-export function DomainFields({ values, onChange }: DomainFieldsProps) {
+export function DomainFields({ values, onChange, isDockerfileApp }: DomainFieldsProps) {
   const { domain: texts } = strings;
+  const textProps = (key: "probe" | "buildArgs" | "buildContext" | "target" | "volumes") => ({
+    ...plainTextInputProps,
+    value: values[key],
+    onInput: ({ currentTarget }: { readonly currentTarget: { readonly value: string } }) =>
+      onChange({ [key]: currentTarget.value }),
+  });
+  // A field with a value stays visible, so that the user can clear it.
+  const hasBuildValues = [values.buildArgs, values.buildContext, values.target, values.volumes].some(Boolean);
   return (
     <div class="fields">
       <Field label={texts.host} hint={texts.hostHint}>
@@ -40,6 +49,25 @@ export function DomainFields({ values, onChange }: DomainFieldsProps) {
           <option value="internal">{strings.image.tlsModes.internal}</option>
         </select>
       </Field>
+      <Field label={texts.probe} hint={texts.probeHint}>
+        <input {...textProps("probe")} placeholder="/" />
+      </Field>
+      {(isDockerfileApp || hasBuildValues) && (
+        <>
+          <Field label={texts.buildContext} hint={texts.buildContextHint}>
+            <input {...textProps("buildContext")} />
+          </Field>
+          <Field label={texts.target} hint={texts.targetHint}>
+            <input {...textProps("target")} />
+          </Field>
+          <Field label={texts.buildArgs} hint={texts.buildArgsHint}>
+            <textarea {...textProps("buildArgs")} rows={2} placeholder="NAME=value" />
+          </Field>
+          <Field label={texts.volumes} hint={texts.volumesHint}>
+            <textarea {...textProps("volumes")} rows={2} placeholder="data:/var/lib/app" />
+          </Field>
+        </>
+      )}
     </div>
   );
 }

@@ -29,9 +29,13 @@ function hintOf({ isNeeded, isInEnvFile, generate, fallback = "" }: Variable): s
 
 export function Variables({ variables: declared, values, canAdd, onChange }: VariablesProps) {
   const [isRevealed, setRevealed] = useState(false);
-  const variables: readonly Variable[] = canAdd
-    ? Object.keys(values).map((name) => ({ name, isNeeded: false, isInEnvFile: false }))
-    : declared;
+  const added = Object.keys(values).filter(
+    (name) => (canAdd || values[name]) && !declared.some((one) => one.name === name),
+  );
+  const variables: readonly Variable[] = [
+    ...declared,
+    ...added.map((name) => ({ name, isNeeded: false, isInEnvFile: false })),
+  ];
   if (variables.length === 0 && !canAdd) return null;
   const revealCheckbox = variables.some(({ name }) => isSensitiveVariableName(name)) && (
     <label>

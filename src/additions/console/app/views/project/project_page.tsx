@@ -22,7 +22,7 @@ import { useReleases } from "../releases/use_releases.ts";
 import { useConfigObjects } from "../settings/config_objects.ts";
 import { Commits, SourceLine, StateNotice } from "../sources/source_parts.tsx";
 import { ProjectHeader } from "./project_header.tsx";
-import { SavedDeployments, useLegacyFilesId, useSavedFiles } from "./saved_files.tsx";
+import { useLegacyFilesId, useSavedFiles } from "./saved_files.tsx";
 import { strings } from "./strings.ts";
 
 /** The page #/project/NAMESPACE/NAME. */
@@ -58,7 +58,12 @@ function ProjectView({ project, cluster, nowMs }: ProjectProps & Pick<ViewProps,
   const isCompose = project.origin === "compose";
   // Earlier Wherry versions stored no record, so their saved files must be looked up separately.
   const legacyFiles = useLegacyFilesId(project, origins.loaded && !isCompose && !record && sources.length === 0);
-  const savedFiles = useSavedFiles(isCompose ? project : (soleRecordId ?? legacyFiles.id), sources.length === 0);
+  const [newest] = releasesOf(soleRecordId);
+  const savedFiles = useSavedFiles(
+    isCompose ? project : (soleRecordId ?? legacyFiles.id),
+    sources.length === 0,
+    `${newest?.number} ${newest?.isSaved}`,
+  );
   const isLoaded = origins.loaded && legacyFiles.loaded && savedFiles.loaded;
   const addresses = apps.flatMap((app) => app.addresses.filter(({ isInternal }) => !isInternal));
   const variables = sources.flatMap((source) => source.variables).concat(savedFiles.files?.variables ?? []);
@@ -95,7 +100,6 @@ function ProjectView({ project, cluster, nowMs }: ProjectProps & Pick<ViewProps,
           {sources.map((source) => (
             <Commits key={source.name} source={source} nowMs={nowMs} />
           ))}
-          <SavedDeployments history={savedFiles.files?.history ?? []} nowMs={nowMs} />
           <TabLinks title={strings.revisions} apps={apps} tab="history" />
         </Card>
       )}

@@ -1,28 +1,16 @@
-/**
- * When a project is deployed, the server saves its files in a Secret. This module reads the project's variables, its
- * recent deploys and their logs from that Secret.
- */
-import {
-  type PastDeployment,
-  savedFilesLabel,
-  savedHistoryKey,
-  savedObjectsKey,
-} from "../../../../deploy/route/protocol.ts";
-import { Age } from "../../components.tsx";
+/** Finds the files and variables that a project's newest release has saved. */
+import { useEffect, useState } from "preact/hooks";
+import { type SavedApp, savedFilesLabel, savedObjectsKey } from "../../../../deploy/route/protocol.ts";
 import { linkTo, usePolled } from "../../hooks.ts";
 import { manifestSetNameOf } from "../../model/origins.ts";
 import { pathOf } from "../../model/paths.ts";
 import type { Project } from "../../model/projects.ts";
 import type { ConfigObject } from "../../model/settings/entries.ts";
-import { strings as sharedStrings } from "../../strings.ts";
-import { Badge, Icon } from "../../ui/index.ts";
-import { parseSavedJson, savedFilesSecretPath, savedRequestOf } from "../deploy/deploy_api.ts";
-import { strings } from "./strings.ts";
+import { findSavedApp, parseSavedJson } from "../deploy/deploy_api.ts";
 
 export interface SavedFiles {
   readonly editLink: string;
   readonly variables: readonly string[];
-  readonly history: readonly PastDeployment[];
 }
 
 type SavedSecret = ConfigObject & { readonly metadata: { readonly labels?: Readonly<Record<string, string>> } };
@@ -46,45 +34,26 @@ export function useLegacyFilesId({ namespace, apps }: Project, isEnabled: boolea
   };
 }
 
+/** The files are read again when `version` changes. */
 export function useSavedFiles(
   id: { readonly namespace: string; readonly name: string } | undefined,
   isEnabled: boolean,
+  version: string,
 ) {
-  const path = id && isEnabled ? savedFilesSecretPath(id.namespace, id.name) : undefined;
-  const { value, failure } = usePolled<ConfigObject>(path, 10_000);
-  const request = value && savedRequestOf(value);
-  const history = value && parseSavedJson(value, savedHistoryKey);
-  const files: SavedFiles | undefined = id &&
-    request && {
-      editLink: linkTo("deploy", "file", id.namespace, id.name),
-      variables: Object.keys(request.variables ?? {}),
-      history: Array.isArray(history) ? history : [],
+  const app = id && isEnabled ? { namespace: id.namespace, name: id.name } : undefined;
+  const [saved, setSaved] = useState<SavedApp>();
+  useEffect(() => {
+    let isCurrent = true;
+    const show = (result: SavedApp) => isCurrent && setSaved(result);
+    if (app !== undefined) findSavedApp(app).then(show, () => show({}));
+    return () => {
+      isCurrent = false;
     };
-  return { files, loaded: path === undefined || (value ?? failure) !== undefined };
-}
-
-interface SavedDeploymentsProps {
-  readonly history: readonly PastDeployment[];
-  readonly nowMs: number;
-}
-
-export function SavedDeployments({ history, nowMs }: SavedDeploymentsProps) {
-  return (
-    <ul class="deploy-changes">
-      {history.map(({ at, user, isOk, log }) => (
-        <li key={at}>
-          <details>
-            <summary class="row">
-              <Badge tone={isOk ? "good" : "bad"}>{isOk ? strings.succeeded : strings.failed}</Badge>
-              <span>
-                {user}, <Age since={at} nowMs={nowMs} /> {sharedStrings.ago}
-              </span>
-              <Icon name="chevron" />
-            </summary>
-            <p class="lines mono">{log}</p>
-          </details>
-        </li>
-      ))}
-    </ul>
-  );
+  }, [app?.namespace, app?.name, version]);
+  const files: SavedFiles | undefined = app &&
+    saved?.request && {
+      editLink: linkTo("deploy", "file", app.namespace, app.name),
+      variables: Object.keys(saved.request.variables ?? {}),
+    };
+  return { files, loaded: app === undefined || saved !== undefined };
 }

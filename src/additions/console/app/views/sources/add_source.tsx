@@ -3,6 +3,7 @@ import type { SourceInspection } from "../../../../sources/source.ts";
 import { nameFromUrl, objectText } from "../../../../sources/source_text.ts";
 import { Card, Failure } from "../../components.tsx";
 import { linkTo } from "../../hooks.ts";
+import { domainFormOf } from "../../model/deploy/domain_form.ts";
 import { emptyForm, newSourceOf, type SourceForm } from "../../model/source_form.ts";
 import { Field, Notice, useAction } from "../../ui/index.ts";
 import { DomainFields } from "../deploy/domain_fields.tsx";
@@ -36,7 +37,7 @@ export function AddSource({ namespace }: { readonly namespace: string | undefine
     event.preventDefault();
     void run(async () => {
       // Send only the visible fields, because hidden ones may have been filled in for another repository.
-      const values = showsDomainAndVariables ? form.values : { ...form.values, host: "", port: "", variables: "" };
+      const values = showsDomainAndVariables ? form.values : { ...form.values, ...domainFormOf({}), variables: "" };
       const visibleVariables = Object.entries(variables).filter(([name]) =>
         inspection?.variables.some((one) => one.name === name),
       );
@@ -70,7 +71,11 @@ export function AddSource({ namespace }: { readonly namespace: string | undefine
             onChange={(name, value) => setVariables((before) => ({ ...before, [name]: value }))}
           />
           <Card title={strings.settings}>
-            <DomainFields values={form.values} onChange={form.set} />
+            <DomainFields
+              values={form.values}
+              onChange={form.set}
+              isDockerfileApp={inspection.detected === "dockerfile"}
+            />
             <Field label={inspection.variables[0] ? text.otherVariables : text.variables} hint={text.variablesHint}>
               <textarea {...form.inputProps("variables")} rows={3} />
             </Field>

@@ -53,7 +53,9 @@ export function SourceFields({ form: { values, set, inputProps }, source, childr
           <input {...inputProps("path")} placeholder={text.pathPlaceholder} />
         </Field>
       </div>
-      {source && source.type !== "manifests" && <DomainFields values={values} onChange={set} />}
+      {source && source.type !== "manifests" && (
+        <DomainFields values={values} onChange={set} isDockerfileApp={source.isDockerfileApp} />
+      )}
       {source && (
         <Field
           label={text.variables}

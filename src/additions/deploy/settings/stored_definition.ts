@@ -1,0 +1,82 @@
+/** Reads an app's definition and pending settings from its releases, or from where earlier versions saved its files. */
+import { z } from "zod";
+import { type RestClient, resourcePath } from "../../../client/rest/api_connection.ts";
+import { type AnyObject, findObject } from "../../../client/rest/object.ts";
+import { secretKind } from "../../../kinds/core/secret.ts";
+import { fieldOf } from "../../../lib/record.ts";
+import type { ProjectRef } from "../generated_values.ts";
+import type { ObjectRef } from "../manifest.ts";
+import { limits } from "../read/input.ts";
+import type { DeploymentId } from "../record/record.ts";
+import { ignoreForbiddenOrNotFound } from "../record/store.ts";
+import { type ReleaseContent, readContent, readPendingSettings } from "../releases/content.ts";
+import { readReleases } from "../releases/ledger.ts";
+import { appliedReleases } from "../releases/release.ts";
+import { type DeployRequest, savedFilesSecretName, savedObjectsKey, savedRequestKey } from "../route/protocol.ts";
+import { DeployRequestSchema } from "../route/request.ts";
+import { AppDefinition } from "./definition.ts";
+import { SavedSettings } from "./saved.ts";
+import { settingsOf } from "./schema.ts";
+
+/** Returns the release's definition. Earlier versions stored only the console's request. */
+export const definitionIn = ({ definition, request }: ReleaseContent): AppDefinition | undefined =>
+  AppDefinition.safeParse(definition).data ?? definitionOfRequest(DeployRequestSchema.safeParse(request).data);
+
+const definitionOfRequest = (request: DeployRequest | undefined): AppDefinition | undefined =>
+  request && {
+    ...{ files: request.files, paths: request.paths, buildsNamedImages: request.buildsNamedImages },
+    settings: settingsOf(request),
+  };
+
+/**
+ * Returns the definition of the newest release, or undefined if it has none or the user may not read it. With
+ * `acceptsOlderFiles`, falls back to the files that an earlier version's console saved, which a deploy from the command
+ * line did not update.
+ */
+export async function readDefinition(api: RestClient, id: DeploymentId, { acceptsOlderFiles = false } = {}) {
+  const releases = await readReleases(api, id).catch(ignoreForbiddenOrNotFound);
+  const newest = appliedReleases(releases ?? []).find(({ outcome, isSaved }) => isSaved || outcome !== "unfinished");
+  const content = newest && (await readContent(api, id, newest.number).catch(ignoreForbiddenOrNotFound));
+  const definition = content && definitionIn(content);
+  if (definition !== undefined || content?.definition === null || !acceptsOlderFiles) return definition;
+  return definitionOfRequest(await readLegacyRequest(api, id));
+}
+
+/** Returns the settings of a deploy whose build failed, unless the app has been deployed since. */
+export async function findPendingSettings(api: RestClient, project: ProjectRef): Promise<SavedSettings | undefined> {
+  const id = { type: "compose", name: project.name, namespace: project.namespace } as const;
+  const failed = (await readReleases(api, id).catch(ignoreForbiddenOrNotFound))?.find((one) => one.hasPendingSettings);
+  const stored = failed && (await readPendingSettings(api, id, failed.number).catch(ignoreForbiddenOrNotFound));
+  return SavedSettings.safeParse(stored).data;
+}
+
+const findLegacySecret = (api: RestClient, { namespace, name }: ProjectRef) =>
+  findObject(api, resourcePath(secretKind, namespace, savedFilesSecretName(name.replaceAll("_", "-")))).catch(
+    ignoreForbiddenOrNotFound,
+  );
+
+function jsonAt(secret: AnyObject | undefined, key: string): unknown {
+  try {
+    return JSON.parse(Buffer.from(String(fieldOf(secret, "data", key)), "base64").toString());
+  } catch {
+    return undefined;
+  }
+}
+
+export const readLegacyRequest = async (api: RestClient, app: ProjectRef): Promise<DeployRequest | undefined> =>
+  DeployRequestSchema.safeParse(jsonAt(await findLegacySecret(api, app), savedRequestKey)).data;
+
+const Objects = z.array(
+  z.object({ apiVersion: z.string(), kind: z.string(), namespace: z.string().optional(), name: z.string() }),
+);
+
+/** Returns the objects of manifests that an earlier version applied without a record. */
+export const readLegacyObjects = async (api: RestClient, app: ProjectRef): Promise<ObjectRef[]> =>
+  parseSavedObjects(await findLegacySecret(api, app), app.namespace);
+
+/** Objects in other namespaces are ignored, because an editor of this namespace can forge the list. */
+export function parseSavedObjects(secret: AnyObject | undefined, ownNamespace: string): ObjectRef[] {
+  const value = jsonAt(secret, savedObjectsKey);
+  const objects = Objects.safeParse(Array.isArray(value) ? value.slice(0, 2 * limits.objects) : []).data ?? [];
+  return objects.filter(({ namespace }) => namespace === ownNamespace);
+}

@@ -1,0 +1,114 @@
+/** Deploys an app's saved files with changed settings, for a `wherry deploy` outside the app's directory. */
+import { composeFileNames } from "../../additions/compose/file_names.ts";
+import { normalisedProjectName } from "../../additions/compose/namespace.ts";
+import { readInThisProcess } from "../../additions/deploy/bundle.ts";
+import { deployApp } from "../../additions/deploy/deploy_app.ts";
+import { type Preview, preview } from "../../additions/deploy/preview.ts";
+import { readRecord } from "../../additions/deploy/record/store.ts";
+import { loadRequest, savedRequestOf } from "../../additions/deploy/route/load_request.ts";
+import { runBuilds } from "../../additions/deploy/route/uploaded_builds.ts";
+import { appsDeployedFrom, readSettings } from "../../additions/deploy/settings/saved.ts";
+import { appKindOf, mergeSettings } from "../../additions/deploy/settings/schema.ts";
+import { readDefinition } from "../../additions/deploy/settings/stored_definition.ts";
+import type { Cli } from "../cli.ts";
+import { composeContext } from "../compose/deployment.ts";
+import { checkPreview, reportAllowedHazards } from "../compose/hazards.ts";
+import { findTarget, type TargetProject } from "../compose/target.ts";
+import { UsageError } from "../errors.ts";
+import { baseName } from "../path.ts";
+import { printableLines } from "../sources/source_details.ts";
+import { type DeployedApp, printChanges } from "./report.ts";
+import type { DeployRequest } from "./settings.ts";
+import { trialOnServer } from "./trial.ts";
+
+/**
+ * Decides what `wherry deploy --name APP` with setting flags and without a directory refers to. Returns the app if its
+ * saved files are meant, and undefined if the current directory is. Throws if it could be either.
+ */
+export async function findAppToReconfigure(
+  cli: Cli,
+  { name, directory, change }: DeployRequest,
+  isForced: boolean,
+): Promise<TargetProject | undefined> {
+  if (isForced && name === undefined) throw new UsageError("--saved-files needs the app's name: add --name APP");
+  if (
+    !isForced &&
+    (name !== normalisedProjectName(name ?? "") || Object.values(change).every((one) => one === undefined))
+  )
+    return undefined;
+  const { api } = await cli.session();
+  const app = await findTarget(cli, { projectName: name });
+  const id = { type: "compose", name: app.name, namespace: app.namespace } as const;
+  if (isForced) return app;
+  if ((await readRecord(api, id)) === undefined) return undefined;
+  const [settings, definition] = [await readSettings(api, app), await readDefinition(api, id)];
+  const known = [...(settings?.directories ?? []), definition?.origin?.directory ?? []].flat();
+  if (known.includes(directory)) return undefined;
+  const candidates = [...composeFileNames, "Dockerfile", "dockerfile", ...(settings?.files ?? [])];
+  const found = await Promise.all(candidates.map((file) => cli.env.files.kindOf(`${directory}/${file}`)));
+  const file = candidates.find((_, at) => found[at] === "file");
+  if (file === undefined) return app;
+  // Another checkout has the same directory name, or files that name the app.
+  const text = new TextDecoder().decode(await cli.env.disk.readFile(`${directory}/${file}`));
+  const ownName = /^name:\s*["']?([\w.-]+)/m.exec(text)?.[1] ?? baseName(directory);
+  const isCheckout =
+    normalisedProjectName(ownName) === name || known.some((other) => baseName(other) === baseName(directory));
+  const others = await appsDeployedFrom(api, directory, cli.flags.namespace);
+  if (isCheckout && others.every((other) => other.name === app.name)) return undefined;
+  throw new Error(
+    `nothing was changed, because ${app.name} was not deployed from this directory, which has its own ${file}. To change only the settings of ${app.name}, add --saved-files. To deploy this directory as ${app.name}, name it: wherry deploy . --name ${app.name}`,
+  );
+}
+
+/** Returns undefined after a dry run. */
+export async function deploySavedApp(
+  cli: Cli,
+  { name, namespace }: TargetProject,
+  { change, hasEnvFile, allow, prunes, noCache, ...flags }: DeployRequest,
+): Promise<DeployedApp | undefined> {
+  const context = await composeContext(cli);
+  const id = { type: "compose", name, namespace } as const;
+  const owner = (await readRecord(context.api, id))?.owner;
+  if (owner === undefined) throw new Error(`there is no app ${name} in the namespace ${namespace}`);
+  if (owner.type === "source")
+    throw new Error(
+      printableLines(
+        `nothing was changed, because the source ${owner.name} deploys ${name}. To change its settings, run: wherry source set ${owner.name}`,
+      ),
+    );
+  const definition = await readDefinition(context.api, id);
+  if (definition === undefined)
+    throw new Error(
+      `nothing was changed, because the newest release of ${name} has no files that you may read. Run wherry deploy in its directory once`,
+    );
+  const isDockerfileApp = (await readSettings(context.api, id))?.isDockerfileApp;
+  const settings = mergeSettings(definition.settings, change, appKindOf({ isDockerfileApp }));
+  const request = { ...savedRequestOf(id, { ...definition, settings }), allow, prune: prunes, noCache };
+  const seed = cli.env.random.bytes(32).toHex();
+  const loaded = await loadRequest(context, request, { read: readInThisProcess, seed, isCommand: true, hasEnvFile });
+  const { bundle, buildPlan } = loaded;
+  const options = { ...loaded.options, howToPrune: "add --remove-orphans" };
+  await cli.warn(`Deploying the saved files of ${name} to the namespace ${namespace}`);
+  if (flags.isDryRun) {
+    const result = await preview(context, bundle, options);
+    checkPreview(result, allow);
+    await printChanges(cli, result);
+    return undefined;
+  }
+  const build =
+    buildPlan &&
+    (async () => {
+      const { images, log } = await runBuilds(context, buildPlan, (event) => {
+        if (event.type === "build") void cli.warn(printableLines(event.text.trimEnd()));
+      });
+      return { bundle: await loaded.bundleWith(images), buildLog: log };
+    });
+  const onChecked = (result: Preview) => reportAllowedHazards(cli, result, allow);
+  const result = await deployApp(context, {
+    bundle,
+    options: { ...options, onChecked, readyTimeoutMs: flags.timeoutMs, release: { via: "cli" } },
+    build: buildPlan?.servicesToBuild.length ? build : undefined,
+    trial: trialOnServer(cli, flags),
+  });
+  return { name, result, variables: settings.variables };
+}
