@@ -113,7 +113,7 @@ export const registeredKeys: readonly Key[] = [
   ]),
   ...group("label", "Secret, ConfigMap", "editor", [
     ["wherry.io/deployment-record", "namespace", "Marks the record of a deployment", "compose"],
-    ["wherry.io/deployed-files", "namespace", "Marks the saved files of a deployment", "{name}"],
+    ["wherry.io/deployed-files", "namespace", "Marks files that earlier versions saved", "{name}"],
     ["wherry.io/release-of", "namespace", "Marks the stored objects and the log of a release", "{name}"],
     ["wherry.io/generated-values", "namespace", "Marks the generated variables of a project", "{name}"],
     ["wherry.io/settings", "namespace", "Marks the saved flags and variables of `wherry deploy`", "true"],

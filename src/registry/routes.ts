@@ -87,6 +87,7 @@ export const routes: readonly Route[] = [
     ["POST /wherry/v1/deploy/remove", "users", callerRights, "Removes an app"],
     ["POST /wherry/v1/deploy/stop", "users", callerRights, "Stops a project"],
     ["POST /wherry/v1/deploy/start", "users", callerRights, "Starts a project"],
+    ["POST /wherry/v1/deploy/saved", "users", "`get` on the release's Secret", "Returns an app's saved files"],
     ["POST /wherry/v1/deploy/release-log", "users", "`get` on the release's Secret", "Returns a release's logs"],
     ["POST /wherry/v1/deploy/preview-rollback", "users", callerRights, "Plans a rollback"],
     ["POST /wherry/v1/deploy/rollback", "users", callerRights, "Restores a release"],

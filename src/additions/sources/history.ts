@@ -34,5 +34,8 @@ export async function withHistory({ client }: SourceContext, source: StoredSourc
   const record = await client
     .get(configMapKind, { namespace: id.namespace, name: recordName(id) })
     .catch((error: unknown) => (isNotFound(error) ? undefined : Promise.reject(error)));
-  return { ...source, status: { ...status, history: historyOf(name, status, parseReleases(record?.data?.[releasesKey])) } };
+  return {
+    ...source,
+    status: { ...status, history: historyOf(name, status, parseReleases(record?.data?.[releasesKey])) },
+  };
 }

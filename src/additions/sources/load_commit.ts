@@ -15,7 +15,12 @@ import { unusedVariablesNotes } from "../deploy/read/convert.ts";
 import { withGenerated } from "../deploy/read/generated.ts";
 import { limits, type ReadResult } from "../deploy/read/input.ts";
 import { withEventLoopYield } from "../deploy/route/event_loop.ts";
-import { type AppDefinition, isUsedByServices, type StoredFile, withoutBuildValues } from "../deploy/settings/definition.ts";
+import {
+  type AppDefinition,
+  isUsedByServices,
+  type StoredFile,
+  withoutBuildValues,
+} from "../deploy/settings/definition.ts";
 import { mergeSettings, type Settings } from "../deploy/settings/schema.ts";
 import { withSettingsSecret } from "../deploy/shared_settings.ts";
 import type { Images } from "./builds/stored_builds.ts";

@@ -33,17 +33,20 @@ export async function savedVariables(
 ): Promise<Record<string, string>> {
   if (read.type !== "compose") return {};
   // The project's name is unknown if the files require one of the variables.
-  const name = read.project ?? files.flatMap(({ text = "" }) => /^name:\s*["']?([\w-]+)/m.exec(text)?.[1] ?? [])[0] ?? source.name;
+  const name =
+    read.project ?? files.flatMap(({ text = "" }) => /^name:\s*["']?([\w-]+)/m.exec(text)?.[1] ?? [])[0] ?? source.name;
   const id = { type: "compose", name, namespace: source.namespace ?? (await findProjectNamespace(api, name)) } as const;
   if ((await readRecord(api, id))?.owner.type !== "user") return {};
   const [settings, definition] = [await readSettings(api, id), await readDefinition(api, id)];
   const inRepository = dotEnvIn(files);
-  const isUsed = (variable: string) => read.readsDotEnv || read.problem || read.variables.some((one) => one.name === variable);
+  const isUsed = (variable: string) =>
+    read.readsDotEnv || read.problem || read.variables.some((one) => one.name === variable);
   const fromFiles = Object.entries({ ...dotEnvIn(definition?.files ?? []), ...definition?.environment }).filter(
     ([variable, value]) => isUsed(variable) && inRepository[variable] !== value,
   );
   const values = { ...Object.fromEntries(fromFiles), ...definition?.settings.variables, ...settings?.variables };
   const isSafe = (variable: string) =>
-    !/^(COMPOSE_|HOME$|PWD$)/.test(variable) && !read.variables.some((one) => one.name === variable && one.selectsFiles);
+    !/^(COMPOSE_|HOME$|PWD$)/.test(variable) &&
+    !read.variables.some((one) => one.name === variable && one.selectsFiles);
   return Object.fromEntries(Object.entries(values).filter(([variable]) => isSafe(variable)));
 }

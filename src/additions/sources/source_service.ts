@@ -6,7 +6,6 @@
  * - A source's `revision` is a random token, not a Git revision. Changing it triggers a sync.
  */
 
-import { type NewSourceFiles, savedVariables } from "./saved_variables.ts";
 import { nameSuffix } from "../../env/random.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { isAlreadyExists, isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
@@ -34,6 +33,7 @@ import {
   resolveNewestCommit,
   withCommit,
 } from "./load_commit.ts";
+import { type NewSourceFiles, savedVariables } from "./saved_variables.ts";
 import { type Approval, defaultSettings, type NewSource, type SourceChange, type SourceInspection } from "./source.ts";
 import { SourceError } from "./source_error.ts";
 import { secretOfSource, sourceSecretType } from "./source_secrets.ts";
@@ -287,9 +287,9 @@ export class SourceService {
         });
       let loaded = await load(draft);
       const app = { name, namespace: draft.namespace };
-      const taken = Object.entries(source === undefined && files ? await savedVariables(attempt.api, app, files) : {}).filter(
-        ([variable]) => !Object.hasOwn(request.given ?? {}, variable),
-      );
+      const taken = Object.entries(
+        source === undefined && files ? await savedVariables(attempt.api, app, files) : {},
+      ).filter(([variable]) => !Object.hasOwn(request.given ?? {}, variable));
       if (taken.length > 0) {
         draft = { ...draft, variables: { ...Object.fromEntries(taken), ...draft.variables } };
         loaded = await load(draft);

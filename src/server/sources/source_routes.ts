@@ -3,12 +3,12 @@
  * sources/source_service.ts.
  */
 
-import { withHistory } from "../../additions/sources/history.ts";
 import type { z } from "zod";
 import { hazardText } from "../../additions/deploy/plan/hazard.ts";
 import { logPage } from "../../additions/sources/builds/build_log.ts";
 import { NeedsApproval } from "../../additions/sources/commit_check.ts";
 import type { SourceContext } from "../../additions/sources/context.ts";
+import { withHistory } from "../../additions/sources/history.ts";
 import type { Poller } from "../../additions/sources/poller.ts";
 import { Approval, NewSource, SourceChange, sourceInspectionPath } from "../../additions/sources/source.ts";
 import { SourceError } from "../../additions/sources/source_error.ts";
@@ -77,7 +77,10 @@ export async function serveSources(options: SourceRouteOptions, request: Request
     }
     const source = await handleSourceRequest(options, service, request, name, action);
     const pollTimes = request.method === "GET" ? await lastPollTimes(options) : {};
-    return jsonResponse(name === "" ? 201 : 200, toApiSource(await withHistory(options.context, source), pollTimes[source.uid]));
+    return jsonResponse(
+      name === "" ? 201 : 200,
+      toApiSource(await withHistory(options.context, source), pollTimes[source.uid]),
+    );
   } catch (error) {
     if (!(error instanceof SourceError)) throw error;
     // A hazard is a risky change that a user must approve before it is deployed.

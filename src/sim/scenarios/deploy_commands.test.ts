@@ -1,10 +1,19 @@
 /** Tests the command line, the deploy route and Git sources on a simulated server. */
-import { savedRequest } from "./shop.test_support.ts";
+
 import { expect } from "bun:test";
 import { deployPath } from "../../additions/deploy/route/protocol.ts";
 import { imageVolumeKey } from "../../additions/wherry_api/storage/image_volumes.ts";
 import { imageName } from "../workloads/deploys/project.ts";
-import { composeFile, configMap, image, projectDir, type Shop, scenario, service } from "./shop.test_support.ts";
+import {
+  composeFile,
+  configMap,
+  image,
+  projectDir,
+  type Shop,
+  savedRequest,
+  scenario,
+  service,
+} from "./shop.test_support.ts";
 
 scenario(
   "`compose stop`, `start` and `restart` wait for a deploy that holds the project's lock",

@@ -8,10 +8,28 @@ test.each<[string, Settings, SettingsChange, AppKind, Settings]>([
   ["drops the TLS mode with its domain", { host, tls: "internal" }, { host: null }, "dockerfile", {}],
   ["drops a TLS mode that an earlier version kept", { tls: "internal" }, {}, "compose", {}],
   ["keeps a Dockerfile app's port without a domain", { host, port: 81 }, { host: null }, "dockerfile", { port: 81 }],
-  ["merges maps", { volumes: { "/a": "a", "/b": "" } }, { volumes: { "/a": null } }, "dockerfile", { volumes: { "/b": "" } }],
-  ["changes nothing for repeated flags", { port: 81, variables: { A: "1" } }, { port: 81, variables: { A: "1" } }, "dockerfile", { port: 81, variables: { A: "1" } }],
+  [
+    "merges maps",
+    { volumes: { "/a": "a", "/b": "" } },
+    { volumes: { "/a": null } },
+    "dockerfile",
+    { volumes: { "/b": "" } },
+  ],
+  [
+    "changes nothing for repeated flags",
+    { port: 81, variables: { A: "1" } },
+    { port: 81, variables: { A: "1" } },
+    "dockerfile",
+    { port: 81, variables: { A: "1" } },
+  ],
   ["sets PORT once the port changes", { port: 81 }, { port: 82 }, "dockerfile", { port: 82, setsPortVariable: true }],
-  ["extends .env once a variable changes", {}, { variables: { A: "1" } }, "compose", { variables: { A: "1" }, extendsDotEnv: true }],
+  [
+    "extends .env once a variable changes",
+    {},
+    { variables: { A: "1" } },
+    "compose",
+    { variables: { A: "1" }, extendsDotEnv: true },
+  ],
 ])("the merge %s", (_, before, change, kind, expected) => {
   expect(mergeSettings(before, change, kind)).toEqual(expected);
 });

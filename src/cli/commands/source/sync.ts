@@ -12,6 +12,10 @@ export function define(cli: Cli) {
     .addOption(jsonOption)
     .addHelpText("after", "\nExamples:\n  wherry source sync shop")
     .action(async (name, flags) =>
-      waitAndReportSync(cli, await callSourceApi(cli, "POST", [name, flags.rebuild || !flags.cache ? "rebuild" : "sync"]), flags),
+      waitAndReportSync(
+        cli,
+        await callSourceApi(cli, "POST", [name, flags.rebuild || !flags.cache ? "rebuild" : "sync"]),
+        flags,
+      ),
     );
 }

@@ -3,10 +3,10 @@
  * then deploys with the preview's digest. A hazard is a risky change that the user must confirm by listing its ID in
  * `allow`. IDs that start with "blank:" mean that a saved value would be lost.
  */
-import { savedRequest } from "../shop.test_support.ts";
+
 import { expect } from "bun:test";
 import { type DeployRequest, deployPath, type PreviewResponse } from "../../../additions/deploy/route/protocol.ts";
-import { composeFile, projectDir, type Shop, scenario, service } from "../shop.test_support.ts";
+import { composeFile, projectDir, type Shop, savedRequest, scenario, service } from "../shop.test_support.ts";
 
 const appRequest = (step: string, level = "1"): DeployRequest => ({
   name: "shop",

@@ -2,11 +2,20 @@
  * Tests releases (the recorded deploys of an app) and manual rollbacks. The environment variable LEVEL shows which
  * version of a service is running. `shop.deploy` deploys as the web console does.
  */
-import { savedRequest } from "../shop.test_support.ts";
+
 import { expect } from "bun:test";
 import { gzipSync } from "node:zlib";
 import { deployPath } from "../../../additions/deploy/route/protocol.ts";
-import { composeFile, configMap, image, projectDir, type Shop, scenario, service } from "../shop.test_support.ts";
+import {
+  composeFile,
+  configMap,
+  image,
+  projectDir,
+  type Shop,
+  savedRequest,
+  scenario,
+  service,
+} from "../shop.test_support.ts";
 
 const serviceWithLevel = (name: string, level: string, more: object = {}) =>
   service(name, { environment: { PROJECT: "shop", SERVICE: name, LEVEL: level }, ...more });

@@ -4,35 +4,39 @@ import { expect } from "bun:test";
 import { gunzipSync } from "node:zlib";
 import { composeFile, configMap, projectDir, savedRequest, scenario, service } from "../shop.test_support.ts";
 
-const dockerfile = (...lines: string[]) => ["FROM base", "ENV PROJECT=shop SERVICE=web", "EXPOSE 80", ...lines].join("\r\n");
+const dockerfile = (...lines: string[]) =>
+  ["FROM base", "ENV PROJECT=shop SERVICE=web", "EXPOSE 80", ...lines].join("\r\n");
 const environment = { PROJECT: "shop", SERVICE: "web", LEVEL: "${LEVEL:?}" };
 const applyPath = "/wherry/v1/deploy/apply";
 
-scenario("a variable changes without the directory or a build, and only its service restarts", async (shop, cluster) => {
-  const web = { build: { context: ".", args: { TOKEN: "${TOKEN:?}" } }, restart: "always", environment };
-  const db = service("db", { volumes: ["./conf:/conf:ro"], hostname: "${DB_NAME}" });
-  const app = { ...composeFile({ web }, db), Dockerfile: dockerfile(), "conf/a": "1", "conf/.gitkeep": "" };
-  const dotEnv = "\ufeffLEVEL=1\r\nDB_NAME=db1\r\nTOKEN=for-builds\r\nOTHER=unrelated\r\n";
-  const inApp = Object.entries({ ...app, ".env": dotEnv }).map(([path, text]) => [`app/${path}`, text]);
-  await cluster.writeProjectFiles(projectDir, Object.fromEntries(inApp));
-  await shop.mustRun("deploy app --name shop");
-  const dbSpec = () => shop.mustRun("get deployment db -n shop -o jsonpath={.spec}");
-  const before = await dbSpec();
-  await shop.mustRun("deploy --name shop -e LEVEL=2");
-  await cluster.sleep(10_000);
-  expect([(await shop.levelEnvByService()).web, await dbSpec()]).toEqual(["2", before]);
-  expect(cluster.node.builder.builds).toHaveLength(1);
-  expect((await shop.run("deploy --name shop -e TOKEN=new")).stderr).toContain("would have to be built again");
-  const request = await savedRequest(cluster);
-  expect(request.files.map(({ path }: { path: string }) => path)).toContain("conf/a");
-  const release = JSON.parse(await shop.mustRun("get secret wherry-project.shop.release-1 -n shop -o json"));
-  const content = Buffer.from(gunzipSync(Buffer.from(release.data["content.json.gz"], "base64"))).toString();
-  expect(content).not.toMatch(/for-builds|unrelated/);
-  expect(await cluster.post(applyPath, { ...request, variables: { LEVEL: "3" } })).toContain('"isOk":true');
-  await shop.mustRun("deploy app --name shop");
-  await cluster.sleep(10_000);
-  expect([(await shop.levelEnvByService()).web, await dbSpec()]).toEqual(["3", before]);
-});
+scenario(
+  "a variable changes without the directory or a build, and only its service restarts",
+  async (shop, cluster) => {
+    const web = { build: { context: ".", args: { TOKEN: "${TOKEN:?}" } }, restart: "always", environment };
+    const db = service("db", { volumes: ["./conf:/conf:ro"], hostname: "${DB_NAME}" });
+    const app = { ...composeFile({ web }, db), Dockerfile: dockerfile(), "conf/a": "1", "conf/.gitkeep": "" };
+    const dotEnv = "\ufeffLEVEL=1\r\nDB_NAME=db1\r\nTOKEN=for-builds\r\nOTHER=unrelated\r\n";
+    const inApp = Object.entries({ ...app, ".env": dotEnv }).map(([path, text]) => [`app/${path}`, text]);
+    await cluster.writeProjectFiles(projectDir, Object.fromEntries(inApp));
+    await shop.mustRun("deploy app --name shop");
+    const dbSpec = () => shop.mustRun("get deployment db -n shop -o jsonpath={.spec}");
+    const before = await dbSpec();
+    await shop.mustRun("deploy --name shop -e LEVEL=2");
+    await cluster.sleep(10_000);
+    expect([(await shop.levelEnvByService()).web, await dbSpec()]).toEqual(["2", before]);
+    expect(cluster.node.builder.builds).toHaveLength(1);
+    expect((await shop.run("deploy --name shop -e TOKEN=new")).stderr).toContain("would have to be built again");
+    const request = await savedRequest(cluster);
+    expect(request.files.map(({ path }: { path: string }) => path)).toContain("conf/a");
+    const release = JSON.parse(await shop.mustRun("get secret wherry-project.shop.release-1 -n shop -o json"));
+    const content = Buffer.from(gunzipSync(Buffer.from(release.data["content.json.gz"], "base64"))).toString();
+    expect(content).not.toMatch(/for-builds|unrelated/);
+    expect(await cluster.post(applyPath, { ...request, variables: { LEVEL: "3" } })).toContain('"isOk":true');
+    await shop.mustRun("deploy app --name shop");
+    await cluster.sleep(10_000);
+    expect([(await shop.levelEnvByService()).web, await dbSpec()]).toEqual(["3", before]);
+  },
+);
 
 scenario("an unrelated current directory is not taken for the app", async (shop, cluster) => {
   await cluster.writeProjectFiles(projectDir, { "app/Dockerfile": dockerfile(), Dockerfile: dockerfile("RUN exit 1") });
@@ -51,24 +55,31 @@ scenario("a Dockerfile app's flags survive a failed build, and reach the build a
   await shop.mustRun("deploy -f web/Dockerfile --no-cache");
   expect(await shop.levelEnvByService()).toEqual({ web: "1" });
   expect(cluster.node.builder.builds.at(-1)?.spec).toMatchObject({ args: { URL: "u" }, noCache: true });
-  expect(await shop.mustRun("get deployment web -n shop -o yaml")).toMatch(/name: PORT\s+value: "81".*claimName: data/s);
+  expect(await shop.mustRun("get deployment web -n shop -o yaml")).toMatch(
+    /name: PORT\s+value: "81".*claimName: data/s,
+  );
   expect(await shop.mustRun("get ingress -n shop -o yaml")).toContain("wherry.io/check: /up");
 });
 
-scenario("a source takes the app's variables, passes them to .env, and needs no --tls of a removed domain", async (shop, cluster) => {
-  const files = composeFile(service("web", { expose: [80], env_file: ".env", environment: { PROJECT: "shop", SERVICE: "web" } }));
-  await cluster.writeProjectFiles(projectDir, { ...files, ".env": "LEVEL=mine" });
-  await shop.mustRun("deploy --host shop.example.com --tls internal");
-  expect(await shop.mustRun("deploy --no-host -e SERVICE=other")).toContain("does not use SERVICE");
-  const url = await cluster.push("shop", { ...files, ".env": "LEVEL=template" });
-  await shop.mustRun(`source add ${url} --allow owner:project:shop`);
-  expect(await shop.levelEnvByService()).toEqual({ web: "mine" });
-  await shop.mustRun("source set shop -e LEVEL=new");
-  expect(await shop.levelEnvByService()).toEqual({ web: "new" });
-  const { status } = JSON.parse(await shop.mustRun("source show shop -o json"));
-  expect(status.history[0]).toMatchObject({ isOk: true, release: expect.any(Number) });
-  expect(await savedRequest(cluster)).toBeUndefined();
-});
+scenario(
+  "a source takes the app's variables, passes them to .env, and needs no --tls of a removed domain",
+  async (shop, cluster) => {
+    const files = composeFile(
+      service("web", { expose: [80], env_file: ".env", environment: { PROJECT: "shop", SERVICE: "web" } }),
+    );
+    await cluster.writeProjectFiles(projectDir, { ...files, ".env": "LEVEL=mine" });
+    await shop.mustRun("deploy --host shop.example.com --tls internal");
+    expect(await shop.mustRun("deploy --no-host -e SERVICE=other")).toContain("does not use SERVICE");
+    const url = await cluster.push("shop", { ...files, ".env": "LEVEL=template" });
+    await shop.mustRun(`source add ${url} --allow owner:project:shop`);
+    expect(await shop.levelEnvByService()).toEqual({ web: "mine" });
+    await shop.mustRun("source set shop -e LEVEL=new");
+    expect(await shop.levelEnvByService()).toEqual({ web: "new" });
+    const { status } = JSON.parse(await shop.mustRun("source show shop -o json"));
+    expect(status.history[0]).toMatchObject({ isOk: true, release: expect.any(Number) });
+    expect(await savedRequest(cluster)).toBeUndefined();
+  },
+);
 
 scenario("saved files hold only what the namespace's editors may write", async (shop, cluster) => {
   const role = JSON.stringify({ apiVersion: "rbac.authorization.k8s.io/v1", kind: "Role", metadata: { name: "r" } });

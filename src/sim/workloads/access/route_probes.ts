@@ -131,6 +131,11 @@ function variantsOf({ server }: AccessCluster, { method, path, listener }: Route
         setup: projectSetupRequests(namespace, name === "deploy/start"),
         body: { namespace, project: "project" },
       }));
+    case "deploy/saved":
+      return perNamespace((namespace) => ({
+        setup: [{ method: "POST", path: "/wherry/v1/deploy/apply", body: { files, namespace, name: "released" } }],
+        body: { namespace, name: "released" },
+      }));
     case "deploy/release-log":
     case "deploy/preview-rollback":
     case "deploy/rollback":

@@ -20,8 +20,6 @@ export const strings = {
   filesNotSaved:
     "The files are not stored in the cluster, or you may not read them. To change them, deploy them again.",
   deployments: "Deployments",
-  succeeded: "Applied",
-  failed: "Failed",
   revisions: "Revisions and rollback:",
   domains: "Domains",
   noDomains: "No domains yet.",
