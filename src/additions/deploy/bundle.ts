@@ -20,7 +20,7 @@ import type { ParsedObject, Reader, ReadResult } from "./read/input.ts";
 import { withoutAppliedByAnnotation } from "./record/membership.ts";
 import type { Owner } from "./record/record.ts";
 import type { AppDefinition } from "./settings/definition.ts";
-import type { SavedSettings } from "./settings/saved.ts";
+import type { SavedSettings } from "./settings/schema.ts";
 
 export interface Bundle {
   /** The namespace of the objects that do not specify one. */

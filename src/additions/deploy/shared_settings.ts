@@ -4,15 +4,9 @@ import type { RestClient } from "../../client/rest/api_connection.ts";
 import { findObject } from "../../client/rest/object.ts";
 import { isForbidden } from "../../kinds/meta/status_error.ts";
 import { type Bundle, resolveBundle } from "./bundle.ts";
-import type { ConversionSettings } from "./read/convert.ts";
 import type { ReadResult } from "./read/input.ts";
-import {
-  parseSettingsSecret,
-  type SavedSettings,
-  settingsPath,
-  settingsSecret,
-  withoutRolledBackSettings,
-} from "./settings/saved.ts";
+import { parseSettingsSecret, settingsPath, settingsSecret, withoutRolledBackSettings } from "./settings/saved.ts";
+import type { ConversionSettings, SavedSettings } from "./settings/schema.ts";
 import { settingsOf } from "./settings/schema.ts";
 
 interface SaveChoices {

@@ -9,7 +9,7 @@ import { deploymentIdOf } from "../deploy/plan/comparison.ts";
 import { type Hazard, hazardText } from "../deploy/plan/hazard.ts";
 import type { Preview } from "../deploy/preview.ts";
 import type { DeploymentId } from "../deploy/record/record.ts";
-import type { SavedSettings } from "../deploy/settings/saved.ts";
+import type { SavedSettings } from "../deploy/settings/schema.ts";
 import { appKindOf, isSet, mergeSettings, settingNames, settingRules } from "../deploy/settings/schema.ts";
 import { appliedObjects } from "./inventory.ts";
 import { SourceError } from "./source_error.ts";

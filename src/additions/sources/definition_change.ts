@@ -5,7 +5,7 @@
 import { describeError } from "../../env/log.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { equalJson } from "../../lib/json/fields.ts";
-import { appKindOf, checkSettings, mergeSettings, type Settings, settingsOf } from "../deploy/settings/schema.ts";
+import { appKindOf, checkSettings, mergeSettings } from "../deploy/settings/schema.ts";
 import { parseRepositoryUrl } from "./git/repository_url.ts";
 import type { DraftDefinition } from "./load_commit.ts";
 import type { Credentials, SourceChange } from "./source.ts";
@@ -13,15 +13,13 @@ import { SourceError } from "./source_error.ts";
 
 const invalid = (message: string) => new SourceError("Invalid", message);
 
-export const sourceSettings = ({ spec, variables }: DraftDefinition): Settings => settingsOf({ ...spec, variables });
-
 /** Throws if the result is invalid. If the kind of app is not known yet, the reader checks the settings later. */
 export function withChange(before: DraftDefinition, change: SourceChange): DraftDefinition {
   const { spec } = before;
   const { url = spec.url, ref = spec.ref, path = spec.path, prune = spec.prune } = change;
   const { intervalSeconds = spec.intervalSeconds, autoRollback = spec.autoRollback } = change;
   const { buildsNamedImages = spec.buildsNamedImages } = change;
-  const settings = mergeSettings(sourceSettings(before), change, appKindOf(before));
+  const settings = mergeSettings({ ...spec, variables: before.variables }, change, appKindOf(before));
   try {
     if (before.isDockerfileApp && path === spec.path) checkSettings(settings, "dockerfile");
   } catch (error) {

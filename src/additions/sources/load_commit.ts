@@ -21,12 +21,11 @@ import {
   type StoredFile,
   withoutBuildValues,
 } from "../deploy/settings/definition.ts";
-import { mergeSettings, type Settings } from "../deploy/settings/schema.ts";
+import { mergeSettings, type Settings, settingsOf } from "../deploy/settings/schema.ts";
 import { withSettingsSecret } from "../deploy/shared_settings.ts";
 import type { Images } from "./builds/stored_builds.ts";
 import { NeedsApproval } from "./commit_check.ts";
 import type { SourceContext } from "./context.ts";
-import { sourceSettings } from "./definition_change.ts";
 import { CommitFiles } from "./git/commit_files.ts";
 import { CommitTree } from "./git/commit_tree.ts";
 import type { Commit, FetchedCommit, RemoteRef } from "./git/git.ts";
@@ -145,7 +144,7 @@ async function readCommit(
 ): Promise<Pick<OpenCommit, "readResult" | "usedFiles" | "convert">> {
   const { spec, variables, namespace, type, isDockerfileApp } = draft;
   // Earlier versions accepted profiles for a Dockerfile app. The merge drops them.
-  const stored = sourceSettings(draft);
+  const stored = settingsOf({ ...spec, variables });
   const settings = isDockerfileApp ? mergeSettings(stored, {}, "dockerfile") : stored;
   const input = { ...settings, type, isDockerfileApp, buildsNamedImages: spec.buildsNamedImages, defaultProject: name };
   // A "guest" is a Compose service that runs in another service's pod. Keep the guests that are already running, even

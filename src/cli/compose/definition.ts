@@ -6,7 +6,7 @@ import { parseEnvFile } from "../../additions/compose/env_file.ts";
 import { composeFileNames, overrideFileNames } from "../../additions/compose/file_names.ts";
 import { normalisedProjectName } from "../../additions/compose/namespace.ts";
 import { type Project, type ProjectOptions, readProject, type Source } from "../../additions/compose/project.ts";
-import type { SavedSettings } from "../../additions/deploy/settings/saved.ts";
+import type { SavedSettings } from "../../additions/deploy/settings/schema.ts";
 import type { Cli } from "../cli.ts";
 import { absolutePath, directoryOf } from "../path.ts";
 import { projectFiles } from "./files.ts";

@@ -9,7 +9,8 @@ import {
 } from "../../additions/deploy/compose/project_namespace.ts";
 import { DeployError } from "../../additions/deploy/context.ts";
 import { loadOrGenerateValues } from "../../additions/deploy/generated_values.ts";
-import { readSettings, type SavedSettings } from "../../additions/deploy/settings/saved.ts";
+import { readSettings } from "../../additions/deploy/settings/saved.ts";
+import type { SavedSettings } from "../../additions/deploy/settings/schema.ts";
 import { composeProjectLabel } from "../../additions/wherry_api/storage/image_volumes.ts";
 import { resourcePath } from "../../client/rest/api_connection.ts";
 import { type AnyObject, findObject, readAnyList } from "../../client/rest/object.ts";

@@ -1,5 +1,5 @@
 /** Merges the flags of `wherry deploy` with the settings saved by earlier deploys. Does no I/O. */
-import type { SavedSettings } from "../../additions/deploy/settings/saved.ts";
+import type { SavedSettings } from "../../additions/deploy/settings/schema.ts";
 import {
   appKindOf,
   mergeSettings,

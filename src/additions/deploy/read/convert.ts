@@ -6,9 +6,7 @@ import type { ComposedObject } from "../../compose/context.ts";
 import type { DomainOptions } from "../../compose/domain.ts";
 import { type ConversionOptions, type ConvertedProject, projectToObjects } from "../../compose/objects.ts";
 import type { Project } from "../../compose/project.ts";
-import type { SavedSettings } from "../settings/saved.ts";
-
-export type ConversionSettings = { readonly [Name in keyof SavedSettings]?: SavedSettings[Name] | undefined };
+import type { ConversionSettings } from "../settings/schema.ts";
 
 export interface ConvertedApp extends ConvertedProject {
   /** The names of the variables that no Compose file and no service uses. */

@@ -8,7 +8,7 @@ import type { BuiltImages, Domain, EarlierChoices } from "../../compose/context.
 import type { ServiceInfo } from "../../compose/mounts.ts";
 import type { ServiceBuild } from "../../compose/service_builds.ts";
 import type { AppDefinition } from "../settings/definition.ts";
-import type { ConversionSettings } from "./convert.ts";
+import type { ConversionSettings } from "../settings/schema.ts";
 
 export type InputType = "compose" | "manifests";
 

@@ -57,7 +57,7 @@ const ReleaseContent = z.object({
    * role can write (see scope.ts).
    */
   omitted: z.array(z.object({ title: z.string(), isWorkload: z.boolean() })),
-  /** The files and settings (see settings/definition.ts). Null if they were not stored, and absent in older releases. */
+  /** The files and settings (see settings/definition.ts). Null if not stored; absent in older releases. */
   definition: z.optional(z.unknown()),
   /** The console's request, which earlier versions stored instead of `definition`. */
   request: z.optional(z.unknown()),

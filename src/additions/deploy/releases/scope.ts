@@ -22,6 +22,6 @@ export const isAllowedInRelease = (namespace: string, object: ObjectRef): boolea
 /** Returns a string such as "Deployment/web". */
 export const kindAndName = ({ kind, name }: Pick<ObjectRef, "kind" | "name">): string => `${kind}/${name}`;
 
-/** Returns the first object that the app's saved files may not define. The app's own Namespace is never applied from them. */
+/** Returns an object that saved files may not define. The app's own Namespace is allowed, but never applied. */
 export const findOutOfScope = (namespace: string, objects: readonly ObjectRef[]): ObjectRef | undefined =>
   objects.find((one) => !isAllowedInRelease(namespace, one) && !(one.kind === "Namespace" && one.name === namespace));

@@ -65,7 +65,7 @@ export async function findSavedApp(api: RestClient, app: AppRequest) {
   return { id: ownId, definition, isFromGit: record?.owner.type === "source" };
 }
 
-/** Returns the request's definition. An edit of saved files keeps what the request cannot express, such as the origin. */
+/** Returns the request's definition. An edit of saved files keeps their origin and images. */
 export async function definitionOfRequest(api: RestClient, request: DeployRequest) {
   const base = request.saved && (await findSavedApp(api, request.saved)).definition;
   const { files, paths, buildsNamedImages, host, saved } = request;
@@ -139,9 +139,14 @@ export async function loadRequest(
     const toSave = { ...definition.settings, host, hostService: domain?.service ?? definition.settings.hostService };
     const isNew = (variable: string) => variable in variables && variables[variable] !== before?.variables?.[variable];
     const replacedByDotEnv = isCommand || definition.keptImages ? [] : replacedVariables(result, variables, before);
+    const skipsNamespace = request.saved && bundle.manifests.some(({ kind }) => kind.kind === "Namespace");
     const complete = {
       ...{ ...bundle, generated, replacedByDotEnv, definition: { ...definition, settings: toSave } },
-      notes: [...bundle.notes, ...unusedVariablesNotes(unusedVariables.filter(isNew))],
+      notes: [
+        ...bundle.notes,
+        ...(skipsNamespace ? ["the Namespace stays as it is, because saved files cannot change it"] : []),
+        ...unusedVariablesNotes(unusedVariables.filter(isNew)),
+      ],
     };
     const choices = { creates: isCommand || base?.origin !== undefined, replaces: base?.settings.variables };
     return { ...resolved, bundle: await withSettingsSecret(api, complete, result, { ...toSave, variables }, choices) };

@@ -17,7 +17,7 @@ export const deployPath = "/wherry/v1/deploy";
 /** The maximum request size. Its files must fit into a release. */
 export const maxRequestBytes = 900_000;
 
-/** The label on the Secret in which earlier versions stored an app's last DeployRequest. Its value is the deployment's name. */
+/** The label on the Secret in which earlier versions stored a DeployRequest. Its value is the app's name. */
 export const savedFilesLabel = "wherry.io/deployed-files";
 export const savedRequestKey = "request.json";
 /** The key in that Secret for the deployed objects, as a list of ObjectRefs. Used only for plain manifests. */

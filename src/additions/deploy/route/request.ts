@@ -21,7 +21,7 @@ const App = z.strictObject({
   namespace: z.string().regex(/^[a-z0-9-]{1,63}$/),
   name: z.string().regex(/^\w[\w.-]{0,200}$/),
 });
-export const DeployRequestSchema = z.strictObject({
+const Request = z.strictObject({
   files: z
     .array(StoredFile)
     .min(1)
@@ -99,7 +99,7 @@ const Removal = z
  */
 const maxValues = 10_000;
 
-export const parseRequest = (body: Uint8Array): DeployRequest => parse(DeployRequestSchema, body);
+export const parseRequest = (body: Uint8Array): DeployRequest => parse(Request, body);
 export const parseAppRequest = (body: Uint8Array): AppRequest => parse(App, body);
 export const parseRemoveRequest = (body: Uint8Array): RemoveRequest => parse(Removal, body);
 export const parseProjectRequest = (body: Uint8Array): ProjectRequest => parse(Project, body);

@@ -1,11 +1,10 @@
 /**
- * An app's definition: its files, its settings and where they came from. Each release stores one, so that the app can be
- * deployed again without its directory. Editors of the namespace can write it. This module does no I/O.
+ * An app's definition: its files, its settings and where they came from. Each release stores one, so that the app can
+ * be deployed again without its directory. Editors of the namespace can write it. This module does no I/O.
  */
 import { z } from "zod";
 import type { ServiceInfo } from "../../compose/mounts.ts";
-import type { FileTree, Variable } from "../read/input.ts";
-import { SavedSettings } from "./saved.ts";
+import { SavedSettings } from "./schema.ts";
 
 export const StoredFile = z
   .strictObject({
@@ -74,6 +73,8 @@ export function toStoredFile(path: string, bytes: Uint8Array, isExecutable = fal
   return { path, ...content, ...(isExecutable && { isExecutable }) };
 }
 
+type FileTree = ReadonlyMap<string, { readonly bytes: Uint8Array; readonly isExecutable?: boolean | undefined }>;
+
 export const toStoredFiles = (tree: FileTree, keeps: (path: string) => boolean): StoredFile[] =>
   [...tree].flatMap(([path, { bytes, isExecutable }]) => (keeps(path) ? toStoredFile(path, bytes, isExecutable) : []));
 
@@ -92,7 +93,10 @@ export const isUsedByServices = (services: readonly ServiceInfo[], name: string)
  * Replaces the values that only builds use, because they are often tokens that the namespace's editors must not see.
  * The replacement satisfies a file that requires the variable.
  */
-export const withoutBuildValues = (values: Readonly<Record<string, string>>, variables: readonly Variable[]) =>
+export const withoutBuildValues = (
+  values: Readonly<Record<string, string>>,
+  variables: readonly { readonly name: string; readonly isBuildOnly?: boolean | undefined }[],
+) =>
   Object.fromEntries(
     Object.entries(values).map(([name, value]) => [
       name,

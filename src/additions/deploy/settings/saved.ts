@@ -3,7 +3,6 @@
  * rollback restores them together with the services. Deploys from the console and from Git sources also update these
  * settings.
  */
-import { z } from "zod";
 import { type RestClient, resourcePath } from "../../../client/rest/api_connection.ts";
 import { findObject, readAnyList } from "../../../client/rest/object.ts";
 import { secretKind } from "../../../kinds/core/secret.ts";
@@ -16,28 +15,7 @@ import { ignoreForbiddenOrNotFound, readRecord } from "../record/store.ts";
 import { readContent } from "../releases/content.ts";
 import { readReleases } from "../releases/ledger.ts";
 import { savedSettingsSecretName } from "../route/protocol.ts";
-import { Settings } from "./schema.ts";
-
-// The first fields are listed in the order of earlier versions, so that an unchanged deploy leaves the Secret unchanged.
-export const SavedSettings = z.object({
-  host: Settings.shape.host,
-  /**
-   * The Compose service that `host` was last routed to. It is saved so that the domain stays with this service when
-   * profiles or services are added.
-   */
-  hostService: z.string().optional(),
-  ...Settings.pick({ port: true, tls: true }).shape,
-  variables: z.record(z.string(), z.string()),
-  /** True if the variables came from --env-file, which replaces .env as it does in Docker Compose. */
-  ignoresDotEnv: z.boolean().optional(),
-  /** The paths of --file, relative to the deployed directory. */
-  files: z.array(z.string()).optional(),
-  ...Settings.omit({ host: true, port: true, tls: true, variables: true }).shape,
-  isDockerfileApp: z.boolean().optional(),
-  /** The absolute paths from which the app has been deployed. */
-  directories: z.array(z.string()),
-});
-export type SavedSettings = z.infer<typeof SavedSettings>;
+import { SavedSettings } from "./schema.ts";
 
 const settingsLabel = "wherry.io/settings";
 const settingsKey = "settings.json";

@@ -70,6 +70,30 @@ export const OptIns = z
 export const Settings = AppSettings.extend(OptIns.shape);
 export type Settings = z.infer<typeof Settings>;
 
+// The first fields have the order of earlier versions, so that an unchanged deploy leaves the Secret unchanged.
+export const SavedSettings = z.object({
+  host: Settings.shape.host,
+  /**
+   * The Compose service that `host` was last routed to. It is saved so that the domain stays with this service when
+   * profiles or services are added.
+   */
+  hostService: z.string().optional(),
+  ...Settings.pick({ port: true, tls: true }).shape,
+  variables: z.record(z.string(), z.string()),
+  /** True if the variables came from --env-file, which replaces .env as it does in Docker Compose. */
+  ignoresDotEnv: z.boolean().optional(),
+  /** The paths of --file, relative to the deployed directory. */
+  files: z.array(z.string()).optional(),
+  ...Settings.omit({ host: true, port: true, tls: true, variables: true }).shape,
+  isDockerfileApp: z.boolean().optional(),
+  /** The absolute paths from which the app has been deployed. */
+  directories: z.array(z.string()),
+});
+export type SavedSettings = z.infer<typeof SavedSettings>;
+
+/** The settings that a conversion uses. */
+export type ConversionSettings = { readonly [Name in keyof SavedSettings]?: SavedSettings[Name] | undefined };
+
 export type AppKind = "compose" | "dockerfile" | "manifests";
 
 export const appKindOf = (app: {

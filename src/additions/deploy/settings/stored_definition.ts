@@ -4,6 +4,7 @@ import { type RestClient, resourcePath } from "../../../client/rest/api_connecti
 import { type AnyObject, findObject } from "../../../client/rest/object.ts";
 import { secretKind } from "../../../kinds/core/secret.ts";
 import { fieldOf } from "../../../lib/record.ts";
+import { BuiltImage } from "../../builds/protocol.ts";
 import type { ProjectRef } from "../generated_values.ts";
 import type { ObjectRef } from "../manifest.ts";
 import { limits } from "../read/input.ts";
@@ -12,17 +13,22 @@ import { ignoreForbiddenOrNotFound } from "../record/store.ts";
 import { type ReleaseContent, readContent, readPendingSettings } from "../releases/content.ts";
 import { readReleases } from "../releases/ledger.ts";
 import { appliedReleases } from "../releases/release.ts";
-import { type DeployRequest, savedFilesSecretName, savedObjectsKey, savedRequestKey } from "../route/protocol.ts";
-import { DeployRequestSchema } from "../route/request.ts";
+import { savedFilesSecretName, savedObjectsKey, savedRequestKey } from "../route/protocol.ts";
 import { AppDefinition } from "./definition.ts";
-import { SavedSettings } from "./saved.ts";
-import { settingsOf } from "./schema.ts";
+import { AppSettings, SavedSettings, settingsOf } from "./schema.ts";
+
+/** The fields of the deploy request that earlier versions saved. */
+const LegacyRequest = AppSettings.extend({
+  ...AppDefinition.pick({ files: true, paths: true, buildsNamedImages: true }).shape,
+  builds: z.array(z.object({ fingerprint: z.string(), built: BuiltImage })).optional(),
+});
+type LegacyRequest = z.infer<typeof LegacyRequest>;
 
 /** Returns the release's definition. Earlier versions stored only the console's request. */
 export const definitionIn = ({ definition, request }: ReleaseContent): AppDefinition | undefined =>
-  AppDefinition.safeParse(definition).data ?? definitionOfRequest(DeployRequestSchema.safeParse(request).data);
+  AppDefinition.safeParse(definition).data ?? definitionOfRequest(LegacyRequest.safeParse(request).data);
 
-const definitionOfRequest = (request: DeployRequest | undefined): AppDefinition | undefined =>
+const definitionOfRequest = (request: LegacyRequest | undefined): AppDefinition | undefined =>
   request && {
     ...{ files: request.files, paths: request.paths, buildsNamedImages: request.buildsNamedImages },
     settings: settingsOf(request),
@@ -63,8 +69,8 @@ function jsonAt(secret: AnyObject | undefined, key: string): unknown {
   }
 }
 
-export const readLegacyRequest = async (api: RestClient, app: ProjectRef): Promise<DeployRequest | undefined> =>
-  DeployRequestSchema.safeParse(jsonAt(await findLegacySecret(api, app), savedRequestKey)).data;
+export const readLegacyRequest = async (api: RestClient, app: ProjectRef): Promise<LegacyRequest | undefined> =>
+  LegacyRequest.safeParse(jsonAt(await findLegacySecret(api, app), savedRequestKey)).data;
 
 const Objects = z.array(
   z.object({ apiVersion: z.string(), kind: z.string(), namespace: z.string().optional(), name: z.string() }),

@@ -1,6 +1,6 @@
 /** Converts between the `volumes` setting and the text of `docker run -v`. The web console imports this file. */
 
-/** Parses "SOURCE:/PATH:MODE", "SOURCE:/PATH" or "/PATH". A hyphen after the path, as in "/PATH-", removes the volume. */
+/** Parses "SOURCE:/PATH:MODE", "SOURCE:/PATH" or "/PATH". "/PATH-" removes the volume. */
 export function parseVolumeText(text: string): [path: string, source: string | null] {
   const [first = "", path, ...mode] = text.split(":");
   if (path !== undefined) return [path, [first, ...mode].join(":")];
