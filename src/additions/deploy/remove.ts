@@ -15,6 +15,7 @@ import { observeRemoval } from "./record/observe.ts";
 import type { DeploymentId, RecordedMount } from "./record/record.ts";
 import { deleteReleases } from "./releases/content.ts";
 import { recordPodStates } from "./releases/recorder.ts";
+import { savedSettingsSecretName } from "./route/protocol.ts";
 
 export type RemovalOptions = Pick<PreviewOptions, "digest" | "graceSeconds">;
 
@@ -54,8 +55,12 @@ export async function applyRemoval(
 function fullyRemovedDeployments({ plan, observed }: CheckedPlan, request: RemovalRequest): DeploymentId[] {
   const { namespace, project, forgets, workloads, keepsServicesAndConfig } = request;
   if (project !== undefined) {
-    const isFullyRemoved =
-      (plan.record === undefined && !keepsServicesAndConfig) || (forgets && workloads === undefined);
+    // A record can also stay only to remember the names of the variables.
+    const { services = [], objects = [] } = plan.record ?? {};
+    const isEmpty =
+      services.every(({ mounts }) => mounts.length === 0) &&
+      objects.every(({ kind, name }) => kind === "Secret" && name === savedSettingsSecretName(objectName(project)));
+    const isFullyRemoved = (isEmpty && !keepsServicesAndConfig) || (forgets && workloads === undefined);
     return isFullyRemoved ? [{ type: "compose", name: project, namespace }] : [];
   }
   const deleted = plan.steps.flatMap((step) => (step.type === "delete" ? keyOf(refOf(step.target)) : []));

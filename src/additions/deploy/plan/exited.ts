@@ -28,7 +28,7 @@ export function hasExited(observed: ClusterSnapshot, workload: AnyObject): boole
   return isFinished(workload) || count >= Number(fieldOf(workload, "spec", "completions") ?? 1);
 }
 
-/** Classifies a rerun. A host directory counts as an input, unless another service writes to it, which makes it data. */
+/** Classifies a rerun. A host directory is an input, unless another service writes to it, which makes it data. */
 export function rerunOf({ objects }: ClusterSnapshot, workload: LiveObject): Change["rerun"] {
   const data = objects
     .filter((one) => isServiceOf(projectOf(workload), one) && targetKey(one) !== targetKey(workload))
