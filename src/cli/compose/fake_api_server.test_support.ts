@@ -34,6 +34,9 @@ export function fakeApiServer(
     };
     if (plural === "selfsubjectaccessreviews") return { status: { allowed: true } };
     if (plural === "selfsubjectreviews") return { status: { userInfo: { username: "ada" } } };
+    // A pod that pulls images has finished at once.
+    if (method === "POST" && plural === "pods" && anyObject(body).metadata?.name === undefined)
+      return save(`${path}/pull`, mergePatch(body, { metadata: { name: "pull" }, status: { phase: "Succeeded" } }));
     if (method === "POST") return save(`${path}/${anyObject(body).metadata?.name}`, body);
     if (search.includes("watch")) return new Response("");
     // There are no pods. A caller who may not list a workload's ReplicaSets judges it by its status alone.
