@@ -7,7 +7,7 @@ import { refOf } from "./manifest.ts";
 import { deploymentIdOf } from "./plan/comparison.ts";
 import { checkBundle, type Preview, preview } from "./preview.ts";
 import { type ReleaseOrigin, recordFailedBuild } from "./releases/recorder.ts";
-import type { Conclusion, TrialRequest } from "./trial/run.ts";
+import type { Conclusion, TrialRequest } from "./trial/conclusion.ts";
 
 export interface BuiltBundle {
   /** The objects with the new images. */

@@ -2,7 +2,7 @@
 import type { DeployResult } from "../../additions/deploy/deploy_app.ts";
 import type { Preview } from "../../additions/deploy/preview.ts";
 import { isComposeWorkloadKind } from "../../additions/deploy/record/workloads.ts";
-import { continuationText, failureDetails } from "../../additions/deploy/trial/run.ts";
+import { continuationText, failureDetails } from "../../additions/deploy/trial/conclusion.ts";
 import { SecretMasker } from "../../lib/secret_masker.ts";
 import type { Cli } from "../cli.ts";
 import { printableLines } from "../sources/source_details.ts";

@@ -114,8 +114,8 @@ function stageOf({ ref, object, rollout, currentPods }: LiveWorkload, hasOldPods
 }
 
 /**
- * When a node is lost, the node controller sets the pod's Ready condition to False, but leaves ContainersReady True. The
- * kubelet itself reports that combination only for pods with readiness gates.
+ * When a node is lost, the node controller sets the pod's Ready condition to False, but leaves ContainersReady True.
+ * The kubelet itself reports that combination only for pods with readiness gates.
  */
 function isOnLostNode(pod: Observed<Pod>): boolean {
   const areContainersReady = pod.status.conditions?.some(

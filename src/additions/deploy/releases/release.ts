@@ -38,7 +38,7 @@ export const StoredTrial = z.object({
   fallback: z.optional(z.int()),
   /** Describes a change that may have migrated the data. If it is set, the trial cannot end in a rollback. */
   migration: z.optional(boundedString(1000)),
-  /** The workloads that served on a port, as KIND/NAME. Such a workload is no one-shot step, even if it exits with 0. */
+  /** The workloads that served on a port, as KIND/NAME. They are not one-shot steps, even if they exit with 0. */
   servers: z.optional(z.array(boundedString(400)).check(z.maxLength(maxTrialWorkloads))),
   /** The one-shot steps that only run again with the same inputs, as KIND/NAME. */
   reruns: z.optional(z.array(boundedString(400)).check(z.maxLength(maxTrialWorkloads))),

@@ -2,7 +2,8 @@
 
 import type { DeployContext } from "../context.ts";
 import { deployApp, type FollowTrial } from "../deploy_app.ts";
-import { continuationText, defaultTrialTimeoutMs, failureDetails } from "../trial/run.ts";
+import { continuationText, failureDetails } from "../trial/conclusion.ts";
+import { defaultTrialTimeoutMs } from "../trial/run.ts";
 import type { LoadedRequest } from "./load_request.ts";
 import type { ApplyEvent } from "./protocol.ts";
 import { type BuildPlan, runBuilds } from "./uploaded_builds.ts";

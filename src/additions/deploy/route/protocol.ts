@@ -11,7 +11,7 @@ import type { Preview } from "../preview_types.ts";
 import type { Variable } from "../read/input.ts";
 import type { DeploymentId } from "../record/record.ts";
 import type { AppSettings } from "../settings/schema.ts";
-import type { Conclusion } from "../trial/run.ts";
+import type { Conclusion } from "../trial/conclusion.ts";
 
 export const deployPath = "/wherry/v1/deploy";
 /** The maximum request size. Its files must fit into a release. */

@@ -3,7 +3,7 @@ import { badRequest } from "../../../kinds/meta/status_error.ts";
 import { BuiltImage } from "../../builds/protocol.ts";
 import { StoredFile } from "../settings/definition.ts";
 import { AppSettings } from "../settings/schema.ts";
-import type { TrialRequest } from "../trial/run.ts";
+import type { TrialRequest } from "../trial/conclusion.ts";
 import type {
   AppRequest,
   DeployRequest,

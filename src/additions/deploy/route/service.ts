@@ -24,7 +24,7 @@ import {
 } from "../releases/manual_rollback.ts";
 import { applyRemoval, previewRemoval } from "../remove.ts";
 import { startProject, stopProject } from "../stop_start.ts";
-import type { TrialRequest } from "../trial/run.ts";
+import type { TrialRequest } from "../trial/conclusion.ts";
 import { applyRequest } from "./apply_request.ts";
 import { withEventLoopYield } from "./event_loop.ts";
 import {

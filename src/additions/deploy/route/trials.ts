@@ -5,7 +5,8 @@ import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { childAbortController } from "../../../lib/abort.ts";
 import { fieldManagerForUser } from "../change_author.ts";
 import type { DeployContext } from "../context.ts";
-import { type Conclusion, runTrial, type TrialOptions, type TrialRequest, type TrialResult } from "../trial/run.ts";
+import type { Conclusion, TrialRequest } from "../trial/conclusion.ts";
+import { runTrial, type TrialOptions, type TrialResult } from "../trial/run.ts";
 import { withEventLoopYield } from "./event_loop.ts";
 
 const [maxTrials, maxTrialsPerUser] = [100, 25];

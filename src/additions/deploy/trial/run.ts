@@ -1,4 +1,5 @@
 /** Follows a user's deploy through its trial, and rolls it back if it fails. */
+
 import { sleep } from "../../../env/clock.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { humanDuration } from "../../../lib/duration.ts";
@@ -7,48 +8,19 @@ import { waitUntilUnlocked } from "../execute/lock.ts";
 import { stopRecordOf } from "../execute/pinned_images.ts";
 import { type ObjectRef, refOf, type Target } from "../manifest.ts";
 import type { LiveWorkload } from "../readiness/workloads.ts";
-import type { DeploymentId } from "../record/record.ts";
 import type { ReleaseOrigin } from "../releases/recorder.ts";
 import type { Release } from "../releases/release.ts";
 import { kindAndName } from "../releases/scope.ts";
+import type { Conclusion, TrialRequest } from "./conclusion.ts";
 import { advanceTrial } from "./driver.ts";
 import { lastLogLines } from "./last_log_lines.ts";
 import { noFallback, readAppliedReleases, rollBackTrial } from "./rollback.ts";
 import { failureText, includesRef, minTrialMs, type RolloutIssue, type Trial, trialOfRelease } from "./rules.ts";
 
-export interface TrialRequest {
-  /** Undefined for manifests without a name. */
-  readonly id?: DeploymentId | undefined;
-  /** The new release. It may still be being applied (default: the current one, because the deploy made none). */
-  readonly release?: number | undefined;
-  /** The objects that the deploy has applied, including the unchanged ones. */
-  readonly objects: readonly ObjectRef[];
-  /** How long the app may take to serve. After a rollback, the restored release gets as long. */
-  readonly timeoutMs: number;
-  readonly rollsBack: boolean;
-}
-
 export interface TrialOptions extends Pick<ReleaseOrigin, "via" | "user"> {
   /** Values to mask in log lines, besides those of the pod's Secrets. */
   readonly variables?: Readonly<Record<string, string>> | undefined;
 }
-
-export type Conclusion =
-  | {
-      readonly outcome: "deployed";
-      readonly warnings: readonly string[];
-      /** Set if the trial goes on without the client. A failure then restores `fallback`, if that is set. */
-      readonly continues?: { readonly fallback?: number | undefined } | undefined;
-    }
-  | {
-      readonly outcome: "failed";
-      readonly message: string;
-      readonly logLines: readonly string[];
-      /** The number of the restored release. Set only if it serves. */
-      readonly rolledBackTo?: number | undefined;
-      /** A clause that follows "because". */
-      readonly noRollbackReason?: string | undefined;
-    };
 
 export interface TrialResult {
   readonly conclusion: Conclusion;
@@ -200,7 +172,7 @@ class TrialRun {
 
 const failed = (message: string): TrialResult => ({ conclusion: { outcome: "failed", message, logLines: [] } });
 
-/** Finds a workload that another command has stopped or removed. The pods then no longer show whether the deploy works. */
+/** Finds a workload that another command has stopped or removed, so that its pods say nothing about this deploy. */
 function findInactive(trial: Trial, live: readonly LiveWorkload[]): ObjectRef | undefined {
   const active = live.flatMap(({ ref, object }) => (stopRecordOf(object) === undefined ? ref : []));
   return trial.workloads.find(
@@ -222,21 +194,4 @@ export async function withRetries<T>(
       if (isPermanent || signal?.aborted || clock.monotonicMs() >= untilMs) throw error;
       await sleep(clock, 1000, signal);
     }
-}
-
-/** The lines that explain a failed deploy, after its message. */
-export function failureDetails(failure: Extract<Conclusion, { outcome: "failed" }>): string[] {
-  const { logLines, rolledBackTo, noRollbackReason } = failure;
-  return [
-    ...(logLines.length > 0 ? ["Last log lines:", ...logLines.map((line) => `  ${line}`)] : []),
-    ...(noRollbackReason === undefined ? [] : [`It was not rolled back, because ${noRollbackReason}.`]),
-    ...(rolledBackTo === undefined
-      ? []
-      : [`Rolled back to the images and settings of release ${rolledBackTo}. Data in volumes was left as it is.`]),
-  ];
-}
-
-export function continuationText({ fallback }: { readonly fallback?: number | undefined }): string {
-  const result = fallback === undefined ? "it is marked as failed" : `Wherry goes back to release ${fallback}`;
-  return `The trial continues on the server for about a minute. If this release fails, ${result}.`;
 }

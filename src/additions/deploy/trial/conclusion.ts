@@ -1,0 +1,49 @@
+/** What a deploy asks of its trial, and what it is told. */
+import type { ObjectRef } from "../manifest.ts";
+import type { DeploymentId } from "../record/record.ts";
+
+export interface TrialRequest {
+  /** Undefined for manifests without a name. */
+  readonly id?: DeploymentId | undefined;
+  /** The new release. It may still be being applied (default: the current one, because the deploy made none). */
+  readonly release?: number | undefined;
+  /** The objects that the deploy has applied, including the unchanged ones. */
+  readonly objects: readonly ObjectRef[];
+  /** How long the app may take to serve. After a rollback, the restored release gets as long. */
+  readonly timeoutMs: number;
+  readonly rollsBack: boolean;
+}
+
+export type Conclusion =
+  | {
+      readonly outcome: "deployed";
+      readonly warnings: readonly string[];
+      /** Set if the trial goes on without the client. A failure then restores `fallback`, if that is set. */
+      readonly continues?: { readonly fallback?: number | undefined } | undefined;
+    }
+  | {
+      readonly outcome: "failed";
+      readonly message: string;
+      readonly logLines: readonly string[];
+      /** The number of the restored release. Set only if it serves. */
+      readonly rolledBackTo?: number | undefined;
+      /** A clause that follows "because". */
+      readonly noRollbackReason?: string | undefined;
+    };
+
+/** The lines that explain a failed deploy, after its message. */
+export function failureDetails(failure: Extract<Conclusion, { outcome: "failed" }>): string[] {
+  const { logLines, rolledBackTo, noRollbackReason } = failure;
+  return [
+    ...(logLines.length > 0 ? ["Last log lines:", ...logLines.map((line) => `  ${line}`)] : []),
+    ...(noRollbackReason === undefined ? [] : [`It was not rolled back, because ${noRollbackReason}.`]),
+    ...(rolledBackTo === undefined
+      ? []
+      : [`Rolled back to the images and settings of release ${rolledBackTo}. Data in volumes was left as it is.`]),
+  ];
+}
+
+export function continuationText({ fallback }: { readonly fallback?: number | undefined }): string {
+  const result = fallback === undefined ? "it is marked as failed" : `Wherry goes back to release ${fallback}`;
+  return `The trial continues on the server for about a minute. If this release fails, ${result}.`;
+}
