@@ -165,9 +165,7 @@ async function waitUntilServed(cli: Cli, name: string): Promise<void> {
   );
   if (typeof outcome === "string") return;
   const deleteCommand = wherryCommand(["delete", "ingress", name], namespace);
-  throw new Error(
-    `the Ingress ${name} is not served: ${outcome.problem}. To remove the Ingress, run: ${deleteCommand}`,
-  );
+  throw new Error(`${outcome.problem}. To remove the Ingress, run: ${deleteCommand}`);
 }
 
 export const trustInternalCaHint = `To trust the certificate, install the cluster's CA in your browser or system. Print the CA with: wherry get configmap ${internalCaConfigMap.name} -n ${internalCaConfigMap.namespace} -o jsonpath='{.data.ca\\.crt}'`;

@@ -1,7 +1,7 @@
 /** Tests deploys that conflict with existing workloads over data, objects, hostnames or ports. */
 import { expect } from "bun:test";
 import { deployPath } from "../../additions/deploy/route/protocol.ts";
-import { composeFile, configMap, projectDir, scenario, service } from "./shop.test_support.ts";
+import { composeFile, configMap, image, projectDir, scenario, service } from "./shop.test_support.ts";
 
 scenario(
   "compose up does not start a service while a `compose run` container uses its volume",
@@ -45,6 +45,7 @@ scenario(
       await shop.mustRun(`create namespace ${name}`);
       await shop.mustRun(`create service clusterip web --tcp 80 -n ${name}`);
     }
+    await shop.mustRun(`create deployment web --image ${image} -n bank`);
     await shop.mustRun("expose web --host a.example.com -n bank");
     expect(await shop.run("expose web --host a.example.com -n blog")).toMatchObject({
       code: 1,
