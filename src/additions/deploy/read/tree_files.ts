@@ -79,6 +79,10 @@ export class TreeFiles implements ProjectFiles, LocalDirectories {
             .sort(([a], [b]) => (a < b ? -1 : 1))
             .map(([other, entry]) => localFile(other.slice(prefix.length), other, entry))
         : [localFile("", name, file)];
+    if (known === undefined && this.#origin?.node !== undefined && found.length > 0)
+      throw new DeployError(
+        `${name} cannot be mounted from the saved files, because this app mounts paths of the server ${this.#origin.node}. Create ${path} there, and run wherry deploy in that directory`,
+      );
     const files = Array.isArray(known?.files) ? this.#asOnHost(name, known.files, found) : found;
     if (files.length === 0) return void this.missingMounts.add(name);
     const isTooLarge =
