@@ -45,7 +45,10 @@ export async function readSite(
   workloads: readonly LiveWorkload[],
 ): Promise<Site> {
   const sites: Site[] = [];
-  for (const namespace of new Set(objects.flatMap((one) => one.namespace ?? []))) {
+  const routes = objects.filter(({ kind }) => /^(Ingress|[A-Z]+Route)$/.test(kind));
+  for (const namespace of new Set(
+    [...routes, ...workloads.map(({ ref }) => ref)].flatMap((one) => one.namespace ?? []),
+  )) {
     const [checks, ports, services] = await Promise.all([
       readDomainChecks(api, namespace, { isFresh: true }),
       readPortChecks(api, namespace, { isFresh: true }),

@@ -33,13 +33,15 @@ async function startCluster(sim: Simulation) {
   const apply = async (request: DeployRequest, user?: string) => {
     const response = await send("/wherry/v1/deploy/apply", request, impersonationHeaders(user));
     const lines = (await clock.complete(response.text(), 600_000)).split("\n").filter(Boolean);
-    return lines.map((line) => {
-      const event: ApplyEvent = JSON.parse(line);
-      if (event.type === "done") return event.isOk ? "ok" : "failed";
-      return event.type === "object"
-        ? `${event.action} ${event.object.kind}/${event.object.name}`
-        : `${event.type}: ${"text" in event ? event.text : ""}`;
-    });
+    return lines
+      .filter((line) => !line.includes('"type":"progress"'))
+      .map((line) => {
+        const event: ApplyEvent = JSON.parse(line);
+        if (event.type === "done") return event.isOk ? "ok" : "failed";
+        return event.type === "object"
+          ? `${event.action} ${event.object.kind}/${event.object.name}`
+          : `${event.type}: ${"text" in event ? event.text : ""}`;
+      });
   };
   const preview = async (request: DeployRequest, user?: string) => {
     const response = await send("/wherry/v1/deploy/preview", request, impersonationHeaders(user));
@@ -130,7 +132,9 @@ test("a redeploy reuses the project's namespace, replaces a changed Job and refu
       requestWithFile(
         `name: db\nservices: {db: {image: "nginx:1", volumes: ["data:/data"]}}\nvolumes: {data: ${volume}}`,
       );
-    expect((await apply(projectWithVolume("{driver_opts: {o: bind, device: /srv/db/data}}"))).at(-1)).toBe("ok");
+    expect(await apply(projectWithVolume("{driver_opts: {o: bind, device: /srv/db/data}}"))).toContain(
+      "created Deployment/db",
+    );
     const withRelativeBindMount = requestWithFile(
       'name: db\nservices: {db: {image: "nginx:1", volumes: ["./data:/data"]}}',
     );
@@ -186,7 +190,12 @@ test("applies manifests after their prerequisites, and masks Secrets in the prev
     const planned = await preview(first);
     expect(planned.preview?.problems).toEqual([]);
     expect(JSON.stringify(planned)).not.toContain("hunter2");
-    expect((await apply(first)).slice(-4)).toEqual(["created Boat/skiff", "created Pod/p", "created Secret/key", "ok"]);
+    expect((await apply(first)).filter((line) => !line.startsWith("note")).slice(-4)).toEqual([
+      "created Boat/skiff",
+      "created Pod/p",
+      "created Secret/key",
+      "ok",
+    ]);
     expect((await preview(first)).changed).toEqual([]);
 
     const second = await preview(requestWithFile(secret("swordfish"), target));

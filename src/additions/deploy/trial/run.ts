@@ -111,7 +111,7 @@ class TrialRun {
       return { conclusion: { ...(await this.#describe({ ...other, message })), noRollbackReason }, finish };
     }
     const waitsFor = own[0] ?? other;
-    if (waitsFor !== undefined) return this.#reportWait(waitsFor);
+    if (waitsFor !== undefined) return elapsedMs < minReadyMs ? undefined : this.#reportWait(waitsFor);
     // The proxy may take a moment to get a changed route, and until then the check has the previous result.
     const isSettled = stableMs >= minReadyMs && (this.#request.release === undefined || elapsedMs >= 1000);
     if (isApplying || (!isSettled && elapsedMs < timeoutMs)) return undefined;

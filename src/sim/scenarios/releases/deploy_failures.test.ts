@@ -113,3 +113,10 @@ scenario(
     expect(items[0]).toMatchObject({ number: 2, onTrial: [{ name: "web" }] });
   },
 );
+
+scenario("`expose --host` reuses the Service of a Compose service, also without --tls", async (shop, cluster) => {
+  await cluster.writeProjectFiles(projectDir, composeFile(service("web", { ports })));
+  await shop.mustRun("compose up -d");
+  await shop.mustRun("expose deployment web --host shop.example.com -n shop");
+  expect(await cluster.respondingService({ host: "shop.example.com" })).toBe("shop/web");
+});
