@@ -269,8 +269,9 @@ scenario(
     const before = await shop.containerIds();
     const url = await cluster.push("shop", { Dockerfile });
     const { code, stderr } = await shop.run(`source add ${url}`);
-    expect([code, stderr]).toEqual([1, expect.stringMatching(/--host.*LEVEL/s)]);
-    await shop.mustRun(`source add ${url} ${settings} --allow owner:project:shop`);
+    expect([code, stderr]).toEqual([1, expect.stringContaining("saved settings: --host. ")]);
+    // The source takes the saved variable, so the pod stays.
+    await shop.mustRun(`source add ${url} --host shop.example.com --allow owner:project:shop`);
     expect(await shop.containerIds()).toEqual(before);
     const web = service("web", { image: undefined, build: ".", environment: ["LEVEL"] });
     await cluster.push("shop", { Dockerfile, ...composeFile(web) });
