@@ -101,7 +101,11 @@ export async function awaitWorkloads(
       // Compose does not check published ports, so a closed port counts only if it keeps a pod from becoming ready.
       const { domains, closedPorts } = await readSite(api, refs, workloads);
       const hasClosedPort = (name: string) => closedPorts.some(({ workload }) => workload.name === name);
-      const judged = workloads.filter(({ ref }) => pending.includes(ref.name) && hasClosedPort(ref.name));
+      // A service without replicas is included, because it explains why its domain does not answer.
+      const isIdle = (workload: LiveWorkload) => readinessOf(workload, clock.now()).stage === "idle";
+      const judged = workloads.filter(
+        (one) => isIdle(one) || (pending.includes(one.ref.name) && hasClosedPort(one.ref.name)),
+      );
       const { own, others, warnings } = judgeTrial(
         { startedAt: "", workloads: refs, domains: earlierDomains },
         { workloads: judged, closedPorts, issues: [], domains: pending.length === 0 ? domains : [] },
