@@ -54,11 +54,6 @@ async function checkServing(journey: Journey, version: string): Promise<void> {
   await checkHealthy(journey);
 }
 
-async function checkServingSoon(journey: Journey, version: string): Promise<void> {
-  await eventually("the site", () => checkSite(journey, version).then(() => true), settleMs);
-  await checkHealthy(journey);
-}
-
 export const steps: Readonly<Record<string, (journey: Journey) => Promise<void>>> = {
   async deploy(journey) {
     const { app, domain, owner, visitor } = journey;
@@ -128,7 +123,9 @@ export const steps: Readonly<Record<string, (journey: Journey) => Promise<void>>
     const newerContent = [...content].filter(([path]) => newerPaths.includes(path));
     for (const path of newerPaths) content.delete(path);
     await owner.mustRun("restore", owner.backups, "-n", app.name, "--in-place");
-    await checkServingSoon(journey, app.firstVersion);
+    // A restore does not wait for the app, so `status` must show when the site is back.
+    await checkHealthy(journey);
+    await checkSite(journey, app.firstVersion);
     for (const [path, text] of newerContent)
       assert(!(await visitor.request(path)).body.includes(text), `${path} is newer than the backup, but still exists`);
     await publish(journey, "fourth");
