@@ -34,7 +34,9 @@ export class RouteMetrics implements HttpMetrics {
     this.#recentIndex = 0;
   }
 
+  /** Skips 502. A probe shows whether the app is reachable now, and those of a restart would count for minutes. */
   recordForwarded(status: number, nowMs: number): void {
+    if (status === 502) return;
     this.#recent[this.#recentIndex] = status >= 500 ? -nowMs : nowMs;
     this.#recentIndex = (this.#recentIndex + 1) % recentCount;
   }

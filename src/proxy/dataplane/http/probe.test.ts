@@ -80,8 +80,8 @@ test("a probe reaches only a backend of the named route, with a valid path", asy
 });
 
 test("a probe reports the visitors' recent requests to the current pods", async () => {
-  await serve({}, (path) => (path === "/" ? 200 : 500));
-  for (const path of ["/", "/a", "/b"]) await fixture.fetchText(host, path);
+  await serve({}, (path) => (path === "/" ? 200 : path === "/restarting" ? 502 : 500));
+  for (const path of ["/", "/a", "/b", "/restarting"]) await fixture.fetchText(host, path);
   expect((await probe()).traffic).toEqual({ requests: 3, failures: 2 });
   await serve({});
   expect((await probe()).traffic).toEqual({ requests: 0, failures: 0 });
