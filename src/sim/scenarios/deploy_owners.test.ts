@@ -21,7 +21,8 @@ scenario(
     await shop.mustRun("compose up -d");
     await shop.mustRun("wait --for=condition=Complete job/db -n shop --timeout=100s");
     await shop.mustRun("compose run -d db");
-    await shop.mustRun("compose up -d");
+    // `up` would run the finished service again.
+    await expectRejected("compose up -d");
     await expectRejected("compose up -d --force-recreate");
     await writeComposeFile("sim sleep 30000 exit 0", "no");
     await expectRejected("compose up -d");

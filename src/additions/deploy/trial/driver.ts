@@ -8,7 +8,7 @@ import { ingressOrServiceOutcome } from "../execute/ingress_service_outcome.ts";
 import { transientProblemGraceMs } from "../execute/outcome.ts";
 import { type ObjectRef, pickObjectRefFields } from "../manifest.ts";
 import { noSite, readSite } from "../readiness/site.ts";
-import { type LiveWorkload, readWorkloads } from "../readiness/workloads.ts";
+import { type LiveWorkload, readWorkloads, workloadKindOf } from "../readiness/workloads.ts";
 import type { DeploymentId } from "../record/record.ts";
 import { ignoreForbiddenOrNotFound } from "../record/store.ts";
 import { readReleases, updateReleases } from "../releases/ledger.ts";
@@ -56,7 +56,9 @@ export async function advanceTrial(
     if (typeof outcome !== "string")
       issues.push({ object: pickObjectRefFields(object), isFailing, message: outcome.problem });
   }
-  const site = trial === undefined ? noSite : await readSite(api, objects, workloads);
+  // A route can outlive its app's removal, and that is no failure.
+  const isRemoved = workloads.length === 0 && objects.some(workloadKindOf);
+  const site = trial === undefined || isRemoved ? noSite : await readSite(api, objects, workloads);
   const judgement = judgeTrial(trial, { ...site, workloads, issues }, { ...step, nowMs: clock.now() });
   if (id !== undefined && trial !== undefined && (judgement.state === "failed" || judgement.state === "passed")) {
     const [issue] = judgement.own;

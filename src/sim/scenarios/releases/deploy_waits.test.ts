@@ -1,6 +1,5 @@
 /** Tests what `wherry deploy` and `wherry compose up` wait for, and for how long. */
 import { expect } from "bun:test";
-import { createFetchRelay } from "../../devices/http.ts";
 import { composeFile, projectDir, scenario, service } from "../shop.test_support.ts";
 
 const healthcheck = (script: string) => ({
@@ -73,26 +72,12 @@ scenario(
   },
 );
 
-scenario(
-  "`compose up --build` adds a startup probe only if the running version responds to a HEAD request",
-  async (shop, cluster) => {
-    const files = composeFile(service("web", { image: undefined, build: ".", command: "sim", expose: [80] }));
-    await cluster.writeProjectFiles(projectDir, { ...files, Dockerfile: "FROM base" });
-    await shop.mustRun("compose up --wait");
-    // Only the 404 proves that the pod responded, because a 503 or 403 may come from the API server's proxy.
-    for (const status of [503, 403, 404]) {
-      const requests: string[] = [];
-      cluster.clientRelay = createFetchRelay(async (url, init) => {
-        requests.push(`${init?.method} ${url}`);
-        return new Response(null, { status });
-      });
-      await cluster.writeProjectFiles(projectDir, { ...files, Dockerfile: `FROM base\nLABEL version=${status}` });
-      await shop.mustRun("compose up --build --wait");
-      expect(requests).toEqual([expect.stringMatching(/^HEAD .*\/shop\/pods\/web-[\w-]+:80\/proxy\/$/)]);
-      expect(await shop.mustRun(probedPortsCommand)).toBe(status === 404 ? "80" : "");
-    }
-  },
-);
+scenario("`compose up --build` probes the port of a built service, as deploy does", async (shop, cluster) => {
+  const files = composeFile(service("web", { image: undefined, build: ".", command: "sim", expose: [80] }));
+  await cluster.writeProjectFiles(projectDir, { ...files, Dockerfile: "FROM base" });
+  await shop.mustRun("compose up --build --wait");
+  expect(await shop.mustRun(probedPortsCommand)).toBe("80");
+});
 
 scenario(
   "a release is rolled back if its new port is already in use, even though its pods run",

@@ -50,13 +50,16 @@ scenario("access control that was added to a project's Ingress survives a remova
   }
   await shop.mustRun("compose down");
   await cluster.writeProjectFiles(projectDir, composeFile(service("site", { expose: [80] })));
-  expect((await shop.run("deploy --name shop --host site=shop.example.com")).stderr).toContain("--allow restriction:");
+  await shop.mustRun("deploy --name shop --host site=shop.example.com");
+  expect(await shop.mustRun("get ingress site-routes -n shop -o json")).toContain("10.9.0.0/16");
+  expect((await shop.releaseOutcomes()).join()).not.toContain("failed");
+  await shop.mustRun("compose down");
 
   const request = { namespace: "shop", project: "shop", forgets: true };
-  const id = "restriction:ingress:web-routes";
+  const id = "restriction:ingress:site-routes";
   expect(await cluster.post(`${deployPath}/preview-removal`, request)).toContain(id);
   await cluster.post(`${deployPath}/remove`, { ...request, allow: [id] });
-  expect(await shop.mustRun("get ingress -n shop -o name")).not.toContain("web-routes");
+  expect(await shop.mustRun("get ingress -n shop -o name")).not.toContain("routes");
 });
 
 scenario(
