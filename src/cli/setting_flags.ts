@@ -27,7 +27,9 @@ interface SettingFlags {
 }
 
 /** Adds the flags to the command, whose type does not change. */
-export function withSettingFlags<T extends { addOption(option: never): unknown }>(command: T): T {
+export function withSettingFlags<
+  T extends { addOption(option: never): unknown; on(event: string, listener: () => void): unknown },
+>(command: T): T {
   const options = [
     new Option(
       "--host <domain>",
@@ -49,6 +51,15 @@ export function withSettingFlags<T extends { addOption(option: never): unknown }
     new Option("--target <stage>", 'Stage of a Dockerfile app to build, or "" for the last'),
     repeatable("-v, --volume <name:path>", "Mount a volume in a Dockerfile app, or remove it with PATH-"),
   ];
+  // Commander would let the last flag win, and `--host a --no-host` would remove the domain.
+  for (const name of ["host", "port", "probe"]) {
+    const given = new Set<string>();
+    for (const flag of [name, `no-${name}`])
+      command.on(`option:${flag}`, () => {
+        if (given.add(flag).size > 1)
+          throw new UsageError(`--${name} and --no-${name} contradict each other: give one`);
+      });
+  }
   // Safe cast: a command accepts any option, and `never` only keeps its type from being inferred.
   for (const option of options) command.addOption(option as never);
   return command;

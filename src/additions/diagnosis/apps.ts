@@ -16,7 +16,7 @@ import type { Observed } from "../../kinds/kind.ts";
 import type { ObjectMeta } from "../../kinds/meta/meta.ts";
 import type { Ingress } from "../../kinds/networking/ingress.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
-import { imagePullLabel } from "../wherry_api/deploy/compose_label.ts";
+import { imagePullLabel, wantedReplicas } from "../wherry_api/deploy/compose_label.ts";
 import type { DomainCheck } from "../wherry_api/networking/checks.ts";
 import { appHealth, type Health } from "./app_health.ts";
 import { checksOfApp } from "./causes/domain_causes.ts";
@@ -161,7 +161,7 @@ function workloadsOf(objects: ClusterObjects): Workload[] {
       object,
       metadata: object.metadata,
       template: object.spec?.template ?? {},
-      replicas: Number(object.spec?.replicas ?? 1),
+      replicas: wantedReplicas(object.metadata.annotations, Number(object.spec?.replicas ?? 1)),
     }));
   return [
     ...withReplicaCount("Deployment", objects.deployments),

@@ -274,6 +274,8 @@ export const SourceStatus = z.object({
    */
   objects: z.array(SourceObject.extend({ uid: z.string().optional() })).default([]),
   notes: z.array(z.string()).default([]),
+  /** What the last trial found without failing the commit, such as 5xx from a new domain. */
+  warnings: z.array(z.string()).optional(),
 });
 export type SourceStatus = z.infer<typeof SourceStatus>;
 

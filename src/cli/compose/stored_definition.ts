@@ -24,6 +24,7 @@ export class DefinitionCollector {
   readonly effects: { readonly files: ProjectFiles; readonly directories: LocalDirectories };
   readonly #texts = new Map<string, string>();
   readonly #mounts = new Map<string, MountSource>();
+  readonly #absent = new Set<string>();
   #node: string | undefined;
 
   constructor(files: ProjectFiles, directories: LocalDirectories) {
@@ -34,7 +35,11 @@ export class DefinitionCollector {
     this.effects = {
       files: { readText: async (path) => remember(this.#texts, path, await files.readText(path)) },
       directories: {
-        read: async (path) => remember(this.#mounts, path, await directories.read(path)),
+        read: async (path) => {
+          const source = remember(this.#mounts, path, await directories.read(path));
+          if (source === undefined) this.#absent.add(path);
+          return source;
+        },
         nodeName: async () => {
           this.#node = await directories.nodeName();
           return this.#node;
@@ -87,7 +92,14 @@ export class DefinitionCollector {
         isDockerfileApp: dockerfile !== undefined,
       },
       environment: dockerfile ? undefined : await usedEnvironment(local, project, converted, texts),
-      origin: { root, directory: project.directory, node: this.#node, texts: outside, mounts },
+      origin: {
+        root,
+        directory: project.directory,
+        node: this.#node,
+        texts: outside,
+        mounts,
+        absent: [...this.#absent],
+      },
       keptImages: images,
     } satisfies AppDefinition);
   }

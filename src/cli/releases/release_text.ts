@@ -46,6 +46,7 @@ export function releaseDetails(release: Release, log: string, buildLog: string):
     ["Release", [String(release.number)]],
     ["Outcome", [release.outcome]],
     ["Failure", release.failure === undefined ? [] : [release.failure]],
+    ["Not rolled back", release.notRolledBack === undefined ? [] : [release.notRolledBack]],
     ["Started", [release.at]],
     ["User", [release.user]],
     ["Via", [release.source === undefined ? release.via : `the Git source ${release.source}`]],

@@ -141,6 +141,7 @@ export function sourceDetails(source: Source, nowMs: number): string {
     ["Rollout", error?.reason === "Degraded" ? undefined : rolloutLines(source).join("\n")],
     ["Drift", [...driftLines, ...revertHint, ...overrideLines(source)].join("\n") || "<none>"],
     ["Removed from Git", formatRemovedObjects(source)],
+    ["Warnings", status.warnings?.join("\n") ?? ""],
     ["Notes", status.notes.join("\n")],
     ["History", history.join("\n")],
   ];

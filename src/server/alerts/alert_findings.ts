@@ -121,7 +121,7 @@ async function gitSourceFindings(client: Client): Promise<Finding[]> {
 async function releaseFindings(client: Client, nowMs: number): Promise<Finding[]> {
   const { items } = await client.list(configMapKind, { labelSelector: recordLabel });
   // Most clusters never have such a release, and need not load the code.
-  const records = items.filter(({ data }) => data?.[releasesKey]?.includes('"isAutomatic"'));
+  const records = items.filter(({ data }) => /"(isAutomatic|notRolledBack)"/.test(data?.[releasesKey] ?? ""));
   if (records.length === 0) return [];
   return (await import("../../additions/deploy/trial/findings.ts")).rollbackFindings(records, nowMs);
 }

@@ -85,14 +85,21 @@ export async function withLock<T>(
 
 const leaseNameOf = ({ name }: LockId) => `wherry-deploy-${objectName(name)}`;
 
-/** Waits until the lock is free or has expired. A holder's waits are limited, so this ends with its deploy. */
-export async function waitUntilUnlocked({ api, clock, signal }: DeployContext, id: LockId): Promise<void> {
+/**
+ * Waits until the lock is free, or has expired because its holder was killed. A holder's waits are limited, so this
+ * ends with its deploy.
+ */
+export async function waitUntilUnlocked(
+  { api, clock, signal }: DeployContext,
+  id: LockId,
+): Promise<"free" | "expired"> {
   const path = resourcePath(leaseKind, id.namespace, leaseNameOf(id));
   for (let last = { version: "", atMs: 0 }; ; await sleep(clock, pollMs, signal)) {
     signal?.throwIfAborted();
     const version = (await findObject(api, path).catch(ignoreForbiddenOrNotFound))?.metadata?.resourceVersion;
     if (version !== last.version) last = { version: version ?? "", atMs: clock.monotonicMs() };
-    if (version === undefined || clock.monotonicMs() - last.atMs >= expiryMs) return;
+    if (version === undefined) return "free";
+    if (clock.monotonicMs() - last.atMs >= expiryMs) return "expired";
   }
 }
 

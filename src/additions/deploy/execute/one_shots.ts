@@ -4,6 +4,7 @@
  */
 import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { findObject } from "../../../client/rest/object.ts";
+import { lastImagesAnnotation, stoppedByDeploy } from "../../wherry_api/deploy/compose_label.ts";
 import type { DeployContext } from "../context.ts";
 import { type CheckedPlan, type Decision, liveObject } from "../dry_run.ts";
 import type { Manifest } from "../manifest.ts";
@@ -14,7 +15,7 @@ import { isActive, isKind } from "../record/workloads.ts";
 import { waitForObject } from "../wait.ts";
 import { hasJobFailed } from "../workload_status.ts";
 import { patchWorkload } from "./run_steps.ts";
-import { isFinished, lastImagesAnnotation, startPatch, stopPatch } from "./stopped.ts";
+import { isFinished, startPatch, stopPatch } from "./stopped.ts";
 import { stopTimeoutMs } from "./writers.ts";
 
 export class OldWriters {
@@ -69,7 +70,7 @@ export class OldWriters {
     await this.#context.report({ type: "progress", text });
     const patch = stopPatch(old.object);
     // Without the images of an earlier `stop`, this does not count as a user's stop (releases/stops.ts).
-    const annotations = { ...patch?.metadata?.annotations, [lastImagesAnnotation]: null };
+    const annotations = { ...patch?.metadata?.annotations, [lastImagesAnnotation]: stoppedByDeploy };
     await patchWorkload(this.#context, old, { ...patch, metadata: { annotations } });
   }
 

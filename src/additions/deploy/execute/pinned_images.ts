@@ -6,10 +6,11 @@ import { z } from "zod";
 import { query } from "../../../client/rest/api_connection.ts";
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { abortAfter } from "../../../env/clock.ts";
+import { lastImagesAnnotation } from "../../wherry_api/deploy/compose_label.ts";
 import { type DeployContext, DeployError } from "../context.ts";
 import type { LiveObject } from "../plan/plan.ts";
 import { containersOf } from "../record/workloads.ts";
-import { isStopped, lastImagesAnnotation } from "./stopped.ts";
+import { isStopped } from "./stopped.ts";
 
 const LastImages = z.object({
   generation: z.number(),

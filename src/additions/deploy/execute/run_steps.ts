@@ -3,6 +3,7 @@ import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { type AnyObject, anyObject, findObject, readAnyList } from "../../../client/rest/object.ts";
 import { type Clock, sleep } from "../../../env/clock.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
+import { lastImagesAnnotation, stoppedByDeploy } from "../../wherry_api/deploy/compose_label.ts";
 import type { DeployContext } from "../context.ts";
 import type { Target } from "../manifest.ts";
 import { lastApplied, lastAppliedAnnotation } from "../patch/last_applied.ts";
@@ -11,7 +12,7 @@ import type { RunStep } from "../plan/run_state.ts";
 import { isOwnedBy, podTemplateOf } from "../plan/usage.ts";
 import { containersOf, isKind } from "../record/workloads.ts";
 import { deleteAndWait, shortenPodGracePeriods } from "./deletion.ts";
-import { isFinished, lastImagesAnnotation, startPatch, stopPatch } from "./stopped.ts";
+import { isFinished, startPatch, stopPatch } from "./stopped.ts";
 import { stopTimeoutMs, waitForOldVolumeWriters } from "./writers.ts";
 
 type StepOf<Type extends RunStep["type"]> = Extract<RunStep, { readonly type: Type }>;
@@ -46,7 +47,9 @@ export async function stopWorkload(
   const annotations = { ...patchToStop?.metadata?.annotations, [lastImagesAnnotation]: lastImagesJson };
   // `patchToStop` is undefined if the workload is already stopped. In that case, keep the last-images annotation that
   // the earlier stop wrote.
-  if (patchToStop !== undefined) await patchWorkload(context, target, { ...patchToStop, metadata: { annotations } });
+  const isTemporary = target.object.metadata?.annotations?.[lastImagesAnnotation] === stoppedByDeploy;
+  if (patchToStop !== undefined || isTemporary)
+    await patchWorkload(context, target, { ...patchToStop, metadata: { annotations } });
   const done = new AbortController();
   const gracePeriodLoop =
     graceSeconds !== undefined && shortenPodGracePeriods(context, target, graceSeconds, done.signal);

@@ -9,9 +9,6 @@ import type { FieldChange } from "../field_diff.ts";
 import { lastApplied } from "../patch/last_applied.ts";
 import { hasJobFailed, isConditionTrue } from "../workload_status.ts";
 
-/** The annotation on a stopped workload that lists the images its containers last ran (see pinned_images.ts). */
-export const lastImagesAnnotation = "compose.wherry.io/last-images";
-
 /** Returns the field that prevents the workload from having pods, if any. Accepts manifests and live objects. */
 export function fieldThatStopsWorkload(
   workload: AnyObject,

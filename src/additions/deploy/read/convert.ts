@@ -28,14 +28,20 @@ export async function convertApp(
     ...domainOptionsOf(settings, project),
   });
   const hasIdleProbe = probe && !converted.objects.some(isIngress);
+  const dotEnvReaders = Object.keys(project.services).filter((service) =>
+    listAt(project.services[service], "env_file").some((file) => fieldOf(file, "path") === `${project.directory}/.env`),
+  );
+  // A variable is added only to .env, so it does not override one that another env_file sets.
+  const isInDotEnv = (name: string) =>
+    dotEnvReaders.length > 0 && converted.services.some(({ fromEnvFiles }) => fromEnvFiles?.includes(name));
   return {
     ...converted,
     objects: converted.objects.map((object) => (probe && isIngress(object) ? withProbe(object, probe) : object)),
     notes: [...converted.notes, ...(hasIdleProbe ? ["--probe has no effect until the app has a domain"] : [])],
-    readsDotEnv: Object.values(project.services)
-      .flatMap((service) => listAt(service, "env_file"))
-      .some((file) => fieldOf(file, "path") === `${project.directory}/.env`),
-    unusedVariables: Object.keys(variables).filter((name) => variables[name] && !isUsed(project, converted, name)),
+    readsDotEnv: dotEnvReaders.length > 0,
+    unusedVariables: Object.keys(variables).filter(
+      (name) => variables[name] && !isInDotEnv(name) && !isUsed(project, converted, name),
+    ),
   };
 }
 
@@ -59,7 +65,7 @@ function isUsed(project: Project, { services, builds }: ConvertedProject, name: 
     name.startsWith("COMPOSE_") ||
     (project.isCoolify === true && name.startsWith("SERVICE_")) ||
     project.referencedVariables?.has(name) === true ||
-    services.some(({ variables, fromEnvFiles }) => name in variables || fromEnvFiles?.includes(name)) ||
+    services.some(({ variables }) => name in variables) ||
     Object.values(project.inactiveServices ?? {}).some(({ environment }) => passesThrough(environment)) ||
     builds.some(({ build }) => name in (build.args ?? {})) ||
     Object.values(project.secrets).some(({ environment }) => environment === name)

@@ -83,6 +83,10 @@ export class TreeFiles implements ProjectFiles, LocalDirectories {
       throw new DeployError(
         `${name} cannot be mounted from the saved files, because this app mounts paths of the server ${this.#origin.node}. Create ${path} there, and run wherry deploy in that directory`,
       );
+    if (known === undefined && found.length === 0 && this.#origin !== undefined && !this.#origin.absent?.includes(path))
+      throw new DeployError(
+        `${name} cannot be mounted from the saved files, because no earlier deploy has read it. Run wherry deploy in the app's directory, or use a named volume`,
+      );
     const files = Array.isArray(known?.files) ? this.#asOnHost(name, known.files, found) : found;
     if (files.length === 0) return void this.missingMounts.add(name);
     const isTooLarge =

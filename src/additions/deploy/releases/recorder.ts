@@ -16,6 +16,7 @@ import type { PlanOptions } from "../plan/plan.ts";
 import { observe } from "../record/observe.ts";
 import type { DeploymentId } from "../record/record.ts";
 import { ignoreForbiddenOrNotFound, readRecord, writeRecord } from "../record/store.ts";
+import { readDefinition } from "../settings/stored_definition.ts";
 import { interruptTrial, planTrial } from "../trial/open.ts";
 import type { Trial } from "../trial/rules.ts";
 import {
@@ -137,6 +138,8 @@ export class ReleaseRecorder {
       return this.#updateDefinition(id, latest.number).catch(ignoreForbiddenOrNotFound);
     const snapshot = snapshotOf(this.#bundle, observed, this.#manifestFilter);
     const isRollback = restoredReleaseNumber !== undefined;
+    if (!isRollback && this.#origin.via === "cli" && latest?.via === "console")
+      await this.#noteReplacedFiles(id, latest);
     const { trial, workloads } = await planTrial(this.#context, id, checked, {
       objects: this.#bundle.manifests.filter((one) => !isRollback || this.#manifestFilter?.(one) !== false).map(refOf),
       resumes: resumes ?? (isRollback || followsUnrecordedDeploy ? null : undefined),
@@ -199,6 +202,16 @@ export class ReleaseRecorder {
     await updateReleases(this.#context.api, id, (all) => all.map((one) => ({ ...one, hasPendingSettings: undefined })));
     const text = `the flags of release ${failed.number}, whose build failed, are not applied. Give them again if you need them`;
     if (this.#bundle.requestedSettings === undefined) await this.#context.report({ type: "note", text });
+  }
+
+  /** Edits in the console do not reach the user's directory, so a deploy of that directory undoes them. */
+  async #noteReplacedFiles(id: DeploymentId, { number }: Release): Promise<void> {
+    const edited = (await readDefinition(this.#context.api, id))?.files ?? [];
+    const replaced = (this.#bundle.definition?.files ?? []).filter(({ path, text }) =>
+      edited.some((one) => one.path === path && one.text !== text),
+    );
+    const text = `this deploy replaces ${replaced.map(({ path }) => path).join(", ")} of release ${number}, which was deployed in the console`;
+    if (replaced.length > 0) await this.#context.report({ type: "note", text });
   }
 
   async #runAndReportFailure(work: () => Promise<void>): Promise<void> {

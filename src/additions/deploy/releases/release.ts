@@ -75,6 +75,8 @@ export const Release = z.object({
    * output.
    */
   failure: z.optional(boundedString(maxFailureLength)),
+  /** Why a failed release was not rolled back, as a clause that follows "because". */
+  notRolledBack: z.optional(boundedString(maxFailureLength)),
   images: z.array(ReleaseImage),
   /** The Compose services, other than Jobs, that ran to completion (exit code 0) during this release. */
   completed: z.optional(z.array(boundedString(300))),

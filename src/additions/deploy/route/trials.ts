@@ -11,9 +11,12 @@ import { withEventLoopYield } from "./event_loop.ts";
 
 const [maxTrials, maxTrialsPerUser] = [100, 25];
 
+/** The ServiceAccounts of a namespace share a limit, because its editors can create any number of them. */
+const tenantOf = (user: string) => /^system:serviceaccount:[^:]+/.exec(user)?.[0] ?? user;
+
 export class Trials {
   readonly #options: { readonly clock: Clock; readonly log: Log; readonly signal: AbortSignal };
-  /** The user of each running trial. */
+  /** The tenant of each running trial. */
   readonly #users: string[] = [];
 
   constructor(options: { readonly clock: Clock; readonly log: Log; readonly signal: AbortSignal }) {
@@ -22,7 +25,10 @@ export class Trials {
 
   /** Throws StatusError 429 if the user cannot start another trial now. */
   requireRoom(user: string): void {
-    if (this.#users.length >= maxTrials || this.#users.filter((one) => one === user).length >= maxTrialsPerUser)
+    if (
+      this.#users.length >= maxTrials ||
+      this.#users.filter((one) => one === tenantOf(user)).length >= maxTrialsPerUser
+    )
       throw new StatusError(429, "TooManyRequests", "too many releases are on trial. Try again in a minute");
   }
 
@@ -41,7 +47,7 @@ export class Trials {
       manager: fieldManagerForUser(user, "rollback"),
       report: (event) => (isFollowed ? report(event) : undefined),
     };
-    this.#users.push(user);
+    this.#users.push(tenantOf(user));
     const serving = runTrial(context, request, options).finally(() => {
       isFollowed = false;
     });
@@ -60,7 +66,7 @@ export class Trials {
       )
       .finally(() => {
         stop.abort();
-        this.#users.splice(this.#users.indexOf(user), 1);
+        this.#users.splice(this.#users.indexOf(tenantOf(user)), 1);
       });
     return (await serving).conclusion;
   }

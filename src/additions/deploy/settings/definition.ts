@@ -28,6 +28,8 @@ const HostOrigin = z.object({
   node: z.string().optional(),
   /** The text files outside `root`, by absolute path. */
   texts: Values,
+  /** The sources of bind mounts that did not exist. Nothing is known about any other path. */
+  absent: z.array(z.string()).optional(),
   /** The sources of bind mounts, by absolute path. A file without `base64` is one of the definition's files. */
   mounts: z.record(
     z.string(),

@@ -14,12 +14,19 @@ export interface TrialRequest {
   readonly rollsBack: boolean;
 }
 
+export interface Continuation {
+  /** The release that a failure restores, if any. */
+  readonly fallback?: number | undefined;
+  /** A sign of a migration, which forbids that. */
+  readonly migration?: string | undefined;
+}
+
 export type Conclusion =
   | {
       readonly outcome: "deployed";
       readonly warnings: readonly string[];
-      /** Set if the trial goes on without the client. A failure then restores `fallback`, if that is set. */
-      readonly continues?: { readonly fallback?: number | undefined } | undefined;
+      /** Set if the trial goes on without the client. */
+      readonly continues?: Continuation | undefined;
     }
   | {
       readonly outcome: "failed";
@@ -43,7 +50,12 @@ export function failureDetails(failure: Extract<Conclusion, { outcome: "failed" 
   ];
 }
 
-export function continuationText({ fallback }: { readonly fallback?: number | undefined }): string {
-  const result = fallback === undefined ? "it is marked as failed" : `Wherry goes back to release ${fallback}`;
+export function continuationText({ fallback, migration }: Continuation): string {
+  const result =
+    migration !== undefined
+      ? `it is not rolled back, because ${migration}`
+      : fallback === undefined
+        ? "it is marked as failed"
+        : `Wherry goes back to release ${fallback}`;
   return `The trial continues on the server for about a minute. If this release fails, ${result}.`;
 }

@@ -10,7 +10,7 @@ import { type ObjectRef, pickObjectRefFields } from "../manifest.ts";
 import { noSite, readSite } from "../readiness/site.ts";
 import { type LiveWorkload, readWorkloads, workloadKindOf } from "../readiness/workloads.ts";
 import type { DeploymentId } from "../record/record.ts";
-import { ignoreForbiddenOrNotFound } from "../record/store.ts";
+import { ignoreForbiddenOrNotFound, readRecord } from "../record/store.ts";
 import { readReleases, updateReleases } from "../releases/ledger.ts";
 import { appliedReleases, isOnTrial, maxFailureLength, type Release } from "../releases/release.ts";
 import {
@@ -88,7 +88,7 @@ export function withVerdict(
   if (current === undefined || current.number !== number || !current.onTrial?.length) return releases;
   if (issue === undefined) {
     if (!isOnTrial(current) || (current.failure !== undefined && !mayRecover)) return releases;
-    const passed = { outcome: "deployed", onTrial: undefined, failure: undefined } as const;
+    const passed = { outcome: "deployed", onTrial: undefined, failure: undefined, notRolledBack: undefined } as const;
     return releases.map((one) => ({ ...one, ...(one === current && passed), trial: undefined }));
   }
   const failure = failureText(issue).slice(0, maxFailureLength);
@@ -110,5 +110,8 @@ export async function advanceCurrentTrial(
 ): Promise<Judgement | undefined> {
   const [release] = appliedReleases(await readReleases(context.api, id));
   if (release === undefined || !isOnTrial(release) || release.number !== (number ?? release.number)) return undefined;
-  return advanceTrial(context, { id, trial: trialOfRelease(id.namespace, release), objects: [], ...timing });
+  // The editors of the namespace can write the record, and the caller may be the leader.
+  const recorded = (await readRecord(context.api, id))?.objects ?? [];
+  const objects = recorded.filter(({ namespace, isOrphan }) => namespace === id.namespace && !isOrphan);
+  return advanceTrial(context, { id, trial: trialOfRelease(id.namespace, release), objects, ...timing });
 }

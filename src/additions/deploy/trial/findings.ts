@@ -1,4 +1,4 @@
-/** Tells the owner about automatic rollbacks, which may happen after `wherry deploy` has reported success. */
+/** Tells the owner about failed trials, which may end after `wherry deploy` has reported success. */
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import { wherryCommand } from "../../diagnosis/command_text.ts";
@@ -13,20 +13,24 @@ const reportedForMs = 24 * 3_600_000;
 /** `records` are the ConfigMaps of the deployment records. A Git source reports its own rollbacks. */
 export function rollbackFindings(records: readonly AnyObject[], nowMs: number): Finding[] {
   return records.flatMap((record): Finding[] => {
-    const [current, failed] = appliedReleases(parseReleases(fieldOf(record, "data", releasesKey)));
-    const isRecent = current?.isAutomatic && !current.source && isWithinGracePeriod(current.at, nowMs, reportedForMs);
-    const id = isRecent ? parseRecord(record)?.id : undefined;
-    if (id === undefined || failed === undefined || current?.outcome !== "deployed") return [];
-    // The editors of the namespace can write these texts.
+    const [current, previous] = appliedReleases(parseReleases(fieldOf(record, "data", releasesKey)));
+    const isRolledBack = current?.isAutomatic === true && current.outcome === "deployed";
+    const failed = isRolledBack ? previous : current?.notRolledBack === undefined ? undefined : current;
+    const isReported = failed !== undefined && !failed.source && isWithinGracePeriod(current?.at, nowMs, reportedForMs);
+    const id = isReported ? parseRecord(record)?.id : undefined;
+    if (id === undefined || failed === undefined) return [];
+    const result = isRolledBack
+      ? `release ${current.restores} runs again`
+      : `was not rolled back, because ${failed.notRolledBack}`;
     const cause = failed.failure ?? "it was not applied completely";
-    const finding = `release ${failed.number} of ${id.name} has failed, and release ${current.restores} runs again: ${cause}`;
     return [
       {
-        id: "ReleaseRolledBack",
+        id: isRolledBack ? "ReleaseRolledBack" : "ReleaseFailed",
         about: `${id.namespace}/${id.name}`,
         severity: "medium",
-        finding: finding.replace(/\p{Cc}/gu, " "),
-        risk: "the newest changes are not deployed",
+        // The editors of the namespace can write these texts.
+        finding: `release ${failed.number} of ${id.name} has failed (${cause}), and ${result}`.replace(/\p{Cc}/gu, " "),
+        risk: isRolledBack ? "the newest changes are not deployed" : "the failed release stays in place",
         command: wherryCommand(["releases", id.name, String(failed.number)], id.namespace),
         autoFixable: false,
       },

@@ -85,7 +85,6 @@ export function findPendingOneShotStep(
   return trial.workloads.find(({ kind, namespace, name }) => {
     const workload = findByKindAndName(objects, kind, namespace, name);
     if (workload === undefined || !isOneShotWorkload(workload, fallback)) return false;
-    if (trial.reruns?.includes(kindAndName({ kind, name }))) return false;
     const hasFinished = (pod: AnyObject) => ["Succeeded", "Failed"].includes(String(fieldOf(pod, "status", "phase")));
     const pods = podsOf(objects, workload);
     return pods.length === 0 || !pods.every(hasFinished);

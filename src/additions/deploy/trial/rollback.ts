@@ -54,7 +54,8 @@ export async function rollBackTrial(
   const releases = await readAppliedReleases(context, id);
   const fallback = releases.find(({ number }) => number === trial.fallback);
   if (fallback?.outcome !== "deployed") return noFallback;
-  const { number } = fallback;
+  // A rollback is listed under the number of the release whose contents it has.
+  const { restores: number = fallback.number } = fallback;
   const requireTrialIsCurrent = ([current]: readonly Release[]) => {
     if (current === undefined || !belongsToTrial(current)) throw new DeployError("another deploy has replaced it");
   };
@@ -69,7 +70,7 @@ export async function rollBackTrial(
     // image under the same tag, and pinning it to the old image would needlessly replace its pods.
     const shouldPinAndRestart = (manifest: Manifest) =>
       trial.workloads.some((one) => keyOf(one) === keyOf(refOf(manifest)));
-    const rollback = await prepareRollback(context, { id, owner, number, shouldPinAndRestart });
+    const rollback = await prepareRollback(context, { id, owner, number: fallback.number, shouldPinAndRestart });
     if ((await listStopIds(context.api, rollback.bundle)).length > 0) return { obstacle: "a service was stopped" };
     // A newer deploy may have run since the first check, so check again once this rollback holds the deploy lock.
     const onChecked = async () => {

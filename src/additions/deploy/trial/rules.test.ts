@@ -60,6 +60,13 @@ test.each<[string, number, Row, string]>([
   ["a domain that was not served before", 60, { site: domain("notServed"), before: false }, "passed, another failure"],
   ["500 after a release that answered", 10, { site: error(500), before: true }, "starting"],
   ["500 after a release that answered", 45, { site: error(500), before: true }, "failed"],
+  ["500 from an unchanged service", 45, { site: error(500), before: true, isUnchanged: true }, "failed"],
+  [
+    "a domain whose unchanged service has gone down",
+    300,
+    { pod: {}, site: domain("unreachable"), before: true, isUnchanged: true },
+    "failed, another issue",
+  ],
   ["503 from an app that starts", 290, { site: error(503), before: true }, "starting"],
   ["503 from an app that never starts", 300, { site: error(503), before: true }, "failed"],
   ["500 on a new domain", 10, { site: error(500) }, "starting"],

@@ -105,7 +105,7 @@ export function judgeTrial(trial: Trial | undefined, observation: Observation, t
     failIfLate({ object: workload, message, isFailing: isLoopback && isPastGrace });
   const [own, others, closedPorts]: [RolloutIssue[], RolloutIssue[], RolloutIssue[]] = [[], [], []];
   const warnings: string[] = [];
-  const notServing: ObjectRef[] = [];
+  const [notServing, idle]: [ObjectRef[], ObjectRef[]] = [[], []];
   let stableSinceMs = 0;
   for (const issue of observation.issues) (isWatched(issue.object) ? own : others).push(issue);
   for (const workload of observation.workloads) {
@@ -114,6 +114,7 @@ export function judgeTrial(trial: Trial | undefined, observation: Observation, t
     const closedPort = observation.closedPorts.find((one) => keyOf(one.workload) === keyOf(object));
     const issues = isWatched(object) ? own : others;
     if (stage !== "ready" || failure !== undefined) notServing.push(object);
+    if (stage === "idle") idle.push(object);
     if (isWatched(object) && stage !== "completed") stableSinceMs = Math.max(stableSinceMs, sinceMs);
     if (failure !== undefined) {
       const issue = { object, message: failure.message, isFailing: hasFailed(failure, appliedAtMs) };
@@ -132,15 +133,20 @@ export function judgeTrial(trial: Trial | undefined, observation: Observation, t
     const hadAnswered = trial?.domains?.[domain.name];
     if (warning !== undefined) warnings.push(warning);
     if (result === "answered" || result === "notChecked") continue;
-    // The workload's own issue explains this, or it is stopped on purpose.
-    if (result !== "notServed" && domain.workload !== undefined && includesRef(notServing, domain.workload)) continue;
+    // The workload is stopped on purpose, or its own issue explains this and is counted against the same party.
+    const explainers = hadAnswered && !isWatched(domain.workload) ? idle : notServing;
+    if (result !== "notServed" && domain.workload !== undefined && includesRef(explainers, domain.workload)) continue;
     if (result === "serverError" && !hadAnswered && isPastGrace) warnings.push(reason);
     else if (hadAnswered === false) others.push(failIfLate(domainIssue(domain, isPastGrace && result === "notServed")));
     else {
       const isFailing = isPastGrace && (result === "notServed" || isDefinitive(domain));
       const issue = domainIssue(domain, isFailing);
       if (result === "serverError" && !hadAnswered && isLate) warnings.push(reason);
-      else (isWatched(domain.route) || isWatched(domain.workload) ? domainIssues : others).push(failIfLate(issue));
+      // A deploy can break a domain through any service, such as the database.
+      else
+        (hadAnswered || isWatched(domain.route) || isWatched(domain.workload) ? domainIssues : others).push(
+          failIfLate(issue),
+        );
     }
   }
   const all = worstFirst([...own, ...domainIssues, ...closedPorts]);

@@ -6,13 +6,18 @@ import { humanDuration } from "../../../lib/duration.ts";
 import type { DeployContext } from "../context.ts";
 import { waitUntilUnlocked } from "../execute/lock.ts";
 import { stopRecordOf } from "../execute/pinned_images.ts";
+import { isFinished } from "../execute/stopped.ts";
 import { type ObjectRef, refOf, type Target } from "../manifest.ts";
+import { startupGraceMs } from "../readiness/judge.ts";
 import type { LiveWorkload } from "../readiness/workloads.ts";
+import { ignoreForbiddenOrNotFound } from "../record/store.ts";
+import { updateRelease } from "../releases/ledger.ts";
 import type { ReleaseOrigin } from "../releases/recorder.ts";
-import type { Release } from "../releases/release.ts";
+import { maxFailureLength, type Release } from "../releases/release.ts";
 import { kindAndName } from "../releases/scope.ts";
-import type { Conclusion, TrialRequest } from "./conclusion.ts";
+import type { Conclusion, Continuation, TrialRequest } from "./conclusion.ts";
 import { advanceTrial } from "./driver.ts";
+import { describePossibleMigration } from "./evidence.ts";
 import { lastLogLines } from "./last_log_lines.ts";
 import { noFallback, readAppliedReleases, rollBackTrial } from "./rollback.ts";
 import { failureText, includesRef, minTrialMs, type RolloutIssue, type Trial, trialOfRelease } from "./rules.ts";
@@ -43,19 +48,22 @@ export async function runTrial(
   options: TrialOptions,
 ): Promise<TrialResult> {
   const { id, release } = request;
-  if (id !== undefined && release !== undefined) await withRetries(context, () => waitUntilUnlocked(context, id));
-  return new TrialRun(context, request, options).until("serving");
+  const lock = id && release !== undefined && (await withRetries(context, () => waitUntilUnlocked(context, id)));
+  return new TrialRun(context, request, options, lock === "expired").until("serving");
 }
 
 class TrialRun {
   readonly #context: DeployContext;
   readonly #request: TrialRequest;
   readonly #options: TrialOptions;
+  /** Whether the deploy ended between its first write and its last. */
+  readonly #wasKilled: boolean;
   readonly #appliedAtMs: number;
   readonly #reported = new Set<string>();
   #number: number | undefined;
 
-  constructor(context: DeployContext, request: TrialRequest, options: TrialOptions) {
+  constructor(context: DeployContext, request: TrialRequest, options: TrialOptions, wasKilled = false) {
+    this.#wasKilled = wasKilled;
     this.#context = context;
     this.#request = request;
     this.#options = options;
@@ -94,7 +102,13 @@ class TrialRun {
     const inactive = current?.outcome === "unfinished" || isIncomplete ? undefined : findInactive(trial, workloads);
     if (inactive !== undefined) return failed(`${inactive.name} was stopped or removed in the meantime`);
     if (state === "failed") return this.#fail(trial, releases, own[0]);
-    if (isIncomplete && state !== "starting") return this.#fail(trial, releases, undefined);
+    // The grace period gives the user time to repeat the command.
+    const isAbandoned = this.#wasKilled && current?.outcome === "unfinished" && elapsedMs >= startupGraceMs;
+    const isMigrating = workloads.some(
+      ({ ref, object }) => ref.kind === "Job" && includesRef(trial.workloads, ref) && !isFinished(object),
+    );
+    if (isAbandoned && isMigrating && elapsedMs < timeoutMs) return undefined;
+    if (isAbandoned || (isIncomplete && state !== "starting")) return this.#fail(trial, releases, undefined);
     const isOver = (state === "passed" && !isApplying) || trial.workloads.length === 0 || current === undefined;
     if (goal === "passed") {
       // Pods that keep becoming unready never pass. The leader goes on watching them.
@@ -107,7 +121,9 @@ class TrialRun {
       const message = other.isFailing
         ? other.message
         : `not ready after ${humanDuration(timeoutMs)} (${other.message})`;
-      const noRollbackReason = `this deploy did not cause the failure of ${other.object.name}`;
+      const noRollbackReason = includesRef(trial.workloads, other.object)
+        ? "the domain did not answer before this deploy either"
+        : `this deploy did not change ${other.object.name}`;
       return { conclusion: { ...(await this.#describe({ ...other, message })), noRollbackReason }, finish };
     }
     const waitsFor = own[0] ?? other;
@@ -115,8 +131,16 @@ class TrialRun {
     // The proxy may take a moment to get a changed route, and until then the check has the previous result.
     const isSettled = stableMs >= minReadyMs && (this.#request.release === undefined || elapsedMs >= 1000);
     if (isApplying || (!isSettled && elapsedMs < timeoutMs)) return undefined;
-    const continues = finish && { fallback: this.#request.rollsBack ? trial.fallback : undefined };
+    const continues = finish && (await this.#continuation(trial, releases));
     return { conclusion: { outcome: "deployed", warnings, continues }, finish };
+  }
+
+  async #continuation(trial: Trial, releases: readonly Release[]): Promise<Continuation> {
+    const { id, rollsBack } = this.#request;
+    const fallback = releases.find(({ number }) => number === trial.fallback);
+    if (id === undefined || fallback === undefined || !rollsBack) return {};
+    const migration = await describePossibleMigration(this.#context, id, trial, releases);
+    return { fallback: fallback.restores ?? fallback.number, migration };
   }
 
   async #reportWait(issue: RolloutIssue): Promise<undefined> {
@@ -154,6 +178,12 @@ class TrialRun {
       ...{ id, trial, owner: { type: "user" }, origin: { via, user }, options: { prunes: true, scope } },
       belongsToTrial: ({ number }) => number === trial.release,
     });
+    if (trial.release !== undefined && releases[0]?.number === trial.release) {
+      const notRolledBack =
+        "obstacle" in outcome && outcome !== noFallback ? outcome.obstacle.slice(0, maxFailureLength) : undefined;
+      const change = { outcome: "failed", notRolledBack } as const;
+      await updateRelease(this.#context.api, id, trial.release, change).catch(ignoreForbiddenOrNotFound);
+    }
     if ("obstacle" in outcome) return { conclusion: { ...failure, noRollbackReason: outcome.obstacle } };
     const { result, release } = outcome;
     const request = { ...this.#request, release: result.release, objects: [] };

@@ -1,7 +1,7 @@
 /** Chooses which of the apps' findings raise an alert, and under which key. */
 import type { ClusterApp } from "../apps.ts";
 import type { Finding } from "../finding.ts";
-import { keepsCrashing } from "../pod_view.ts";
+import { isReady, keepsCrashing } from "../pod_view.ts";
 import { appFindings } from "./health_findings.ts";
 
 /**
@@ -12,11 +12,11 @@ export function appAlertFindings(app: ClusterApp, nowMs: number): Finding[] {
   const [finding] = appFindings(app);
   if (finding === undefined) return [];
   if (finding.id === "JobFailed" && app.kind !== "Pod") return [finding];
-  const { state, ready, wanted, reachabilityCauses, rollout, failingPods } = app.status;
-  // Between two crashes the app is only degraded, but the outage goes on.
+  const { state, ready, wanted, reachabilityCauses, rollout, pods, failingPods } = app.status;
+  // Between two crashes the app is only degraded, but the outage goes on, unless an old pod still serves.
   const isCrashLoop =
     failingPods.length >= Math.max(1, wanted) &&
-    ready <= wanted &&
+    !pods.some((pod) => isReady(pod) && !failingPods.includes(pod)) &&
     failingPods.every((pod) => keepsCrashing(pod, nowMs));
   const hasAllPods = wanted > 0 && ready >= wanted && !isCrashLoop;
   const isUnreachable = hasAllPods && reachabilityCauses.length > 0;

@@ -48,6 +48,7 @@ const apps = {
   SourceDegraded: withAlert("medium", "A source's commit is applied, but its rollout, pods or Jobs fail", "Revert the commit"),
   SourceRolledBack: withAlert("medium", "A source's commit failed, and [was rolled back](../guides/releases.md#automatic-rollback)", "Push a fix"),
   ReleaseRolledBack: withAlert("medium", "In the last day, an app's newest release failed, and [was rolled back](../guides/releases.md#automatic-rollback). Only in `status` and alerts", "Deploy a fix"),
+  ReleaseFailed: withAlert("medium", "In the last day, an app's newest release failed, and could not be rolled back. Only in `status` and alerts", "Deploy a fix, or `wherry rollback APP`"),
   SourceOverridden: withAlert("medium", "A source's app is stopped or deleted, or a setting outranks Git", showSourceCommand),
   CommitStatusFails: withAlert("low", "A source cannot report commit statuses", "`wherry source show NAME`"),
   SourceDrifted: withAlert("low", "Objects differ from their source", "`wherry source sync NAME`"),

@@ -59,6 +59,8 @@ function appliedStatus({ status, pausedBy }: SourceState, previousStatuses: Stat
     };
   }
   if (trial !== undefined || rollouts.length > 0) return { commit, ...pending("Deploying") };
+  if (status.warnings !== undefined)
+    return { commit, state: "failure", description: "Deployed, but the site responds with errors" };
   return { commit, state: "success", description: "Deployed and running" };
 }
 

@@ -49,6 +49,7 @@ export async function checkWorkloads(
   const issues = [...own.filter((one) => one.isFailing || !closedPorts.includes(one)), ...others].slice(0, 100);
   state.update({ rollouts: issues.length === 0 ? undefined : issues });
   if (trial === undefined) return workloads;
+  state.update({ warnings: judgement.warnings.length === 0 ? undefined : judgement.warnings.slice(0, 10) });
   const [issue] = own;
   if (issue?.isFailing && trial.failure === undefined) {
     const message = `${objectText(issue.object, definition.namespace)}: ${issue.message}`;

@@ -22,6 +22,16 @@ export const composeEnvironmentLabel = "compose.wherry.io/environment";
  * - On a DaemonSet, it is added to the node selector. No node has this label, so all pods stop.
  */
 export const stoppedKey = "compose.wherry.io/stopped";
+/** The annotation on a stopped workload that lists the images its containers last ran, or is `stoppedByDeploy`. */
+export const lastImagesAnnotation = "compose.wherry.io/last-images";
+/** Marks a service that a deploy has stopped only until it has been replaced. */
+export const stoppedByDeploy = "deploy";
+
+/** A service that a deploy has left stopped still wants its replicas, so it is down, not stopped on purpose. */
+export function wantedReplicas(annotations: Readonly<Record<string, string>> | undefined, replicas: number): number {
+  const isInterrupted = replicas === 0 && annotations?.[lastImagesAnnotation] === stoppedByDeploy;
+  return (isInterrupted && Number(annotations[stoppedKey])) || replicas;
+}
 /**
  * Labels a pod that only pulls images for a deploy. The pod is not an app, and its containers are not meant to start.
  */

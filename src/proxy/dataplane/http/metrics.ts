@@ -24,12 +24,23 @@ export class RouteMetrics implements HttpMetrics {
   readonly #recent: number[] = [];
   #recentIndex = 0;
   #firstEndpoint = "";
+  #hasProbeAnswered = true;
 
   /** Forgets the recent requests if the endpoint has changed, because they say nothing about a new version. */
   setFirstEndpoint(endpoint: EndpointAddress | undefined): void {
     const text = `${endpoint?.address}:${endpoint?.port}`;
     if (text === this.#firstEndpoint) return;
     this.#firstEndpoint = text;
+    this.#forgetRecent();
+  }
+
+  /** Forgets the recent requests when probes begin to fail, because earlier answers do not show that the app works. */
+  recordProbe(hasAnswered: boolean): void {
+    if (this.#hasProbeAnswered && !hasAnswered) this.#forgetRecent();
+    this.#hasProbeAnswered = hasAnswered;
+  }
+
+  #forgetRecent(): void {
     this.#recent.length = 0;
     this.#recentIndex = 0;
   }

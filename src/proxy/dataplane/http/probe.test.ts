@@ -87,6 +87,17 @@ test("a probe reports the visitors' recent requests to the current pods", async 
   expect((await probe()).traffic).toEqual({ requests: 0, failures: 0 });
 });
 
+test("only the answers since probes began to fail are reported", async () => {
+  let status = 200;
+  await serve({}, (path) => (path === "/" ? status : 200));
+  await fixture.fetchText(host, "/");
+  await probe();
+  status = 500;
+  expect((await probe()).traffic).toEqual({ requests: 0, failures: 0 });
+  await fixture.fetchText(host, "/a");
+  expect((await probe()).traffic).toEqual({ requests: 1, failures: 0 });
+});
+
 test("a port probe gets its token from both listeners, and notices another server", async () => {
   const requests = await serve({});
   const outcomeAt = async (port: number, at = address) =>

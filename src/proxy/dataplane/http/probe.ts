@@ -81,6 +81,7 @@ export async function probeRoute(
     result = { outcome, ...(status === undefined ? {} : { status }) };
     if (outcome === "response" || outcome === "timeout") break;
   }
+  match.data.metrics.recordProbe((result.status ?? 500) < 500);
   return { ...result, traffic: match.data.metrics.recentTraffic(clock.monotonicMs()) };
 }
 

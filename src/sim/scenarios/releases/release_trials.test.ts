@@ -101,7 +101,7 @@ for (const seconds of [30, 55])
       expect(await shop.levelEnvByService()).toEqual({ web: "1" });
       expect(await shop.mustRun("releases shop")).toMatch(/3 +deployed .*automatic rollback to 1\n2 +failed/);
       expect((await shop.run("status")).stdout).toMatch(
-        /release 2 of shop has failed, and release 1 runs again.*crash/s,
+        /release 2 of shop has failed.*crash.*release\s+1\s+runs\s+again/s,
       );
     },
   );
@@ -135,3 +135,74 @@ scenario("two late crashes in a row are rolled back to the last release that pas
   await cluster.sleep(200_000);
   expect(await shop.levelEnvByService()).toEqual({ web: "1" });
 });
+
+scenario("a deploy that cannot be rolled back says so, and `status` gives the reason later", async (shop, cluster) => {
+  await deploy(shop, "1", "VOLUME /data");
+  const output = await deploy(shop, "2", "VOLUME /data\nCMD sim sleep 30000 exit 1");
+  expect(output).toMatch(
+    /If this release fails, it is not rolled back, because web has started with a new image.*code 0/s,
+  );
+  await cluster.sleep(90_000);
+  for (const command of ["status", "releases shop 2"])
+    expect((await shop.run(command)).stdout).toMatch(/ot\s+rolled\s+back.*new\s+image/s);
+});
+
+scenario("a deploy that is killed between two services is rolled back", async (shop, cluster) => {
+  const files = (LEVEL: string) => {
+    const healthcheck = { test: ["CMD", "sim", "sleep", "30000", "exit", "0"], interval: "1s", timeout: "10m" };
+    const depends_on = { db: { condition: "service_healthy" } };
+    return composeFile(
+      service("db", { healthcheck, environment: { PROJECT: "shop", SERVICE: "db", LEVEL } }),
+      service("web", { depends_on, environment: { PROJECT: "shop", SERVICE: "web", LEVEL } }),
+    );
+  };
+  await cluster.writeProjectFiles(projectDir, files("1"));
+  await shop.mustRun("deploy");
+  await cluster.writeProjectFiles(projectDir, files("2"));
+  await cluster.wherry(projectDir, ["deploy"], 15_000);
+  await cluster.sleep(120_000);
+  expect(await shop.levelEnvByService()).toEqual({ db: "1", web: "1" });
+  expect(await shop.releaseOutcomes()).toEqual(["3 deployed", "2 failed", "1 deployed"]);
+});
+
+for (const command of ["deploy", "compose up -d"])
+  scenario(`${command} fails a release that breaks the domain of an unchanged service`, async (shop, cluster) => {
+    // The app begins to fail just after the second deploy.
+    const web = service("web", {
+      expose: [80],
+      command: "sim listen 0.0.0.0:80 200 sleep 98000 listen 0.0.0.0:80 500",
+    });
+    const files = (LEVEL: string) => composeFile(web, service("db", { environment: { LEVEL } }));
+    await cluster.writeProjectFiles(projectDir, files("1"));
+    await shop.mustRun("deploy --host web=shop.example.com");
+    await cluster.sleep(90_000);
+    await cluster.writeProjectFiles(projectDir, files("2"));
+    await shop.run(command);
+    await cluster.sleep(90_000);
+    expect((await shop.releaseOutcomes()).join()).toEndWith("2 failed,1 deployed");
+  });
+
+for (const isNewMigration of [false, true])
+  scenario(
+    `a deploy that is killed during ${isNewMigration ? "a new migration leaves the app down, not stopped" : "a repeated migration is rolled back"}`,
+    async (shop, cluster) => {
+      const write = (LEVEL: string, step: string) => {
+        const volumes = ["./data:/data"];
+        const depends_on = { migrate: { condition: "service_completed_successfully" } };
+        const files = composeFile(
+          service("migrate", { volumes, restart: "no", command: `sim print ${step} sleep 70000 exit 0` }),
+          service("web", { volumes, depends_on, environment: { PROJECT: "shop", SERVICE: "web", LEVEL } }),
+        );
+        return cluster.writeProjectFiles(projectDir, files);
+      };
+      await write("1", "one");
+      await shop.mustRun("deploy");
+      await cluster.sleep(70_000);
+      await write("2", isNewMigration ? "two" : "one");
+      await cluster.wherry(projectDir, ["deploy"], 20_000);
+      await cluster.sleep(150_000);
+      const { code, stdout } = await shop.run("status");
+      expect([code, await shop.levelEnvByService()], stdout).toEqual(isNewMigration ? [1, {}] : [0, { web: "1" }]);
+      expect(stdout).toMatch(/release 2 of shop has failed/);
+    },
+  );

@@ -92,7 +92,7 @@ function isShortenedVersionOf(text: string, whole: string): boolean {
 }
 
 function lostVariables(
-  { observed, bundle, manifestsToApply }: Comparison,
+  { observed, bundle, manifestsToApply, options }: Comparison,
   { manifest, next, before }: ServiceChange,
 ): LostVariable[] {
   const container = containersOf(manifest.object).find(({ name }) => name === next.name);
@@ -106,7 +106,9 @@ function lostVariables(
   const newValues = variablesOf(container, next.namespace, [...manifestsToApply, ...observed.objects]);
   const { interpolated, defaulted } = before;
   // A record of an earlier release does not tell values from defaults, so a default counts as a value then.
-  const unset = Object.keys(used).filter((name) => !used[name] || (defaulted && next.defaulted?.includes(name)));
+  const hasLostToDefault = (name: string) =>
+    next.defaulted?.includes(name) && !options.removedVariables?.includes(name);
+  const unset = Object.keys(used).filter((name) => !used[name] || (defaulted && hasLostToDefault(name)));
   // Without a record, a variable that is read from a Secret was probably interpolated, or came from an env_file.
   const guessed = interpolated ? [] : before.variables.filter((name) => keyReferenceOf(envEntryOf(oldContainer, name)));
   const fromEnvFiles = next.fromEnvFiles === undefined ? [] : (before.fromEnvFiles ?? guessed);
