@@ -14,8 +14,7 @@ export async function cleanUpNamespace(options: CleanUpOptions, namespace: strin
   const trashedObjects = async () => {
     const objects: unknown[] = [];
     for (const summary of (await listDeletionRecords(client)).summaries)
-      if (summary.namespace === namespace)
-        objects.push(...(await readDeletionRecord(client, summary)).objects.map(({ object }) => object));
+      objects.push(...(await readDeletionRecord(client, summary)).objects.map(({ object }) => object));
     return objects;
   };
   return removeUnneeded({ ...options, neededImagesOf, trashedObjects }, namespace).catch((error: unknown) => {

@@ -300,6 +300,7 @@ scenario("a node keeps the images of six releases, and none of a deleted app", a
   }
   await cluster.sleep(60_000);
   expect(builtImages()).toHaveLength(6);
+  expect((await shop.run("rollback shop 1 --dry-run")).stderr).toContain("the image of web has been removed");
   await shop.mustRun("source remove shop");
   await shop.mustRun("delete namespace shop");
   await cluster.sleep(60_000);

@@ -240,6 +240,17 @@ test("keeps images that an app's release history lists in any namespace, and ima
   expect(versionsOn("server1")).toEqual([1, 2, 3, 4, 6, 7, 8, 9, 10, 11]);
 });
 
+test("the record of an app in another namespace does not cause an image to be removed", async () => {
+  await addNode("server1");
+  await build(1);
+  await client.create(configMapKind, {
+    metadata: { namespace: "default", name: "app" },
+    data: { needed: "", old: imageOf(1) },
+  });
+  await build(2);
+  expect(versionsOn("server1")).toEqual([1, 2]);
+});
+
 test("removes the image of a build that failed after the node had stored it", async () => {
   await addNode("server1");
   for (const version of [1, 2, 3, 4, 5, firstFailingVersion, 6]) await build(version);

@@ -34,8 +34,8 @@ export interface RetentionOptions {
    * other images that it mentions belong to old releases.
    */
   neededImagesOf(object: unknown): readonly string[] | undefined;
-  /** The namespace's objects that are in the trash. */
-  trashedObjects(namespace: string): Promise<readonly unknown[]>;
+  /** The objects in the trash of all namespaces, because any of them may use an image. */
+  trashedObjects(): Promise<readonly unknown[]>;
 }
 
 /**
@@ -80,7 +80,7 @@ export async function removeUnneeded(options: RetentionOptions, namespace: strin
 }
 
 /**
- * An image is needed if a recent release, a workload, any ConfigMap, or the namespace's Secrets or trash mention it. If
+ * An image is needed if a recent release, a workload, any ConfigMap, the trash or the namespace's Secrets mention it. If
  * no release has used it, the newest images and the revisions of workloads count too, for `kubectl rollout undo`.
  */
 async function findUnneeded(
@@ -103,7 +103,9 @@ async function findUnneeded(
     if (fieldOf(object, "metadata", "name") === keptImagesConfigMap.name)
       for (const id of text.match(/sha256:[0-9a-f]{64}/g) ?? []) ids.add(id);
     if (needed === undefined) return scanText(text, isRevision(object));
-    for (const image of builtImagesIn(text)) released.add(image);
+    // An app of another namespace can keep an image, but never shorten its life.
+    if (fieldOf(object, "metadata", "namespace") === namespace)
+      for (const image of builtImagesIn(text)) released.add(image);
     scanText(JSON.stringify(needed.map((image) => ({ image }))));
   };
   const scanAll = async (objects: () => Promise<readonly unknown[]>) => {
@@ -114,7 +116,7 @@ async function findUnneeded(
     for (const { image } of images.slice(-keptImageCount)) if (!released.has(image)) unneeded.delete(image);
   // The trash is read before and after the live objects, so that an object is seen even if it moves either way.
   const lists = [
-    () => trashedObjects(namespace),
+    trashedObjects,
     ...[
       () => client.listAll(configMapKind),
       () => client.listAll(deploymentKind),
@@ -131,7 +133,7 @@ async function findUnneeded(
       (await client.listAll(secretKind, { namespace })).items.flatMap(({ data = {} }) =>
         Object.values(data).map((value) => builtImagesIn(Buffer.from(value, "base64").toString())),
       ),
-    () => trashedObjects(namespace),
+    trashedObjects,
   ];
   for (const objects of lists) await scanAll(objects);
   return { released, unneeded, keptIds: [...ids] };

@@ -66,3 +66,9 @@ test("one namespace with many images cannot push another namespace's images off 
   const list = imageList([record("greedy", manyImages), record("shop", ["web:1"])]);
   expect([list.length <= 900_000, list.split("\n").includes("web:1")]).toEqual([true, true]);
 });
+
+test("releases with the same images do not push out the images of an earlier version", () => {
+  const [newest, ...older] = history("dddddddd");
+  const sameImages = older.map((one) => (one.number === 1 ? one : { ...one, images: newest?.images ?? [] }));
+  expect(keptImages([...history("dddddddd").slice(0, 1), ...sameImages])).toEqual(["web:8", "web:1"]);
+});

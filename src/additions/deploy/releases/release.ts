@@ -139,9 +139,16 @@ export function withoutOldReleases(releases: readonly Release[]): Release[] {
   return releases.filter((release) => kept.includes(release));
 }
 
-/** Returns the images of the current release and of the newest successful releases, which a rollback may need. */
-export const neededImages = (releases: readonly Release[]): ReleaseImage[] =>
-  [...appliedReleases(releases).slice(0, 1), ...newestDeployed(releases)].flatMap((release) => release.images);
+/**
+ * Returns the images of the current release and of the newest successful releases, which a rollback may need. Releases
+ * with the same images count once, so that changes of variables do not push out the previous version of the code.
+ */
+export function neededImages(releases: readonly Release[]): ReleaseImage[] {
+  const deployed = releases.filter(({ outcome }) => outcome === "deployed");
+  const versions = Map.groupBy(deployed, ({ images }) => images.map(({ image, id }) => id ?? image).join());
+  const kept = [...versions.values()].slice(0, maxRestorable).flat();
+  return [...appliedReleases(releases).slice(0, 1), ...kept].flatMap((release) => release.images);
+}
 
 /** The images that must not be garbage-collected, by ID. An image whose ID is not known yet is listed by its name. */
 export function keptImages(releases: readonly Release[]): string[] {

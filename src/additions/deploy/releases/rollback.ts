@@ -2,6 +2,7 @@
 
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
 import { fieldOf, isRecord } from "../../../lib/record.ts";
+import { builtImagePrefix } from "../../builds/image_name.ts";
 import type { LocalDirectories } from "../../compose/context.ts";
 import { type ApplyBundleOptions, type ApplyResult, applyBundle } from "../apply.ts";
 import { type Bundle, resolveBundle } from "../bundle.ts";
@@ -21,7 +22,7 @@ import { withReleaseImages } from "./images.ts";
 import { readReleases } from "./ledger.ts";
 import { isOneShotWorkload, listWorkloads } from "./pods.ts";
 import { currentUser, type ReleaseOrigin } from "./recorder.ts";
-import { defaultRollbackTarget, type Release } from "./release.ts";
+import { defaultRollbackTarget, neededImages, type Release } from "./release.ts";
 import { isAllowedInRelease, kindAndName } from "./scope.ts";
 import { changedServerFileNotes } from "./server_files.ts";
 import { deleteStuckPods } from "./stuck_pods.ts";
@@ -73,6 +74,7 @@ export async function prepareRollback(
   const releases = await readReleases(api, id);
   const release = chooseRelease(releases, request);
   const content = await readValidatedContent(context, id, release);
+  await requireBuiltImages(release, releases, inspect);
   const objects = content.objects.map((object) => ({ source: `release ${release.number}`, object }));
   const project = type === "compose" ? name : undefined;
   const { services, declared } = content;
@@ -154,6 +156,21 @@ export async function applyRollback(
   });
   await deleteStuckPods(context, bundle.manifests);
   return result;
+}
+
+/** A release stays listed for longer than its built images are kept. */
+async function requireBuiltImages(release: Release, releases: readonly Release[], inspect: InspectImage) {
+  const kept = neededImages(releases).map(({ image }) => image);
+  for (const { image, node, container } of release.images)
+    if (
+      image.startsWith(builtImagePrefix) &&
+      !kept.includes(image) &&
+      node &&
+      (await inspect(node, image)) === undefined
+    )
+      throw new DeployError(
+        `release ${release.number} cannot be restored, because the image of ${container} has been removed. Deploy its source files again`,
+      );
 }
 
 const restartNote = ({ kind, namespace, name }: Manifest) =>
