@@ -80,8 +80,8 @@ export async function removeUnneeded(options: RetentionOptions, namespace: strin
 }
 
 /**
- * An image is needed if a recent release, a workload, any ConfigMap, the trash or the namespace's Secrets mention it. If
- * no release has used it, the newest images and the revisions of workloads count too, for `kubectl rollout undo`.
+ * An image is needed if a recent release, a workload, any ConfigMap, the trash or the namespace's Secrets mention it.
+ * If no release has used it, the newest images and the revisions of workloads count too, for `kubectl rollout undo`.
  */
 async function findUnneeded(
   { client, neededImagesOf, trashedObjects }: RetentionOptions,
