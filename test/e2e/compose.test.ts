@@ -76,12 +76,15 @@ test("files are merged, variables keep their literal values, and a profile runs 
   await operator.until(page(8085), "HOSTNAME=tools-");
 });
 
-test("a second apply changes nothing and re-creates no pod", async () => {
+test("a second apply only runs the migration again, and re-creates no other pod", async () => {
   await operator.until(page(8086), "built with one");
-  const before = await podsOf("-A");
+  const otherPods = () => podsOf("-A -l app.kubernetes.io/name!=migrate");
+  const before = await otherPods();
   for (const project of projects)
-    expect(changesIn(await operator.run(applyCommands[project], inProject(project)))).toEqual([]);
-  expect(await podsOf("-A")).toBe(before);
+    expect(changesIn(await operator.run(applyCommands[project], inProject(project)))).toEqual(
+      project === "shop" ? ["job.batch/migrate configured"] : [],
+    );
+  expect(await otherPods()).toBe(before);
 });
 
 test("a changed file, variable or built image updates only the affected services", async () => {

@@ -53,7 +53,9 @@ export async function deleteProject(
   };
   const claims = deletedObjectsOf(await previewRemoval(context, { ...baseRequest, volumes: true })).filter(isClaim);
   const claimNames = claims.map(({ name }) => name).join(", ");
-  const shouldDeleteVolumes = options.volumes ?? (claims.length > 0 && (await confirmVolumeDeletion(cli, claimNames)));
+  // A project without volumes is removed completely, including its record of which variables had values.
+  const shouldDeleteVolumes =
+    options.volumes ?? (claims.length === 0 || (await confirmVolumeDeletion(cli, claimNames)));
   const request = { ...baseRequest, volumes: shouldDeleteVolumes };
   // Exit with code 2 if a hazard was not accepted.
   const preview = await withAllowFlagHints(checkRemoval(cli, request), 2);

@@ -34,6 +34,8 @@ const withBind = (environment: Record<string, string>) => ({
   services: service("app", `ports: ["\${BIND:-0.0.0.0}:8080:80"]`),
   environment,
 });
+const withDefault = (name: string) =>
+  [{ [name]: "set" }, {}].map((environment) => ({ ...app(`{A: "\${${name}:-default}"}`), environment }));
 const withVariables = (names: string[], services = ["app", "worker"], value = "x") => ({
   services: services.map((name) => service(name, `environment: [${names}]`)).join(", "),
   environment: Object.fromEntries(names.map((name) => [name, value])),
@@ -101,6 +103,8 @@ const cases: HazardTestCase[] = [
   ],
   ["a default that is removed", [app(`{A: "\${LEVEL:-1}"}`), app('{A: "$LEVEL"}')], []],
   ["a value that gives way to a default", [withBind({ BIND: "127.0.0.1" }), withBind({})], ["blank:app:BIND"]],
+  ["a setting that gives way to a default", withDefault("LEVEL"), []],
+  ["a password that gives way to a default", withDefault("DB_PASSWORD"), ["blank:app:DB_PASSWORD"]],
   ["a default that has always applied", [withBind({}), withBind({})], []],
   ["a default in the record of an earlier release", [withBind({}), forgetDefaults, withBind({})], []],
   ["a literal value that becomes empty", [app("{A: b}"), app('{A: ""}')], []],

@@ -106,8 +106,12 @@ function lostVariables(
   const newValues = variablesOf(container, next.namespace, [...manifestsToApply, ...observed.objects]);
   const { interpolated, defaulted } = before;
   // A record of an earlier release does not tell values from defaults, so a default counts as a value then.
+  // Going back to a default is an ordinary edit, unless it moves a published port or replaces a secret.
+  const movesPorts = before.ports.length > 0 && before.ports.join() !== next.ports.join();
   const hasLostToDefault = (name: string) =>
-    next.defaulted?.includes(name) && !options.removedVariables?.includes(name);
+    next.defaulted?.includes(name) &&
+    (movesPorts || /PASS|SECRET|KEY|TOKEN/i.test(name)) &&
+    !options.removedVariables?.includes(name);
   const unset = Object.keys(used).filter((name) => !used[name] || (defaulted && hasLostToDefault(name)));
   // Without a record, a variable that is read from a Secret was probably interpolated, or came from an env_file.
   const guessed = interpolated ? [] : before.variables.filter((name) => keyReferenceOf(envEntryOf(oldContainer, name)));
