@@ -5,7 +5,6 @@ import type { BuiltServices } from "../../additions/deploy/builds/build_services
 import type { Preview } from "../../additions/deploy/preview.ts";
 import { unusedVariablesNotes } from "../../additions/deploy/read/convert.ts";
 import { readRecord } from "../../additions/deploy/record/store.ts";
-import { removedVariablesOf } from "../../additions/deploy/settings/schema.ts";
 import type { Cli } from "../cli.ts";
 import { buildInCluster } from "../compose/builds/cluster.ts";
 import { recordBuilds } from "../compose/builds/history.ts";
@@ -33,12 +32,7 @@ export async function deployProject(
   target: TargetWithFiles,
   request: DeployRequest,
 ): Promise<DeployedApp | undefined> {
-  const options = {
-    allow: request.allow,
-    prunes: request.prunes,
-    refreshesServices: true,
-    removedVariables: removedVariablesOf(request.change),
-  };
+  const options = { allow: request.allow, prunes: request.prunes, refreshesServices: true };
   // Plan once before building. The last argument gives the images of the services that must be built. A dry run passes
   // `undefined`, which means "use the images that are deployed now". A real deploy passes `{}` (no images), because the
   // new builds may expose different ports than the deployed images.

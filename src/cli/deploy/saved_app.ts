@@ -8,7 +8,7 @@ import { readRecord } from "../../additions/deploy/record/store.ts";
 import { loadRequest, savedRequestOf } from "../../additions/deploy/route/load_request.ts";
 import { runBuilds } from "../../additions/deploy/route/uploaded_builds.ts";
 import { appsDeployedFrom, readSettings } from "../../additions/deploy/settings/saved.ts";
-import { appKindOf, mergeSettings, removedVariablesOf } from "../../additions/deploy/settings/schema.ts";
+import { appKindOf, mergeSettings } from "../../additions/deploy/settings/schema.ts";
 import { readDefinition } from "../../additions/deploy/settings/stored_definition.ts";
 import type { Cli } from "../cli.ts";
 import { composeContext } from "../compose/deployment.ts";
@@ -87,11 +87,7 @@ export async function deploySavedApp(
   const seed = cli.env.random.bytes(32).toHex();
   const loaded = await loadRequest(context, request, { read: readInThisProcess, seed, isCommand: true, hasEnvFile });
   const { bundle, buildPlan } = loaded;
-  const options = {
-    ...loaded.options,
-    howToPrune: "add --remove-orphans",
-    removedVariables: removedVariablesOf(change),
-  };
+  const options = { ...loaded.options, howToPrune: "add --remove-orphans" };
   await cli.warn(`Deploying the saved files of ${name} to the namespace ${namespace}`);
   if (flags.isDryRun) {
     const result = await preview(context, bundle, options);

@@ -99,8 +99,6 @@ export interface PlanOptions {
    * `pull_policy: always` pulls. It is off for a rollback and for a drift check.
    */
   readonly refreshesServices?: boolean | undefined;
-  /** The variables that the user has just removed. It is no hazard if they fall back to their defaults. */
-  readonly removedVariables?: readonly string[] | undefined;
   /** The VOLUME paths of images that were pulled for this deploy, by service. */
   readonly imageVolumes?: ReadonlyMap<string, readonly string[]> | undefined;
   /** The names of the Jobs that run again even if they have not changed. */

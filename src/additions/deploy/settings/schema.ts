@@ -206,6 +206,3 @@ function settingsProblem(settings: Settings, kind: AppKind): string | undefined 
     return `the variables are larger than ${maxVariableBytes / 1024} KiB. Put large values in a file or a Secret`;
   return undefined;
 }
-
-export const removedVariablesOf = ({ variables }: SettingsChange): string[] =>
-  Object.keys(variables ?? {}).filter((name) => variables?.[name] === null);

@@ -94,17 +94,17 @@ scenario("saved files hold only what the namespace's editors may write", async (
 scenario(
   "changes without the directory are applied, rejected or named, and never silently lost",
   async (shop, cluster) => {
-    const web = service("web", { env_file: "app.env", environment: { ...environment, LEVEL: "${TOKEN:-default}" } });
+    const web = service("web", { env_file: "app.env", environment: { ...environment, LEVEL: "${LEVEL:-default}" } });
     const admin = service("admin", { profiles: ["admin"], volumes: ["./admin:/admin"] });
     const db = service("db", { volumes: ["./data:/data"] });
     const files = { ...composeFile(web, admin, db), "app.env": "A=1", "admin/page": "text" };
     await cluster.writeProjectFiles(projectDir, files);
-    await shop.mustRun("deploy -e TOKEN=mine");
+    await shop.mustRun("deploy -e LEVEL=debug");
     expect((await shop.run("deploy --name shop --saved-files --profile admin")).stderr).toContain(
       "no earlier deploy has read it",
     );
     expect(await shop.mustRun("deploy --name shop --saved-files -e A=2")).toContain("does not use A");
-    await shop.mustRun("deploy --name shop --saved-files -e TOKEN-");
+    await shop.mustRun("deploy --name shop --saved-files -e LEVEL-");
     expect(await shop.levelEnvByService()).toEqual({ web: "default" });
     for (const flags of ["--host a.test --no-host", "--no-port --port 81", "--probe /a --no-probe"])
       expect(await shop.run(`deploy ${flags}`)).toMatchObject({

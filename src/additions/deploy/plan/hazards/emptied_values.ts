@@ -92,7 +92,7 @@ function isShortenedVersionOf(text: string, whole: string): boolean {
 }
 
 function lostVariables(
-  { observed, bundle, manifestsToApply, options }: Comparison,
+  { observed, bundle, manifestsToApply }: Comparison,
   { manifest, next, before }: ServiceChange,
 ): LostVariable[] {
   const container = containersOf(manifest.object).find(({ name }) => name === next.name);
@@ -106,12 +106,9 @@ function lostVariables(
   const newValues = variablesOf(container, next.namespace, [...manifestsToApply, ...observed.objects]);
   const { interpolated, defaulted } = before;
   // A record of an earlier release does not tell values from defaults, so a default counts as a value then.
-  // Going back to a default is an ordinary edit, unless it moves a published port or replaces a secret.
+  // Going back to a default is an ordinary edit, unless it moves a published port.
   const movesPorts = before.ports.length > 0 && before.ports.join() !== next.ports.join();
-  const hasLostToDefault = (name: string) =>
-    next.defaulted?.includes(name) &&
-    (movesPorts || /PASS|SECRET|KEY|TOKEN/i.test(name)) &&
-    !options.removedVariables?.includes(name);
+  const hasLostToDefault = (name: string) => movesPorts && next.defaulted?.includes(name);
   const unset = Object.keys(used).filter((name) => !used[name] || (defaulted && hasLostToDefault(name)));
   // Without a record, a variable that is read from a Secret was probably interpolated, or came from an env_file.
   const guessed = interpolated ? [] : before.variables.filter((name) => keyReferenceOf(envEntryOf(oldContainer, name)));
