@@ -57,7 +57,7 @@ ui.test("a repository is added in the form, a push deploys, and drift and errors
   await shows(page.getByRole("row"), "Failed");
   await ui.checkLayout("sources");
 
-  await git.push("shop", { "compose.yaml": composeFile("third") }, "Fix the file");
+  await git.push("shop", { "compose.yaml": `${composeFile("third")}    volumes: [./data:/data]\n` }, "Fix the file");
   await page.getByRole("link", { name: "shop", exact: true }).click();
   await shows(card("Drift"), "The cluster matches");
   await page.getByText("Change the branch").click();
@@ -70,15 +70,15 @@ ui.test("a repository is added in the form, a push deploys, and drift and errors
   await logs("third hello");
   await shows(card("Deployed commit"), "Branch or tagmain");
 
-  await git.push("shop", { "compose.yaml": composeFile("fourth").replace("{GREETING}", "{OTHER}") }, "Lose a value");
+  await git.push("shop", { "compose.yaml": composeFile("fourth") }, "Lose a volume");
   await button("Review and approve").click();
   await page.getByRole("dialog").getByRole("checkbox").first().waitFor();
   await ui.checkLayout("approval");
   for (const checkbox of await page.getByRole("dialog").getByRole("checkbox").all()) await checkbox.check();
   await ui.confirm("Deploy");
-  await shows(card("Releases"), /Lose a value.*Open the shop/s);
+  await shows(card("Releases"), /Lose a volume.*Open the shop/s);
   await page.getByRole("link", { name: "Project shop" }).click();
-  await shows(card("Source"), "Lose a value");
+  await shows(card("Source"), "Lose a volume");
   await ui.checkLayout("source project");
   await page.getByRole("link", { name: "Edit", exact: true }).click();
   await page.getByLabel("Repository URL").waitFor();

@@ -74,8 +74,8 @@ export function wasInterrupted({ status }: Observed<Pod>, container: ReadonlyCon
   const sandbox = status.conditions?.find(({ type }) => type === "PodReadyToStartContainers");
   const [endedMs, sandboxMs] = [timeMs(termination?.finishedAt), timeMs(sandbox?.lastTransitionTime)];
   if (termination === undefined || endedMs === undefined || sandboxMs === undefined) return false;
-  // Times have a resolution of a second, in which a new pod's first run may fail.
-  const ranBefore = (timeMs(termination.startedAt) ?? sandboxMs) < sandboxMs;
+  // The condition gets its time when the status is written, and a new pod's first run may have failed by then.
+  const ranBefore = (timeMs(termination.startedAt) ?? sandboxMs) < sandboxMs - 5000;
   return status.phase !== "Failed" && termination.reason !== "OOMKilled" && ranBefore && endedMs <= sandboxMs;
 }
 
