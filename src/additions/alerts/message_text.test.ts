@@ -20,7 +20,7 @@ test("a message has the problem, its start time, its impact and a command to run
   expect(title).toBe("harbour: shop/web is down");
   expect(body).toBe(
     [
-      "Shop/web is down: 0 of 2 pods ready: CrashLoopBackOff.",
+      "shop/web is down: 0 of 2 pods ready: CrashLoopBackOff.",
       "Since 03:12 today (Europe/Berlin).",
       "Impact: clients cannot reach the app.",
       "Run on a server: wherry why deployment/web -n shop",

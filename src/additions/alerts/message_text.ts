@@ -53,7 +53,8 @@ function shortenForTitle(text: string): string {
 
 function activeText({ finding, risk, command, sinceMs }: Alert, isReminder: boolean, context: MessageContext): string {
   return [
-    `${capitalize(finding)}.`,
+    // A finding may begin with a name, such as shop/web.
+    `${/^\S*\//.test(finding) ? finding : capitalize(finding)}.`,
     `${isReminder ? "Ongoing since" : "Since"} ${formatTime(sinceMs, context)}.`,
     `Impact: ${risk}.`,
     `Run on a server: ${command}`,

@@ -42,7 +42,10 @@ export interface HealthInput extends ReachabilityInput {
   /** The app itself if it is a Job, or the Jobs of a CronJob. */
   readonly jobs?: readonly Observed<Job>[] | undefined;
   readonly rollout?: RolloutStatus | undefined;
+  readonly isStoppedByDeploy?: boolean | undefined;
 }
+
+export const stoppedByDeployReason = "a deploy has stopped it for a one-shot step, and has not started it again";
 
 export interface Health {
   readonly state: HealthState;
@@ -115,6 +118,7 @@ export function appHealth(input: HealthInput): Health {
     );
     return { ...(isNew ? healthOf("starting") : healthOf("degraded", "its pods are not created")), wanted: 1 };
   }
+  if (wanted === 0 && input.isStoppedByDeploy) return { ...healthOf("down", stoppedByDeployReason), wanted: 1 };
   if (wanted === 0) return healthOf(completedCount > 0 || lastJob !== undefined ? "completed" : "stopped");
 
   // Missing pods are expected for a short time: a new workload has none yet, and the Recreate strategy creates new pods

@@ -16,7 +16,7 @@ import type { Observed } from "../../kinds/kind.ts";
 import type { ObjectMeta } from "../../kinds/meta/meta.ts";
 import type { Ingress } from "../../kinds/networking/ingress.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
-import { imagePullLabel, wantedReplicas } from "../wherry_api/deploy/compose_label.ts";
+import { imagePullLabel, isStoppedByDeploy } from "../wherry_api/deploy/compose_label.ts";
 import type { DomainCheck } from "../wherry_api/networking/checks.ts";
 import { appHealth, type Health } from "./app_health.ts";
 import { checksOfApp } from "./causes/domain_causes.ts";
@@ -124,6 +124,7 @@ export function clusterApps(objects: ClusterObjects, nowMs: number, evidence: Re
         nowMs,
         replicas: metadata.deletionTimestamp === undefined ? (replicas ?? desiredNodeCount) : 0,
         rollout: object && rolloutOf(kind, object, pods, nowMs),
+        isStoppedByDeploy: isStoppedByDeploy(metadata.annotations),
         workload: { name, labels },
         portChecks: portChecks.get(namespace),
         domainChecks: domainChecks.get(namespace),
@@ -161,7 +162,7 @@ function workloadsOf(objects: ClusterObjects): Workload[] {
       object,
       metadata: object.metadata,
       template: object.spec?.template ?? {},
-      replicas: wantedReplicas(object.metadata.annotations, Number(object.spec?.replicas ?? 1)),
+      replicas: Number(object.spec?.replicas ?? 1),
     }));
   return [
     ...withReplicaCount("Deployment", objects.deployments),

@@ -70,6 +70,7 @@ export interface WorkloadView extends Subject {
   readonly createdAt?: string | undefined;
   /** The desired number of pods. Undefined if there is no such number, as for a Job. */
   readonly replicas: number | undefined;
+  readonly isStoppedByDeploy?: boolean | undefined;
   readonly template: DeepReadonly<PodSpec>;
   /** The labels of the pod template. */
   readonly labels: Readonly<Record<string, string>>;

@@ -33,6 +33,7 @@ export async function reportDeploy(cli: Cli, { name, result, variables }: Deploy
     if (conclusion?.continues && release !== undefined) await cli.warn(continuationText(conclusion.continues));
     return printAddresses(cli, bundle);
   }
+  if (conclusion.isReplaced) throw new Error(printableLines(conclusion.message));
   const masker = SecretMasker.forLogs(Object.values({ ...bundle.generated, ...variables }));
   const logLines = conclusion.logLines.map((line) => masker.mask(line));
   const lines = [`${releaseLabel} has failed: ${conclusion.message}`, ...failureDetails({ ...conclusion, logLines })];

@@ -1,6 +1,6 @@
 import type { Revision, WorkloadView } from "../../additions/diagnosis/observation.ts";
 import { rolloutOf } from "../../additions/diagnosis/rollout.ts";
-import { wantedReplicas } from "../../additions/wherry_api/deploy/compose_label.ts";
+import { isStoppedByDeploy } from "../../additions/wherry_api/deploy/compose_label.ts";
 import type { AnyObject } from "../../client/rest/object.ts";
 import type { DaemonSet } from "../../kinds/apps/daemon_set.ts";
 import type { Deployment } from "../../kinds/apps/deployment.ts";
@@ -91,7 +91,8 @@ export async function workloadView(
     namespace: session.namespace,
     uid,
     createdAt: object.metadata?.creationTimestamp,
-    replicas: typeof replicas === "number" ? wantedReplicas(object.metadata?.annotations ?? {}, replicas) : undefined,
+    replicas: typeof replicas === "number" ? replicas : undefined,
+    isStoppedByDeploy: isStoppedByDeploy(object.metadata?.annotations),
     template: template.spec,
     labels: template.metadata?.labels ?? {},
     dependentNames: owners.descendantNames(uid),

@@ -34,6 +34,8 @@ export interface ClosedPort {
 export interface Site {
   readonly domains: readonly AppDomain[];
   readonly closedPorts: readonly ClosedPort[];
+  /** The workloads that are known to accept connections. */
+  readonly listening?: readonly ObjectRef[] | undefined;
 }
 
 export const noSite: Site = { domains: [], closedPorts: [] };
@@ -58,9 +60,18 @@ export async function readSite(
     sites.push({
       domains: checks.flatMap((check) => domainOfApp(check, objects, local, services ?? []) ?? []),
       closedPorts: local.flatMap((workload) => closedPortOf(workload, ports, services ?? []) ?? []),
+      listening: local.flatMap(({ ref, currentPods = [] }) =>
+        ports.some(({ pod, result }) => result === "open" && currentPods.some(({ metadata }) => metadata.name === pod))
+          ? ref
+          : [],
+      ),
     });
   }
-  return { domains: sites.flatMap((one) => one.domains), closedPorts: sites.flatMap((one) => one.closedPorts) };
+  return {
+    domains: sites.flatMap((one) => one.domains),
+    closedPorts: sites.flatMap((one) => one.closedPorts),
+    listening: sites.flatMap((one) => one.listening ?? []),
+  };
 }
 
 // Safe cast: the server has validated the labels.

@@ -31,6 +31,8 @@ export type Conclusion =
   | {
       readonly outcome: "failed";
       readonly message: string;
+      /** True if a newer deploy came first, so that the release was never judged. */
+      readonly isReplaced?: boolean | undefined;
       readonly logLines: readonly string[];
       /** The number of the restored release. Set only if it serves. */
       readonly rolledBackTo?: number | undefined;

@@ -1,5 +1,6 @@
 import { expect, test } from "bun:test";
 import type { DomainCheck } from "../../wherry_api/networking/checks.ts";
+import { withLastApplied } from "../patch/last_applied.ts";
 import { deploymentWith, nowMs, type PodState, webRef } from "../readiness/workloads.test_support.ts";
 import type { Release } from "../releases/release.ts";
 import { withVerdict } from "./driver.ts";
@@ -78,6 +79,26 @@ test.each<[string, number, Row, string]>([
   ["a closed port of an unchanged service", 300, { site: closedPort(), isUnchanged: true }, "passed"],
 ])("the trial of %s is judged after %d s", (_, seconds, row, expected) => {
   expect(judge(seconds, row)).toBe(expected);
+});
+
+test.each<[string, number, PodState, object, string]>([
+  ["is not ready", 200, {}, {}, "starting"],
+  ["has just started, and does not listen yet", 120, ready(110), {}, "starting"],
+  ["has not listened for three minutes", 200, ready(190), {}, "failed"],
+  ["has run since before the deploy", 45, ready(60), {}, "failed"],
+  ["listens", 45, ready(40), { listening: [{ ...webRef, name: "db" }] }, "failed"],
+  ["was scaled to zero", 60, {}, { replicas: 0 }, "passed"],
+])("500 while the database %s is judged after %d s", (_, seconds, pod, more, expected) => {
+  const { object, ...db } = deploymentWith([pod]);
+  const spec = { ...(object.spec as object), ...more };
+  const workloads = [
+    deploymentWith([ready(seconds)]),
+    { ...db, ref: { ...webRef, name: "db" }, object: { ...withLastApplied(object), spec } },
+  ];
+  const trial = { startedAt: "", workloads: [webRef], domains: { "shop.test/": true } };
+  const observation = { workloads, issues: [], domains: [], closedPorts: [], ...error(500), ...more };
+  const timing = { nowMs, appliedAtMs: nowMs - seconds * 1000, timeoutMs: 300_000 };
+  expect<string>(judgeTrial(trial, observation, timing).state).toBe(expected);
 });
 
 const release = (number: number, outcome: Release["outcome"], more: Partial<Release> = {}): Release => ({

@@ -1,7 +1,10 @@
 /** How a trial opens, and how it is decided. See DESIGN.md. */
+
 import { humanDuration } from "../../../lib/duration.ts";
 import { hasProblem } from "../../diagnosis/diagnosis.ts";
+import { isStopped } from "../execute/stopped.ts";
 import { keyOf, type ObjectRef } from "../manifest.ts";
+import { lastApplied } from "../patch/last_applied.ts";
 import type { Change } from "../preview.ts";
 import { hasFailed, readinessOf, startupGraceMs } from "../readiness/judge.ts";
 import type { AppDomain, ClosedPort, Site } from "../readiness/site.ts";
@@ -52,6 +55,9 @@ export interface Judgement {
 
 /** How long a release must serve to pass, because a container can crash soon after it has become ready. */
 export const minTrialMs = 60_000;
+
+/** How long a service that does not listen yet may be the reason for another service's errors. */
+const slowStartMs = 180_000;
 
 export const failureText = ({ object, message }: RolloutIssue): string => `${object.kind} ${object.name}: ${message}`;
 
@@ -106,6 +112,7 @@ export function judgeTrial(trial: Trial | undefined, observation: Observation, t
   const [own, others, closedPorts]: [RolloutIssue[], RolloutIssue[], RolloutIssue[]] = [[], [], []];
   const warnings: string[] = [];
   const [notServing, idle]: [ObjectRef[], ObjectRef[]] = [[], []];
+  const starting: ObjectRef[] = [];
   let stableSinceMs = 0;
   for (const issue of observation.issues) (isWatched(issue.object) ? own : others).push(issue);
   for (const workload of observation.workloads) {
@@ -115,6 +122,9 @@ export function judgeTrial(trial: Trial | undefined, observation: Observation, t
     const issues = isWatched(object) ? own : others;
     if (stage !== "ready" || failure !== undefined) notServing.push(object);
     if (stage === "idle") idle.push(object);
+    const isNew = (isWatched(object) || sinceMs > appliedAtMs) && nowMs - sinceMs < slowStartMs;
+    const isSilent = stage === "ready" && isNew && !includesRef(observation.listening, object);
+    if (stage === "pending" || stage === "started" || isSilent) starting.push(object);
     if (isWatched(object) && stage !== "completed") stableSinceMs = Math.max(stableSinceMs, sinceMs);
     if (failure !== undefined) {
       const issue = { object, message: failure.message, isFailing: hasFailed(failure, appliedAtMs) };
@@ -128,6 +138,9 @@ export function judgeTrial(trial: Trial | undefined, observation: Observation, t
     } else if (closedPort !== undefined && isWatched(object)) closedPorts.push(portIssue(closedPort));
   }
   const domainIssues: RolloutIssue[] = [];
+  const hasUserStop = observation.workloads.some(
+    ({ ref, object }) => ref.kind !== "CronJob" && isStopped(object) && !isStopped(lastApplied(object) ?? object),
+  );
   for (const domain of observation.domains) {
     const { result, reason, warning } = domain.check;
     const hadAnswered = trial?.domains?.[domain.name];
@@ -136,7 +149,12 @@ export function judgeTrial(trial: Trial | undefined, observation: Observation, t
     // The workload is stopped on purpose, or its own issue explains this and is counted against the same party.
     const explainers = hadAnswered && !isWatched(domain.workload) ? idle : notServing;
     if (result !== "notServed" && domain.workload !== undefined && includesRef(explainers, domain.workload)) continue;
-    if (result === "serverError" && !hadAnswered && isPastGrace) warnings.push(reason);
+    // An app responds with errors while its database starts, or is stopped.
+    const awaited =
+      result === "serverError" ? starting.find((one) => keyOf(one) !== keyOf(domain.workload ?? one)) : undefined;
+    if (result === "serverError" && (hasUserStop || (!hadAnswered && isPastGrace))) warnings.push(reason);
+    else if (awaited !== undefined && hadAnswered)
+      domainIssues.push(failIfLate({ object: awaited, isFailing: false, message: `it is starting, and ${reason}` }));
     else if (hadAnswered === false) others.push(failIfLate(domainIssue(domain, isPastGrace && result === "notServed")));
     else {
       const isFailing = isPastGrace && (result === "notServed" || isDefinitive(domain));

@@ -152,7 +152,8 @@ class TrialRun {
   #replacedBy(current: Release, releases: readonly Release[]): TrialResult {
     const failure = releases.find(({ number }) => number === this.#number)?.failure;
     const replacement = `release ${current.number} has replaced release ${this.#number} in the meantime`;
-    return failed(current.isAutomatic && failure ? `${failure}. It is being rolled back` : replacement);
+    if (current.isAutomatic && failure) return failed(`${failure}. It is being rolled back`);
+    return { conclusion: { outcome: "failed", message: replacement, logLines: [], isReplaced: true } };
   }
 
   /** Reads the log before any rollback deletes the pod. */

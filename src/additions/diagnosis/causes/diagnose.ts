@@ -1,6 +1,6 @@
 import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
-import { appHealth, type Health, readinessText } from "../app_health.ts";
+import { appHealth, type Health, readinessText, stoppedByDeployReason } from "../app_health.ts";
 import { wherryCommand } from "../command_text.ts";
 import type { Cause, Diagnosis } from "../diagnosis.ts";
 import { hasProblem } from "../diagnosis.ts";
@@ -96,8 +96,15 @@ function healthOf(observation: Observation): Health | undefined {
   const { subject, workload } = observation;
   if (subject.kind === "Node") return undefined;
   const ownWorkload = subject.kind === "Pod" ? undefined : workload;
-  const { createdAt, replicas, rollout } = ownWorkload ?? {};
-  return appHealth({ ...observation, kind: (ownWorkload ?? subject).kind, createdAt, replicas, rollout });
+  const { createdAt, replicas, rollout, isStoppedByDeploy } = ownWorkload ?? {};
+  return appHealth({
+    ...observation,
+    kind: (ownWorkload ?? subject).kind,
+    createdAt,
+    replicas,
+    rollout,
+    isStoppedByDeploy,
+  });
 }
 
 function appState(health: Health, kind: string): string {
@@ -155,6 +162,12 @@ function fallbackCause(
         text: "Check its settings and events",
         command: wherryCommand(["describe", `${subject.typeName}/${subject.name}`], subject.namespace),
       },
+    };
+  if (workload?.isStoppedByDeploy && worstPod === undefined)
+    return {
+      id: "RolloutStalled",
+      summary: stoppedByDeployReason,
+      remedy: { text: "If that deploy was interrupted, repeat it", command: "wherry deploy" },
     };
   const name = worstPod?.metadata.name;
   const state = health?.state === "starting" ? "is still starting" : "is not ready; cause unknown";

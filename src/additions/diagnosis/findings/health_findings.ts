@@ -30,7 +30,12 @@ export function orphanDomainFindings(
 ): Finding[] {
   const appChecks = new Set(apps.flatMap((app) => app.domainChecks));
   const runningNamespaces = new Set(apps.filter(({ status }) => status.wanted > 0).map(({ namespace }) => namespace));
-  const orphans = checks.filter((check) => isFailedCheck(check) && !appChecks.has(check) && !isNewRoute(check, nowMs));
+  // A first deploy creates a service only after its dependencies, such as a migration, have finished.
+  const awaitsService = ({ cause, route }: DomainCheck) =>
+    cause === "noPods" && isWithinGracePeriod(route.createdAt, nowMs, 300_000);
+  const orphans = checks.filter(
+    (check) => isFailedCheck(check) && !appChecks.has(check) && !isNewRoute(check, nowMs) && !awaitsService(check),
+  );
   return [...Map.groupBy(orphans, ({ route }) => `${route.namespace}/${route.name}`)].flatMap(([about, [check]]) =>
     check === undefined
       ? []

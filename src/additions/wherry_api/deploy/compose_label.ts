@@ -27,11 +27,9 @@ export const lastImagesAnnotation = "compose.wherry.io/last-images";
 /** Marks a service that a deploy has stopped only until it has been replaced. */
 export const stoppedByDeploy = "deploy";
 
-/** A service that a deploy has left stopped still wants its replicas, so it is down, not stopped on purpose. */
-export function wantedReplicas(annotations: Readonly<Record<string, string>> | undefined, replicas: number): number {
-  const isInterrupted = replicas === 0 && annotations?.[lastImagesAnnotation] === stoppedByDeploy;
-  return (isInterrupted && Number(annotations[stoppedKey])) || replicas;
-}
+/** Whether a deploy has stopped the service and not replaced it. It is then down, not stopped on purpose. */
+export const isStoppedByDeploy = (annotations: Readonly<Record<string, string>> | null | undefined): boolean =>
+  annotations?.[lastImagesAnnotation] === stoppedByDeploy && annotations[stoppedKey] !== undefined;
 /**
  * Labels a pod that only pulls images for a deploy. The pod is not an app, and its containers are not meant to start.
  */

@@ -59,7 +59,12 @@ export function define(cli: Cli) {
         const deployed = await withAllowFlagHints(deploySavedApp(cli, savedApp, request));
         return deployed && reportDeploy(cli, deployed);
       }
-      const detected = await detectAppType(cli, directory, { files: request.files });
+      const detected = await detectAppType(cli, directory, { files: request.files }).catch((error: unknown) => {
+        const meansSavedApp = !namesFiles && Object.values(request.change).some((one) => one !== undefined);
+        if (meansSavedApp && request.name !== undefined && error instanceof Error)
+          error.message += `, and no app is named ${request.name}`;
+        throw error;
+      });
       const applied =
         detected.type === "manifests"
           ? await withAllowFlagHints(deployManifests(cli, request, detected))

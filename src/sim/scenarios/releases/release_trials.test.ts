@@ -178,7 +178,7 @@ for (const command of ["deploy", "compose up -d"])
     await cluster.sleep(90_000);
     await cluster.writeProjectFiles(projectDir, files("2"));
     await shop.run(command);
-    await cluster.sleep(90_000);
+    await cluster.sleep(240_000);
     expect((await shop.releaseOutcomes()).join()).toEndWith("2 failed,1 deployed");
   });
 
@@ -204,5 +204,7 @@ for (const isNewMigration of [false, true])
       const { code, stdout } = await shop.run("status");
       expect([code, await shop.levelEnvByService()], stdout).toEqual(isNewMigration ? [1, {}] : [0, { web: "1" }]);
       expect(stdout).toMatch(/release 2 of shop has failed/);
+      if (isNewMigration)
+        expect((await shop.run("why web -n shop")).stdout).toMatch(/deploy has stopped it.*repeat it/is);
     },
   );

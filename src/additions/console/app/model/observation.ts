@@ -6,6 +6,7 @@ import type { PersistentVolume } from "../../../../kinds/core/persistent_volume.
 import type { PersistentVolumeClaim } from "../../../../kinds/core/persistent_volume_claim.ts";
 import type { Observed } from "../../../../kinds/kind.ts";
 import type { Observation } from "../../../diagnosis/observation.ts";
+import { isStoppedByDeploy } from "../../../wherry_api/deploy/compose_label.ts";
 import type { App } from "./apps.ts";
 
 /** Further inputs for the diagnosis. `sources` are the Git repositories that apps are deployed from. */
@@ -29,6 +30,7 @@ export function subjectOf(app: App): Pick<Observation, "subject" | "workload"> {
     uid,
     createdAt,
     replicas: kind === "DaemonSet" ? app.wanted : replicas,
+    isStoppedByDeploy: isStoppedByDeploy(app.metadata.annotations),
     template,
     labels,
     dependentNames,
