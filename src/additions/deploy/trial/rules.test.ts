@@ -72,6 +72,8 @@ test.each<[string, number, Row, string]>([
   ["503 from an app that never starts", 300, { site: error(503), before: true }, "failed"],
   ["500 on a new domain", 10, { site: error(500) }, "starting"],
   ["500 on a new domain", 60, { site: error(500) }, "passed, a warning"],
+  ["503 on a new domain", 120, { site: error(503) }, "starting"],
+  ["503 on a new domain", 300, { site: error(503) }, "passed, a warning"],
   ["500 as before", 60, { site: error(500), before: false }, "passed, a warning"],
   ["a published port that is closed", 290, { site: closedPort() }, "starting"],
   ["a published port that is closed", 300, { site: closedPort() }, "failed"],

@@ -152,7 +152,8 @@ export function judgeTrial(trial: Trial | undefined, observation: Observation, t
     // An app responds with errors while its database starts, or is stopped.
     const awaited =
       result === "serverError" ? starting.find((one) => keyOf(one) !== keyOf(domain.workload ?? one)) : undefined;
-    if (result === "serverError" && (hasUserStop || (!hadAnswered && isPastGrace))) warnings.push(reason);
+    const isLasting = isPastGrace && (hadAnswered === false || isDefinitive(domain));
+    if (result === "serverError" && (hasUserStop || (!hadAnswered && isLasting))) warnings.push(reason);
     else if (awaited !== undefined && hadAnswered)
       domainIssues.push(failIfLate({ object: awaited, isFailing: false, message: `it is starting, and ${reason}` }));
     else if (hadAnswered === false) others.push(failIfLate(domainIssue(domain, isPastGrace && result === "notServed")));

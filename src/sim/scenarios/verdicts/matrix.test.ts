@@ -138,7 +138,7 @@ async function checkFirstRelease({ entry, shop, reports }: Cell, { script, cause
   if (visible !== "notYet") expect(await reports.visit()).toBe(visible === "warning" ? 500 : undefined);
   await expectRed(reports, cause);
   // No earlier release has answered, so a 5xx does not fail this one.
-  expectCommit(entry, reports, visible === "warning" ? "success" : "failure");
+  expectCommit(entry, reports, "failure");
 }
 
 async function checkFix({ entry, shop, reports }: Cell) {
