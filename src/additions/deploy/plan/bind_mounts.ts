@@ -43,7 +43,8 @@ function describeKind({ backing }: RecordedMount): string | undefined {
 /** Names the kind of each mount that is new or changes its kind. An absolute path on a server is no surprise. */
 export function bindMountNotes(comparison: Comparison): string[] {
   const shown = bindMountsOf(comparison).filter(
-    ({ source, mount, old, isNew }) => isNew && (mount.backing.type === "hostPath" ? old !== undefined || source.startsWith(".") : !mount.omitsFiles),
+    ({ source, mount, old, isNew }) =>
+      isNew && (mount.backing.type === "hostPath" ? old !== undefined || source.startsWith(".") : !mount.omitsFiles),
   );
   return shown
     .filter(({ source }, at) => shown.findIndex((one) => one.source === source) === at)

@@ -41,7 +41,8 @@ export function withRollingUpdates(observed: ClusterSnapshot, bundle: Bundle): B
     const followsRule = followsOverlapRule(observed, bundle, manifest, live);
     if (startsFirst(observed, bundle, manifest, live, followsRule)) {
       const isProbed = withProbe !== manifest;
-      if (unchanged === undefined) return withRollingStrategy(withProbeAndPortName, isProbed && servesNothing(observed, manifest, live));
+      if (unchanged === undefined)
+        return withRollingStrategy(withProbeAndPortName, isProbed && servesNothing(observed, manifest, live));
       const wasRolling = fieldOf(applied, "spec", "minReadySeconds") !== undefined;
       if (wasRolling) return withRollingStrategy(unchanged, fieldOf(applied, "spec", "strategy") !== undefined);
       // Without its probe, a restarted pod would count as ready before it listens.

@@ -25,7 +25,9 @@ export type FindOwningSource = (api: RestClient, record: DeploymentRecord) => Pr
 
 type PlanChoices = Pick<PreviewOptions, "allow" | "prunes" | "howToPrune" | "digest">;
 
-export interface ManualRollbackRequest extends PlanChoices, Pick<RollbackRequest, "number" | "runsJobs" | "usesTags" | "directories"> {
+export interface ManualRollbackRequest
+  extends PlanChoices,
+    Pick<RollbackRequest, "number" | "runsJobs" | "usesTags" | "directories"> {
   readonly record: DeploymentRecord;
   readonly findSource: FindOwningSource;
 }

@@ -1,4 +1,3 @@
-import { localDirectories } from "../../compose/files.ts";
 import { Command } from "@commander-js/extra-typings";
 import type { DeployContext } from "../../../additions/deploy/context.ts";
 import type { Preview } from "../../../additions/deploy/preview.ts";
@@ -9,6 +8,7 @@ import {
 } from "../../../additions/deploy/releases/manual_rollback.ts";
 import { findOwningSource } from "../../../additions/sources/owning_source.ts";
 import type { Cli } from "../../cli.ts";
+import { localDirectories } from "../../compose/files.ts";
 import { allowOption, checkPreview, reportAllowedHazards, withAllowFlagHints } from "../../compose/hazards.ts";
 import { releasePortReservations } from "../../compose/port_reservations.ts";
 import { deployContext } from "../../deploy_context.ts";
