@@ -3,7 +3,7 @@
  * starts it. Each step is logged before it runs.
  */
 import { spawn, spawnSync } from "node:child_process";
-import { existsSync, mkdirSync, openSync } from "node:fs";
+import { existsSync, mkdirSync, openSync, readFileSync, rmSync } from "node:fs";
 import { request } from "node:http";
 import { setTimeout as delay } from "node:timers/promises";
 
@@ -16,6 +16,8 @@ export interface DockerDaemon {
 
 /** The same address that `wherry up` and the Docker CLI use. */
 export const dockerHost = process.env.DOCKER_HOST || "unix:///var/run/docker.sock";
+
+const logPath = "/var/log/wherry-dockerd.log";
 
 export function isDockerRunning(): Promise<boolean> {
   const { protocol, pathname, hostname, port } = new URL(dockerHost);
@@ -66,6 +68,16 @@ export const nodeDependencies: Readonly<Record<string, string>> = {
   iptables: "iptables",
 };
 
+/**
+ * A killed daemon leaves its PID file. If any process or thread has since got that number, dockerd refuses to start,
+ * or waits for a containerd that does not exist.
+ */
+export function removeStalePidFile(path: string, program: string): void {
+  if (!existsSync(path)) return;
+  const name = `/proc/${readFileSync(path, "utf8").trim()}/comm`;
+  if (!existsSync(name) || readFileSync(name, "utf8").trim() !== program) rmSync(path);
+}
+
 /** `dockerd` returns the command that starts the daemon, if none is running and the host has no systemd. */
 export async function ensureDocker(
   report: (line: string) => void,
@@ -83,9 +95,11 @@ export async function ensureDocker(
     if (!existsSync("/run/systemd/system")) break;
     await delay(250);
   }
-  report("starting dockerd (log: /var/log/wherry-dockerd.log)");
+  removeStalePidFile("/var/run/docker.pid", "dockerd");
+  removeStalePidFile("/var/run/docker/containerd/containerd.pid", "containerd");
+  report(`starting dockerd (log: ${logPath})`);
   mkdirSync("/var/log", { recursive: true });
-  const log = openSync("/var/log/wherry-dockerd.log", "a");
+  const log = openSync(logPath, "a");
   const [program = "dockerd", ...args] = dockerd();
   const child = spawn(program, args, { detached: true, stdio: ["ignore", log, log] });
   child.unref();
@@ -103,5 +117,6 @@ export async function ensureDocker(
       };
     await delay(250);
   }
-  throw new Error("Cannot start Docker: see /var/log/wherry-dockerd.log");
+  const lastLines = readFileSync(logPath, "utf8").trimEnd().split("\n").slice(-5).join("\n");
+  throw new Error(`Cannot start Docker. ${logPath} ends with:\n${lastLines}`);
 }
