@@ -1,4 +1,4 @@
-import type { DomainCheck, PortCheck } from "../additions/wherry_api/networking/checks.ts";
+import type { DomainCheck, PortCheck } from "../wherry_api/networking/checks.ts";
 
 export interface CheckQuery {
   /** If absent, all namespaces are checked. */

@@ -1,6 +1,6 @@
 import { z } from "zod";
-import { joinRoles } from "../additions/wherry_api/cluster/bootstrap_token.ts";
 import { HexId, MemberJson } from "../store/membership/members_file.ts";
+import { joinRoles } from "../wherry_api/cluster/bootstrap_token.ts";
 
 /** The cluster operations that the API serves under /wherry/v1. Implemented in server/members/membership.ts. */
 export interface ClusterService {

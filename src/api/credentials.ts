@@ -3,11 +3,11 @@
  * is renewed before it expires; and the admin token. Private keys and tokens are stored with mode 0600.
  */
 
-import { isJoinToken } from "../additions/wherry_api/cluster/bootstrap_token.ts";
 import type { Disk } from "../env/disk.ts";
 import type { CertificateTemplate, KeyPair, PeerIdentity, Pki } from "../env/pki.ts";
 import type { Random } from "../env/random.ts";
 import { ipFamily } from "../lib/ip.ts";
+import { isJoinToken } from "../wherry_api/cluster/bootstrap_token.ts";
 
 const caValidityDays = 3650;
 const serverValidityDays = 365;

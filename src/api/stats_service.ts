@@ -1,5 +1,5 @@
-import type { Forecast, TimeSeries, TimeSeriesQuery } from "../additions/wherry_api/metrics/forecast.ts";
-import type { ClosedRoute } from "../additions/wherry_api/networking/closed_route.ts";
+import type { Forecast, TimeSeries, TimeSeriesQuery } from "../wherry_api/metrics/forecast.ts";
+import type { ClosedRoute } from "../wherry_api/networking/closed_route.ts";
 
 /** Checks that the user may make the given get or list request. Throws StatusError 403 otherwise. */
 export type ReadCheck = (read: {

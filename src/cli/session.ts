@@ -1,9 +1,9 @@
 import { findLocalNode, type LocalHost } from "../additions/installation/local_node.ts";
 import { nodeService } from "../additions/installation/service.ts";
-import { agentStateFile } from "../additions/wherry_api/cluster/agent_state.ts";
 import { DiskError } from "../env/disk.ts";
 import { describeError } from "../env/log.ts";
 import { yamlErrorMessage } from "../lib/yaml/error_message.ts";
+import { agentStateFile } from "../wherry_api/cluster/agent_state.ts";
 import type { CliEnv, GlobalFlags, Session } from "./cli.ts";
 import { httpConnection } from "./client/http_connection.ts";
 import { UsageError } from "./errors.ts";

@@ -2,7 +2,7 @@
 import { InvalidArgumentError, Option } from "@commander-js/extra-typings";
 import type { SettingsChange } from "../additions/deploy/settings/schema.ts";
 import { parseVolumeText } from "../additions/deploy/settings/volume_text.ts";
-import { type TlsMode, tlsModes } from "../additions/wherry_api/networking/tls_annotation.ts";
+import { type TlsMode, tlsModes } from "../wherry_api/networking/tls_annotation.ts";
 import type { Cli } from "./cli.ts";
 import { UsageError } from "./errors.ts";
 import { collect } from "./flags.ts";

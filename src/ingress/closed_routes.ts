@@ -3,7 +3,6 @@
  * 503.
  */
 
-import type { ClosedRoute } from "../additions/wherry_api/networking/closed_route.ts";
 import { configMapKind } from "../kinds/core/config_map.ts";
 import { namespaceKind } from "../kinds/core/namespace.ts";
 import { nodeKind } from "../kinds/core/node.ts";
@@ -13,6 +12,7 @@ import type { Kind, KubeObject, Observed } from "../kinds/kind.ts";
 import { isNotFound, StatusError } from "../kinds/meta/status_error.ts";
 import { type Ingress, ingressKind } from "../kinds/networking/ingress.ts";
 import { ingressClassKind } from "../kinds/networking/ingress_class.ts";
+import type { ClosedRoute } from "../wherry_api/networking/closed_route.ts";
 import { closedRouteEventReason } from "./annotations/closing.ts";
 import { type IngressObjects, ingressRoutes } from "./ingress_routes.ts";
 import { ingressReadyCondition } from "./node_condition.ts";

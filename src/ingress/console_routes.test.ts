@@ -1,12 +1,12 @@
 import { expect, test } from "bun:test";
-import { consoleBackend, consoleIngressRef } from "../additions/wherry_api/networking/console_ingress.ts";
-import { hostIngress } from "../additions/wherry_api/networking/host_ingress.ts";
 import { certificateSpecs } from "../control/ingress/certificate_plan.ts";
 import type { ConfigMap } from "../kinds/core/config_map.ts";
 import type { Service } from "../kinds/core/service.ts";
 import type { EndpointSlice } from "../kinds/discovery/endpoint_slice.ts";
 import type { Observed } from "../kinds/kind.ts";
 import type { Ingress } from "../kinds/networking/ingress.ts";
+import { consoleBackend, consoleIngressRef } from "../wherry_api/networking/console_ingress.ts";
+import { hostIngress } from "../wherry_api/networking/host_ingress.ts";
 import type { HttpRoute } from "./http_state.ts";
 import { type IngressObjects, ingressRoutes } from "./ingress_routes.ts";
 import { mergedState } from "./merged_state.ts";

@@ -3,9 +3,9 @@
  * hostname.
  */
 
-import { consoleHostHeader, consoleServerParameter } from "../additions/wherry_api/networking/console_ingress.ts";
 import type { Observed } from "../kinds/kind.ts";
 import type { Ingress } from "../kinds/networking/ingress.ts";
+import { consoleHostHeader, consoleServerParameter } from "../wherry_api/networking/console_ingress.ts";
 import type { AnnotationContext } from "./annotations/context.ts";
 import type { HttpBackend, HttpHost, HttpRoute } from "./http_state.ts";
 import type { Report } from "./report.ts";

@@ -1,14 +1,10 @@
-import { consoleHosts } from "../additions/wherry_api/networking/console_ingress.ts";
-import {
-  hostTakenReason,
-  shareHostsAnnotation,
-  tooManyRoutesReason,
-} from "../additions/wherry_api/networking/host_record.ts";
 import type { ConfigMap } from "../kinds/core/config_map.ts";
 import type { Secret } from "../kinds/core/secret.ts";
 import type { Observed } from "../kinds/kind.ts";
 import type { Ingress } from "../kinds/networking/ingress.ts";
 import type { IngressClass } from "../kinds/networking/ingress_class.ts";
+import { consoleHosts } from "../wherry_api/networking/console_ingress.ts";
+import { hostTakenReason, shareHostsAnnotation, tooManyRoutesReason } from "../wherry_api/networking/host_record.ts";
 import { createClientCertificateEnforcer } from "./annotations/certificate_hosts.ts";
 import { createHostCloser } from "./annotations/closed_hosts.ts";
 import { reportReservedHosts, withConsoleHosts, withSignInRoutes } from "./console_routes.ts";

@@ -1,7 +1,7 @@
-import { type TlsMode, tlsAnnotation, tlsModes } from "../additions/wherry_api/networking/tls_annotation.ts";
 import type { Observed } from "../kinds/kind.ts";
 import type { Ingress, IngressTLS } from "../kinds/networking/ingress.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
+import { type TlsMode, tlsAnnotation, tlsModes } from "../wherry_api/networking/tls_annotation.ts";
 
 /**
  * Returns the mode in the wherry.io/tls annotation, or undefined if the user or another controller provides the
@@ -28,7 +28,7 @@ export function effectiveTlsOf(ingress: Observed<Ingress>): readonly DeepReadonl
   }));
 }
 
-export { tlsRetryAnnotation } from "../additions/wherry_api/networking/tls_annotation.ts";
+export { tlsRetryAnnotation } from "../wherry_api/networking/tls_annotation.ts";
 
 /**
  * The Secret that holds the responses to pending HTTP-01 challenges (RFC 8555, 8.3), each under the key

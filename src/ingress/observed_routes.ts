@@ -1,4 +1,3 @@
-import { addressPoolEntry, heldPortsOf, kubernetesServiceRef } from "../additions/wherry_api/networking/held_ports.ts";
 import type { Informer } from "../client/informer.ts";
 import type { Informers } from "../client/informers.ts";
 import { type ConfigMap, configMapKind } from "../kinds/core/config_map.ts";
@@ -6,6 +5,7 @@ import type { Secret } from "../kinds/core/secret.ts";
 import type { Service } from "../kinds/core/service.ts";
 import type { EndpointSlice } from "../kinds/discovery/endpoint_slice.ts";
 import type { Observed } from "../kinds/kind.ts";
+import { addressPoolEntry, heldPortsOf, kubernetesServiceRef } from "../wherry_api/networking/held_ports.ts";
 import { gatewayTargets } from "./checks/gateway_targets.ts";
 import { ingressTargets } from "./checks/ingress_targets.ts";
 import { type CheckTarget, routesBySource } from "./checks/target.ts";

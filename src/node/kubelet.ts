@@ -3,12 +3,12 @@
  * maintains the Node object and its Lease.
  */
 
-import type { PortCheck } from "../additions/wherry_api/networking/checks.ts";
 import { EventRecorder } from "../client/events.ts";
 import { describeError } from "../env/log.ts";
 import type { Pod } from "../kinds/core/pod.ts";
 import type { Observed } from "../kinds/kind.ts";
 import { untilAborted } from "../lib/abort.ts";
+import type { PortCheck } from "../wherry_api/networking/checks.ts";
 import { LogLinks, removeBrokenLogLinks } from "./container/log_links.ts";
 import { createCsi } from "./csi/csi.ts";
 import { NodeDevices } from "./devices/node_devices.ts";

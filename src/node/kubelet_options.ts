@@ -3,7 +3,6 @@
  * simulator.
  */
 
-import type { NodeTraffic } from "../additions/wherry_api/metrics/traffic_report.ts";
 import type { Client } from "../client/client.ts";
 import type { Informer } from "../client/informer.ts";
 import type { Clock } from "../env/clock.ts";
@@ -13,6 +12,7 @@ import type { Pki } from "../env/pki.ts";
 import type { Random } from "../env/random.ts";
 import type { Pod } from "../kinds/core/pod.ts";
 import type { MetricFamily } from "../lib/prometheus_text.ts";
+import type { NodeTraffic } from "../wherry_api/metrics/traffic_report.ts";
 import type { ContainerRuntime } from "./container/runtime.ts";
 import type { PluginSockets } from "./csi/plugin_sockets.ts";
 import type { EvictionOptions } from "./eviction/eviction.ts";

@@ -1,6 +1,5 @@
 /** Serves the API server's logs, exec, attach and port-forward requests for the pods on this node. */
 
-import type { AttachRequest, ExecRequest, LogRequest } from "../additions/wherry_api/node/kubelet_request_handler.ts";
 import { abortAfter, type Clock } from "../env/clock.ts";
 import type { ContainerStatus } from "../kinds/core/pod/status.ts";
 import { containerWaitingMessage } from "../kinds/core/pod/waiting_container.ts";
@@ -8,6 +7,7 @@ import type { Pod } from "../kinds/core/pod.ts";
 import type { Observed } from "../kinds/kind.ts";
 import { badRequest, notFound, StatusError } from "../kinds/meta/status_error.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
+import type { AttachRequest, ExecRequest, LogRequest } from "../wherry_api/node/kubelet_request_handler.ts";
 import type { AttachGate } from "./container/attach_gate.ts";
 import type { PodIdentity } from "./container/names.ts";
 import {

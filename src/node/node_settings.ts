@@ -1,4 +1,4 @@
-import type { DeclaredTaint } from "../additions/wherry_api/node/declared_taints.ts";
+import type { DeclaredTaint } from "../wherry_api/node/declared_taints.ts";
 import { defaultEvictionSettings, type EvictionSettings } from "./eviction/settings.ts";
 import type { ShutdownSettings } from "./graceful_shutdown.ts";
 

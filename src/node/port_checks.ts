@@ -2,11 +2,12 @@
  * Checks whether a pod's TCP ports are open. The answer comes from the socket table of the pod's network namespace,
  * because servers such as sshd log every connection.
  */
-import type { PortCheck } from "../additions/wherry_api/networking/checks.ts";
+
 import { abortAfter, type Clock, sleep } from "../env/clock.ts";
 import type { Pod } from "../kinds/core/pod.ts";
 import type { Observed } from "../kinds/kind.ts";
 import { listeningSockets } from "../lib/socket_table.ts";
+import type { PortCheck } from "../wherry_api/networking/checks.ts";
 import type { Dialer } from "./host.ts";
 import type { KernelFiles } from "./metrics/kernel_files.ts";
 

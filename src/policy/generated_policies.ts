@@ -6,9 +6,9 @@
  * only pods that are in the same namespace and share a Compose network with the service.
  */
 
-import { composeProjectLabel, runLabel } from "../additions/wherry_api/deploy/compose_label.ts";
 import type { NetworkPolicy, NetworkPolicyPeer } from "../kinds/networking/network_policy.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
+import { composeProjectLabel, runLabel } from "../wherry_api/deploy/compose_label.ts";
 
 type Policy = DeepReadonly<NetworkPolicy>;
 type Peer = DeepReadonly<NetworkPolicyPeer>;

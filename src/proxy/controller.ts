@@ -1,4 +1,3 @@
-import { heldPortsOf, isKubernetesService } from "../additions/wherry_api/networking/held_ports.ts";
 import type { EventRecorder } from "../client/events.ts";
 import type { Informer } from "../client/informer.ts";
 import type { Informers } from "../client/informers.ts";
@@ -16,6 +15,7 @@ import { type EndpointSlice, endpointSliceKind } from "../kinds/discovery/endpoi
 import type { Observed } from "../kinds/kind.ts";
 import { backoffDelayMs } from "../lib/backoff.ts";
 import { cidrsOverlap, parseIpv4 } from "../lib/ipv4.ts";
+import { heldPortsOf, isKubernetesService } from "../wherry_api/networking/held_ports.ts";
 import type { AppliedRoutes } from "./domain_checker.ts";
 import { portsOfHostProcesses, type RoutedEndpoints, routedEndpoints, withUnavailablePorts } from "./gateway_ports.ts";
 import { computeHostPorts, type HostPorts, hasHostPorts, type RejectedHostPort } from "./host_ports.ts";

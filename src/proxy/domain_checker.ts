@@ -1,7 +1,8 @@
 /** Checks that each domain reaches its app, as seen from this node's proxy. */
-import { type DomainCheck, domainText } from "../additions/wherry_api/networking/checks.ts";
+
 import type { Clock } from "../env/clock.ts";
 import { type CheckTarget, notChecked, notServed, type ServedRoute } from "../ingress/checks/target.ts";
+import { type DomainCheck, domainText } from "../wherry_api/networking/checks.ts";
 import { describeForwardedPort } from "./port_holder.ts";
 import { type Probe, type ProbeResult, probeTimeoutMs } from "./probe.ts";
 import type { ProxyLink, ProxyState } from "./state.ts";

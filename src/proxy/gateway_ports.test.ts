@@ -1,8 +1,8 @@
 import { expect, test } from "bun:test";
-import { hostReportAnnotations } from "../additions/wherry_api/node/host_report.ts";
 import { portAdvice } from "../ingress/node_condition.ts";
 import { stored } from "../ingress/objects.test_support.ts";
 import type { Node } from "../kinds/core/node.ts";
+import { hostReportAnnotations } from "../wherry_api/node/host_report.ts";
 import { weightedEndpoints, withUnavailablePorts } from "./gateway_ports.ts";
 
 const rejectEndpoint = { address: "rejected", port: 9 };

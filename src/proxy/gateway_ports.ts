@@ -1,12 +1,12 @@
 /** Computes the endpoints of Gateways' TCP and UDP listeners, and the ports that the ingress proxy must not open. */
 
-import { formatPort } from "../additions/wherry_api/networking/held_ports.ts";
-import { hostReportOf } from "../additions/wherry_api/node/host_report.ts";
 import type { ForwardedPort } from "../ingress/gateway/gateway_routes.ts";
 import type { HttpState } from "../ingress/http_state.ts";
 import { unavailablePorts } from "../ingress/node_condition.ts";
 import type { Node } from "../kinds/core/node.ts";
 import type { Observed } from "../kinds/kind.ts";
+import { formatPort } from "../wherry_api/networking/held_ports.ts";
+import { hostReportOf } from "../wherry_api/node/host_report.ts";
 import type { RuleOptions } from "./rules.ts";
 import type { EndpointAddress } from "./state.ts";
 

@@ -1,9 +1,9 @@
 /** Computes the listeners for pods' host ports (`hostPort`). */
 
-import { isReservedForHttp } from "../additions/wherry_api/networking/held_ports.ts";
 import type { Pod } from "../kinds/core/pod.ts";
 import type { Observed } from "../kinds/kind.ts";
 import { isStrictSubnet, parseCidr } from "../lib/ip.ts";
+import { isReservedForHttp } from "../wherry_api/networking/held_ports.ts";
 import type { HostListeningPort, Listener } from "./state.ts";
 
 /** Whether the pod has host ports that need forwarding. */

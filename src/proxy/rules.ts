@@ -1,16 +1,11 @@
 /** Computes the proxy's listeners from Services and their endpoints. The result does not depend on the input order. */
 
-import {
-  formatPort,
-  heldPortEntry,
-  heldPortsOf,
-  isReservedForHttp,
-} from "../additions/wherry_api/networking/held_ports.ts";
 import { forwardsAllPorts, usesAllNodeAddresses } from "../kinds/core/service/annotations.ts";
 import type { Service, ServicePort } from "../kinds/core/service.ts";
 import type { EndpointSlice } from "../kinds/discovery/endpoint_slice.ts";
 import type { Observed } from "../kinds/kind.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
+import { formatPort, heldPortEntry, heldPortsOf, isReservedForHttp } from "../wherry_api/networking/held_ports.ts";
 import { parseProxyAnnotations } from "./service_annotations.ts";
 import { candidatesFor, type NodeTopology, usableEndpoints } from "./service_endpoints.ts";
 import type { EndpointAddress, HealthCheck, Listener } from "./state.ts";

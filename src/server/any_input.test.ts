@@ -6,7 +6,6 @@
 import { test } from "bun:test";
 import fc from "fast-check";
 import { parse } from "yaml";
-import { parseJoinToken } from "../additions/wherry_api/cluster/bootstrap_token.ts";
 import { parseTokenFile, TokenFileError } from "../api/authentication/token_file.ts";
 import { parseYaml, YamlError } from "../api/http/codec/yaml_body.ts";
 import { parseProxyName } from "../api/http/proxy/target.ts";
@@ -26,6 +25,7 @@ import { DockerEvent, InspectedContainer, observedContainer } from "../node/dock
 import { demultiplex, jsonLines } from "../node/docker/streams.ts";
 import { decodeProposal, encodeProposal } from "../store/replication/command.ts";
 import { decodeFrame, encodeFrame } from "../store/replication/peer_message.ts";
+import { parseJoinToken } from "../wherry_api/cluster/bootstrap_token.ts";
 import { readConfig } from "./config/read_config.ts";
 import { ConfigError } from "./config/settings.ts";
 

@@ -3,9 +3,9 @@
  * separate simulated host.
  */
 
-import { bootstrapTokenSecret, caHash, formatJoinToken } from "../additions/wherry_api/cluster/bootstrap_token.ts";
 import { ClusterMembers } from "../api/cluster_service.ts";
 import { secretKind } from "../kinds/core/secret.ts";
+import { bootstrapTokenSecret, caHash, formatJoinToken } from "../wherry_api/cluster/bootstrap_token.ts";
 import { SharedNetwork, SimulatedNode, type SimulatedNodeOptions } from "./node.ts";
 import type { Simulation } from "./simulation.ts";
 

@@ -1,5 +1,5 @@
 /** The names of built images: `wherry.invalid/NAMESPACE/NAME:DIGEST`. */
-import { builtImagePrefix } from "../wherry_api/deploy/built_images.ts";
+import { builtImagePrefix } from "../../wherry_api/deploy/built_images.ts";
 
 export { builtImagePrefix };
 

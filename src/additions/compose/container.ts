@@ -1,5 +1,5 @@
-import { type ContainerSettings, healthProbes } from "../wherry_api/deploy/compose_settings.ts";
-import { imagePortName } from "../wherry_api/deploy/image_ports.ts";
+import { type ContainerSettings, healthProbes } from "../../wherry_api/deploy/compose_settings.ts";
+import { imagePortName } from "../../wherry_api/deploy/image_ports.ts";
 import { ComposeError } from "./compose_error.ts";
 import type { ConversionContext } from "./context.ts";
 import { type Environment, escapeVariableReferences, hasCredential } from "./environment.ts";

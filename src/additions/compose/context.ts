@@ -1,4 +1,4 @@
-import type { TlsMode } from "../wherry_api/networking/tls_annotation.ts";
+import type { TlsMode } from "../../wherry_api/networking/tls_annotation.ts";
 import type { RoutePort } from "./deployed_route.ts";
 import type { Project } from "./project.ts";
 import type { ServiceSpec } from "./service_spec.ts";

@@ -2,8 +2,8 @@
  * Chooses the service and port that receive a domain's traffic. This applies to domains that are set outside the
  * Compose file, for example with `--host`.
  */
-import { mayServeHttp } from "../wherry_api/deploy/image_ports.ts";
-import type { TlsMode } from "../wherry_api/networking/tls_annotation.ts";
+import { mayServeHttp } from "../../wherry_api/deploy/image_ports.ts";
+import type { TlsMode } from "../../wherry_api/networking/tls_annotation.ts";
 import { ComposeError } from "./compose_error.ts";
 import type { ConversionContext, Domain } from "./context.ts";
 import { mainServiceOf } from "./pod_groups.ts";

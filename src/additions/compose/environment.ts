@@ -1,7 +1,7 @@
 /** A service's environment. Values from `.env`, `env_file` and the shell go into a Secret, not into the workload. */
 // This module uses the default import of node:crypto, so that the test simulator can stub `crypto.scrypt`.
 import crypto from "node:crypto";
-import { composeEnvironmentLabel } from "../wherry_api/deploy/compose_label.ts";
+import { composeEnvironmentLabel } from "../../wherry_api/deploy/compose_label.ts";
 import { ComposeError } from "./compose_error.ts";
 import { type ConversionContext, secretArgumentPrefix } from "./context.ts";
 import { coolifyGeneratorOf } from "./coolify.ts";

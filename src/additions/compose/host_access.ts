@@ -1,5 +1,5 @@
 /** Converts a service's ulimits, GPUs and device rules to settings that the node passes to Docker unchanged. */
-import type { ContainerSettings, DeviceRequest } from "../wherry_api/deploy/compose_settings.ts";
+import type { ContainerSettings, DeviceRequest } from "../../wherry_api/deploy/compose_settings.ts";
 import { ComposeError } from "./compose_error.ts";
 import type { DeviceRequestSpec, ServiceSpec } from "./service_spec.ts";
 

@@ -1,5 +1,5 @@
 /** Derives the default namespace of a Compose project. */
-import { composeProjectLabel } from "../wherry_api/storage/image_volumes.ts";
+import { composeProjectLabel } from "../../wherry_api/storage/image_volumes.ts";
 import { objectName } from "./names.ts";
 
 /**

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { isRecord } from "../../lib/record.ts";
-import { composeSettingsOf } from "../wherry_api/deploy/compose_settings.ts";
+import { composeSettingsOf } from "../../wherry_api/deploy/compose_settings.ts";
 import type { ComposedObject, LocalFile } from "./context.ts";
 import { projectToObjects } from "./objects.ts";
 import { readProject } from "./project.ts";

@@ -1,4 +1,4 @@
-import { composeProjectLabel } from "../wherry_api/storage/image_volumes.ts";
+import { composeProjectLabel } from "../../wherry_api/storage/image_volumes.ts";
 import { ComposeError } from "./compose_error.ts";
 import type {
   BuiltImages,

@@ -1,7 +1,7 @@
 /** Converts the Compose settings that apply to a whole pod: Linux namespaces, hostname, DNS and sysctls. */
 
 import { isDnsAlias } from "../../kinds/core/service/annotations.ts";
-import type { ComposeSettings } from "../wherry_api/deploy/compose_settings.ts";
+import type { ComposeSettings } from "../../wherry_api/deploy/compose_settings.ts";
 import { ComposeError } from "./compose_error.ts";
 import { fieldIfSet } from "./container.ts";
 import type { ConversionContext } from "./context.ts";

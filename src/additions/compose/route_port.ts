@@ -1,6 +1,6 @@
 /** Chooses the container port for a route that names none, whether it comes from `--host` or from labels. */
 
-import { mayServeHttp } from "../wherry_api/deploy/image_ports.ts";
+import { mayServeHttp } from "../../wherry_api/deploy/image_ports.ts";
 import type { ConversionContext } from "./context.ts";
 import type { RoutePort } from "./deployed_route.ts";
 import { isLoopback } from "./ports.ts";

@@ -1,6 +1,6 @@
 /** Turns the routing labels of Traefik and caddy-docker-proxy, and Coolify's domain variables, into Ingresses. */
 
-import { type TlsMode, tlsAnnotation } from "../wherry_api/networking/tls_annotation.ts";
+import { type TlsMode, tlsAnnotation } from "../../wherry_api/networking/tls_annotation.ts";
 import { ComposeError } from "./compose_error.ts";
 import type { ComposedObject, ConversionContext } from "./context.ts";
 import { declaredRoute, domainOf } from "./coolify.ts";

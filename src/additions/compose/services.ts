@@ -6,7 +6,7 @@ import {
   networksAnnotation,
   serveUnreadyAnnotation,
 } from "../../kinds/core/service/annotations.ts";
-import { imagePortName } from "../wherry_api/deploy/image_ports.ts";
+import { imagePortName } from "../../wherry_api/deploy/image_ports.ts";
 import { type ComposedObject, type ConversionContext, selectorOf } from "./context.ts";
 import { objectName } from "./names.ts";
 import { networkNames, networkPoliciesOf } from "./networks.ts";

@@ -1,5 +1,5 @@
 /** Chooses a volume's StorageClass from its `driver_opts`. */
-import { failoverClassName, replicatedClassName } from "../wherry_api/storage/replicated_classes.ts";
+import { failoverClassName, replicatedClassName } from "../../wherry_api/storage/replicated_classes.ts";
 import { ComposeError } from "./compose_error.ts";
 
 /** Returns the name of the StorageClass, or undefined for the cluster's default class. */

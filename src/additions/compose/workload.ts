@@ -3,7 +3,7 @@ import {
   type ContainerSettings,
   composeSettingsAnnotation,
   needsHostAccess,
-} from "../wherry_api/deploy/compose_settings.ts";
+} from "../../wherry_api/deploy/compose_settings.ts";
 import { containerOf, extraContainerSettings, fieldIfSet } from "./container.ts";
 import {
   type ComposedObject,

@@ -4,7 +4,7 @@
  */
 import type { HttpHandler, Peer } from "../../env/http.ts";
 import { parseIp } from "../../lib/ip.ts";
-import { consoleHostHeader } from "../wherry_api/networking/console_ingress.ts";
+import { consoleHostHeader } from "../../wherry_api/networking/console_ingress.ts";
 import { isConsolePath, messageResponse, pathOf, sessionKeyOfRequest, sessionKeyOfWebSocket } from "./requests.ts";
 import type { SessionCookie } from "./session_cookie.ts";
 

@@ -8,7 +8,7 @@ import { podKind } from "../../kinds/core/pod.ts";
 import { isAlreadyExists, isForbidden, isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
 import { equalJson } from "../../lib/json/fields.ts";
 import { fieldOf } from "../../lib/record.ts";
-import { composeEnvironmentLabel } from "../wherry_api/deploy/compose_label.ts";
+import { composeEnvironmentLabel } from "../../wherry_api/deploy/compose_label.ts";
 import { type Bundle, implicitNamespace, prerequisiteKinds } from "./bundle.ts";
 import { omitUnchangedVariables } from "./compose/environment_diff.ts";
 import { describeMissingPermissions, type Permission, permissionsToMonitorStartup } from "./compose/permissions.ts";

@@ -1,5 +1,5 @@
 import { fieldOf, listAt } from "../../lib/record.ts";
-import { tlsAnnotation } from "../wherry_api/networking/tls_annotation.ts";
+import { tlsAnnotation } from "../../wherry_api/networking/tls_annotation.ts";
 import type { Bundle } from "./bundle.ts";
 import { isKind } from "./record/workloads.ts";
 

@@ -9,7 +9,7 @@ import type { Pod } from "../../kinds/core/pod.ts";
 import { servesUnready } from "../../kinds/core/service/annotations.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { timeMs } from "../../kinds/meta/timestamp.ts";
-import { isFailedCheck } from "../wherry_api/networking/checks.ts";
+import { isFailedCheck } from "../../wherry_api/networking/checks.ts";
 import { checksOfApp, domainProblems } from "./causes/domain_causes.ts";
 import { ingressProblems } from "./causes/ingress_causes.ts";
 import { serviceProblems } from "./causes/service_causes.ts";

@@ -2,7 +2,7 @@
 
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { type PortCheck, portProblemText } from "../wherry_api/networking/checks.ts";
+import { type PortCheck, portProblemText } from "../../wherry_api/networking/checks.ts";
 import { wherryCommand } from "./command_text.ts";
 import type { Remedy } from "./diagnosis.ts";
 import { containerStatusesOf, isWithinGracePeriod } from "./pod_view.ts";

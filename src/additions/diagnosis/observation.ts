@@ -10,8 +10,8 @@ import type { Observed } from "../../kinds/kind.ts";
 import type { Ingress } from "../../kinds/networking/ingress.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { StorageClass } from "../../kinds/storage/storage_class.ts";
-import type { DomainCheck, PortCheck } from "../wherry_api/networking/checks.ts";
-import type { ClosedRoute } from "../wherry_api/networking/closed_route.ts";
+import type { DomainCheck, PortCheck } from "../../wherry_api/networking/checks.ts";
+import type { ClosedRoute } from "../../wherry_api/networking/closed_route.ts";
 import type { SourceView } from "./source_view.ts";
 
 /** The input of a diagnosis, as read from the API. A list is empty if the user may not read it. */

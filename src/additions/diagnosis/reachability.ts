@@ -5,7 +5,7 @@ import type { Pod } from "../../kinds/core/pod.ts";
 import type { Service } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { Ingress } from "../../kinds/networking/ingress.ts";
-import type { DomainCheck, PortCheck } from "../wherry_api/networking/checks.ts";
+import type { DomainCheck, PortCheck } from "../../wherry_api/networking/checks.ts";
 import type { Cause } from "./diagnosis.ts";
 import type { ClosedRoute, NamedObject } from "./observation.ts";
 

@@ -2,7 +2,7 @@ import { z } from "zod";
 import type { Event } from "../../kinds/core/event_versions.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { timeMs } from "../../kinds/meta/timestamp.ts";
-import { changeEventReason, lastLinesAnnotation } from "../wherry_api/cluster/event_history.ts";
+import { changeEventReason, lastLinesAnnotation } from "../../wherry_api/cluster/event_history.ts";
 
 /** One entry of the long-term event history: a Kubernetes Event, merged with its repeats. */
 export const HistoryEvent = z.object({

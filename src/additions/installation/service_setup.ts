@@ -3,7 +3,7 @@
  * directory is recorded in a "pointer file". See DESIGN.md for details.
  */
 import type { Disk } from "../../env/disk.ts";
-import { agentStateFile } from "../wherry_api/cluster/agent_state.ts";
+import { agentStateFile } from "../../wherry_api/cluster/agent_state.ts";
 import { type DiskReader, readText } from "./files.ts";
 import { isSamePath } from "./local_node.ts";
 import {

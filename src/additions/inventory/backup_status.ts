@@ -4,7 +4,7 @@
  * statuses are stored together in one ConfigMap.
  */
 import * as z from "zod/mini";
-import { backupStatusOf, VolumeBackupStatus } from "../wherry_api/storage/volume_backup.ts";
+import { backupStatusOf, VolumeBackupStatus } from "../../wherry_api/storage/volume_backup.ts";
 import type { InventoryInput } from "./inventory.ts";
 import type { Item } from "./item.ts";
 

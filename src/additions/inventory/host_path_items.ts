@@ -4,7 +4,7 @@
  */
 import type { Namespace } from "../../kinds/core/namespace.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { exactExcludePattern, isBelow, isSystemPath } from "../wherry_api/storage/host_paths.ts";
+import { exactExcludePattern, isBelow, isSystemPath } from "../../wherry_api/storage/host_paths.ts";
 import {
   type BackupCoverage,
   excludeAnnotation,

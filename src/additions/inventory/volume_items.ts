@@ -6,8 +6,8 @@ import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
 import type { PersistentVolumeClaim } from "../../kinds/core/persistent_volume_claim.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { isReplicated, replicaRecordOf } from "../../kinds/storage/replicated.ts";
-import { imageVolumeOf, isSameService } from "../wherry_api/storage/image_volumes.ts";
-import { backupAnnotation } from "../wherry_api/storage/volume_backup.ts";
+import { imageVolumeOf, isSameService } from "../../wherry_api/storage/image_volumes.ts";
+import { backupAnnotation } from "../../wherry_api/storage/volume_backup.ts";
 import {
   type BackupCoverage,
   claimItemId,

@@ -8,7 +8,7 @@ import type { PodSpec, PodTemplateSpec } from "../../kinds/core/pod/spec.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
-import { type ComposeService, composeServiceOf } from "../wherry_api/storage/image_volumes.ts";
+import { type ComposeService, composeServiceOf } from "../../wherry_api/storage/image_volumes.ts";
 
 type StringMap = Readonly<Record<string, string>>;
 

@@ -5,7 +5,7 @@ import type { Clock } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { childAbortController } from "../../lib/abort.ts";
-import type { NodeOperationRequest } from "../wherry_api/storage/node_operations.ts";
+import type { NodeOperationRequest } from "../../wherry_api/storage/node_operations.ts";
 import type { CallOptions, NodeRpcClient, Operation } from "./operation.ts";
 import { decodeFrames, decodeMessages, deserializeError, frameType, idleTimeoutMs } from "./wire.ts";
 

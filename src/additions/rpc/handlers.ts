@@ -2,7 +2,7 @@
 import type { Clock } from "../../env/clock.ts";
 import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
 import { childAbortController } from "../../lib/abort.ts";
-import type { NodeOperationRequest } from "../wherry_api/storage/node_operations.ts";
+import type { NodeOperationRequest } from "../../wherry_api/storage/node_operations.ts";
 import type { Download, Operation, OperationContext, OperationHandlers } from "./operation.ts";
 import { encodeFrame, encodeMessage, frameType, heartbeatMs, serializeError } from "./wire.ts";
 

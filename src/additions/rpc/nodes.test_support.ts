@@ -1,7 +1,7 @@
 /** In-memory nodes for tests. They use the real RPC client, server and wire format, but no network. */
 import type { Clock } from "../../env/clock.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
-import type { OperationAccess } from "../wherry_api/storage/node_operations.ts";
+import type { OperationAccess } from "../../wherry_api/storage/node_operations.ts";
 import { createNodeRpcClient } from "./client.ts";
 import { NodeRpcServer } from "./handlers.ts";
 import type { NodeRpcClient, OperationHandlers } from "./operation.ts";

@@ -2,9 +2,9 @@ import { Client } from "../../client/client.ts";
 import type { RestClient } from "../../client/rest/api_connection.ts";
 import { connectionTransport } from "../../client/rest/connection_transport.ts";
 import type { Clock } from "../../env/clock.ts";
+import { nodeOperationPath } from "../../wherry_api/storage/node_operations.ts";
 import { createNodeRpcClient } from "../rpc/client.ts";
 import type { NodeRpcClient } from "../rpc/operation.ts";
-import { nodeOperationPath } from "../wherry_api/storage/node_operations.ts";
 
 /**
  * The clients and the clock that volume operations need. These operations can run in the CLI, a server or the console.

@@ -1,4 +1,3 @@
-import { changesOnlyDeclaredTaints } from "../../additions/wherry_api/node/declared_taints.ts";
 import type { Node } from "../../kinds/core/node.ts";
 import { isRestrictedLabel } from "../../kinds/core/node_labels.ts";
 import { isMirrorPod } from "../../kinds/core/pod/admission.ts";
@@ -7,6 +6,7 @@ import type { Pod } from "../../kinds/core/pod.ts";
 import type { KubeObject } from "../../kinds/kind.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { isRecord } from "../../lib/record.ts";
+import { changesOnlyDeclaredTaints } from "../../wherry_api/node/declared_taints.ts";
 import { type Authorizer, forbiddenObjectError } from "../authorization.ts";
 import { agentNameOf, nodeNameOf } from "../rbac/node_authorizer.ts";
 import type { NodeIndex } from "../rbac/node_index.ts";

@@ -1,11 +1,11 @@
 import { createHash, timingSafeEqual } from "node:crypto";
+import type { Clock } from "../../env/clock.ts";
+import { isRecord } from "../../lib/record.ts";
 import {
   bootstrapTokenName,
   bootstrapTokenNamespace,
   bootstrapTokenType,
-} from "../../additions/wherry_api/cluster/bootstrap_token.ts";
-import type { Clock } from "../../env/clock.ts";
-import { isRecord } from "../../lib/record.ts";
+} from "../../wherry_api/cluster/bootstrap_token.ts";
 import { ownField } from "../registry/object.ts";
 import { InvalidToken, type TokenVerifier, type VerifiedToken } from "./bearer_tokens.ts";
 import type { ObjectReader } from "./object_reader.ts";

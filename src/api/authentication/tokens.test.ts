@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
-import { bootstrapTokenSecret } from "../../additions/wherry_api/cluster/bootstrap_token.ts";
 import { allKinds } from "../../kinds/all.ts";
 import { KindRegistry } from "../../kinds/registry.ts";
+import { bootstrapTokenSecret } from "../../wherry_api/cluster/bootstrap_token.ts";
 import { createApiCore } from "../registry/api_core.ts";
 import { DeterministicRandom, rejectionOf, silentLog, TestCluster, valueAt } from "../registry/cluster.test_support.ts";
 import { InvalidToken } from "./bearer_tokens.ts";

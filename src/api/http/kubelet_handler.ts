@@ -4,9 +4,9 @@
  * server.
  */
 
-import type { KubeletLink } from "../../additions/wherry_api/node/kubelet_request_handler.ts";
 import type { HttpHandler } from "../../env/http.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
+import type { KubeletLink } from "../../wherry_api/node/kubelet_request_handler.ts";
 import type { Authorizer } from "../authorization.ts";
 import type { Identity } from "../core.ts";
 import { type Authenticator, anonymous } from "./authentication.ts";

@@ -1,11 +1,11 @@
 import type { UpgradeService } from "../../additions/upgrade/status.ts";
-import type { ClusterTraffic } from "../../additions/wherry_api/metrics/traffic_report.ts";
-import type { KubeletLookup } from "../../additions/wherry_api/node/kubelet_request_handler.ts";
 import type { Clock } from "../../env/clock.ts";
 import type { HttpRelay, Peer } from "../../env/http.ts";
 import type { Log } from "../../env/log.ts";
 import type { Random } from "../../env/random.ts";
 import type { KindRegistry } from "../../kinds/registry.ts";
+import type { ClusterTraffic } from "../../wherry_api/metrics/traffic_report.ts";
+import type { KubeletLookup } from "../../wherry_api/node/kubelet_request_handler.ts";
 import type { Aggregator } from "../aggregation/aggregator.ts";
 import type { Auditor } from "../audit/audit.ts";
 import type { Authentication } from "../authentication/authentication.ts";

@@ -1,7 +1,7 @@
-import { pathHoldsConfigMapRef } from "../../additions/wherry_api/storage/path_hold.ts";
 import type { PodReferences } from "../../kinds/core/pod/references.ts";
 import { parseFieldSelector } from "../../kinds/meta/field_selector.ts";
 import { SelectorError } from "../../kinds/meta/label_selector.ts";
+import { pathHoldsConfigMapRef } from "../../wherry_api/storage/path_hold.ts";
 import type { Attributes, Authorizer, Decision, EffectiveRules, ResourceAttributes } from "../authorization.ts";
 import type { Identity } from "../core.ts";
 import type { NodeIndex } from "./node_index.ts";

@@ -1,9 +1,9 @@
-import { composeServiceOf } from "../../additions/wherry_api/storage/image_volumes.ts";
 import { isMirrorPod } from "../../kinds/core/pod/admission.ts";
 import { type PodReferences, podReferences } from "../../kinds/core/pod/references.ts";
 import { Pod } from "../../kinds/core/pod.ts";
 import { checkMessage } from "../../kinds/machinery/check.ts";
 import { isRecord } from "../../lib/record.ts";
+import { composeServiceOf } from "../../wherry_api/storage/image_volumes.ts";
 import type { Fields, StoredObject } from "../registry/object.ts";
 import { type FollowOptions, ObjectFollower, type ObjectView } from "../registry/watch/object_follower.ts";
 

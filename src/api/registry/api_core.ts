@@ -1,4 +1,3 @@
-import type { KubeletLookup } from "../../additions/wherry_api/node/kubelet_request_handler.ts";
 import type { Clock } from "../../env/clock.ts";
 import type { HttpClient } from "../../env/http.ts";
 import { describeError, type Log } from "../../env/log.ts";
@@ -10,6 +9,7 @@ import { selectedName } from "../../kinds/meta/field_selector.ts";
 import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
 import type { KindRegistry } from "../../kinds/registry.ts";
 import { type Store, StoreError } from "../../store/store.ts";
+import type { KubeletLookup } from "../../wherry_api/node/kubelet_request_handler.ts";
 import type { AdmissionPlugin } from "../admission/admission.ts";
 import { CertificateAdmission } from "../admission/certificate_requests.ts";
 import { NodeRestriction } from "../admission/node_restriction.ts";

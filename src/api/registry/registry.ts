@@ -1,10 +1,10 @@
-import type { KubeletLookup } from "../../additions/wherry_api/node/kubelet_request_handler.ts";
 import type { Clock } from "../../env/clock.ts";
 import type { Log } from "../../env/log.ts";
 import type { Random } from "../../env/random.ts";
 import type { AnyKind } from "../../kinds/kind.ts";
 import type { KindRegistry } from "../../kinds/registry.ts";
 import type { Compare, Operation } from "../../store/store.ts";
+import type { KubeletLookup } from "../../wherry_api/node/kubelet_request_handler.ts";
 import type { AdmissionPlugin } from "../admission/admission.ts";
 import type { Authorizer } from "../authorization.ts";
 import type { CoreRequest, Identity } from "../core.ts";

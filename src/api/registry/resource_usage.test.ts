@@ -1,8 +1,8 @@
 import { expect, test } from "bun:test";
-import type { UsageReport } from "../../additions/wherry_api/metrics/usage_report.ts";
-import type { KubeletLink } from "../../additions/wherry_api/node/kubelet_request_handler.ts";
 import { allKinds, fallbackKinds } from "../../kinds/all.ts";
 import { KindRegistry } from "../../kinds/registry.ts";
+import type { UsageReport } from "../../wherry_api/metrics/usage_report.ts";
+import type { KubeletLink } from "../../wherry_api/node/kubelet_request_handler.ts";
 import { admin, rejectionOf, TestCluster, valueAt } from "./cluster.test_support.ts";
 
 const sample = { atMs: Date.parse("2026-01-02T03:04:00Z"), windowMs: 15_250 };

@@ -3,7 +3,6 @@
  * are pods that have not been sampled yet.
  */
 
-import { UsageReport, usageReportPath } from "../../additions/wherry_api/metrics/usage_report.ts";
 import { abortAfter, rfc3339 } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { type Node, nodeKind } from "../../kinds/core/node.ts";
@@ -11,6 +10,7 @@ import { type Pod, podKind } from "../../kinds/core/pod.ts";
 import { type AnyKind, listKindOf, type Observed } from "../../kinds/kind.ts";
 import { formatQuantity, quantityOf } from "../../kinds/machinery/quantity.ts";
 import { notFound } from "../../kinds/meta/status_error.ts";
+import { UsageReport, usageReportPath } from "../../wherry_api/metrics/usage_report.ts";
 import type { CoreRequest } from "../core.ts";
 import { deepFreeze } from "./object.ts";
 import type { Registry, RequestScope } from "./registry.ts";

@@ -32,9 +32,9 @@ import { nonDataFileNames } from "../../additions/volumes/restore/paths/host_pat
 import { displayName } from "../../additions/volumes/restore/placement.ts";
 import { savedInventoryInput } from "../../additions/volumes/restore/saved_inventory.ts";
 import { spaceNeeded } from "../../additions/volumes/restore/space.ts";
-import { imageVolumeOf } from "../../additions/wherry_api/storage/image_volumes.ts";
 import { isReplicated } from "../../kinds/storage/replicated.ts";
 import { formatBytes } from "../../lib/byte_size.ts";
+import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
 import type { Cli } from "../cli.ts";
 import { describeCredentials } from "./restored_credentials.ts";
 

@@ -5,13 +5,13 @@
 import { z } from "zod";
 import type { Backup } from "../../additions/backup/archive.ts";
 import { agentsIn, readNamespaceFromBackup } from "../../additions/backup/objects.ts";
+import type { Env } from "../../env/env.ts";
 import {
   bootstrapTokenNamespace,
   bootstrapTokenType,
   joinRolesOf,
   tokenField,
-} from "../../additions/wherry_api/cluster/bootstrap_token.ts";
-import type { Env } from "../../env/env.ts";
+} from "../../wherry_api/cluster/bootstrap_token.ts";
 
 const TokenSecret = z.object({ type: z.literal(bootstrapTokenType), data: z.record(z.string(), z.string()) });
 

@@ -1,8 +1,8 @@
-import { historyPath } from "../../additions/wherry_api/cluster/event_history.ts";
 import { type ApiConnection, query } from "../../client/rest/api_connection.ts";
 import type { Event } from "../../kinds/core/event_versions.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { isRecord } from "../../lib/record.ts";
+import { historyPath } from "../../wherry_api/cluster/event_history.ts";
 
 /** Reads the event history, oldest first, including expired Events. An undefined `namespace` means all namespaces. */
 export async function readEventHistory(

@@ -2,10 +2,10 @@
 
 import { isFinished, isStopped } from "../../additions/deploy/execute/stopped.ts";
 import { closedTargetPort } from "../../additions/deploy/record/exposure.ts";
-import { publishedPortsOf } from "../../additions/wherry_api/networking/held_ports.ts";
-import { composeServiceLabel } from "../../additions/wherry_api/storage/image_volumes.ts";
 import type { Service } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
+import { publishedPortsOf } from "../../wherry_api/networking/held_ports.ts";
+import { composeServiceLabel } from "../../wherry_api/storage/image_volumes.ts";
 import { type Container, healthOf, type ServiceSelection, specOf } from "./containers.ts";
 import { workloadNameOf } from "./lifecycle.ts";
 import { startPeriodMs } from "./readiness.ts";

@@ -3,13 +3,13 @@
  */
 
 import { objectName } from "../../additions/compose/names.ts";
-import { oneOffLabel } from "../../additions/wherry_api/deploy/compose_label.ts";
-import { composeServiceLabel } from "../../additions/wherry_api/storage/image_volumes.ts";
 import { readList } from "../../client/rest/object.ts";
 import { type Pod, podKind } from "../../kinds/core/pod.ts";
 import { dnsAliasesOf } from "../../kinds/core/service/annotations.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
+import { oneOffLabel } from "../../wherry_api/deploy/compose_label.ts";
+import { composeServiceLabel } from "../../wherry_api/storage/image_volumes.ts";
 import type { Cli } from "../cli.ts";
 import { checkServicesExist } from "./definition.ts";
 import { listObjects, type ProjectObject, projectSelector, type TargetProject, workloadKinds } from "./target.ts";

@@ -1,8 +1,8 @@
 /** Helpers for the commands that stop, start and watch a project's services. */
 import { isFinished, isStopped } from "../../additions/deploy/execute/stopped.ts";
-import { hasCompleted } from "../../additions/wherry_api/deploy/compose_settings.ts";
-import { composeServiceLabel } from "../../additions/wherry_api/storage/image_volumes.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
+import { hasCompleted } from "../../wherry_api/deploy/compose_settings.ts";
+import { composeServiceLabel } from "../../wherry_api/storage/image_volumes.ts";
 import type { Cli } from "../cli.ts";
 import type { Container, ServiceSelection } from "./containers.ts";
 import { listObjects, type ProjectObject, type TargetProject, workloadKinds } from "./target.ts";

@@ -5,13 +5,13 @@
  */
 
 import type { Manifest } from "../../additions/deploy/manifest.ts";
-import { hostReportAnnotations, hostReportOf } from "../../additions/wherry_api/node/host_report.ts";
 import { resourcePath } from "../../client/rest/api_connection.ts";
 import { readObject } from "../../client/rest/object.ts";
 import { retryOnConflict } from "../../client/retry_on_conflict.ts";
 import { describeError } from "../../env/log.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { fieldOf } from "../../lib/record.ts";
+import { hostReportAnnotations, hostReportOf } from "../../wherry_api/node/host_report.ts";
 import type { Cli } from "../cli.ts";
 import { localNodeName } from "./files.ts";
 

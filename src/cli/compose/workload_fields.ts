@@ -3,9 +3,9 @@
  * cluster.
  */
 
-import { composeSettingsOf } from "../../additions/wherry_api/deploy/compose_settings.ts";
 import type { AnyObject } from "../../client/rest/object.ts";
 import { fieldOf, isRecord } from "../../lib/record.ts";
+import { composeSettingsOf } from "../../wherry_api/deploy/compose_settings.ts";
 import { podSpecOf } from "../objects/pod_owner.ts";
 
 /**

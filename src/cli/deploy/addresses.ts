@@ -3,10 +3,10 @@ import type { Bundle } from "../../additions/deploy/bundle.ts";
 import { ignoreForbiddenOrNotFound } from "../../additions/deploy/record/store.ts";
 import { isKind } from "../../additions/deploy/record/workloads.ts";
 import { urlsOf } from "../../additions/deploy/urls.ts";
-import { tlsAnnotation } from "../../additions/wherry_api/networking/tls_annotation.ts";
 import { readObject } from "../../client/rest/object.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
 import { fieldOf } from "../../lib/record.ts";
+import { tlsAnnotation } from "../../wherry_api/networking/tls_annotation.ts";
 import type { Cli } from "../cli.ts";
 
 export async function printAddresses(cli: Cli, bundle: Bundle): Promise<void> {

@@ -1,5 +1,4 @@
 import { volumeOfClaim } from "../../additions/inventory/volume_items.ts";
-import { localPathLocation } from "../../additions/wherry_api/storage/local_path.ts";
 import type { ApiConnection } from "../../client/rest/api_connection.ts";
 import { type AnyMeta, readList, readObject } from "../../client/rest/object.ts";
 import { type PersistentVolume, persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
@@ -19,6 +18,7 @@ import type { DeepReadonly } from "../../kinds/schema.ts";
 import { csiStorageCapacityKind } from "../../kinds/storage/csi_storage_capacity.ts";
 import { isDefaultClass, storageClassKind } from "../../kinds/storage/storage_class.ts";
 import { ageOf } from "../../lib/duration.ts";
+import { localPathLocation } from "../../wherry_api/storage/local_path.ts";
 import { eventLines } from "./events.ts";
 import { annotationLines, formatRfc1123, keyValueLines } from "./lines.ts";
 import { volumeTypeDescriptions } from "./pod_template.ts";

@@ -1,9 +1,9 @@
 /** Adds the hostname that `wherry connect` used to the subject alternative names of the servers' certificates. */
 
-import { tlsSanConfigMap } from "../../additions/wherry_api/cluster/tls_san.ts";
 import { type ApiConnection, resourcePath } from "../../client/rest/api_connection.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
+import { tlsSanConfigMap } from "../../wherry_api/cluster/tls_san.ts";
 
 export async function addCertificateSan(api: ApiConnection, host: string): Promise<void> {
   const { namespace, name } = tlsSanConfigMap;

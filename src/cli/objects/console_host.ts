@@ -4,13 +4,6 @@
  */
 
 import { lastSeenMs } from "../../additions/diagnosis/pod_view.ts";
-import {
-  consoleBackend,
-  consoleHosts,
-  consoleIngressRef,
-} from "../../additions/wherry_api/networking/console_ingress.ts";
-import { type HostTls, hostIngress, hostnameProblem } from "../../additions/wherry_api/networking/host_ingress.ts";
-import { tlsAnnotation, tlsModes } from "../../additions/wherry_api/networking/tls_annotation.ts";
 import { type ApiConnection, query, resourcePath } from "../../client/rest/api_connection.ts";
 import { readList, readObject } from "../../client/rest/object.ts";
 import { sleep } from "../../env/clock.ts";
@@ -22,6 +15,9 @@ import { secretKind } from "../../kinds/core/secret.ts";
 import type { Kind, KubeObject, Observed } from "../../kinds/kind.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
 import { type Ingress, ingressKind } from "../../kinds/networking/ingress.ts";
+import { consoleBackend, consoleHosts, consoleIngressRef } from "../../wherry_api/networking/console_ingress.ts";
+import { type HostTls, hostIngress, hostnameProblem } from "../../wherry_api/networking/host_ingress.ts";
+import { tlsAnnotation, tlsModes } from "../../wherry_api/networking/tls_annotation.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
 import { trustInternalCaHint } from "./expose_host.ts";

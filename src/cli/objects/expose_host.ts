@@ -6,21 +6,6 @@ import { awaitOutcome } from "../../additions/deploy/execute/outcome.ts";
 import { wherryCommand } from "../../additions/diagnosis/command_text.ts";
 import { lastSeenMs } from "../../additions/diagnosis/pod_view.ts";
 import { backendsOf } from "../../additions/diagnosis/routing.ts";
-import { imagePortsOf } from "../../additions/wherry_api/deploy/image_ports.ts";
-import { withTcpPort } from "../../additions/wherry_api/networking/exposed_service.ts";
-import {
-  defaultHttpPort,
-  hostIngress,
-  type NamedPort,
-  serviceBackend,
-  tcpPortsOf,
-} from "../../additions/wherry_api/networking/host_ingress.ts";
-import {
-  internalCaConfigMap,
-  type TlsMode,
-  tlsAnnotation,
-} from "../../additions/wherry_api/networking/tls_annotation.ts";
-import { composeProjectLabel } from "../../additions/wherry_api/storage/image_volumes.ts";
 import { type ApiConnection, query, resourcePath } from "../../client/rest/api_connection.ts";
 import { type AnyObject, anyObject, findObject, readList, readObject } from "../../client/rest/object.ts";
 import { sleep } from "../../env/clock.ts";
@@ -32,6 +17,17 @@ import { serviceKind } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { type Ingress, ingressKind } from "../../kinds/networking/ingress.ts";
+import { imagePortsOf } from "../../wherry_api/deploy/image_ports.ts";
+import { withTcpPort } from "../../wherry_api/networking/exposed_service.ts";
+import {
+  defaultHttpPort,
+  hostIngress,
+  type NamedPort,
+  serviceBackend,
+  tcpPortsOf,
+} from "../../wherry_api/networking/host_ingress.ts";
+import { internalCaConfigMap, type TlsMode, tlsAnnotation } from "../../wherry_api/networking/tls_annotation.ts";
+import { composeProjectLabel } from "../../wherry_api/storage/image_volumes.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
 import { printChange } from "../output/formats.ts";

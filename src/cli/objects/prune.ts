@@ -4,10 +4,10 @@ import { lastAppliedAnnotation } from "../../additions/deploy/patch/last_applied
 import { recordLabel } from "../../additions/deploy/record/keys.ts";
 import { appliersOf, isGitManager } from "../../additions/deploy/record/managers.ts";
 import { appliedByAnnotation } from "../../additions/deploy/record/membership.ts";
-import { composeProjectLabel } from "../../additions/wherry_api/deploy/compose_label.ts";
 import { type AnyObject, kindSlashName, readAnyList } from "../../client/rest/object.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import type { AnyKind } from "../../kinds/kind.ts";
+import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
 import type { Cli } from "../cli.ts";
 import { discoverCustomKinds } from "../client/custom_kinds.ts";
 import { UsageError } from "../errors.ts";

@@ -5,11 +5,11 @@
 
 import { z } from "zod";
 import { findLocalNode } from "../../additions/installation/local_node.ts";
-import { agentStateFile } from "../../additions/wherry_api/cluster/agent_state.ts";
 import type { ApiConnection } from "../../client/rest/api_connection.ts";
 import { abortAfter } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { parseStatusError } from "../../kinds/meta/read_status.ts";
+import { agentStateFile } from "../../wherry_api/cluster/agent_state.ts";
 import type { Cli } from "../cli.ts";
 
 const Agent = z.object({

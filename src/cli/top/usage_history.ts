@@ -1,13 +1,9 @@
 /** Reads past resource usage. Each node stores its own last 24 hours, and is queried separately. */
 
-import {
-  type PastUsage,
-  UsageHistoryReport,
-  usageHistoryPath,
-} from "../../additions/wherry_api/metrics/usage_report.ts";
 import { query, resourcePath } from "../../client/rest/api_connection.ts";
 import { readList } from "../../client/rest/object.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
+import { type PastUsage, UsageHistoryReport, usageHistoryPath } from "../../wherry_api/metrics/usage_report.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
 import { parseDurationMs } from "../flags.ts";

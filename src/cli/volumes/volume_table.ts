@@ -1,8 +1,8 @@
 /** Formats the table that `wherry volume list` prints. */
 
-import type { VolumeSummary } from "../../additions/wherry_api/storage/data_api.ts";
 import { formatBytes } from "../../lib/byte_size.ts";
 import { ageOf, humanDuration } from "../../lib/duration.ts";
+import type { VolumeSummary } from "../../wherry_api/storage/data_api.ts";
 import { alignTabs, kubectlTableTabStops } from "../output/tab_writer.ts";
 import { printable } from "../output/table.ts";
 

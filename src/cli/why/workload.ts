@@ -1,6 +1,5 @@
 import type { Revision, WorkloadView } from "../../additions/diagnosis/observation.ts";
 import { rolloutOf } from "../../additions/diagnosis/rollout.ts";
-import { isStoppedByDeploy } from "../../additions/wherry_api/deploy/compose_label.ts";
 import type { AnyObject } from "../../client/rest/object.ts";
 import type { DaemonSet } from "../../kinds/apps/daemon_set.ts";
 import type { Deployment } from "../../kinds/apps/deployment.ts";
@@ -11,6 +10,7 @@ import type { AnyKind, Observed } from "../../kinds/kind.ts";
 import { timeMs } from "../../kinds/meta/timestamp.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { isRecord } from "../../lib/record.ts";
+import { isStoppedByDeploy } from "../../wherry_api/deploy/compose_label.ts";
 import type { Cli } from "../cli.ts";
 import { rolloutHistory } from "../rollout/history.ts";
 import type { Workload } from "../rollout/workload.ts";

@@ -1,15 +1,15 @@
 /** Reads the checks of domains and ports. The caller needs only the right to view the namespace. */
 
 import { z } from "zod";
-import { DomainCheckSchema, PortCheckSchema } from "../../additions/wherry_api/networking/check_schemas.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
+import { DomainCheckSchema, PortCheckSchema } from "../../wherry_api/networking/check_schemas.ts";
 import {
   type DomainCheck,
   domainChecksPath,
   type PortCheck,
   portChecksPath,
   portProblemText,
-} from "../../additions/wherry_api/networking/checks.ts";
-import { StatusError } from "../../kinds/meta/status_error.ts";
+} from "../../wherry_api/networking/checks.ts";
 import { query, type RestClient } from "./api_connection.ts";
 
 export interface CheckOptions {

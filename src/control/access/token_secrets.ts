@@ -1,10 +1,10 @@
-import { bootstrapTokenType } from "../../additions/wherry_api/cluster/bootstrap_token.ts";
 import { type ControllerOptions, runController } from "../../client/controller.ts";
 import { keyOf, splitKey } from "../../client/object.ts";
 import { WorkQueue } from "../../client/workqueue.ts";
 import { type Secret, secretKind } from "../../kinds/core/secret.ts";
 import { serviceAccountKind } from "../../kinds/core/service_account.ts";
 import { mutableCopy, type Observed } from "../../kinds/kind.ts";
+import { bootstrapTokenType } from "../../wherry_api/cluster/bootstrap_token.ts";
 import type { ControlContext } from "../context.ts";
 import { jsonEqual } from "../json_equal.ts";
 

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
-import { tlsAnnotation } from "../../additions/wherry_api/networking/tls_annotation.ts";
 import { ingressOf } from "../../ingress/objects.test_support.ts";
 import { type HostClaim, HostOwners } from "../../ingress/owners/host_owners.ts";
+import { tlsAnnotation } from "../../wherry_api/networking/tls_annotation.ts";
 import { certificateSpecs, hostsToOrder, renewalTimeMs } from "./certificate_plan.ts";
 
 const dayMs = 86_400_000;

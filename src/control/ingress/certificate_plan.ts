@@ -1,13 +1,13 @@
 /** Pure functions that decide which certificates Ingresses request, and when each certificate must be issued. */
 
-import { consoleHosts, isConsoleIngress } from "../../additions/wherry_api/networking/console_ingress.ts";
-import { type TlsMode, tlsAnnotation } from "../../additions/wherry_api/networking/tls_annotation.ts";
 import { matchesHost, parseTlsSecret, type ServedCertificate } from "../../ingress/certificates.ts";
 import { effectiveTlsOf, tlsModeOf, tlsRetryAnnotation } from "../../ingress/managed_tls.ts";
 import type { HostOwners } from "../../ingress/owners/host_owners.ts";
 import type { Secret } from "../../kinds/core/secret.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { Ingress } from "../../kinds/networking/ingress.ts";
+import { consoleHosts, isConsoleIngress } from "../../wherry_api/networking/console_ingress.ts";
+import { type TlsMode, tlsAnnotation } from "../../wherry_api/networking/tls_annotation.ts";
 
 /** A TLS Secret that one or more Ingresses request. */
 export interface CertificateSpec {

@@ -1,9 +1,9 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
-import { internalCaConfigMap } from "../../additions/wherry_api/networking/tls_annotation.ts";
 import { challengePath, challengeSecret } from "../../ingress/managed_tls.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
+import { internalCaConfigMap } from "../../wherry_api/networking/tls_annotation.ts";
 import { startTestCa } from "./acme/ca.test_support.ts";
 import { certificateId } from "./acme/renewal_info.ts";
 import { CertificateCluster, certificateFor, nodeAddress, pki } from "./certificates.test_support.ts";

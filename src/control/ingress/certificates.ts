@@ -1,6 +1,5 @@
 /** Issues and renews the certificates that Ingresses request by annotation. See acme/DESIGN.md. */
 
-import { internalCaConfigMap, type TlsMode } from "../../additions/wherry_api/networking/tls_annotation.ts";
 import { type ControllerOptions, runController } from "../../client/controller.ts";
 import { WorkQueue } from "../../client/workqueue.ts";
 import { createServingCheck } from "../../ingress/ingress_classes.ts";
@@ -10,6 +9,7 @@ import { ObservedHosts } from "../../ingress/owners/observed_hosts.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
 import { ingressClassKind } from "../../kinds/networking/ingress_class.ts";
+import { internalCaConfigMap, type TlsMode } from "../../wherry_api/networking/tls_annotation.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
 import { jsonEqual } from "../json_equal.ts";
 import { AcmeIssuer, type AcmeOptions } from "./acme/acme_issuer.ts";

@@ -1,5 +1,5 @@
-import { rejectionReasons, rejectionRepeatMs } from "../../additions/wherry_api/networking/host_record.ts";
 import type { IngressFinding } from "../../ingress/ingress_routes.ts";
+import { rejectionReasons, rejectionRepeatMs } from "../../wherry_api/networking/host_record.ts";
 
 /**
  * A problem is reported only after it has lasted this long, because a Service or Secret is often created just after the

@@ -1,4 +1,3 @@
-import { formatPort } from "../../additions/wherry_api/networking/held_ports.ts";
 import type { Client } from "../../client/client.ts";
 import { retryOnConflict } from "../../client/retry_on_conflict.ts";
 import type { GatewayPort } from "../../ingress/gateway/gateway_objects.ts";
@@ -11,6 +10,7 @@ import { type EndpointSlice, endpointSliceKind } from "../../kinds/discovery/end
 import type { Gateway } from "../../kinds/gateway/gateway.ts";
 import { type Kind, type KubeObject, mutableCopy, type Observed } from "../../kinds/kind.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
+import { formatPort } from "../../wherry_api/networking/held_ports.ts";
 import { jsonEqual } from "../json_equal.ts";
 import { controllerReference } from "../ownership.ts";
 

@@ -1,11 +1,11 @@
 import { expect, test } from "bun:test";
-import { kubernetesServiceRef } from "../../additions/wherry_api/networking/held_ports.ts";
-import { hostReportAnnotations } from "../../additions/wherry_api/node/host_report.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
 import { gatewayKind } from "../../kinds/gateway/gateway.ts";
 import { simulate } from "../../sim/simulation.ts";
+import { kubernetesServiceRef } from "../../wherry_api/networking/held_ports.ts";
+import { hostReportAnnotations } from "../../wherry_api/node/host_report.ts";
 import { testCluster } from "../cluster.test_support.ts";
 import { runLoadBalancerController } from "../services/load_balancer.ts";
 import { HttpPorts } from "./http_ports.ts";

@@ -4,14 +4,6 @@
  * because a Service forwards their traffic.
  */
 
-import {
-  formatPort,
-  heldPortEntry,
-  heldPortsOf,
-  isKubernetesService,
-  isReservedForHttp,
-  publishedPortsOf,
-} from "../../additions/wherry_api/networking/held_ports.ts";
 import type { GatewayPort, PortProblem } from "../../ingress/gateway/gateway_objects.ts";
 import { gatewayServiceName, portServiceName } from "../../ingress/gateway/gateway_service.ts";
 import type { GatewayReport } from "../../ingress/gateway/reports.ts";
@@ -19,6 +11,14 @@ import { ingressReadyCondition, unavailablePorts } from "../../ingress/node_cond
 import type { Node } from "../../kinds/core/node.ts";
 import type { Service } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
+import {
+  formatPort,
+  heldPortEntry,
+  heldPortsOf,
+  isKubernetesService,
+  isReservedForHttp,
+  publishedPortsOf,
+} from "../../wherry_api/networking/held_ports.ts";
 import { isPodTerminal, type ObservedPod } from "../pod_state.ts";
 import { hostPortsOf } from "../services/load_balancer_plan.ts";
 import { loadBalancerIpsOf, nodePortsOf } from "../services/port_owners.ts";

@@ -1,14 +1,14 @@
+import type { Client } from "../../client/client.ts";
+import { type HostOwners, markerNamespace } from "../../ingress/owners/host_owners.ts";
+import { type Namespace, namespaceKind } from "../../kinds/core/namespace.ts";
+import type { Observed } from "../../kinds/kind.ts";
 import {
   formatHostRecord,
   type HostRoles,
   hostReleaseDelayMinutes,
   ownedHostsAnnotation,
   recordedHostRoles,
-} from "../../additions/wherry_api/networking/host_record.ts";
-import type { Client } from "../../client/client.ts";
-import { type HostOwners, markerNamespace } from "../../ingress/owners/host_owners.ts";
-import { type Namespace, namespaceKind } from "../../kinds/core/namespace.ts";
-import type { Observed } from "../../kinds/kind.ts";
+} from "../../wherry_api/networking/host_record.ts";
 import { ErrorCollector } from "../error_collector.ts";
 
 /**

@@ -1,5 +1,4 @@
 import { expect, test } from "bun:test";
-import { ownedHostsAnnotation } from "../../additions/wherry_api/networking/host_record.ts";
 import { eventKind } from "../../kinds/core/event.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
@@ -7,6 +6,7 @@ import { serviceKind } from "../../kinds/core/service.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
 import { ingressClassKind } from "../../kinds/networking/ingress_class.ts";
 import { simulate } from "../../sim/simulation.ts";
+import { ownedHostsAnnotation } from "../../wherry_api/networking/host_record.ts";
 import { testCluster } from "../cluster.test_support.ts";
 import { runIngressController } from "./ingress_controller.ts";
 

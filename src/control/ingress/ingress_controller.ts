@@ -1,4 +1,3 @@
-import { tooLargeReason } from "../../additions/wherry_api/networking/host_record.ts";
 import { type ControllerOptions, runController } from "../../client/controller.ts";
 import { WorkQueue } from "../../client/workqueue.ts";
 import { describeError } from "../../env/log.ts";
@@ -13,6 +12,7 @@ import { endpointSliceKind } from "../../kinds/discovery/endpoint_slice.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
 import { ingressClassKind } from "../../kinds/networking/ingress_class.ts";
+import { tooLargeReason } from "../../wherry_api/networking/host_record.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
 import { ErrorCollector } from "../error_collector.ts";
 import { jsonEqual } from "../json_equal.ts";

@@ -1,4 +1,3 @@
-import { rejectionReasons, rulesAcceptedReason } from "../../additions/wherry_api/networking/host_record.ts";
 import type { EventRecorder } from "../../client/events.ts";
 import { unknownClassProblem } from "../../ingress/ingress_classes.ts";
 import type { IngressFinding, IngressRoutes } from "../../ingress/ingress_routes.ts";
@@ -6,6 +5,7 @@ import { effectiveTlsOf } from "../../ingress/managed_tls.ts";
 import { mutableCopy, type Observed } from "../../kinds/kind.ts";
 import { type Ingress, ingressKind } from "../../kinds/networking/ingress.ts";
 import type { IngressClass } from "../../kinds/networking/ingress_class.ts";
+import { rejectionReasons, rulesAcceptedReason } from "../../wherry_api/networking/host_record.ts";
 import type { ControlContext } from "../context.ts";
 import type { ErrorCollector } from "../error_collector.ts";
 import { jsonEqual } from "../json_equal.ts";

@@ -1,8 +1,8 @@
-import { internalCaConfigMap } from "../../additions/wherry_api/networking/tls_annotation.ts";
 import type { Client } from "../../client/client.ts";
 import type { KeyPair, Pki } from "../../env/pki.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { isAlreadyExists } from "../../kinds/meta/status_error.ts";
+import { internalCaConfigMap } from "../../wherry_api/networking/tls_annotation.ts";
 import { mergeIntoSecret, readSecret, secretText } from "./secret_data.ts";
 
 const caSecretRef = { namespace: "kube-system", name: "wherry-internal-authority" };

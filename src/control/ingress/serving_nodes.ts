@@ -1,15 +1,15 @@
+import { ingressReadyCondition, unavailablePorts } from "../../ingress/node_condition.ts";
+import type { Node } from "../../kinds/core/node.ts";
+import type { Service } from "../../kinds/core/service.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { isOlderRelease } from "../../lib/version.ts";
 import {
   formatPort,
   heldPortsOf,
   isKubernetesService,
   isReservedForHttp,
   publishedPortsOf,
-} from "../../additions/wherry_api/networking/held_ports.ts";
-import { ingressReadyCondition, unavailablePorts } from "../../ingress/node_condition.ts";
-import type { Node } from "../../kinds/core/node.ts";
-import type { Service } from "../../kinds/core/service.ts";
-import type { Observed } from "../../kinds/kind.ts";
-import { isOlderRelease } from "../../lib/version.ts";
+} from "../../wherry_api/networking/held_ports.ts";
 import { isPodTerminal, type ObservedPod } from "../pod_state.ts";
 
 /** Kubernetes' label for nodes that receive no external traffic. */

@@ -1,9 +1,9 @@
-import { imagePullLabel } from "../../additions/wherry_api/deploy/compose_label.ts";
 import { syncedOrAborted } from "../../client/controller.ts";
 import { sleep } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { podKind } from "../../kinds/core/pod.ts";
+import { imagePullLabel } from "../../wherry_api/deploy/compose_label.ts";
 import type { ControlContext } from "../context.ts";
 import { type DisruptionCause, disruptPod } from "../disruption/disrupt_pod.ts";
 import { isPodTerminal, type ObservedPod } from "../pod_state.ts";

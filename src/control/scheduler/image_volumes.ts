@@ -1,12 +1,12 @@
+import { namespaceKind } from "../../kinds/core/namespace.ts";
+import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import {
   composeServiceOf,
   imageVolumeOf,
   isClaimed,
   isFromDeletedNamespace,
   isSameService,
-} from "../../additions/wherry_api/storage/image_volumes.ts";
-import { namespaceKind } from "../../kinds/core/namespace.ts";
-import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
+} from "../../wherry_api/storage/image_volumes.ts";
 import type { PluginHost, SchedulerPlugin } from "./plugin.ts";
 
 /**

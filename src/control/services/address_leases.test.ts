@@ -1,9 +1,9 @@
 import { expect, test } from "bun:test";
-import { addressLeaseOf } from "../../additions/wherry_api/networking/address_lease.ts";
 import { leaseKind } from "../../kinds/coordination/lease.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
 import { simulate } from "../../sim/simulation.ts";
+import { addressLeaseOf } from "../../wherry_api/networking/address_lease.ts";
 import { testCluster } from "../cluster.test_support.ts";
 import { type AddressLeasesView, planAddressLeases, runAddressLeases } from "./address_leases.ts";
 import { AddressPool } from "./load_balancer_pool.ts";

@@ -1,11 +1,3 @@
-import {
-  type AddressLease,
-  addressLabel,
-  addressLeaseNamespace,
-  addressLeaseOf,
-  setAddressLease,
-} from "../../additions/wherry_api/networking/address_lease.ts";
-import { hostReportOf } from "../../additions/wherry_api/node/host_report.ts";
 import { type ControllerOptions, runController } from "../../client/controller.ts";
 import { Informer } from "../../client/informer.ts";
 import { rfc3339Micro } from "../../env/clock.ts";
@@ -14,6 +6,14 @@ import type { Node } from "../../kinds/core/node.ts";
 import { mutableCopy, type Observed } from "../../kinds/kind.ts";
 import { isAlreadyExists, isConflict, isNotFound } from "../../kinds/meta/status_error.ts";
 import { isStrictSubnet, parseCidr } from "../../lib/ip.ts";
+import {
+  type AddressLease,
+  addressLabel,
+  addressLeaseNamespace,
+  addressLeaseOf,
+  setAddressLease,
+} from "../../wherry_api/networking/address_lease.ts";
+import { hostReportOf } from "../../wherry_api/node/host_report.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
 import { jsonEqual } from "../json_equal.ts";
 import { isManagedLoadBalancer } from "./load_balancer_plan.ts";

@@ -1,9 +1,9 @@
 import { expect, test } from "bun:test";
-import { hostReportAnnotations } from "../../additions/wherry_api/node/host_report.ts";
 import { eventKind } from "../../kinds/core/event.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { type Service, serviceKind } from "../../kinds/core/service.ts";
 import { simulate } from "../../sim/simulation.ts";
+import { hostReportAnnotations } from "../../wherry_api/node/host_report.ts";
 import { injectFaults, testCluster } from "../cluster.test_support.ts";
 import { runLoadBalancerController } from "./load_balancer.ts";
 import { AddressPool } from "./load_balancer_pool.ts";

@@ -1,9 +1,3 @@
-import {
-  formatHeldPorts,
-  isKubernetesService,
-  portsAvailableCondition,
-  portsHeldCondition,
-} from "../../additions/wherry_api/networking/held_ports.ts";
 import { type ControllerOptions, runController } from "../../client/controller.ts";
 import { rfc3339 } from "../../env/clock.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
@@ -11,6 +5,12 @@ import { podKind } from "../../kinds/core/pod.ts";
 import { type ServiceStatus, serviceKind } from "../../kinds/core/service.ts";
 import { mutableCopy } from "../../kinds/kind.ts";
 import { isConflict } from "../../kinds/meta/status_error.ts";
+import {
+  formatHeldPorts,
+  isKubernetesService,
+  portsAvailableCondition,
+  portsHeldCondition,
+} from "../../wherry_api/networking/held_ports.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
 import { ErrorCollector } from "../error_collector.ts";
 import type { HttpPorts } from "../ingress/http_ports.ts";

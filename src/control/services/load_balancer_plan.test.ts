@@ -1,9 +1,9 @@
 import { describe, expect, test } from "bun:test";
-import { hostReportAnnotations } from "../../additions/wherry_api/node/host_report.ts";
 import type { Node } from "../../kinds/core/node.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Service } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
+import { hostReportAnnotations } from "../../wherry_api/node/host_report.ts";
 import { type LoadBalancerView, planAddresses } from "./load_balancer_plan.ts";
 import { AddressPool } from "./load_balancer_pool.ts";
 

@@ -4,11 +4,11 @@
  * port, and DESIGN.md has the rules.
  */
 
-import { hostReportOf, isTunnelPort } from "../../additions/wherry_api/node/host_report.ts";
 import { unavailablePorts } from "../../ingress/node_condition.ts";
 import type { Node } from "../../kinds/core/node.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { matchesMap } from "../../kinds/meta/label_selector.ts";
+import { hostReportOf, isTunnelPort } from "../../wherry_api/node/host_report.ts";
 import { jsonEqual } from "../json_equal.ts";
 import { isPodTerminal, type ObservedPod } from "../pod_state.ts";
 import type { AddressPool } from "./load_balancer_pool.ts";

@@ -4,14 +4,9 @@
  * DESIGN.md has the rules.
  */
 
-import {
-  formatPort,
-  heldPortEntry,
-  heldPortsOf,
-  isKubernetesService,
-} from "../../additions/wherry_api/networking/held_ports.ts";
 import type { Node } from "../../kinds/core/node.ts";
 import type { Observed } from "../../kinds/kind.ts";
+import { formatPort, heldPortEntry, heldPortsOf, isKubernetesService } from "../../wherry_api/networking/held_ports.ts";
 import type { ObservedService } from "./service_pods.ts";
 
 export interface PortOwnersInput {

@@ -1,15 +1,11 @@
 import { describe, expect, test } from "bun:test";
-import {
-  addressPoolEntry,
-  formatHeldPorts,
-  portsHeldCondition,
-} from "../../additions/wherry_api/networking/held_ports.ts";
-import { hostReportAnnotations } from "../../additions/wherry_api/node/host_report.ts";
 import { ingressReadyCondition } from "../../ingress/node_condition.ts";
 import type { Node } from "../../kinds/core/node.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Service } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
+import { addressPoolEntry, formatHeldPorts, portsHeldCondition } from "../../wherry_api/networking/held_ports.ts";
+import { hostReportAnnotations } from "../../wherry_api/node/host_report.ts";
 import { AddressPool } from "./load_balancer_pool.ts";
 import { type PortPlanView, planPorts } from "./port_plan.ts";
 

@@ -4,6 +4,10 @@
  * ports are recorded in the Service's PortsHeld condition.
  */
 
+import type { Node } from "../../kinds/core/node.ts";
+import { usesAllNodeAddresses } from "../../kinds/core/service/annotations.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { cidrsOverlap, parseIpv4 } from "../../lib/ipv4.ts";
 import {
   addressPoolEntry,
   formatPort,
@@ -11,12 +15,8 @@ import {
   httpPortEntry,
   isKubernetesService,
   isReservedForHttp,
-} from "../../additions/wherry_api/networking/held_ports.ts";
-import { hostReportOf, isTunnelPort } from "../../additions/wherry_api/node/host_report.ts";
-import type { Node } from "../../kinds/core/node.ts";
-import { usesAllNodeAddresses } from "../../kinds/core/service/annotations.ts";
-import type { Observed } from "../../kinds/kind.ts";
-import { cidrsOverlap, parseIpv4 } from "../../lib/ipv4.ts";
+} from "../../wherry_api/networking/held_ports.ts";
+import { hostReportOf, isTunnelPort } from "../../wherry_api/node/host_report.ts";
 import {
   type AddressResult,
   hasPortConflict,

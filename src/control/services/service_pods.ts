@@ -1,4 +1,3 @@
-import { imagePortsOf } from "../../additions/wherry_api/deploy/image_ports.ts";
 import type { Informer } from "../../client/informer.ts";
 import { keyOf } from "../../client/object.ts";
 import type { WorkQueue } from "../../client/workqueue.ts";
@@ -7,6 +6,7 @@ import type { Service, ServicePort } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { matchesMap } from "../../kinds/meta/label_selector.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
+import { imagePortsOf } from "../../wherry_api/deploy/image_ports.ts";
 import type { ObservedPod } from "../pod_state.ts";
 
 export type ObservedService = Observed<Service>;

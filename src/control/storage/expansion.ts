@@ -1,4 +1,3 @@
-import { localPathProvisioner } from "../../additions/wherry_api/storage/local_path.ts";
 import { runController } from "../../client/controller.ts";
 import { keyOf } from "../../client/object.ts";
 import { WorkQueue } from "../../client/workqueue.ts";
@@ -6,6 +5,7 @@ import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_cl
 import { compareQuantities, parseQuantity } from "../../kinds/machinery/quantity.ts";
 import { replicatedDriver } from "../../kinds/storage/replicated.ts";
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
+import { localPathProvisioner } from "../../wherry_api/storage/local_path.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
 import { type Claim, requestedStorageOf } from "./volume_match.ts";
 

@@ -1,9 +1,3 @@
-import {
-  localPathClass,
-  localPathFinalizer,
-  localPathLocation,
-  localPathProvisioner,
-} from "../../additions/wherry_api/storage/local_path.ts";
 import { type ControllerOptions, runController } from "../../client/controller.ts";
 import { keyOf } from "../../client/object.ts";
 import { WorkQueue } from "../../client/workqueue.ts";
@@ -16,6 +10,12 @@ import { isAlreadyExists } from "../../kinds/meta/status_error.ts";
 import { replicaRecordOf, replicatedDriver, replicatedFinalizer } from "../../kinds/storage/replicated.ts";
 import { storageClassKind } from "../../kinds/storage/storage_class.ts";
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
+import {
+  localPathClass,
+  localPathFinalizer,
+  localPathLocation,
+  localPathProvisioner,
+} from "../../wherry_api/storage/local_path.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
 import { type Claim, type StoredVolume, storageClassNameOf } from "./volume_match.ts";
 

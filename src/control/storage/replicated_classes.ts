@@ -1,9 +1,9 @@
-import { builtInReplicatedClass } from "../../additions/wherry_api/storage/replicated_classes.ts";
 import { runController } from "../../client/controller.ts";
 import { WorkQueue } from "../../client/workqueue.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import { isAlreadyExists } from "../../kinds/meta/status_error.ts";
 import { storageClassKind } from "../../kinds/storage/storage_class.ts";
+import { builtInReplicatedClass } from "../../wherry_api/storage/replicated_classes.ts";
 import type { ControlContext } from "../context.ts";
 import { type Claim, storageClassNameOf } from "./volume_match.ts";
 

@@ -1,4 +1,3 @@
-import { localPathProvisioner } from "../../additions/wherry_api/storage/local_path.ts";
 import { type ControllerOptions, runController } from "../../client/controller.ts";
 import { keyOf } from "../../client/object.ts";
 import { WorkQueue } from "../../client/workqueue.ts";
@@ -10,6 +9,7 @@ import { isNotFound } from "../../kinds/meta/status_error.ts";
 import { replicatedDriver } from "../../kinds/storage/replicated.ts";
 import { storageClassKind } from "../../kinds/storage/storage_class.ts";
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
+import { localPathProvisioner } from "../../wherry_api/storage/local_path.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
 import { jsonEqual } from "../json_equal.ts";
 import { isPodTerminal, type ObservedPod } from "../pod_state.ts";

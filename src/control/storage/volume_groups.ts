@@ -5,7 +5,6 @@
 
 import { groupsOf, takeInventory } from "../../additions/inventory/inventory.ts";
 import { workloadOfPod } from "../../additions/inventory/workloads.ts";
-import { usedWithAnnotation } from "../../additions/wherry_api/storage/used_with.ts";
 import { runController } from "../../client/controller.ts";
 import { WorkQueue } from "../../client/workqueue.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
@@ -13,6 +12,7 @@ import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_cl
 import { type Pod, podKind } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
+import { usedWithAnnotation } from "../../wherry_api/storage/used_with.ts";
 import type { ControlContext } from "../context.ts";
 
 /**

@@ -3,8 +3,8 @@
  * volume_binder.ts executes the action.
  */
 
-import { deletableHostPath } from "../../additions/wherry_api/storage/local_path.ts";
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
+import { deletableHostPath } from "../../wherry_api/storage/local_path.ts";
 import { type Claim, hasAnnotation, hasSameVolumeMode, type StoredVolume } from "./volume_match.ts";
 
 export type VolumePlan =

@@ -1,8 +1,9 @@
 /** Decides what to check for each route of the Gateway API. */
-import { hostTakenReason } from "../../additions/wherry_api/networking/host_record.ts";
+
 import type { BackendRef, ParentRef } from "../../kinds/gateway/route.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { listAt } from "../../lib/record.ts";
+import { hostTakenReason } from "../../wherry_api/networking/host_record.ts";
 import { coversHost } from "../gateway/attachment.ts";
 import type { GatewayObjects } from "../gateway/gateway_objects.ts";
 import type { RouteReport } from "../gateway/route_assignments.ts";

@@ -1,8 +1,9 @@
 /** Decides what to check for each Ingress. */
-import { hostTakenReason, tooManyRoutesReason } from "../../additions/wherry_api/networking/host_record.ts";
+
 import type { Observed } from "../../kinds/kind.ts";
 import type { Ingress } from "../../kinds/networking/ingress.ts";
 import type { IngressClass } from "../../kinds/networking/ingress_class.ts";
+import { hostTakenReason, tooManyRoutesReason } from "../../wherry_api/networking/host_record.ts";
 import { closedRouteEventReason } from "../annotations/closing.ts";
 import { unknownClassProblem } from "../ingress_classes.ts";
 import type { IngressFinding, IngressRoutes } from "../ingress_routes.ts";

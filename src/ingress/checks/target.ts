@@ -1,7 +1,7 @@
-import { type DomainCheck, domainText } from "../../additions/wherry_api/networking/checks.ts";
 import type { Service } from "../../kinds/core/service.ts";
 import type { KubeObject, Observed } from "../../kinds/kind.ts";
 import { checkAnnotation, checkOff, checkValueProblem } from "../../kinds/networking/check_annotation.ts";
+import { type DomainCheck, domainText } from "../../wherry_api/networking/checks.ts";
 import type { HttpBackend, HttpListener, HttpRoute, HttpState } from "../http_state.ts";
 import { literalPrefix } from "../regex/regex_plan.ts";
 

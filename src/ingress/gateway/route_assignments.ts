@@ -1,10 +1,10 @@
 /** Assigns each route's rules to the listeners that the route is attached to, and computes the routes' statuses. */
 
-import { hostTakenReason } from "../../additions/wherry_api/networking/host_record.ts";
 import type { Gateway } from "../../kinds/gateway/gateway.ts";
 import type { ParentRef, Route } from "../../kinds/gateway/route.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
+import { hostTakenReason } from "../../wherry_api/networking/host_record.ts";
 import type { HttpBackend, HttpFilter, HttpRoute } from "../http_state.ts";
 import { isChallengePath } from "../managed_tls.ts";
 import type { HostOwners } from "../owners/host_owners.ts";

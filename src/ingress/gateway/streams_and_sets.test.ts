@@ -1,5 +1,4 @@
 import { expect, test } from "bun:test";
-import { formatHostRecord, ownedHostsAnnotation } from "../../additions/wherry_api/networking/host_record.ts";
 import type { ConfigMap } from "../../kinds/core/config_map.ts";
 import type { Namespace } from "../../kinds/core/namespace.ts";
 import type { Service } from "../../kinds/core/service.ts";
@@ -10,6 +9,7 @@ import type { ListenerSet } from "../../kinds/gateway/listener_set.ts";
 import type { ReferenceGrant } from "../../kinds/gateway/reference_grant.ts";
 import type { BackendRef, ParentRef } from "../../kinds/gateway/route.ts";
 import type { StreamRoute } from "../../kinds/gateway/stream_routes.ts";
+import { formatHostRecord, ownedHostsAnnotation } from "../../wherry_api/networking/host_record.ts";
 import {
   certificateSecret,
   clusterOf,

@@ -4,11 +4,11 @@
  * only adds to another route, such as a canary, makes a lower-ranked claim of kind "secondary". Does no I/O.
  */
 
-import { consoleHosts } from "../../additions/wherry_api/networking/console_ingress.ts";
-import { shareHostsAnnotation } from "../../additions/wherry_api/networking/host_record.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { Ingress } from "../../kinds/networking/ingress.ts";
 import type { IngressClass } from "../../kinds/networking/ingress_class.ts";
+import { consoleHosts } from "../../wherry_api/networking/console_ingress.ts";
+import { shareHostsAnnotation } from "../../wherry_api/networking/host_record.ts";
 import { Annotations } from "../annotations/reader.ts";
 import { wwwAlias } from "../annotations/redirects.ts";
 import { type AttachedRoute, attachRoutes, servedGateways } from "../gateway/attachment.ts";

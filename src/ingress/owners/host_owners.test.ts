@@ -1,16 +1,16 @@
 import { describe, expect, test } from "bun:test";
-import {
-  formatHostRecord,
-  ownedHostsAnnotation,
-  shareHostsAnnotation,
-} from "../../additions/wherry_api/networking/host_record.ts";
-import { tlsAnnotation } from "../../additions/wherry_api/networking/tls_annotation.ts";
 import type { Namespace } from "../../kinds/core/namespace.ts";
 import type { Secret } from "../../kinds/core/secret.ts";
 import type { Gateway } from "../../kinds/gateway/gateway.ts";
 import type { HTTPRoute } from "../../kinds/gateway/http_route.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { Ingress } from "../../kinds/networking/ingress.ts";
+import {
+  formatHostRecord,
+  ownedHostsAnnotation,
+  shareHostsAnnotation,
+} from "../../wherry_api/networking/host_record.ts";
+import { tlsAnnotation } from "../../wherry_api/networking/tls_annotation.ts";
 import { gatewayRoutes } from "../gateway/gateway_routes.ts";
 import { ingressRoutes } from "../ingress_routes.ts";
 import { mergedState } from "../merged_state.ts";

@@ -3,14 +3,14 @@
  * namespace's role for each host (see `HostRole`) in an annotation on the Namespace. DESIGN.md has the rules.
  */
 
+import type { Namespace } from "../../kinds/core/namespace.ts";
+import type { Observed } from "../../kinds/kind.ts";
 import {
   type HostRole,
   hostReleaseDelayMinutes,
   recordedHostRoles,
   shareHostsAnnotation,
-} from "../../additions/wherry_api/networking/host_record.ts";
-import type { Namespace } from "../../kinds/core/namespace.ts";
-import type { Observed } from "../../kinds/kind.ts";
+} from "../../wherry_api/networking/host_record.ts";
 import { describePathClaim, isPathClaim, isPathClaimOnPort, rootPathClaim } from "./hostless_paths.ts";
 
 /** An object's use of a hostname. */

@@ -1,10 +1,10 @@
-import { ownedHostsAnnotation } from "../../additions/wherry_api/networking/host_record.ts";
 import type { Informer } from "../../client/informer.ts";
 import type { Informers } from "../../client/informers.ts";
 import { type Namespace, namespaceKind } from "../../kinds/core/namespace.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { type Ingress, ingressKind } from "../../kinds/networking/ingress.ts";
 import { type IngressClass, ingressClassKind } from "../../kinds/networking/ingress_class.ts";
+import { ownedHostsAnnotation } from "../../wherry_api/networking/host_record.ts";
 import { ObservedGateways } from "../gateway/observed_gateways.ts";
 import { onSpecChange } from "../spec_changes.ts";
 import { gatewayClaims, ingressClaims } from "./host_claims.ts";

@@ -2,8 +2,9 @@
  * The ingress proxy's state has a size limit (see size_limit.ts). Objects that do not fit are "shed": they are not
  * served. This file reports shed objects in events and in Gateway API statuses.
  */
-import { tooLargeReason } from "../../additions/wherry_api/networking/host_record.ts";
+
 import type { KubeObject, Observed } from "../../kinds/kind.ts";
+import { tooLargeReason } from "../../wherry_api/networking/host_record.ts";
 import { falseCondition } from "../gateway/gateway_objects.ts";
 import type { GatewayRoutes } from "../gateway/gateway_routes.ts";
 import type { IngressFinding, IngressRoutes } from "../ingress_routes.ts";

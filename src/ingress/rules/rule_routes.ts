@@ -1,6 +1,6 @@
 /** Computes the filters and backends of one rule on one listener. Filters are in the order of nginx's phases. */
 
-import { consoleBackend, consoleHosts } from "../../additions/wherry_api/networking/console_ingress.ts";
+import { consoleBackend, consoleHosts } from "../../wherry_api/networking/console_ingress.ts";
 import { type BalancingSettings, balancingForRule } from "../annotations/balancing.ts";
 import { closedRouteFilter } from "../annotations/closing.ts";
 import { redirectFilter } from "../annotations/redirects.ts";

@@ -1,11 +1,8 @@
 import { expect, test } from "bun:test";
-import {
-  type ContainerSettings,
-  composeSettingsAnnotation,
-} from "../../additions/wherry_api/deploy/compose_settings.ts";
 import type { PodSpec } from "../../kinds/core/pod/spec.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
+import { type ContainerSettings, composeSettingsAnnotation } from "../../wherry_api/deploy/compose_settings.ts";
 import { withComposeSettings } from "./compose.ts";
 import { containerConfig } from "./config.ts";
 

@@ -4,6 +4,9 @@
  */
 
 import { z } from "zod";
+import type { Pod } from "../../kinds/core/pod.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { integerValue, parseQuantity } from "../../kinds/machinery/quantity.ts";
 import {
   type ContainerSettings,
   composeSettingsAnnotation,
@@ -11,11 +14,8 @@ import {
   healthProbes,
   needsHostAccess,
   readComposeSettings,
-} from "../../additions/wherry_api/deploy/compose_settings.ts";
-import { imagePortName, mayServeHttp } from "../../additions/wherry_api/deploy/image_ports.ts";
-import type { Pod } from "../../kinds/core/pod.ts";
-import type { Observed } from "../../kinds/kind.ts";
-import { integerValue, parseQuantity } from "../../kinds/machinery/quantity.ts";
+} from "../../wherry_api/deploy/compose_settings.ts";
+import { imagePortName, mayServeHttp } from "../../wherry_api/deploy/image_ports.ts";
 import { hostnameOf } from "./config.ts";
 import { type AnyContainer, ConfigError } from "./environment.ts";
 import type { ContainerConfig, Mount, ObservedContainer, ObservedImage } from "./runtime.ts";

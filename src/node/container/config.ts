@@ -1,12 +1,12 @@
 /** Builds the runtime configuration of a pod's sandbox and containers. Pure. */
 
-import { isRootUser } from "../../additions/wherry_api/deploy/compose_settings.ts";
 import type { AppArmorProfile, SeccompProfile } from "../../kinds/core/pod/container.ts";
 import { dottedSysctl } from "../../kinds/core/pod/sysctl_names.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { integerValue, milliValue, parseQuantity } from "../../kinds/machinery/quantity.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
+import { isRootUser } from "../../wherry_api/deploy/compose_settings.ts";
 import { resourcesLabel } from "../pod/resize.ts";
 import { unsupportedFieldMessage } from "../pod_spec/unsupported_fields.ts";
 import { hugePageLimits } from "../volumes/huge_pages.ts";

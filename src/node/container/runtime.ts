@@ -1,4 +1,4 @@
-import type { DeviceRequest, HealthTiming, Ulimit } from "../../additions/wherry_api/deploy/compose_settings.ts";
+import type { DeviceRequest, HealthTiming, Ulimit } from "../../wherry_api/deploy/compose_settings.ts";
 
 /**
  * The container runtime interface that the kubelet uses. It follows CRI, with one sandbox per pod. It is implemented by

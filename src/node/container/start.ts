@@ -1,11 +1,11 @@
 /** Creates and starts the containers of one pod, and records why a container is waiting. */
 
-import { imagePulledReason, imagePullLabel } from "../../additions/wherry_api/deploy/compose_label.ts";
-import { pulledImageMessage } from "../../additions/wherry_api/deploy/pulled_image.ts";
 import { describeError } from "../../env/log.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { platformProblem } from "../../lib/images/platform.ts";
+import { imagePulledReason, imagePullLabel } from "../../wherry_api/deploy/compose_label.ts";
+import { pulledImageMessage } from "../../wherry_api/deploy/pulled_image.ts";
 import { withDevices } from "../devices/choice.ts";
 import type { ImageEventRecorder } from "../images/puller.ts";
 import { type ContainerStart, instancesOf } from "../pod/actions.ts";

@@ -4,12 +4,6 @@
  * See DESIGN.md.
  */
 
-import { composeSettingsOf } from "../../additions/wherry_api/deploy/compose_settings.ts";
-import {
-  type ComposeService,
-  composeServiceOf,
-  type ImageVolume,
-} from "../../additions/wherry_api/storage/image_volumes.ts";
 import type { Client } from "../../client/client.ts";
 import { syncedOrAborted } from "../../client/controller.ts";
 import { EventRecorder } from "../../client/events.ts";
@@ -22,6 +16,8 @@ import { type PersistentVolume, persistentVolumeKind } from "../../kinds/core/pe
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
+import { composeSettingsOf } from "../../wherry_api/deploy/compose_settings.ts";
+import { type ComposeService, composeServiceOf, type ImageVolume } from "../../wherry_api/storage/image_volumes.ts";
 import { type ContainerConfig, type ContainerRuntime, RuntimeError } from "../container/runtime.ts";
 import type { DockerVolumes, MountedVolume } from "./docker_volumes.ts";
 import {

@@ -1,9 +1,9 @@
-import { imageVolumeKey, imageVolumeOf } from "../../additions/wherry_api/storage/image_volumes.ts";
 import { runController } from "../../client/controller.ts";
 import { Informer } from "../../client/informer.ts";
 import { WorkQueue } from "../../client/workqueue.ts";
 import { type PersistentVolume, persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../kinds/kind.ts";
+import { imageVolumeKey, imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
 import type { ImageVolumesOptions } from "./image_volumes.ts";
 
 const inUseRetryMs = 5000;

@@ -3,6 +3,15 @@
  * "slot" is the set of volumes that one replica of a Compose service uses.
  */
 
+import type { Client } from "../../client/client.ts";
+import { deploymentKind } from "../../kinds/apps/deployment.ts";
+import { namespaceKind } from "../../kinds/core/namespace.ts";
+import { type PersistentVolume, persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
+import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { isAlreadyExists, isNotFound } from "../../kinds/meta/status_error.ts";
+import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
+import { describeHold, holdOf } from "../../kinds/storage/volume_hold.ts";
 import {
   type ComposeService,
   composeProjectLabel,
@@ -14,16 +23,7 @@ import {
   isSameService,
   lastPodAnnotation,
   lastUsedAnnotation,
-} from "../../additions/wherry_api/storage/image_volumes.ts";
-import type { Client } from "../../client/client.ts";
-import { deploymentKind } from "../../kinds/apps/deployment.ts";
-import { namespaceKind } from "../../kinds/core/namespace.ts";
-import { type PersistentVolume, persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
-import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
-import type { Observed } from "../../kinds/kind.ts";
-import { isAlreadyExists, isNotFound } from "../../kinds/meta/status_error.ts";
-import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
-import { describeHold, holdOf } from "../../kinds/storage/volume_hold.ts";
+} from "../../wherry_api/storage/image_volumes.ts";
 
 export interface RecordedVolume extends ImageVolume {
   readonly volume: Observed<PersistentVolume>;

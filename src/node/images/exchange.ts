@@ -2,10 +2,11 @@
  * Serves this node's images to other nodes, and fetches images from them. An image is "public" if it was pulled without
  * credentials. The sharing rules are in DESIGN.md.
  */
-import { builtImagePrefix } from "../../additions/wherry_api/deploy/built_images.ts";
+
 import type { Clock } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { canRunImage, type Platform } from "../../lib/images/platform.ts";
+import { builtImagePrefix } from "../../wherry_api/deploy/built_images.ts";
 import type { ContainerRuntime, ObservedImage } from "../container/runtime.ts";
 import { isSameImage } from "./image_policy.ts";
 import type { ImageOrigins } from "./origins.ts";

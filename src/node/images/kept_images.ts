@@ -1,8 +1,8 @@
-import { keptImagesConfigMap, keptImagesKey } from "../../additions/wherry_api/deploy/kept_images.ts";
 import type { Client } from "../../client/client.ts";
 import { type Clock, sleep } from "../../env/clock.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { isForbidden, isNotFound } from "../../kinds/meta/status_error.ts";
+import { keptImagesConfigMap, keptImagesKey } from "../../wherry_api/deploy/kept_images.ts";
 
 /** The timeout is short, because eviction waits for the result. */
 const timeoutMs = 2000;

@@ -1,15 +1,11 @@
 import { expect, test } from "bun:test";
-import {
-  type AddressLease,
-  addressLabel,
-  setAddressLease,
-} from "../../additions/wherry_api/networking/address_lease.ts";
 import { Client } from "../../client/client.ts";
 import { type Lease, leaseKind } from "../../kinds/coordination/lease.ts";
 import { mutableCopy } from "../../kinds/kind.ts";
 import { SimAddresses } from "../../sim/devices/load_balancer_addresses.ts";
 import { FakeApi } from "../../sim/fake_api.ts";
 import { type Simulation, simulate } from "../../sim/simulation.ts";
+import { type AddressLease, addressLabel, setAddressLease } from "../../wherry_api/networking/address_lease.ts";
 import { type AnnouncerState, runAddressAnnouncer, shouldHold } from "./announcer.ts";
 
 /**

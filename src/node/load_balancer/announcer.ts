@@ -3,18 +3,18 @@
  * node, which takes the IP over if the holder fails. See ../DESIGN.md.
  */
 
-import {
-  type AddressLease,
-  addressLabel,
-  addressLeaseNamespace,
-  addressLeaseOf,
-} from "../../additions/wherry_api/networking/address_lease.ts";
 import type { Client } from "../../client/client.ts";
 import { Informer } from "../../client/informer.ts";
 import { type Clock, sleep } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import type { Random } from "../../env/random.ts";
 import { leaseKind } from "../../kinds/coordination/lease.ts";
+import {
+  type AddressLease,
+  addressLabel,
+  addressLeaseNamespace,
+  addressLeaseOf,
+} from "../../wherry_api/networking/address_lease.ts";
 import type { HostAddressManager } from "./host_addresses.ts";
 
 export interface AddressAnnouncerOptions {

@@ -1,11 +1,3 @@
-import {
-  deletableHostPath,
-  isReleasedOrDeleting,
-  localPathFinalizer,
-  localPathLocation,
-  localPathProvisioner,
-  localPathVolume,
-} from "../../additions/wherry_api/storage/local_path.ts";
 import type { Client } from "../../client/client.ts";
 import { type ControllerOptions, runController } from "../../client/controller.ts";
 import { EventRecorder } from "../../client/events.ts";
@@ -26,6 +18,14 @@ import { compareQuantities, integerValue, parseQuantity } from "../../kinds/mach
 import { isAlreadyExists, isNotFound } from "../../kinds/meta/status_error.ts";
 import { type StorageClass, storageClassKind } from "../../kinds/storage/storage_class.ts";
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
+import {
+  deletableHostPath,
+  isReleasedOrDeleting,
+  localPathFinalizer,
+  localPathLocation,
+  localPathProvisioner,
+  localPathVolume,
+} from "../../wherry_api/storage/local_path.ts";
 import { reportStorageCapacity } from "./storage_capacity.ts";
 import type { StorageDirectories } from "./storage_directories.ts";
 

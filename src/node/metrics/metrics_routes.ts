@@ -1,14 +1,14 @@
 /** Routes requests for the kubelet's metrics and statistics by path. */
 
-import { type NodeTraffic, nodeTrafficPath } from "../../additions/wherry_api/metrics/traffic_report.ts";
+import { formatPrometheusText, type MetricFamily } from "../../lib/prometheus_text.ts";
+import { type NodeTraffic, nodeTrafficPath } from "../../wherry_api/metrics/traffic_report.ts";
 import {
   type UsageHistoryReport,
   type UsageTimeSeries,
   usageHistoryPath,
   usageReportPath,
   usageTimeSeriesPath,
-} from "../../additions/wherry_api/metrics/usage_report.ts";
-import { formatPrometheusText, type MetricFamily } from "../../lib/prometheus_text.ts";
+} from "../../wherry_api/metrics/usage_report.ts";
 import { containerMetrics } from "./container_metrics.ts";
 import { type KubeletMetricsSources, kubeletMetrics } from "./kubelet_metrics.ts";
 import { processMetrics } from "./process_metrics.ts";

@@ -1,7 +1,7 @@
 /** /stats/summary: statistics of the node and its pods as JSON. */
 
-import type { UsageReport } from "../../additions/wherry_api/metrics/usage_report.ts";
 import { rfc3339 } from "../../env/clock.ts";
+import type { UsageReport } from "../../wherry_api/metrics/usage_report.ts";
 import { hostVethNameOf } from "../network/veth_name.ts";
 import { containerStats } from "./container_stats.ts";
 import type { DiskStats, FileSystemStats } from "./disk_stats.ts";

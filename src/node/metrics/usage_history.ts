@@ -1,12 +1,12 @@
 /** The resource usage of the node and its containers over the last 24 hours, including containers that have exited. */
 
+import { deleteNamespace, evictFairly } from "../../lib/namespaced_map.ts";
 import type {
   PastUsage,
   UsageHistoryReport,
   UsageSeries,
   UsageTimeSeries,
-} from "../../additions/wherry_api/metrics/usage_report.ts";
-import { deleteNamespace, evictFairly } from "../../lib/namespaced_map.ts";
+} from "../../wherry_api/metrics/usage_report.ts";
 import { type MinuteSample, MinuteSamples, retentionMinutes } from "./minute_samples.ts";
 
 export interface ContainerSample extends MinuteSample {

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { UsageHistoryReport } from "../../additions/wherry_api/metrics/usage_report.ts";
+import { UsageHistoryReport } from "../../wherry_api/metrics/usage_report.ts";
 import { TestNode } from "../kubelet.test_support.ts";
 
 const isWeb = ({ name }: { readonly name: string }) => name === "web";

@@ -3,12 +3,8 @@
  * earlier sample. CPU time is therefore sampled periodically as well as on every request. Memory is read on demand.
  */
 
-import type {
-  UsageHistoryReport,
-  UsageReport,
-  UsageTimeSeries,
-} from "../../additions/wherry_api/metrics/usage_report.ts";
 import { type Clock, sleepUntilNextTick } from "../../env/clock.ts";
+import type { UsageHistoryReport, UsageReport, UsageTimeSeries } from "../../wherry_api/metrics/usage_report.ts";
 import type { ObservedContainer } from "../container/runtime.ts";
 import { Cgroups } from "./cgroups.ts";
 import { hostCpuMicros, hostWorkingSetBytes } from "./host_stats.ts";

@@ -2,7 +2,7 @@
  * Chooses the path to another node's pods: a direct route if both nodes share a network, and otherwise a tunnel. This
  * module does no I/O. pod_routes.ts configures the kernel.
  */
-import { tunnelPorts } from "../../additions/wherry_api/node/host_report.ts";
+import { tunnelPorts } from "../../wherry_api/node/host_report.ts";
 import { gatewayOf, macOf } from "./ip_pool.ts";
 import type { NodeRoute } from "./pod_network_link.ts";
 

@@ -4,7 +4,6 @@
  * no I/O.
  */
 
-import { composeSettingsOf } from "../../additions/wherry_api/deploy/compose_settings.ts";
 import type { Node } from "../../kinds/core/node.ts";
 import { hasHostPortConflict, matchesNodeSelection, tolerates } from "../../kinds/core/pod/node_fit.ts";
 import { podResourcesWithOverhead } from "../../kinds/core/pod/resources.ts";
@@ -13,6 +12,7 @@ import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { integerValue, milliValue, parseQuantity } from "../../kinds/machinery/quantity.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
+import { composeSettingsOf } from "../../wherry_api/deploy/compose_settings.ts";
 import type { PressureCondition } from "../eviction/pressure.ts";
 import { isCritical } from "../eviction/ranking.ts";
 import type { Allocatable } from "../status/node_status.ts";

@@ -3,7 +3,6 @@
  * A "hold" blocks pods from using a volume or host path while its data is being replaced, for example by a restore.
  */
 
-import { composeSettingsOf } from "../../additions/wherry_api/deploy/compose_settings.ts";
 import { sleep } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
@@ -12,6 +11,7 @@ import type { Observed } from "../../kinds/kind.ts";
 import { sameValue } from "../../kinds/machinery/equality.ts";
 import type { ObjectMeta } from "../../kinds/meta/meta.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
+import { composeSettingsOf } from "../../wherry_api/deploy/compose_settings.ts";
 import { type AnyContainer, ConfigError, type EnvironmentSources } from "../container/environment.ts";
 import type { Mount } from "../container/runtime.ts";
 import { terminationFile } from "../container/termination_messages.ts";

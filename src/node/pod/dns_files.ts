@@ -1,10 +1,10 @@
 /** Generates the text of a pod's /etc/hosts and /etc/resolv.conf. */
 
-import { composeSettingsOf } from "../../additions/wherry_api/deploy/compose_settings.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import { dnsAliasesOf } from "../../kinds/core/service/annotations.ts";
 import type { Service } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
+import { composeSettingsOf } from "../../wherry_api/deploy/compose_settings.ts";
 import { hostnameOf, podFqdnOf } from "../container/config.ts";
 
 export interface DnsSettings {

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
-import { composeSettingsAnnotation } from "../../additions/wherry_api/deploy/compose_settings.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
+import { composeSettingsAnnotation } from "../../wherry_api/deploy/compose_settings.ts";
 import type { PodObservation } from "./actions.ts";
 import { FinalExits } from "./final_exits.ts";
 

@@ -3,9 +3,9 @@
  * container must not be restarted after it.
  */
 
-import { composeSettingsOf } from "../../additions/wherry_api/deploy/compose_settings.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
+import { composeSettingsOf } from "../../wherry_api/deploy/compose_settings.ts";
 import type { PodObservation } from "./actions.ts";
 
 /**

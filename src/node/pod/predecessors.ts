@@ -4,11 +4,11 @@
  * container. A Kubernetes controller, by contrast, replaces a deleted pod immediately.
  */
 
-import { composeProjectLabel } from "../../additions/wherry_api/deploy/compose_label.ts";
 import { sleep } from "../../env/clock.ts";
 import { storagePathsOverlap, writableStoragePaths } from "../../kinds/core/pod/writable_data.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
+import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
 import type { PodContext } from "./worker_context.ts";
 
 const pollMs = 100;

@@ -1,12 +1,12 @@
 /** Computes a pod's status from its observed containers. Pure. The messages match Kubernetes'. */
 
-import { imagePortsCondition } from "../../additions/wherry_api/deploy/image_ports.ts";
 import { rfc3339 } from "../../env/clock.ts";
 import type { ResourceRequirements } from "../../kinds/core/pod/container.ts";
 import type { ContainerState, ContainerStatus, PodCondition, PodStatus } from "../../kinds/core/pod/status.ts";
 import { sameValue } from "../../kinds/machinery/equality.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { copyJson, equalJson, type Fields } from "../../lib/json/fields.ts";
+import { imagePortsCondition } from "../../wherry_api/deploy/image_ports.ts";
 import { appliedSettings, reportedSettings } from "../container/applied_settings.ts";
 import { imagePortsMessage } from "../container/compose.ts";
 import type { AnyContainer } from "../container/environment.ts";

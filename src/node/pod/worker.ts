@@ -3,13 +3,13 @@
  * a time. Every sync starts from the runtime's state, so a failed sync is simply retried.
  */
 
-import { composeSettingsOf } from "../../additions/wherry_api/deploy/compose_settings.ts";
 import { sleep } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import type { PodStatus } from "../../kinds/core/pod/status.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { backoffDelayMs } from "../../lib/backoff.ts";
+import { composeSettingsOf } from "../../wherry_api/deploy/compose_settings.ts";
 import { BackOff, dockerBackOff } from "../container/back_off.ts";
 import type { PodIdentity } from "../container/names.ts";
 import { ContainerResizer } from "../container/resize.ts";

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
-import { changesOnlyDeclaredTaints, type DeclaredTaint } from "../../additions/wherry_api/node/declared_taints.ts";
 import type { Node } from "../../kinds/core/node.ts";
 import { controlPlaneLabel } from "../../kinds/core/node_labels.ts";
+import { changesOnlyDeclaredTaints, type DeclaredTaint } from "../../wherry_api/node/declared_taints.ts";
 import { declaredMetadata } from "./declared_metadata.ts";
 
 const flagTaint: DeclaredTaint = { key: "dedicated", value: "db", effect: "NoSchedule" };

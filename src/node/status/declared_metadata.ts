@@ -4,14 +4,10 @@
  * remove. Labels and taints that an administrator set are kept. Does no I/O.
  */
 
-import {
-  declaredTaintsAnnotation,
-  declaredTaintsOf,
-  taintText,
-} from "../../additions/wherry_api/node/declared_taints.ts";
 import type { Node } from "../../kinds/core/node.ts";
 import { controlPlaneLabel } from "../../kinds/core/node_labels.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
+import { declaredTaintsAnnotation, declaredTaintsOf, taintText } from "../../wherry_api/node/declared_taints.ts";
 import type { NodeSettings } from "../node_settings.ts";
 
 const declaredLabelsAnnotation = "wherry.io/node-labels";

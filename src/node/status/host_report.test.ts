@@ -1,9 +1,9 @@
 import { expect, test } from "bun:test";
-import { hostReportOf } from "../../additions/wherry_api/node/host_report.ts";
 import { Client } from "../../client/client.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { FakeApi } from "../../sim/fake_api.ts";
 import { simulate } from "../../sim/simulation.ts";
+import { hostReportOf } from "../../wherry_api/node/host_report.ts";
 import { runHostReport } from "./host_report.ts";
 
 test("the Node reports the host's reachable ports, and is updated only when they change", () =>

@@ -1,8 +1,8 @@
-import { type HostReport, hostReportOf, hostReportPatch } from "../../additions/wherry_api/node/host_report.ts";
 import type { Client } from "../../client/client.ts";
 import { type Clock, sleep, sleepUntilNextTick } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
+import { type HostReport, hostReportOf, hostReportPatch } from "../../wherry_api/node/host_report.ts";
 
 interface ListeningPort {
   readonly protocol: string;

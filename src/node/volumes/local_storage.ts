@@ -1,7 +1,7 @@
 /** The storage plugin for `local` PersistentVolumes, including those of the local-path provisioner. */
 
-import { localPathLocation } from "../../additions/wherry_api/storage/local_path.ts";
 import { describeError } from "../../env/log.ts";
+import { localPathLocation } from "../../wherry_api/storage/local_path.ts";
 import { KeyedMutex } from "../csi/keyed_mutex.ts";
 import type { PodFiles } from "../host.ts";
 import { fsGroupOf } from "./pod_volumes.ts";

@@ -3,18 +3,18 @@
  * pod's volumes against these holds.
  */
 
-import { isSystemPath, isWithin } from "../../additions/wherry_api/storage/host_paths.ts";
-import {
-  describePathHold,
-  type PathHold,
-  parsePathHolds,
-  pathHoldsConfigMapRef,
-} from "../../additions/wherry_api/storage/path_hold.ts";
 import type { Client } from "../../client/client.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
+import { isSystemPath, isWithin } from "../../wherry_api/storage/host_paths.ts";
+import {
+  describePathHold,
+  type PathHold,
+  parsePathHolds,
+  pathHoldsConfigMapRef,
+} from "../../wherry_api/storage/path_hold.ts";
 import type { PodFiles } from "../host.ts";
 import { VolumeError } from "./volume_error.ts";
 

@@ -1,6 +1,6 @@
-import type { NodeTraffic } from "../../additions/wherry_api/metrics/traffic_report.ts";
 import type { Clock, Timer } from "../../env/clock.ts";
 import type { HttpState } from "../../ingress/http_state.ts";
+import type { NodeTraffic } from "../../wherry_api/metrics/traffic_report.ts";
 import type { HttpMetrics } from "../http_metrics.ts";
 import { requestsByService, type ServiceHttpTotals } from "./http_requests.ts";
 import type { ReadFlows } from "./kernel_flow.ts";

@@ -4,8 +4,8 @@
  * if the client is a pod, and otherwise the node that forwarded the connection to a Service's pod.
  */
 
-import type { NodeTraffic } from "../../additions/wherry_api/metrics/traffic_report.ts";
 import { formatIp, parseCidr } from "../../lib/ip.ts";
+import type { NodeTraffic } from "../../wherry_api/metrics/traffic_report.ts";
 import type { KernelFlow } from "./kernel_flow.ts";
 import { SlidingWindowSums } from "./sliding_window_sums.ts";
 

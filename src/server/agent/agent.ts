@@ -5,7 +5,6 @@
 import { createHash } from "node:crypto";
 import { createNodeRpcClient } from "../../additions/rpc/client.ts";
 import { NodeRpcServer } from "../../additions/rpc/handlers.ts";
-import type { NodeOperationRequest } from "../../additions/wherry_api/storage/node_operations.ts";
 import { Client } from "../../client/client.ts";
 import { ClientMetrics } from "../../client/metered_transport.ts";
 import type { Transport } from "../../client/transport.ts";
@@ -14,6 +13,7 @@ import { describeError } from "../../env/log.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { parseStatusError } from "../../kinds/meta/read_status.ts";
 import { isForbidden, type StatusError } from "../../kinds/meta/status_error.ts";
+import type { NodeOperationRequest } from "../../wherry_api/storage/node_operations.ts";
 import type { Config } from "../config/config.ts";
 import { ConfigError } from "../config/settings.ts";
 import { Lifecycle } from "../lifecycle.ts";

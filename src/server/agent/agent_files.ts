@@ -3,8 +3,8 @@
  * node without a store. A witness is a Raft voter that stores no data.
  */
 import { createHash } from "node:crypto";
-import { agentStateFile } from "../../additions/wherry_api/cluster/agent_state.ts";
 import type { Disk } from "../../env/disk.ts";
+import { agentStateFile } from "../../wherry_api/cluster/agent_state.ts";
 import { ConfigError } from "../config/settings.ts";
 
 export const agentStatePath = (dataDir: string) => `${dataDir}/${agentStateFile}`;

@@ -4,11 +4,11 @@
  */
 
 import { z } from "zod";
-import { caHash, parseJoinToken } from "../../additions/wherry_api/cluster/bootstrap_token.ts";
 import { abortAfter } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import type { ClientTls } from "../../env/http.ts";
 import { describeError } from "../../env/log.ts";
+import { caHash, parseJoinToken } from "../../wherry_api/cluster/bootstrap_token.ts";
 import type { Config } from "../config/config.ts";
 import { ConfigError } from "../config/settings.ts";
 import { saveClusterUid } from "../datastore/cluster_uid.ts";

@@ -3,13 +3,14 @@
  * also runs the proxy, DNS, NetworkPolicy enforcement and a volume provisioner. restriction.ts limits an agent's writes
  * to the agent's own objects.
  */
-import { keptImagesConfigMap } from "../../additions/wherry_api/deploy/kept_images.ts";
+
 import type { Attributes, Authorizer, Decision, EffectiveRules, ResourceAttributes } from "../../api/authorization.ts";
 import { agentNameOf } from "../../api/rbac/node_authorizer.ts";
 import type { NodeIndex } from "../../api/rbac/node_index.ts";
 import { allow, eventsRule, readVerbs } from "../../api/rbac/rule_builders.ts";
 import { ruleAllows } from "../../api/rbac/rules.ts";
 import { dnsConfigMapNames } from "../../proxy/observed_dns.ts";
+import { keptImagesConfigMap } from "../../wherry_api/deploy/kept_images.ts";
 import type { AgentRegistry } from "./registry.ts";
 
 /** The rules that apply to every agent. None of these resources holds credentials. */

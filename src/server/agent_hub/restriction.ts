@@ -6,13 +6,6 @@
  * A promotion makes another node the holder. A group is a set of volumes that fail over together.
  */
 
-import {
-  declaredTaintsAnnotation,
-  declaredTaintsOf,
-  remainingDeclarations,
-} from "../../additions/wherry_api/node/declared_taints.ts";
-import { imageVolumeOf } from "../../additions/wherry_api/storage/image_volumes.ts";
-import { deletableHostPath } from "../../additions/wherry_api/storage/local_path.ts";
 import type { AdmissionPlugin, AdmissionRequest } from "../../api/admission/admission.ts";
 import { forbiddenObjectError } from "../../api/authorization.ts";
 import { agentNameOf } from "../../api/rbac/node_authorizer.ts";
@@ -36,6 +29,13 @@ import {
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
 import { holdAnnotation } from "../../kinds/storage/volume_hold.ts";
 import { roamingAnnotation } from "../../node/network/node_routes.ts";
+import {
+  declaredTaintsAnnotation,
+  declaredTaintsOf,
+  remainingDeclarations,
+} from "../../wherry_api/node/declared_taints.ts";
+import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
+import { deletableHostPath } from "../../wherry_api/storage/local_path.ts";
 import { type AddressesInUse, addressProblem } from "../records/addresses.ts";
 import type { AgentRegistry } from "./registry.ts";
 

@@ -5,11 +5,11 @@
  * - a server is moving the volume to or from the agent.
  */
 import { z } from "zod";
-import type { NodeOperationRequest } from "../../additions/wherry_api/storage/node_operations.ts";
 import type { Client } from "../../client/client.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
 import { replicaRecordOf } from "../../kinds/storage/replicated.ts";
+import type { NodeOperationRequest } from "../../wherry_api/storage/node_operations.ts";
 
 /**
  * The temporary permissions of an agent during a volume move. For example, while a server runs "move-copy" on an agent,

@@ -21,7 +21,6 @@ import { sourceFindings } from "../../additions/diagnosis/findings/source_findin
 import type { NodeRpcClient } from "../../additions/rpc/operation.ts";
 import { readBackupObjects } from "../../additions/volumes/backup/read_protection.ts";
 import { readNodeHealth } from "../../additions/volumes/health/node_health.ts";
-import type { KubeletLookup } from "../../additions/wherry_api/node/kubelet_request_handler.ts";
 import type { CheckService } from "../../api/check_service.ts";
 import type { Client } from "../../client/client.ts";
 import { abortAfter } from "../../env/clock.ts";
@@ -39,6 +38,7 @@ import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_cl
 import { podKind } from "../../kinds/core/pod.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
+import type { KubeletLookup } from "../../wherry_api/node/kubelet_request_handler.ts";
 import { collectAppFindings } from "./app_findings.ts";
 
 export interface FindingSources extends Pick<Env, "clock" | "pki"> {

@@ -4,12 +4,12 @@
  * ConfigMap.
  */
 
-import { isValidSan, tlsSanConfigMap } from "../../additions/wherry_api/cluster/tls_san.ts";
 import type { Client } from "../../client/client.ts";
 import { Informer } from "../../client/informer.ts";
 import type { Disk } from "../../env/disk.ts";
 import type { Env } from "../../env/env.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
+import { isValidSan, tlsSanConfigMap } from "../../wherry_api/cluster/tls_san.ts";
 
 /** The maximum number of added names. There is a limit because clients reject very large certificates. */
 const maxNames = 100;

@@ -1,11 +1,5 @@
 /** Collects the connections between workloads from every node, on demand. */
 
-import {
-  type ClusterTraffic,
-  NodeTraffic,
-  nodeTrafficPath,
-} from "../../additions/wherry_api/metrics/traffic_report.ts";
-import type { KubeletLookup } from "../../additions/wherry_api/node/kubelet_request_handler.ts";
 import type { Client } from "../../client/client.ts";
 import { abortAfter, type Clock } from "../../env/clock.ts";
 import { replicaSetKind } from "../../kinds/apps/replica_set.ts";
@@ -13,6 +7,8 @@ import { jobKind } from "../../kinds/batch/job.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
+import { type ClusterTraffic, NodeTraffic, nodeTrafficPath } from "../../wherry_api/metrics/traffic_report.ts";
+import type { KubeletLookup } from "../../wherry_api/node/kubelet_request_handler.ts";
 import { resolveTrafficFlows } from "./traffic_names.ts";
 
 export interface ClusterTrafficOptions {

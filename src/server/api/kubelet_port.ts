@@ -1,11 +1,11 @@
 /** Serves the kubelet port for monitoring, with the API server's certificate and authentication. */
 
-import type { KubeletLink } from "../../additions/wherry_api/node/kubelet_request_handler.ts";
 import { createAuthenticator, unauthorizedError } from "../../api/http/authentication.ts";
 import { createKubeletHandler } from "../../api/http/kubelet_handler.ts";
 import { sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
+import type { KubeletLink } from "../../wherry_api/node/kubelet_request_handler.ts";
 import { isAgent } from "../agent_hub/enrollment.ts";
 import type { Config } from "../config/config.ts";
 import type { Lifecycle } from "../lifecycle.ts";

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import type { NodeTraffic } from "../../additions/wherry_api/metrics/traffic_report.ts";
+import type { NodeTraffic } from "../../wherry_api/metrics/traffic_report.ts";
 import { resolveTrafficFlows, type TrafficObjects } from "./traffic_names.ts";
 
 const ownedBy = (uid: string, kind: string, name: string) => [

@@ -1,11 +1,11 @@
 /** Maps the IP addresses in the nodes' traffic reports to workloads and Services. Performs no I/O. */
 import { isSucceededOrDeleting } from "../../additions/diagnosis/pod_view.ts";
-import type { NodeTraffic, TrafficFlow, TrafficPeer } from "../../additions/wherry_api/metrics/traffic_report.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Service } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { ObjectMeta } from "../../kinds/meta/meta.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
+import type { NodeTraffic, TrafficFlow, TrafficPeer } from "../../wherry_api/metrics/traffic_report.ts";
 
 interface ControllerObject {
   readonly metadata: DeepReadonly<ObjectMeta>;

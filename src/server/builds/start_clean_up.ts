@@ -1,11 +1,12 @@
 /** The leader's task that removes old built images and caches. A cluster without builds does not load that code. */
-import { imageListPrefix } from "../../additions/wherry_api/deploy/built_images.ts";
+
 import { Informer } from "../../client/informer.ts";
 import { type Clock, sleep } from "../../env/clock.ts";
 import type { Random } from "../../env/random.ts";
 import { type ConfigMap, configMapKind } from "../../kinds/core/config_map.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { childAbortController } from "../../lib/abort.ts";
+import { imageListPrefix } from "../../wherry_api/deploy/built_images.ts";
 import type { CleanUpOptions } from "./clean_up.ts";
 
 /** The wait after a change, in which the old pods stop and further changes are combined. */

@@ -1,7 +1,6 @@
 /** Asks the nodes to check domains and ports. A node that cannot answer, such as an older one, gives no checks. */
 import { serviceSelects } from "../../additions/diagnosis/routing.ts";
 import type { NodeRpcClient } from "../../additions/rpc/operation.ts";
-import type { DomainCheck } from "../../additions/wherry_api/networking/checks.ts";
 import type { CheckService } from "../../api/check_service.ts";
 import type { Client } from "../../client/client.ts";
 import { type Node, nodeKind } from "../../kinds/core/node.ts";
@@ -9,6 +8,7 @@ import { type Pod, podKind } from "../../kinds/core/pod.ts";
 import { type Service, serviceKind } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { domainChecksTimeoutMs } from "../../proxy/domain_checker.ts";
+import type { DomainCheck } from "../../wherry_api/networking/checks.ts";
 import { checkDomainsOperation, checkPortsOperation } from "./operations.ts";
 
 export interface ClusterCheckOptions {

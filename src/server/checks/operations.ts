@@ -1,6 +1,6 @@
 /** The node operations behind the checks of domains and ports. */
 import { z } from "zod";
-import { DomainCheckSchema, PortCheckSchema } from "../../additions/wherry_api/networking/check_schemas.ts";
+import { DomainCheckSchema, PortCheckSchema } from "../../wherry_api/networking/check_schemas.ts";
 
 /** The result has no `items` if the node serves no Ingresses, or has not configured its proxy yet. */
 export const checkDomainsOperation = {

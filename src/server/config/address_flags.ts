@@ -1,8 +1,8 @@
 /** The flags of `wherry up` for the names and addresses by which clients reach the API. */
 
 import { z } from "zod";
-import { isValidSan } from "../../additions/wherry_api/cluster/tls_san.ts";
 import { cidrsOverlap } from "../../lib/ipv4.ts";
+import { isValidSan } from "../../wherry_api/cluster/tls_san.ts";
 import type { NetworkSettings } from "./network_flags.ts";
 import { isValidEndpointAddress } from "./reachable_address.ts";
 import { ConfigError, ipv4, type Setting, stringList } from "./settings.ts";

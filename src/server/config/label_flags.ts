@@ -1,9 +1,9 @@
 /** The flags `--node-label` and `--node-taint`. */
 import { z } from "zod";
-import { type DeclaredTaint, isSystemTaint } from "../../additions/wherry_api/node/declared_taints.ts";
 import { isRestrictedLabel } from "../../kinds/core/node_labels.ts";
 import { labelValueProblems, qualifiedNameProblems } from "../../kinds/machinery/names.ts";
 import type { NodeSettings } from "../../node/node_settings.ts";
+import { type DeclaredTaint, isSystemTaint } from "../../wherry_api/node/declared_taints.ts";
 import { ConfigError, type Setting, stringList } from "./settings.ts";
 
 export const labelFlags: readonly Setting[] = [

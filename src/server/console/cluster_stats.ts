@@ -1,17 +1,13 @@
 /** Collects the 24-hour statistics of all nodes on request. Works without quorum. */
 import { z } from "zod";
-import {
-  formatTimeSeriesQuery,
-  legacyForecastPath,
-  legacyTimeSeriesPath,
-} from "../../additions/wherry_api/metrics/forecast.ts";
-import type { KubeletLookup } from "../../additions/wherry_api/node/kubelet_request_handler.ts";
 import type { StatsService } from "../../api/stats_service.ts";
 import type { Client } from "../../client/client.ts";
 import { abortAfter } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { findClosedRoutes } from "../../ingress/closed_routes.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
+import { formatTimeSeriesQuery, legacyForecastPath, legacyTimeSeriesPath } from "../../wherry_api/metrics/forecast.ts";
+import type { KubeletLookup } from "../../wherry_api/node/kubelet_request_handler.ts";
 import { readClusterCertificates } from "../alerts/alert_findings.ts";
 import { authorizingReader } from "./checked_reader.ts";
 

@@ -1,9 +1,9 @@
 import { tlsSecretName } from "../../additions/diagnosis/app_settings/certificate_status.ts";
-import { consoleHosts, consoleIngressRef } from "../../additions/wherry_api/networking/console_ingress.ts";
 import type { Client } from "../../client/client.ts";
 import { matchesHost, parseTlsSecret } from "../../ingress/certificates.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
+import { consoleHosts, consoleIngressRef } from "../../wherry_api/networking/console_ingress.ts";
 
 /**
  * Returns the web console's public hostname. Returns undefined if there is no hostname, or if its certificate is

@@ -3,8 +3,8 @@
  * memory.
  */
 
-import type { CountSeries } from "../../additions/wherry_api/metrics/forecast.ts";
 import { deleteNamespace, evictFairly } from "../../lib/namespaced_map.ts";
+import type { CountSeries } from "../../wherry_api/metrics/forecast.ts";
 
 export const minutesPerDay = 1440;
 /**

@@ -1,10 +1,10 @@
 import { expect, test } from "bun:test";
-import { usageTimeSeriesPath } from "../../additions/wherry_api/metrics/usage_report.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { simulationTimeoutMs } from "../../sim/limits.test_support.ts";
 import { SimulatedNode } from "../../sim/node.ts";
 import { simulate } from "../../sim/simulation.ts";
+import { usageTimeSeriesPath } from "../../wherry_api/metrics/usage_report.ts";
 import { DayCounts } from "./day_counts.ts";
 
 test(

@@ -3,6 +3,11 @@
  * restarts and requests.
  */
 
+import { type Clock, sleep } from "../../env/clock.ts";
+import type { Pod } from "../../kinds/core/pod.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import type { DiskStats, FileSystemStats } from "../../node/metrics/disk_stats.ts";
+import type { KernelFiles } from "../../node/metrics/kernel_files.ts";
 import {
   formatTimeSeriesQuery,
   legacyForecastPath,
@@ -11,14 +16,9 @@ import {
   type NodeTimeSeries,
   parseTimeSeriesQuery,
   type TimeSeriesQuery,
-} from "../../additions/wherry_api/metrics/forecast.ts";
-import { type UsageTimeSeries, usageTimeSeriesPath } from "../../additions/wherry_api/metrics/usage_report.ts";
-import type { KubeletLink } from "../../additions/wherry_api/node/kubelet_request_handler.ts";
-import { type Clock, sleep } from "../../env/clock.ts";
-import type { Pod } from "../../kinds/core/pod.ts";
-import type { Observed } from "../../kinds/kind.ts";
-import type { DiskStats, FileSystemStats } from "../../node/metrics/disk_stats.ts";
-import type { KernelFiles } from "../../node/metrics/kernel_files.ts";
+} from "../../wherry_api/metrics/forecast.ts";
+import { type UsageTimeSeries, usageTimeSeriesPath } from "../../wherry_api/metrics/usage_report.ts";
+import type { KubeletLink } from "../../wherry_api/node/kubelet_request_handler.ts";
 import { DayCounts, minutesPerDay } from "./day_counts.ts";
 import { DiskGrowth } from "./disk_growth.ts";
 

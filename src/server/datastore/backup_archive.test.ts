@@ -1,13 +1,13 @@
 import { expect, test } from "bun:test";
 import { readArchive } from "../../additions/backup/archive.ts";
 import { restoreBackup } from "../../additions/backup/restore.ts";
-import { caHash, formatJoinToken } from "../../additions/wherry_api/cluster/bootstrap_token.ts";
 import { bodyChunks } from "../../env/http.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { SimulatedPki } from "../../sim/devices/pki.ts";
 import { fetchMembers, joinToken, startFirstServer } from "../../sim/fleet.ts";
 import { SharedNetwork, SimulatedNode } from "../../sim/node.ts";
 import { simulate } from "../../sim/simulation.ts";
+import { caHash, formatJoinToken } from "../../wherry_api/cluster/bootstrap_token.ts";
 
 const secret = { metadata: { namespace: "default", name: "till" }, data: { pin: btoa("4711") } };
 const dataDir = "/var/lib/wherry";

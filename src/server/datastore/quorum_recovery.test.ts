@@ -1,9 +1,9 @@
 import { expect, test } from "bun:test";
-import { caHash, formatJoinToken } from "../../additions/wherry_api/cluster/bootstrap_token.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { fetchMembers, joinToken, startThreeServers } from "../../sim/fleet.ts";
 import { SimulatedNode } from "../../sim/node.ts";
 import { simulate } from "../../sim/simulation.ts";
+import { caHash, formatJoinToken } from "../../wherry_api/cluster/bootstrap_token.ts";
 
 const configMap = { metadata: { namespace: "default", name: "boat" }, data: { oars: "4" } };
 const enableRecoverMajority = (node: SimulatedNode) =>

@@ -3,13 +3,13 @@
  * cannot write to the store.
  */
 
-import type { KubeletLookup } from "../../additions/wherry_api/node/kubelet_request_handler.ts";
 import type { Client } from "../../client/client.ts";
 import { Informer } from "../../client/informer.ts";
 import type { Env } from "../../env/env.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { childAbortController } from "../../lib/abort.ts";
 import type { Store } from "../../store/store.ts";
+import type { KubeletLookup } from "../../wherry_api/node/kubelet_request_handler.ts";
 import type { AgentRegistry } from "../agent_hub/registry.ts";
 import { type CrashLogOptions, recordCrashLogs } from "./crash_logs.ts";
 

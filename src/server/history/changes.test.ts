@@ -1,9 +1,9 @@
 import { expect, test } from "bun:test";
-import { changeEventReason, historyPath } from "../../additions/wherry_api/cluster/event_history.ts";
 import { deploymentKind } from "../../kinds/apps/deployment.ts";
 import { eventKind } from "../../kinds/core/event.ts";
 import { startThreeServers } from "../../sim/fleet.ts";
 import { simulate } from "../../sim/simulation.ts";
+import { changeEventReason, historyPath } from "../../wherry_api/cluster/event_history.ts";
 
 test(
   "the history records which user changed which fields of a workload",

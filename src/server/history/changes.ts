@@ -4,7 +4,6 @@
  */
 
 import type { HistoryEvent } from "../../additions/history/history_event.ts";
-import { changeEventReason } from "../../additions/wherry_api/cluster/event_history.ts";
 import { equalJson } from "../../api/registry/object.ts";
 import type { ChangeListener } from "../../api/registry/registry.ts";
 import { TtlLeases } from "../../api/registry/storage/ttl_leases.ts";
@@ -12,6 +11,7 @@ import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
 import { isRecord } from "../../lib/record.ts";
 import type { Store } from "../../store/store.ts";
+import { changeEventReason } from "../../wherry_api/cluster/event_history.ts";
 import { storeHistoryRecord } from "./recent_events.ts";
 
 const workloadResources = new Set(["deployments.apps", "statefulsets.apps", "daemonsets.apps", "cronjobs.batch"]);

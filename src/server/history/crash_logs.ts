@@ -10,8 +10,6 @@ import {
   type ReadonlyContainerStatus,
 } from "../../additions/diagnosis/pod_view.ts";
 import type { HistoryEvent } from "../../additions/history/history_event.ts";
-import { crashReason } from "../../additions/wherry_api/cluster/event_history.ts";
-import type { KubeletLink } from "../../additions/wherry_api/node/kubelet_request_handler.ts";
 import { TtlLeases } from "../../api/registry/storage/ttl_leases.ts";
 import type { Informer } from "../../client/informer.ts";
 import { abortAfter } from "../../env/clock.ts";
@@ -22,6 +20,8 @@ import type { Observed } from "../../kinds/kind.ts";
 import { timeMs } from "../../kinds/meta/timestamp.ts";
 import { keyBytes } from "../../store/bytes.ts";
 import type { Store } from "../../store/store.ts";
+import { crashReason } from "../../wherry_api/cluster/event_history.ts";
+import type { KubeletLink } from "../../wherry_api/node/kubelet_request_handler.ts";
 import { historyRecordPrefix, retentionSeconds, storeHistoryRecord } from "./recent_events.ts";
 
 export interface CrashLogOptions extends Pick<Env, "clock" | "log"> {

@@ -1,5 +1,4 @@
 import { expect, test } from "bun:test";
-import { crashReason, historyPath, lastLinesAnnotation } from "../../additions/wherry_api/cluster/event_history.ts";
 import type { Event } from "../../kinds/core/event_versions.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { type Pod, podKind } from "../../kinds/core/pod.ts";
@@ -10,6 +9,7 @@ import { roleBindingKind } from "../../kinds/rbac/role_binding.ts";
 import { startThreeServers } from "../../sim/fleet.ts";
 import { SimulatedNode } from "../../sim/node.ts";
 import { type Simulation, simulate } from "../../sim/simulation.ts";
+import { crashReason, historyPath, lastLinesAnnotation } from "../../wherry_api/cluster/event_history.ts";
 
 const web = { namespace: "default", name: "web" };
 const crashingPod = (nodeName?: string): Pod => ({

@@ -1,9 +1,9 @@
 import { expect, test } from "bun:test";
-import { caHash, formatJoinToken } from "../../additions/wherry_api/cluster/bootstrap_token.ts";
 import { BaseJoinResponse } from "../../api/cluster_service.ts";
 import { describeError } from "../../env/log.ts";
 import { VirtualClock } from "../../sim/clock.ts";
 import { silentLog } from "../../store/log.test_support.ts";
+import { caHash, formatJoinToken } from "../../wherry_api/cluster/bootstrap_token.ts";
 import { requestJoin } from "./join.ts";
 
 const caPem = "-----BEGIN CERTIFICATE-----";

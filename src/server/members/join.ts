@@ -3,7 +3,6 @@
  * token, and verifies the cluster by the CA hash in that token.
  */
 import type { z } from "zod";
-import { caHash, type JoinRole, parseJoinToken } from "../../additions/wherry_api/cluster/bootstrap_token.ts";
 import {
   type BaseJoinResponse,
   type ClusterSettings,
@@ -17,6 +16,7 @@ import { describeError } from "../../env/log.ts";
 import { childAbortController } from "../../lib/abort.ts";
 import { type AssignedMembership, etcdScheme, type MemberDetails } from "../../store/cluster.ts";
 import { memberFromJson, parseHexId } from "../../store/membership/members_file.ts";
+import { caHash, type JoinRole, parseJoinToken } from "../../wherry_api/cluster/bootstrap_token.ts";
 import type { Config } from "../config/config.ts";
 import type { AgentJoinRequest } from "../tunnel/agent_protocol.ts";
 

@@ -1,5 +1,13 @@
 /** Creates and checks the tokens with which servers, witnesses and agents join. */
 
+import type { GrantedToken, JoinTokenRequest } from "../../api/cluster_service.ts";
+import type { Client } from "../../client/client.ts";
+import { markFormatInUse } from "../../client/stored_formats.ts";
+import { rfc3339 } from "../../env/clock.ts";
+import type { Env } from "../../env/env.ts";
+import type { KeyPair } from "../../env/pki.ts";
+import { secretKind } from "../../kinds/core/secret.ts";
+import { isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
 import {
   bootstrapTokenName,
   bootstrapTokenNamespace,
@@ -11,15 +19,7 @@ import {
   joinTokenProblem,
   parseJoinToken,
   randomTokenCharacters,
-} from "../../additions/wherry_api/cluster/bootstrap_token.ts";
-import type { GrantedToken, JoinTokenRequest } from "../../api/cluster_service.ts";
-import type { Client } from "../../client/client.ts";
-import { markFormatInUse } from "../../client/stored_formats.ts";
-import { rfc3339 } from "../../env/clock.ts";
-import type { Env } from "../../env/env.ts";
-import type { KeyPair } from "../../env/pki.ts";
-import { secretKind } from "../../kinds/core/secret.ts";
-import { isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
+} from "../../wherry_api/cluster/bootstrap_token.ts";
 
 interface TokenOptions extends Pick<Env, "clock"> {
   /** A client with administrator rights. */

@@ -3,13 +3,8 @@
  * the node's state, so the flag means the same at every start.
  */
 
-import {
-  caHash,
-  isJoinToken,
-  parseJoinToken,
-  tokenWarningFile,
-} from "../../additions/wherry_api/cluster/bootstrap_token.ts";
 import type { Disk } from "../../env/disk.ts";
+import { caHash, isJoinToken, parseJoinToken, tokenWarningFile } from "../../wherry_api/cluster/bootstrap_token.ts";
 import { ConfigError } from "../config/settings.ts";
 
 interface TokenFlags {

@@ -3,7 +3,6 @@
 import type { Fence } from "../../additions/volumes/fencing/fence.ts";
 import { setUpImageVolumeTrash } from "../../additions/volumes/trash/image_volumes.ts";
 import type { NodeTrash } from "../../additions/volumes/trash/node_trash.ts";
-import type { KubeletLink } from "../../additions/wherry_api/node/kubelet_request_handler.ts";
 import { gitVersion } from "../../api/http/version.ts";
 import { Informer } from "../../client/informer.ts";
 import type { HttpState } from "../../ingress/http_state.ts";
@@ -27,6 +26,7 @@ import { httpMetricFamilies } from "../../proxy/http_metrics.ts";
 import type { ProxyLink } from "../../proxy/state.ts";
 import { requestsByService } from "../../proxy/traffic/http_requests.ts";
 import { NodeTrafficCollector } from "../../proxy/traffic/node_traffic.ts";
+import type { KubeletLink } from "../../wherry_api/node/kubelet_request_handler.ts";
 import { checkReserved } from "../config/capacity_flags.ts";
 import type { Config } from "../config/config.ts";
 import { NodeStatsRecorder } from "../console/node_stats.ts";

@@ -1,8 +1,6 @@
 /** Starts the components that every node runs, whether it is a server or an agent. */
 
 import { upgradeOperation } from "../../additions/upgrade/node_protocol.ts";
-import type { PortCheck } from "../../additions/wherry_api/networking/checks.ts";
-import type { KubeletLink } from "../../additions/wherry_api/node/kubelet_request_handler.ts";
 import type { ImageService } from "../../api/image_service.ts";
 import type { Informer } from "../../client/informer.ts";
 import type { HttpState } from "../../ingress/http_state.ts";
@@ -16,6 +14,8 @@ import { DomainChecker } from "../../proxy/domain_checker.ts";
 import { excludingProxyHttpPorts } from "../../proxy/http_ports.ts";
 import type { ProxyLink } from "../../proxy/state.ts";
 import { withHttpObserver } from "../../proxy/traffic/http_requests.ts";
+import type { PortCheck } from "../../wherry_api/networking/checks.ts";
+import type { KubeletLink } from "../../wherry_api/node/kubelet_request_handler.ts";
 import { startBuilds } from "../builds/start_builds.ts";
 import { checkDomainsOperation, checkPortsOperation } from "../checks/operations.ts";
 import type { Config } from "../config/config.ts";

@@ -18,7 +18,6 @@ import { removeGuard } from "../../additions/volumes/fencing/real/guard_process.
 import { poolImageName } from "../../additions/volumes/pool/pool_files.ts";
 import { unmountPoolImage } from "../../additions/volumes/pool/real/unmount_pool.ts";
 import { TrashIndex, trashDirectoryName, trashIndexName } from "../../additions/volumes/trash/node_trash.ts";
-import { agentStateFile } from "../../additions/wherry_api/cluster/agent_state.ts";
 import type { LocalNode } from "../../cli/cli.ts";
 import type { Log } from "../../env/log.ts";
 import { realEnv } from "../../env/real/env.ts";
@@ -45,6 +44,7 @@ import { createPodNetwork } from "../../node/network/real/pod_network.ts";
 import { removePolicies } from "../../policy/real/kernel_policies.ts";
 import { stopProxy } from "../../proxy/dataplane/control/spawn.ts";
 import { defaultPrivateAddress } from "../../proxy/dataplane/nftables/host_network.ts";
+import { agentStateFile } from "../../wherry_api/cluster/agent_state.ts";
 import { offlineCacheDirectory } from "../agent/agent_files.ts";
 import { clusterUidPath } from "../datastore/cluster_uid.ts";
 import { lockDataDirectory, runningNodeDataDir } from "./host.ts";

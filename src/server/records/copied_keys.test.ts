@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
-import { bootstrapTokenSecret, formatJoinToken } from "../../additions/wherry_api/cluster/bootstrap_token.ts";
 import { VirtualClock } from "../../sim/clock.ts";
 import type { Member } from "../../store/cluster.ts";
+import { bootstrapTokenSecret, formatJoinToken } from "../../wherry_api/cluster/bootstrap_token.ts";
 import { type ClusterServiceOptions, createClusterService } from "../members/membership.ts";
 
 const [id, secret] = ["abcdef", "0123456789abcdef"];

@@ -1,12 +1,12 @@
 /** Checks that a node's name is available. Every join and every rename uses this check. See DESIGN.md. */
 
-import type { JoinRole } from "../../additions/wherry_api/cluster/bootstrap_token.ts";
 import { objectKey } from "../../api/registry/storage/keys.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { keyBytes } from "../../store/bytes.ts";
 import type { ClusterStore, Member } from "../../store/cluster.ts";
 import { formatHexId } from "../../store/membership/members_file.ts";
 import { type Store, StoreError } from "../../store/store.ts";
+import type { JoinRole } from "../../wherry_api/cluster/bootstrap_token.ts";
 import { readAgent } from "../agent_hub/registry.ts";
 import { dnsNameSchema } from "../config/settings.ts";
 

@@ -3,9 +3,9 @@
  * and witnesses take part in Raft, and are also called members. See DESIGN.md.
  */
 
-import type { JoinRole } from "../../additions/wherry_api/cluster/bootstrap_token.ts";
 import { apiUrlOf, type Member } from "../../store/cluster.ts";
 import { formatHexId } from "../../store/membership/members_file.ts";
+import type { JoinRole } from "../../wherry_api/cluster/bootstrap_token.ts";
 import type { AgentRecord, AgentRegistry } from "../agent_hub/registry.ts";
 import type { Datastore } from "../members/membership.ts";
 

@@ -7,11 +7,6 @@
 import { NodeRpcServer } from "../../additions/rpc/handlers.ts";
 import type { NodeUpgradeHandler } from "../../additions/upgrade/node_protocol.ts";
 import { upgradeOperation } from "../../additions/upgrade/node_protocol.ts";
-import type {
-  ByteStream,
-  ContainerStream,
-  KubeletLink,
-} from "../../additions/wherry_api/node/kubelet_request_handler.ts";
 import { rpcVersionHeader } from "../../api/cluster_service.ts";
 import { testServer } from "../../api/http/http.test_support.ts";
 import type { Clock } from "../../env/clock.ts";
@@ -22,6 +17,7 @@ import { VirtualClock } from "../../sim/clock.ts";
 import { SimulatedHttp } from "../../sim/devices/http.ts";
 import { connectionPair } from "../../sim/devices/raw_connection.ts";
 import type { Member } from "../../store/cluster.ts";
+import type { ByteStream, ContainerStream, KubeletLink } from "../../wherry_api/node/kubelet_request_handler.ts";
 import { serveStreamFromServer } from "../agent/serve_server.ts";
 import { openRpc, type Rpc, type RpcEnv } from "./open_rpc.ts";
 import { serveWitnessCall } from "./witness_link.ts";

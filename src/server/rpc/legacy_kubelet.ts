@@ -1,11 +1,3 @@
-import type {
-  AttachRequest,
-  ByteStream,
-  ContainerStream,
-  ExecRequest,
-  KubeletLink,
-  PodRef,
-} from "../../additions/wherry_api/node/kubelet_request_handler.ts";
 import {
   bodyChunks,
   type ClientTls,
@@ -18,6 +10,14 @@ import { describeError } from "../../env/log.ts";
 import { parseStatusError } from "../../kinds/meta/read_status.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { isRecord } from "../../lib/record.ts";
+import type {
+  AttachRequest,
+  ByteStream,
+  ContainerStream,
+  ExecRequest,
+  KubeletLink,
+  PodRef,
+} from "../../wherry_api/node/kubelet_request_handler.ts";
 
 export interface LegacyKubeletOptions {
   readonly nodeName: string;

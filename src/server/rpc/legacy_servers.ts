@@ -5,13 +5,6 @@
  */
 
 import { NodeRpcServer } from "../../additions/rpc/handlers.ts";
-import { historyPath } from "../../additions/wherry_api/cluster/event_history.ts";
-import type { KubeletLink, PodRef } from "../../additions/wherry_api/node/kubelet_request_handler.ts";
-import {
-  forwardedAccessHeader,
-  type NodeOperationRequest,
-  nodeOperationPath,
-} from "../../additions/wherry_api/storage/node_operations.ts";
 import { imageRoutePath } from "../../api/image_service.ts";
 import { Client } from "../../client/client.ts";
 import { httpTransport } from "../../client/http_transport.ts";
@@ -25,6 +18,13 @@ import { podKind } from "../../kinds/core/pod.ts";
 import { parseStatusError } from "../../kinds/meta/read_status.ts";
 import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
 import type { Dialer } from "../../node/host.ts";
+import { historyPath } from "../../wherry_api/cluster/event_history.ts";
+import type { KubeletLink, PodRef } from "../../wherry_api/node/kubelet_request_handler.ts";
+import {
+  forwardedAccessHeader,
+  type NodeOperationRequest,
+  nodeOperationPath,
+} from "../../wherry_api/storage/node_operations.ts";
 import { legacyKubeletClient } from "./legacy_kubelet.ts";
 import { type NodeLink, nodeUnreachableError, type ServerAddress } from "./node_link.ts";
 import {

@@ -4,7 +4,6 @@
  */
 
 import type { CallCredentials } from "../../additions/rpc/credentials.ts";
-import type { KubeletLink } from "../../additions/wherry_api/node/kubelet_request_handler.ts";
 import { rpcVersionHeader } from "../../api/cluster_service.ts";
 import type { Env } from "../../env/env.ts";
 import { type HttpClient, readBodyText } from "../../env/http.ts";
@@ -12,6 +11,7 @@ import { describeError } from "../../env/log.ts";
 import { parseStatusError } from "../../kinds/meta/read_status.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { Tunnel } from "../../protocols/tunnel/tunnel.ts";
+import type { KubeletLink } from "../../wherry_api/node/kubelet_request_handler.ts";
 import { tunnelProtocol } from "../tunnel/agent_protocol.ts";
 import { type KubeletStreamHeader, kubeletViaTunnel } from "../tunnel/kubelet_stream.ts";
 import { operationResponseBody } from "../tunnel/operation_stream.ts";

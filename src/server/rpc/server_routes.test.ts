@@ -3,11 +3,11 @@ import { z } from "zod";
 import { createNodeRpcClient } from "../../additions/rpc/client.ts";
 import { maxClockSkewMs } from "../../additions/rpc/credentials.ts";
 import type { Operation } from "../../additions/rpc/operation.ts";
-import { nodeOperationPath } from "../../additions/wherry_api/storage/node_operations.ts";
 import { token as adminToken } from "../../api/http/http.test_support.ts";
 import { bodyChunks } from "../../env/http.ts";
 import { parseStatusError } from "../../kinds/meta/read_status.ts";
 import { Tunnel } from "../../protocols/tunnel/tunnel.ts";
+import { nodeOperationPath } from "../../wherry_api/storage/node_operations.ts";
 import { kubeletViaTunnel } from "../tunnel/kubelet_stream.ts";
 import { neverAborted, TestNodes } from "./cluster.test_support.ts";
 

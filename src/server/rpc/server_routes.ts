@@ -4,7 +4,6 @@
  */
 
 import { type CallCredentials, ExpiredCredential, timeHeader } from "../../additions/rpc/credentials.ts";
-import type { KubeletLink } from "../../additions/wherry_api/node/kubelet_request_handler.ts";
 import type { ApiHandler } from "../../api/http/app.ts";
 import { readBody } from "../../api/http/codec/body.ts";
 import { errorResponse } from "../../api/http/respond.ts";
@@ -13,6 +12,7 @@ import type { Clock } from "../../env/clock.ts";
 import type { HttpHandler, Peer, ProtocolSwitch } from "../../env/http.ts";
 import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
 import { Tunnel } from "../../protocols/tunnel/tunnel.ts";
+import type { KubeletLink } from "../../wherry_api/node/kubelet_request_handler.ts";
 import { componentIdentity } from "../api/in_process_transport.ts";
 import { tunnelProtocol } from "../tunnel/agent_protocol.ts";
 import { KubeletStreamHeader, serveKubeletStream } from "../tunnel/kubelet_stream.ts";

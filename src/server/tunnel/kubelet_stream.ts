@@ -3,17 +3,17 @@
  * handler, which runs on the pod's node.
  */
 import { z } from "zod";
-import type {
-  ByteStream,
-  ContainerStream,
-  KubeletLink,
-  LogRequest,
-} from "../../additions/wherry_api/node/kubelet_request_handler.ts";
 import { describeError } from "../../env/log.ts";
 import { parseStatusError } from "../../kinds/meta/read_status.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { Tunnel } from "../../protocols/tunnel/tunnel.ts";
 import type { TunnelStream } from "../../protocols/tunnel/tunnel_stream.ts";
+import type {
+  ByteStream,
+  ContainerStream,
+  KubeletLink,
+  LogRequest,
+} from "../../wherry_api/node/kubelet_request_handler.ts";
 import { fetchViaTunnel } from "./http_stream.ts";
 
 const Pod = z.object({ namespace: z.string(), name: z.string(), uid: z.string() });

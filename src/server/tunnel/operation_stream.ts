@@ -5,7 +5,6 @@
 
 import { z } from "zod";
 import type { NodeRpcServer } from "../../additions/rpc/handlers.ts";
-import type { NodeOperationRequest } from "../../additions/wherry_api/storage/node_operations.ts";
 import { errorResponse } from "../../api/http/respond.ts";
 import { operationResponse } from "../../api/http/wherry/volume_route.ts";
 import { bodyChunks, readBodyText } from "../../env/http.ts";
@@ -13,6 +12,7 @@ import { describeError } from "../../env/log.ts";
 import { parseStatusError } from "../../kinds/meta/read_status.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { Tunnel } from "../../protocols/tunnel/tunnel.ts";
+import type { NodeOperationRequest } from "../../wherry_api/storage/node_operations.ts";
 import { AgentOperationCall } from "./agent_protocol.ts";
 import { fetchViaTunnel } from "./http_stream.ts";
 

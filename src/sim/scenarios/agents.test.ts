@@ -1,5 +1,4 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
-import { bootstrapTokenSecret, type JoinRole } from "../../additions/wherry_api/cluster/bootstrap_token.ts";
 import { silentLog } from "../../api/registry/cluster.test_support.ts";
 import type { Client } from "../../client/client.ts";
 import { Informer } from "../../client/informer.ts";
@@ -15,6 +14,7 @@ import { ingressKind } from "../../kinds/networking/ingress.ts";
 import { networkPolicyKind } from "../../kinds/networking/network_policy.ts";
 import { replicaRecordOf } from "../../kinds/storage/replicated.ts";
 import { ConfigError } from "../../server/config/settings.ts";
+import { bootstrapTokenSecret, type JoinRole } from "../../wherry_api/cluster/bootstrap_token.ts";
 import { createAgent, joinToken, startFirstServer, startThreeServers } from "../fleet.ts";
 import { simulationTimeoutMs } from "../limits.test_support.ts";
 import { SharedNetwork, SimulatedNode, type SimulatedNodeOptions } from "../node.ts";

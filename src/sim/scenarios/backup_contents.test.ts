@@ -1,6 +1,6 @@
 /** Tests that `backup now` and `backup verify` report data that is missing from a backup. */
 import { expect, setDefaultTimeout, test } from "bun:test";
-import { composeProjectLabel, composeServiceLabel } from "../../additions/wherry_api/storage/image_volumes.ts";
+import { composeProjectLabel, composeServiceLabel } from "../../wherry_api/storage/image_volumes.ts";
 import { runWherry } from "../command_line.ts";
 import { loadLazyModules } from "../lazy_modules.test_support.ts";
 import { simulationTimeoutMs } from "../limits.test_support.ts";

@@ -1,5 +1,4 @@
 import { expect, test } from "bun:test";
-import { caHash, formatJoinToken } from "../../additions/wherry_api/cluster/bootstrap_token.ts";
 import { customResourceDefinitionKind, isConditionTrue } from "../../kinds/apiextensions/custom_resource_definition.ts";
 import { deploymentKind } from "../../kinds/apps/deployment.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
@@ -8,6 +7,7 @@ import { secretKind } from "../../kinds/core/secret.ts";
 import { customKinds } from "../../kinds/custom/custom_kind.ts";
 import { parseQuantity } from "../../kinds/machinery/quantity.ts";
 import { podMetricsKind } from "../../kinds/metrics/usage.ts";
+import { caHash, formatJoinToken } from "../../wherry_api/cluster/bootstrap_token.ts";
 import type { SimulatedDisk } from "../devices/disk.ts";
 import { fetchMembers, joinToken, startFirstServer, startThreeServers } from "../fleet.ts";
 import { SharedNetwork, SimulatedNode } from "../node.ts";

@@ -2,7 +2,7 @@
 
 import { expect } from "bun:test";
 import { deployPath } from "../../additions/deploy/route/protocol.ts";
-import { imageVolumeKey } from "../../additions/wherry_api/storage/image_volumes.ts";
+import { imageVolumeKey } from "../../wherry_api/storage/image_volumes.ts";
 import { imageName } from "../workloads/deploys/project.ts";
 import {
   composeFile,

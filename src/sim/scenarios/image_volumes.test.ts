@@ -4,7 +4,6 @@
  * Docker volumes in memory.
  */
 import { expect, setDefaultTimeout, test } from "bun:test";
-import { composeProjectLabel, composeServiceLabel } from "../../additions/wherry_api/storage/image_volumes.ts";
 import { type Deployment, deploymentKind } from "../../kinds/apps/deployment.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
@@ -13,6 +12,7 @@ import { podKind } from "../../kinds/core/pod.ts";
 import { resourceQuotaKind } from "../../kinds/core/resource_quota.ts";
 import { mutableCopy } from "../../kinds/kind.ts";
 import { createVolume } from "../../node/image_volumes/records.ts";
+import { composeProjectLabel, composeServiceLabel } from "../../wherry_api/storage/image_volumes.ts";
 import { SimDockerVolumes } from "../devices/docker_volumes.ts";
 import { simulationTimeoutMs } from "../limits.test_support.ts";
 import { SimulatedNode } from "../node.ts";

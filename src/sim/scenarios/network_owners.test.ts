@@ -1,11 +1,11 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
-import { shareHostsAnnotation } from "../../additions/wherry_api/networking/host_record.ts";
-import { tlsAnnotation } from "../../additions/wherry_api/networking/tls_annotation.ts";
 import { eventKind } from "../../kinds/core/event.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
+import { shareHostsAnnotation } from "../../wherry_api/networking/host_record.ts";
+import { tlsAnnotation } from "../../wherry_api/networking/tls_annotation.ts";
 import { createAgent, fetchMembers, startThreeServers } from "../fleet.ts";
 import { simulationTimeoutMs } from "../limits.test_support.ts";
 import type { SimulatedNode } from "../node.ts";

@@ -1,6 +1,5 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import { readArchive } from "../../additions/backup/archive.ts";
-import { declaredTaintsAnnotation } from "../../additions/wherry_api/node/declared_taints.ts";
 import { BaseJoinResponse } from "../../api/cluster_service.ts";
 import { describeCredentials } from "../../cli/backup/restored_credentials.ts";
 import { bodyChunks } from "../../env/http.ts";
@@ -12,6 +11,7 @@ import { membershipOf } from "../../server/members/join.ts";
 import type { AssignedMembership } from "../../store/cluster.ts";
 import { markRejoinRequired } from "../../store/membership/members_file.ts";
 import { startWitness } from "../../store/witness/witness.ts";
+import { declaredTaintsAnnotation } from "../../wherry_api/node/declared_taints.ts";
 import { bearer, type Credential, send } from "../api_requests.ts";
 import { SimulatedDisk } from "../devices/disk.ts";
 import { SimulatedPki } from "../devices/pki.ts";

@@ -2,7 +2,6 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { readArchive } from "../../additions/backup/archive.ts";
 import { restoreNamespace } from "../../additions/volumes/restore/restore_namespace.ts";
-import { localPathProvisioner } from "../../additions/wherry_api/storage/local_path.ts";
 import { createRestoreContext } from "../../cli/backup/restore_context.ts";
 import type { Cli } from "../../cli/cli.ts";
 import { httpConnection } from "../../cli/client/http_connection.ts";
@@ -13,6 +12,7 @@ import { type PersistentVolume, persistentVolumeKind } from "../../kinds/core/pe
 import { type PersistentVolumeClaim, persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
 import { storageClassKind } from "../../kinds/storage/storage_class.ts";
+import { localPathProvisioner } from "../../wherry_api/storage/local_path.ts";
 import { simulationTimeoutMs } from "../limits.test_support.ts";
 import { SimulatedNode } from "../node.ts";
 import { type Simulation, simulate } from "../simulation.ts";

@@ -6,7 +6,7 @@
 import { expect } from "bun:test";
 import { createHmac } from "node:crypto";
 import { WebhookSetup } from "../../additions/sources/webhooks/webhook.ts";
-import { consoleHostHeader } from "../../additions/wherry_api/networking/console_ingress.ts";
+import { consoleHostHeader } from "../../wherry_api/networking/console_ingress.ts";
 import { composeFile, image, projectDir, type Shop, scenario, service } from "./shop.test_support.ts";
 
 const filesOfVersion = (level: string, fields: object = {}) =>

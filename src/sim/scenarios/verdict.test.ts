@@ -4,7 +4,7 @@ import { expect } from "bun:test";
 import { deployPath } from "../../additions/deploy/route/protocol.ts";
 import type { Diagnosis } from "../../additions/diagnosis/diagnosis.ts";
 import type { Finding } from "../../additions/diagnosis/finding.ts";
-import { domainChecksPath } from "../../additions/wherry_api/networking/checks.ts";
+import { domainChecksPath } from "../../wherry_api/networking/checks.ts";
 import { composeFile, service as composeService, image, projectDir, type Shop, scenario } from "./shop.test_support.ts";
 
 const object = (apiVersion: string, kind: string, name: string, spec: object, annotations: object = {}) => ({

@@ -3,11 +3,12 @@
  * deploy_sequences.test.ts starts this program in the host's network namespace, with `Options` as JSON. It exits with 1
  * if a sequence fails.
  */
-import { composeProjectLabel } from "../../../src/additions/wherry_api/storage/image_volumes.ts";
+
 import { generatePlan } from "../../../src/sim/workloads/deploys/plan.ts";
 import { type ProjectSettings, portCount } from "../../../src/sim/workloads/deploys/project.ts";
 import { runSequence } from "../../../src/sim/workloads/deploys/sequence.ts";
 import { describeResult } from "../../../src/sim/workloads/sequences.ts";
+import { composeProjectLabel } from "../../../src/wherry_api/storage/image_volumes.ts";
 import { capture } from "./command.ts";
 import { RealDeployCluster } from "./deploy_cluster.ts";
 

@@ -1,7 +1,7 @@
 /** Two servers and a witness on isolated hosts, for the shop test and the volume benchmark. */
 import { join } from "node:path";
 import Docker from "dockerode";
-import type { VolumeSummary } from "../../../src/additions/wherry_api/storage/data_api.ts";
+import type { VolumeSummary } from "../../../src/wherry_api/storage/data_api.ts";
 import { type CommandOptions, eventually } from "./command.ts";
 import { loadPostgresImage } from "./database_images.ts";
 import { DockerInNamespace, TestNetwork } from "./docker_in_namespace.ts";

@@ -4,7 +4,7 @@ import type { Node } from "../../../kinds/core/node.ts";
 import type { Service } from "../../../kinds/core/service.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { parseIpv4 } from "../../../lib/ipv4.ts";
-import { hostReportOf } from "../../wherry_api/node/host_report.ts";
+import { hostReportOf } from "../../../wherry_api/node/host_report.ts";
 
 export interface ClusterAddresses {
   /** The pod and Service CIDRs. */

@@ -9,7 +9,7 @@ import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { mutableCopy } from "../../../kinds/kind.ts";
 import { isNotFound } from "../../../kinds/meta/status_error.ts";
 import { canonicalJson } from "../../../lib/json/fields.ts";
-import { imageListPrefix } from "../../wherry_api/deploy/built_images.ts";
+import { imageListPrefix } from "../../../wherry_api/deploy/built_images.ts";
 import { builtImageName } from "../image_name.ts";
 import { BuiltImage } from "../protocol.ts";
 

@@ -3,7 +3,7 @@ import { posix } from "node:path";
 import type { LocalEntry } from "../../../env/local_files.ts";
 import { formatBytes } from "../../../lib/byte_size.ts";
 import { tarEnd, tarHeader, tarPadding } from "../../../lib/tar.ts";
-import { restoreDirectoryName } from "../../wherry_api/storage/host_paths.ts";
+import { restoreDirectoryName } from "../../../wherry_api/storage/host_paths.ts";
 import { type BuildSpec, buildFailedError, contextDirectory, maxContextBytes, maxContextEntries } from "../protocol.ts";
 import { IgnoreRules } from "./dockerignore.ts";
 import { blobHash, InputsDigest } from "./inputs_digest.ts";

@@ -1,7 +1,7 @@
 /** Collects all mounts of one container, by dispatching each entry to the module for its type. */
 
 import { isRecord } from "../../../lib/record.ts";
-import type { ContainerSettings } from "../../wherry_api/deploy/compose_settings.ts";
+import type { ContainerSettings } from "../../../wherry_api/deploy/compose_settings.ts";
 import { ComposeError } from "../compose_error.ts";
 import type { ConversionContext } from "../context.ts";
 import type { Mount } from "../mounts.ts";

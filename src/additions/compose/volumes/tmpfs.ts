@@ -1,5 +1,5 @@
 /** Converts a tmpfs mount to a memory-backed emptyDir volume. */
-import { tmpfsOptionPattern } from "../../wherry_api/deploy/compose_settings.ts";
+import { tmpfsOptionPattern } from "../../../wherry_api/deploy/compose_settings.ts";
 import type { ConversionContext } from "../context.ts";
 import { sizeQuantity } from "../units.ts";
 import type { Fields, MountCollector } from "./collected.ts";

@@ -13,6 +13,13 @@ import type { Service } from "../../../kinds/core/service.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import type { Ingress } from "../../../kinds/networking/ingress.ts";
 import {
+  type DomainCheck,
+  domainChecksPath,
+  type PortCheck,
+  portChecksPath,
+} from "../../../wherry_api/networking/checks.ts";
+import { type ClosedRoute, closedRoutesPath } from "../../../wherry_api/networking/closed_route.ts";
+import {
   hasIssuerAnnotation,
   ingressEventSelector,
   metadataListMediaType,
@@ -21,13 +28,6 @@ import {
 import type { NamedObject } from "../../diagnosis/observation.ts";
 import { isReady } from "../../diagnosis/pod_view.ts";
 import type { ReachabilityEvidence } from "../../diagnosis/reachability.ts";
-import {
-  type DomainCheck,
-  domainChecksPath,
-  type PortCheck,
-  portChecksPath,
-} from "../../wherry_api/networking/checks.ts";
-import { type ClosedRoute, closedRoutesPath } from "../../wherry_api/networking/closed_route.ts";
 import type { ApiFailure } from "./api.ts";
 import { useLiveObjects, usePolled } from "./hooks.ts";
 import { type App, appsOf, type ClusterObjects } from "./model/apps.ts";

@@ -7,10 +7,10 @@ import type { Node } from "../../../kinds/core/node.ts";
 import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { isReplicated } from "../../../kinds/storage/replicated.ts";
+import { nodeOperationPath } from "../../../wherry_api/storage/node_operations.ts";
 import { isUnreachable } from "../../diagnosis/causes/node_causes.ts";
 import type { NodeStorage } from "../../diagnosis/storage/node_storage_findings.ts";
 import { listVolumeProtections } from "../../diagnosis/storage/volume_protection.ts";
-import { nodeOperationPath } from "../../wherry_api/storage/node_operations.ts";
 import { fetchApi } from "./api.ts";
 import { linesOf } from "./live_objects.ts";
 

@@ -8,7 +8,7 @@ import { fieldOf } from "../../../lib/record.ts";
 import { identityClient } from "../../../server/api/identity_client.ts";
 import { SimulatedNode } from "../../../sim/node.ts";
 import { type Simulation, simulate } from "../../../sim/simulation.ts";
-import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
+import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import { type ApplyBundleOptions, applyBundle } from "../apply.ts";
 import { readInThisProcess, resolveBundle } from "../bundle.ts";
 import type { DeployContext } from "../context.ts";

@@ -7,7 +7,7 @@ import { type AnyObject, findObject } from "../../../client/rest/object.ts";
 import { isAlreadyExists } from "../../../kinds/meta/status_error.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
 import { fieldOf } from "../../../lib/record.ts";
-import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
+import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import type { DeployContext } from "../context.ts";
 import { waitUntilEstablished } from "../definitions.ts";
 import { type CheckedPlan, isOmittedFromOutput, keyOfStep, liveObject, targetOf } from "../dry_run.ts";

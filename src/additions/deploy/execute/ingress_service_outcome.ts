@@ -9,8 +9,8 @@ import { serviceKind } from "../../../kinds/core/service.ts";
 import { gatewayGroup } from "../../../kinds/gateway/gateway_kind.ts";
 import { ingressKind } from "../../../kinds/networking/ingress.ts";
 import { fieldOf, listAt } from "../../../lib/record.ts";
-import { portsAvailableCondition, portsHeldCondition } from "../../wherry_api/networking/held_ports.ts";
-import { hostTakenReason, recordedHostRoles, rulesAcceptedReason } from "../../wherry_api/networking/host_record.ts";
+import { portsAvailableCondition, portsHeldCondition } from "../../../wherry_api/networking/held_ports.ts";
+import { hostTakenReason, recordedHostRoles, rulesAcceptedReason } from "../../../wherry_api/networking/host_record.ts";
 import type { ObjectRef } from "../manifest.ts";
 import { ignoreForbiddenOrNotFound } from "../record/store.ts";
 

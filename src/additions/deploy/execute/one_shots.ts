@@ -4,7 +4,7 @@
  */
 import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { findObject } from "../../../client/rest/object.ts";
-import { lastImagesAnnotation, stoppedByDeploy } from "../../wherry_api/deploy/compose_label.ts";
+import { lastImagesAnnotation, stoppedByDeploy } from "../../../wherry_api/deploy/compose_label.ts";
 import type { DeployContext } from "../context.ts";
 import { type CheckedPlan, type Decision, liveObject } from "../dry_run.ts";
 import type { Manifest } from "../manifest.ts";

@@ -6,7 +6,7 @@ import { z } from "zod";
 import { query } from "../../../client/rest/api_connection.ts";
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { abortAfter } from "../../../env/clock.ts";
-import { lastImagesAnnotation } from "../../wherry_api/deploy/compose_label.ts";
+import { lastImagesAnnotation } from "../../../wherry_api/deploy/compose_label.ts";
 import { type DeployContext, DeployError } from "../context.ts";
 import type { LiveObject } from "../plan/plan.ts";
 import { containersOf } from "../record/workloads.ts";

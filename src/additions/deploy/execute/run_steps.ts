@@ -3,7 +3,7 @@ import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { type AnyObject, anyObject, findObject, readAnyList } from "../../../client/rest/object.ts";
 import { type Clock, sleep } from "../../../env/clock.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
-import { lastImagesAnnotation, stoppedByDeploy } from "../../wherry_api/deploy/compose_label.ts";
+import { lastImagesAnnotation, stoppedByDeploy } from "../../../wherry_api/deploy/compose_label.ts";
 import type { DeployContext } from "../context.ts";
 import type { Target } from "../manifest.ts";
 import { lastApplied, lastAppliedAnnotation } from "../patch/last_applied.ts";

@@ -4,7 +4,7 @@
  */
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { fieldOf } from "../../../lib/record.ts";
-import { stoppedKey } from "../../wherry_api/deploy/compose_label.ts";
+import { stoppedKey } from "../../../wherry_api/deploy/compose_label.ts";
 import type { FieldChange } from "../field_diff.ts";
 import { lastApplied } from "../patch/last_applied.ts";
 import { hasJobFailed, isConditionTrue } from "../workload_status.ts";

@@ -4,7 +4,7 @@
  * named set of manifests. Its "record" lists the objects that earlier deploys applied.
  */
 
-import { composeEnvironmentLabel } from "../../wherry_api/deploy/compose_label.ts";
+import { composeEnvironmentLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import { keyOf } from "../manifest.ts";
 import { routesOf } from "../record/exposure.ts";
 import { appliersOf, isGitManager, isRollbackManager } from "../record/managers.ts";

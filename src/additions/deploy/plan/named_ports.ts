@@ -5,7 +5,7 @@
  */
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { isRecord, listAt } from "../../../lib/record.ts";
-import { imagePortName } from "../../wherry_api/deploy/image_ports.ts";
+import { imagePortName } from "../../../wherry_api/deploy/image_ports.ts";
 import type { Manifest } from "../manifest.ts";
 import { containersOf, findByKindAndName, isActive, isKind } from "../record/workloads.ts";
 import type { ClusterSnapshot } from "./plan.ts";

@@ -1,7 +1,7 @@
 /** Decides which candidate objects may be deleted, and in which order. Every deletion of a deploy goes through here. */
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { fieldOf } from "../../../lib/record.ts";
-import { composeEnvironmentLabel } from "../../wherry_api/deploy/compose_label.ts";
+import { composeEnvironmentLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import { type Manifest, refOf, type Target } from "../manifest.ts";
 import { targetKey } from "../record/workloads.ts";
 import { isExternallyExposed } from "./external_exposure.ts";

@@ -9,8 +9,8 @@ import { writableStoragePaths } from "../../../kinds/core/pod/writable_data.ts";
 import { matchesMap, matchesSelector } from "../../../kinds/meta/label_selector.ts";
 import type { DeepReadonly } from "../../../kinds/schema.ts";
 import { fieldOf, isRecord, listAt } from "../../../lib/record.ts";
+import { composeProjectLabel, imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
 import { dependsOnAnnotation } from "../../compose/context.ts";
-import { composeProjectLabel, imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
 
 export interface PodTemplate {
   readonly labels: Readonly<Record<string, string>>;

@@ -6,6 +6,8 @@ import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { timeMs } from "../../../kinds/meta/timestamp.ts";
 import { fieldOf, listAt } from "../../../lib/record.ts";
+import { mustKeepRunning } from "../../../wherry_api/deploy/built_images.ts";
+import { hasCompleted } from "../../../wherry_api/deploy/compose_settings.ts";
 import { hasProblem } from "../../diagnosis/diagnosis.ts";
 import {
   containerStatusesOf,
@@ -15,8 +17,6 @@ import {
   lastTermination,
   wasInterrupted,
 } from "../../diagnosis/pod_view.ts";
-import { mustKeepRunning } from "../../wherry_api/deploy/built_images.ts";
-import { hasCompleted } from "../../wherry_api/deploy/compose_settings.ts";
 import { isStopped } from "../execute/stopped.ts";
 import { containersOf } from "../record/workloads.ts";
 import { hasJobFailed, isConditionTrue, isStatusCurrent, replicaCountsOf } from "../workload_status.ts";

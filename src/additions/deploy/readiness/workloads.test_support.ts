@@ -1,6 +1,6 @@
 import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
-import { composeSettingsAnnotation } from "../../wherry_api/deploy/compose_settings.ts";
+import { composeSettingsAnnotation } from "../../../wherry_api/deploy/compose_settings.ts";
 import type { LiveWorkload } from "./workloads.ts";
 
 export const nowMs = Date.parse("2026-01-01T12:00:00Z");

@@ -2,8 +2,9 @@
  * Updates a deployment record (the stored description of a deployment's objects and services) to match the live
  * objects, or derives a record from them if none is stored. Does no I/O.
  */
+
+import { imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
 import { objectName } from "../../compose/names.ts";
-import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
 import { keyOf, refOf } from "../manifest.ts";
 import { lastAppliedAnnotation } from "../patch/last_applied.ts";
 import type { LiveObject } from "../plan/plan.ts";

@@ -8,7 +8,7 @@ import * as z from "zod/mini";
 import type { RestClient } from "../../../client/rest/api_connection.ts";
 import { type AnyObject, readAnyList } from "../../../client/rest/object.ts";
 import { secretKind } from "../../../kinds/core/secret.ts";
-import { sourceSecretListOptions, sourceSecretPrefix } from "../../wherry_api/deploy/source_secret.ts";
+import { sourceSecretListOptions, sourceSecretPrefix } from "../../../wherry_api/deploy/source_secret.ts";
 import type { Bundle } from "../bundle.ts";
 import { keyOf, type ObjectRef } from "../manifest.ts";
 import type { LiveObject } from "../plan/plan.ts";

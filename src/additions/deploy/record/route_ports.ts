@@ -2,8 +2,8 @@
 
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { fieldOf, listAt } from "../../../lib/record.ts";
+import { imagePortName, imagePortsCondition, mayServeHttp } from "../../../wherry_api/deploy/image_ports.ts";
 import type { RoutePort } from "../../compose/deployed_route.ts";
-import { imagePortName, imagePortsCondition, mayServeHttp } from "../../wherry_api/deploy/image_ports.ts";
 import { containersOf } from "./workloads.ts";
 
 const nameLabel = "app.kubernetes.io/name";

@@ -5,9 +5,9 @@
  */
 
 import { fieldOf, isRecord, listAt } from "../../../lib/record.ts";
+import { composeSettingsOf } from "../../../wherry_api/deploy/compose_settings.ts";
+import { imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
 import { type Backing, isSystemPath } from "../../compose/mounts.ts";
-import { composeSettingsOf } from "../../wherry_api/deploy/compose_settings.ts";
-import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
 import { lastApplied } from "../patch/last_applied.ts";
 import type { LiveObject } from "../plan/plan.ts";
 import { backendNames, podTemplateOf, selects } from "../plan/usage.ts";

@@ -1,7 +1,7 @@
 /** Helpers for reading workload fields during deploy planning. They accept manifests and live objects. */
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { fieldOf, listAt } from "../../../lib/record.ts";
-import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
+import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import { isFinished, isStopped } from "../execute/stopped.ts";
 import { keyOf, refOf, type Target } from "../manifest.ts";
 import type { LiveObject } from "../plan/plan.ts";

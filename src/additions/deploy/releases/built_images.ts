@@ -3,8 +3,8 @@
  * no registry has them.
  */
 import { fieldOf } from "../../../lib/record.ts";
+import { buildTagsKey, buildTagsPrefix } from "../../../wherry_api/deploy/built_images.ts";
 import { builtImagesIn } from "../../builds/image_name.ts";
-import { buildTagsKey, buildTagsPrefix } from "../../wherry_api/deploy/built_images.ts";
 import { recordKey, recordLabel, releasesKey } from "../record/keys.ts";
 import { neededImages, parseReleases } from "./release.ts";
 

@@ -11,7 +11,7 @@ import { jobKind } from "../../../kinds/batch/job.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
 import { fieldOf, listAt } from "../../../lib/record.ts";
-import { hasCompleted } from "../../wherry_api/deploy/compose_settings.ts";
+import { hasCompleted } from "../../../wherry_api/deploy/compose_settings.ts";
 import { refOf } from "../manifest.ts";
 import type { LiveObject } from "../plan/plan.ts";
 import { isOwnedBy, podTemplateOf } from "../plan/usage.ts";

@@ -10,7 +10,7 @@ import type { Random } from "../../../env/random.ts";
 import { type ConfigMap, configMapKind } from "../../../kinds/core/config_map.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { isNotFound } from "../../../kinds/meta/status_error.ts";
-import { keptImagesConfigMap, keptImagesKey } from "../../wherry_api/deploy/kept_images.ts";
+import { keptImagesConfigMap, keptImagesKey } from "../../../wherry_api/deploy/kept_images.ts";
 import { recordLabel, releasesKey } from "../record/keys.ts";
 import { keptImages, parseReleases } from "./release.ts";
 

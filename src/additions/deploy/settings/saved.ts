@@ -7,9 +7,9 @@ import { type RestClient, resourcePath } from "../../../client/rest/api_connecti
 import { findObject, readAnyList } from "../../../client/rest/object.ts";
 import { secretKind } from "../../../kinds/core/secret.ts";
 import { fieldOf } from "../../../lib/record.ts";
+import { composeProjectLabel } from "../../../wherry_api/storage/image_volumes.ts";
 import type { ComposedObject } from "../../compose/context.ts";
 import { objectName } from "../../compose/names.ts";
-import { composeProjectLabel } from "../../wherry_api/storage/image_volumes.ts";
 import type { ProjectRef } from "../generated_values.ts";
 import { ignoreForbiddenOrNotFound, readRecord } from "../record/store.ts";
 import { readContent } from "../releases/content.ts";

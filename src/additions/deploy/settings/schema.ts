@@ -6,7 +6,7 @@
 import { z } from "zod";
 import { checkValueProblem } from "../../../kinds/networking/check_annotation.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
-import { tlsModes } from "../../wherry_api/networking/tls_annotation.ts";
+import { tlsModes } from "../../../wherry_api/networking/tls_annotation.ts";
 import { DeployError } from "../context.ts";
 import { volumeText } from "./volume_text.ts";
 

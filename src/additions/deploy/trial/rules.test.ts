@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import type { DomainCheck } from "../../wherry_api/networking/checks.ts";
+import type { DomainCheck } from "../../../wherry_api/networking/checks.ts";
 import { withLastApplied } from "../patch/last_applied.ts";
 import { deploymentWith, nowMs, type PodState, webRef } from "../readiness/workloads.test_support.ts";
 import type { Release } from "../releases/release.ts";

@@ -7,7 +7,7 @@ import type { Observed } from "../../../kinds/kind.ts";
 import type { ObjectMeta } from "../../../kinds/meta/meta.ts";
 import type { Ingress } from "../../../kinds/networking/ingress.ts";
 import type { DeepReadonly } from "../../../kinds/schema.ts";
-import { tlsAnnotation } from "../../wherry_api/networking/tls_annotation.ts";
+import { tlsAnnotation } from "../../../wherry_api/networking/tls_annotation.ts";
 import { lastSeenMs } from "../pod_view.ts";
 
 export type CertificateStatus =

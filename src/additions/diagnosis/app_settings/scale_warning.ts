@@ -6,7 +6,7 @@
 import type { PodSpec } from "../../../kinds/core/pod/spec.ts";
 import type { ObjectMeta } from "../../../kinds/meta/meta.ts";
 import type { DeepReadonly } from "../../../kinds/schema.ts";
-import { isImageVolumeOf } from "../../wherry_api/deploy/compose_label.ts";
+import { isImageVolumeOf } from "../../../wherry_api/deploy/compose_label.ts";
 
 type WithMetadata = { readonly metadata?: DeepReadonly<ObjectMeta> | undefined };
 

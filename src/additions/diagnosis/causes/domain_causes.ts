@@ -1,7 +1,7 @@
 /** Turns the checks of an app's domains into problems. */
 import { timeMs } from "../../../kinds/meta/timestamp.ts";
 import { checkAnnotation } from "../../../kinds/networking/check_annotation.ts";
-import { type DomainCheck, domainText, isFailedCheck, portProblemText } from "../../wherry_api/networking/checks.ts";
+import { type DomainCheck, domainText, isFailedCheck, portProblemText } from "../../../wherry_api/networking/checks.ts";
 import { closedInAll, hasStartedWithin, listenRemedy, portGraceMs, startGraceMs } from "../closed_ports.ts";
 import { wherryCommand } from "../command_text.ts";
 import type { Cause, CauseId, Remedy } from "../diagnosis.ts";

@@ -2,7 +2,7 @@
 
 import type { Event } from "../../../kinds/core/event_versions.ts";
 import type { Observed } from "../../../kinds/kind.ts";
-import { crashReason, lastLinesAnnotation } from "../../wherry_api/cluster/event_history.ts";
+import { crashReason, lastLinesAnnotation } from "../../../wherry_api/cluster/event_history.ts";
 import type { LastLogLines, Observation } from "../observation.ts";
 import { lastSeenMs } from "../pod_view.ts";
 

@@ -2,9 +2,13 @@
 
 import type { Observed } from "../../../kinds/kind.ts";
 import type { Ingress } from "../../../kinds/networking/ingress.ts";
-import type { DomainCheck } from "../../wherry_api/networking/checks.ts";
-import { rejectionReasons, rejectionRepeatMs, rulesAcceptedReason } from "../../wherry_api/networking/host_record.ts";
-import { tlsAnnotation } from "../../wherry_api/networking/tls_annotation.ts";
+import type { DomainCheck } from "../../../wherry_api/networking/checks.ts";
+import {
+  rejectionReasons,
+  rejectionRepeatMs,
+  rulesAcceptedReason,
+} from "../../../wherry_api/networking/host_record.ts";
+import { tlsAnnotation } from "../../../wherry_api/networking/tls_annotation.ts";
 import { wherryCommand } from "../command_text.ts";
 import { isWithinGracePeriod, lastSeenMs } from "../pod_view.ts";
 import type { ReachabilityInput, ReachabilityProblem } from "../reachability.ts";

@@ -1,8 +1,8 @@
 import type { Service } from "../../../kinds/core/service.ts";
 import type { Observed } from "../../../kinds/kind.ts";
-import { imagePortsOf } from "../../wherry_api/deploy/image_ports.ts";
-import { type PortCheck, portProblemText } from "../../wherry_api/networking/checks.ts";
-import { portsAvailableCondition } from "../../wherry_api/networking/held_ports.ts";
+import { imagePortsOf } from "../../../wherry_api/deploy/image_ports.ts";
+import { type PortCheck, portProblemText } from "../../../wherry_api/networking/checks.ts";
+import { portsAvailableCondition } from "../../../wherry_api/networking/held_ports.ts";
 import { closedInAll, hasStartedWithin, listenRemedy, portGraceMs } from "../closed_ports.ts";
 import { wherryCommand } from "../command_text.ts";
 import type { Cause } from "../diagnosis.ts";

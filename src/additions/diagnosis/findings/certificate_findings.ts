@@ -1,5 +1,5 @@
 /** Reports certificates that have expired or will expire soon. */
-import { tlsAnnotation } from "../../wherry_api/networking/tls_annotation.ts";
+import { tlsAnnotation } from "../../../wherry_api/networking/tls_annotation.ts";
 import type { Finding } from "../finding.ts";
 
 export interface CertificateView {

@@ -3,7 +3,7 @@
  */
 
 import { formatBytes } from "../../../lib/byte_size.ts";
-import type { DiskForecast, Forecast } from "../../wherry_api/metrics/forecast.ts";
+import type { DiskForecast, Forecast } from "../../../wherry_api/metrics/forecast.ts";
 import { quoted } from "../command_text.ts";
 import type { Finding } from "../finding.ts";
 import { diskFindings } from "./host_findings.ts";

@@ -1,6 +1,6 @@
 /** Converts the health of apps to findings for `wherry doctor`, `wherry status` and the web console. */
 
-import { type DomainCheck, isFailedCheck } from "../../wherry_api/networking/checks.ts";
+import { type DomainCheck, isFailedCheck } from "../../../wherry_api/networking/checks.ts";
 import type { ClusterApp, ClusterObjects } from "../apps.ts";
 import { isNewRoute, routeRemedy } from "../causes/domain_causes.ts";
 import { wherryCommand } from "../command_text.ts";

@@ -6,7 +6,7 @@
 import { timeMs } from "../../../kinds/meta/timestamp.ts";
 import { holdOf, type VolumeHold } from "../../../kinds/storage/volume_hold.ts";
 import { isRecord } from "../../../lib/record.ts";
-import { readPathHoldMessage } from "../../wherry_api/storage/path_hold.ts";
+import { readPathHoldMessage } from "../../../wherry_api/storage/path_hold.ts";
 import type { Cause, Diagnosis } from "../diagnosis.ts";
 import type { Finding } from "../finding.ts";
 import { eventsOf } from "../pod_view.ts";

@@ -1,7 +1,7 @@
 import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
 import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
-import { backupStatusOf } from "../../wherry_api/storage/volume_backup.ts";
+import { backupStatusOf } from "../../../wherry_api/storage/volume_backup.ts";
 import { wherryCommand } from "../command_text.ts";
 
 export const hostnameLabel = "kubernetes.io/hostname";

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
+import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
+import { composeServiceLabel } from "../../../wherry_api/storage/image_volumes.ts";
 import { deployment, pod, podSpec } from "../../inventory/objects.test_support.ts";
-import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
-import { composeServiceLabel } from "../../wherry_api/storage/image_volumes.ts";
 import { protectionFindings } from "./protection_findings.ts";
 import { volumeReplicaCauses } from "./replica_problems.ts";
 

@@ -2,8 +2,8 @@
 
 import { timeMs } from "../../../kinds/meta/timestamp.ts";
 import { humanDuration } from "../../../lib/duration.ts";
+import { backupAnnotation } from "../../../wherry_api/storage/volume_backup.ts";
 import { includeMountsAnnotation, skipMountsAnnotation } from "../../inventory/host_path_items.ts";
-import { backupAnnotation } from "../../wherry_api/storage/volume_backup.ts";
 import { wherryCommand } from "../command_text.ts";
 import type { Finding } from "../finding.ts";
 import {

@@ -7,10 +7,10 @@ import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts"
 import type { Observed } from "../../../kinds/kind.ts";
 import { timeMs } from "../../../kinds/meta/timestamp.ts";
 import { type ReplicaRecord, replicaRecordOf } from "../../../kinds/storage/replicated.ts";
+import type { VolumeBackupStatus } from "../../../wherry_api/storage/volume_backup.ts";
 import { type BackupObjects, backupStatusOfItem, type ItemStatuses } from "../../inventory/backup_status.ts";
 import { type InventoryInput, takeInventory } from "../../inventory/inventory.ts";
 import type { Item } from "../../inventory/item.ts";
-import type { VolumeBackupStatus } from "../../wherry_api/storage/volume_backup.ts";
 
 /** The volume-related fields of the backup schedule's ConfigMap. */
 export interface ScheduleState {

@@ -2,8 +2,8 @@
 import { storedFormats } from "../../../client/stored_formats.ts";
 import { realDisk } from "../../../env/real/fs/disk.ts";
 import { isOlderRelease } from "../../../lib/version.ts";
+import { agentStateFile } from "../../../wherry_api/cluster/agent_state.ts";
 import { readInstallationRecord } from "../../installation/record.ts";
-import { agentStateFile } from "../../wherry_api/cluster/agent_state.ts";
 import { whyVersionIsTooOld } from "../data_version.ts";
 import { versionOf, whyNotReplaceable } from "./executable.ts";
 import { UpgradeFiles } from "./files.ts";

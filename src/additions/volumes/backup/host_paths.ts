@@ -5,14 +5,14 @@
 
 import type { ContainerRuntime } from "../../../node/container/runtime.ts";
 import type { PodFiles } from "../../../node/host.ts";
-import { BackupError } from "../../backup/backup_error.ts";
 import {
   exactExcludePattern,
   isBelow,
   isSystemPath,
   isWithin,
   restoreDirectoryName,
-} from "../../wherry_api/storage/host_paths.ts";
+} from "../../../wherry_api/storage/host_paths.ts";
+import { BackupError } from "../../backup/backup_error.ts";
 import type { StorageJob } from "./operations.ts";
 
 export interface PathEffects {

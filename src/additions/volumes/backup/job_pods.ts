@@ -5,10 +5,10 @@
 
 import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
+import { isSystemPath, isWithin } from "../../../wherry_api/storage/host_paths.ts";
+import { isSameService } from "../../../wherry_api/storage/image_volumes.ts";
 import { writableMounts } from "../../inventory/host_path_items.ts";
 import { workloadOfPod } from "../../inventory/workloads.ts";
-import { isSystemPath, isWithin } from "../../wherry_api/storage/host_paths.ts";
-import { isSameService } from "../../wherry_api/storage/image_volumes.ts";
 import type { StorageJob } from "./operations.ts";
 
 export function canWriteToJobStorage(pod: Observed<Pod>, job: StorageJob): boolean {

@@ -9,13 +9,13 @@ import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { mutableCopy } from "../../../kinds/kind.ts";
 import { isNotFound } from "../../../kinds/meta/status_error.ts";
-import { isSameDestination } from "../../backup/schedule.ts";
-import { itemStatusConfigMap, itemStatusKey, parseItemStatuses } from "../../inventory/backup_status.ts";
 import {
   backupStatusAnnotation,
   backupStatusOf,
   type VolumeBackupStatus,
-} from "../../wherry_api/storage/volume_backup.ts";
+} from "../../../wherry_api/storage/volume_backup.ts";
+import { isSameDestination } from "../../backup/schedule.ts";
+import { itemStatusConfigMap, itemStatusKey, parseItemStatuses } from "../../inventory/backup_status.ts";
 
 function ignoreNotFound(error: unknown): undefined {
   if (!isNotFound(error)) throw error;

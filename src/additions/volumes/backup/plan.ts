@@ -4,9 +4,9 @@
  */
 
 import { volumeAnnotations } from "../../../kinds/storage/volume_annotations.ts";
+import { imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
 import { backupStatusOfItem, type ItemStatuses } from "../../inventory/backup_status.ts";
 import type { Item } from "../../inventory/item.ts";
-import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
 import type { Jobs, StorageJob } from "./operations.ts";
 import type { UnsavedReason } from "./outcome.ts";
 

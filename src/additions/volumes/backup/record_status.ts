@@ -11,16 +11,16 @@ import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { mutableCopy } from "../../../kinds/kind.ts";
 import { isNotFound } from "../../../kinds/meta/status_error.ts";
 import {
+  backupStatusAnnotation,
+  backupStatusOf,
+  type VolumeBackupStatus,
+} from "../../../wherry_api/storage/volume_backup.ts";
+import {
   type ItemStatuses,
   itemStatusConfigMap,
   itemStatusKey,
   parseItemStatuses,
 } from "../../inventory/backup_status.ts";
-import {
-  backupStatusAnnotation,
-  backupStatusOf,
-  type VolumeBackupStatus,
-} from "../../wherry_api/storage/volume_backup.ts";
 import type { ItemOutcome } from "./outcome.ts";
 
 /** The name, time and destination of the backup that is being recorded. */

@@ -4,7 +4,7 @@
 
 import { formatBytes } from "../../../lib/byte_size.ts";
 import { humanDuration } from "../../../lib/duration.ts";
-import { isSystemPath } from "../../wherry_api/storage/host_paths.ts";
+import { isSystemPath } from "../../../wherry_api/storage/host_paths.ts";
 import type { ManifestItem } from "./manifest.ts";
 import type { TransferReport } from "./operations.ts";
 import { hasFailed, type ItemOutcome, manifestItemOf } from "./outcome.ts";

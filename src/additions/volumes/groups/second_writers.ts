@@ -2,11 +2,11 @@
 import type { Client } from "../../../client/client.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { repositoryOf } from "../../../node/images/pull_secrets.ts";
+import { isWithin } from "../../../wherry_api/storage/host_paths.ts";
 import { hostPathItems, writableMounts } from "../../inventory/host_path_items.ts";
 import type { InventoryInput } from "../../inventory/inventory.ts";
 import { dumpAnnotation } from "../../inventory/item.ts";
 import { type Workload, workloadOfPod, workloadsOf } from "../../inventory/workloads.ts";
-import { isWithin } from "../../wherry_api/storage/host_paths.ts";
 import { readInventoryInput } from "./read_inventory.ts";
 
 /** The workloads that a restore or an undelete would re-create. */

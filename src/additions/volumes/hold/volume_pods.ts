@@ -3,7 +3,7 @@ import type { Client } from "../../../client/client.ts";
 import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
 import { type Pod, podKind } from "../../../kinds/core/pod.ts";
 import { mutableCopy, type Observed } from "../../../kinds/kind.ts";
-import { lastPodAnnotation } from "../../wherry_api/storage/image_volumes.ts";
+import { lastPodAnnotation } from "../../../wherry_api/storage/image_volumes.ts";
 
 /** The pods that are assigned to a node and may still run containers on the volume. */
 export async function podsOfVolume(client: Client, volume: Observed<PersistentVolume>): Promise<Observed<Pod>[]> {

@@ -4,9 +4,9 @@ import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts"
 import type { Observed } from "../../../kinds/kind.ts";
 import { replicaRecordOf } from "../../../kinds/storage/replicated.ts";
 import { describeHold, holdOf } from "../../../kinds/storage/volume_hold.ts";
+import type { VolumeSummary } from "../../../wherry_api/storage/data_api.ts";
+import { backupStatusOf } from "../../../wherry_api/storage/volume_backup.ts";
 import { nodeOfVolume } from "../../inventory/volume_items.ts";
-import type { VolumeSummary } from "../../wherry_api/storage/data_api.ts";
-import { backupStatusOf } from "../../wherry_api/storage/volume_backup.ts";
 
 export function volumeRow(volume: Observed<PersistentVolume>, copyAgeMs: number | undefined): VolumeSummary {
   const { metadata, spec, status } = volume;

@@ -7,9 +7,9 @@ import { type PersistentVolume, persistentVolumeKind } from "../../../kinds/core
 import type { Observed } from "../../../kinds/kind.ts";
 import { isReplicated } from "../../../kinds/storage/replicated.ts";
 import { holdOf } from "../../../kinds/storage/volume_hold.ts";
+import { imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
+import { localPathLocation } from "../../../wherry_api/storage/local_path.ts";
 import { nodeOfVolume } from "../../inventory/volume_items.ts";
-import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
-import { localPathLocation } from "../../wherry_api/storage/local_path.ts";
 import type { VolumeCluster } from "../cluster.ts";
 import { unschedulableReasonsByNode } from "../groups/placement.ts";
 import { checkStoppable, holdVolumeAndStopPods, releaseHold, volumeHeldError } from "../hold/hold.ts";

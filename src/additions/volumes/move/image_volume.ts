@@ -5,7 +5,7 @@
 import type { Client } from "../../../client/client.ts";
 import { labels } from "../../../node/container/names.ts";
 import { createVolume, ensureClaim } from "../../../node/image_volumes/records.ts";
-import type { ImageVolume } from "../../wherry_api/storage/image_volumes.ts";
+import type { ImageVolume } from "../../../wherry_api/storage/image_volumes.ts";
 
 /** The label that marks a Docker volume as owned by a cluster. Its value is the cluster's UID. */
 export const clusterLabel = labels.cluster;

@@ -6,7 +6,7 @@ import { mutableCopy } from "../../../kinds/kind.ts";
 import { holdOf } from "../../../kinds/storage/volume_hold.ts";
 import { simulationTimeoutMs } from "../../../sim/limits.test_support.ts";
 import { simulate } from "../../../sim/simulation.ts";
-import { localPathLocation } from "../../wherry_api/storage/local_path.ts";
+import { localPathLocation } from "../../../wherry_api/storage/local_path.ts";
 import { takeHold } from "../hold/hold.ts";
 import { listVolumes } from "../listing/list_volumes.ts";
 import { adoptDirectory } from "./adopt.ts";

@@ -15,13 +15,13 @@ import { isConflict, isNotFound } from "../../../kinds/meta/status_error.ts";
 import { isReplicated } from "../../../kinds/storage/replicated.ts";
 import { holdOf } from "../../../kinds/storage/volume_hold.ts";
 import { formatBytes } from "../../../lib/byte_size.ts";
-import { nodeOfVolume } from "../../inventory/volume_items.ts";
 import {
   composeServiceOf,
   imageVolumeOf,
   isSameService,
   lastPodAnnotation,
-} from "../../wherry_api/storage/image_volumes.ts";
+} from "../../../wherry_api/storage/image_volumes.ts";
+import { nodeOfVolume } from "../../inventory/volume_items.ts";
 import type { VolumeCluster } from "../cluster.ts";
 import { releaseGroup, takeGroupHold } from "../hold/group_hold.ts";
 import { checkStoppable, stopGroupPods, updateHold, volumeHeldError } from "../hold/hold.ts";

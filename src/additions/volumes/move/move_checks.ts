@@ -5,10 +5,10 @@ import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts"
 import type { Observed } from "../../../kinds/kind.ts";
 import { isReplicated } from "../../../kinds/storage/replicated.ts";
 import { formatBytes } from "../../../lib/byte_size.ts";
+import { imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
 import { type Group, groupOfVolume, takeInventory } from "../../inventory/inventory.ts";
 import type { Item } from "../../inventory/item.ts";
 import { nodeOfVolume } from "../../inventory/volume_items.ts";
-import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
 import type { VolumeCluster } from "../cluster.ts";
 import { unschedulableReasonsByNode } from "../groups/placement.ts";
 import { readInventoryInput } from "../groups/read_inventory.ts";

@@ -6,8 +6,8 @@ import { z } from "zod";
 import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { holdOf } from "../../../kinds/storage/volume_hold.ts";
-import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
-import { localPathLocation } from "../../wherry_api/storage/local_path.ts";
+import { imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
+import { localPathLocation } from "../../../wherry_api/storage/local_path.ts";
 
 const MoveRecord = z.object({
   from: z.string(),

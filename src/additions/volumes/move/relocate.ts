@@ -11,8 +11,8 @@ import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume
 import { mutableCopy, type Observed } from "../../../kinds/kind.ts";
 import { isNotFound, StatusError } from "../../../kinds/meta/status_error.ts";
 import { volumeAnnotations } from "../../../kinds/storage/volume_annotations.ts";
-import { imageVolumeKey, imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
-import { localPathFinalizer, localPathLocation } from "../../wherry_api/storage/local_path.ts";
+import { imageVolumeKey, imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
+import { localPathFinalizer, localPathLocation } from "../../../wherry_api/storage/local_path.ts";
 
 type Volume = Observed<PersistentVolume>;
 

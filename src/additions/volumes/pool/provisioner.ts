@@ -33,7 +33,7 @@ import {
 } from "../../../kinds/storage/replicated.ts";
 import { storageClassKind } from "../../../kinds/storage/storage_class.ts";
 import { volumeAnnotations } from "../../../kinds/storage/volume_annotations.ts";
-import { isReleasedOrDeleting } from "../../wherry_api/storage/local_path.ts";
+import { isReleasedOrDeleting } from "../../../wherry_api/storage/local_path.ts";
 import { trashPoolVolume } from "../trash/pool_volumes.ts";
 import type { Trash } from "../trash/trash.ts";
 import { bytesOf, capacityBytesOf, whyUnsupported } from "./claim_checks.ts";

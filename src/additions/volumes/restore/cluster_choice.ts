@@ -5,10 +5,10 @@
 
 import { isReplicated } from "../../../kinds/storage/replicated.ts";
 import { formatBytes } from "../../../lib/byte_size.ts";
+import { isSystemPath, isWithin } from "../../../wherry_api/storage/host_paths.ts";
 import { groupsOf, type InventoryInput, takeInventory } from "../../inventory/inventory.ts";
 import type { Item } from "../../inventory/item.ts";
 import { workloadsOf } from "../../inventory/workloads.ts";
-import { isSystemPath, isWithin } from "../../wherry_api/storage/host_paths.ts";
 import type { ClusterPlan, PendingPath, PendingVolume } from "./cluster_plan.ts";
 import type { BackupContents } from "./contents.ts";
 import { displayName } from "./placement.ts";

@@ -12,7 +12,7 @@ import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { isReplicated, replicaRecordOf, replicaRecordPatch } from "../../../kinds/storage/replicated.ts";
 import { holdOf, type VolumeHold } from "../../../kinds/storage/volume_hold.ts";
 import { formatBytes } from "../../../lib/byte_size.ts";
-import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
+import { imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
 import type { Repository } from "../backup/repository.ts";
 import type { Snapshot } from "../backup/restic.ts";
 import type { VolumeCluster } from "../cluster.ts";

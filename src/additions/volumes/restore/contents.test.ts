@@ -1,8 +1,8 @@
 import { expect, test } from "bun:test";
+import { imageVolumeKey } from "../../../wherry_api/storage/image_volumes.ts";
 import { BackupError } from "../../backup/backup_error.ts";
 import { takeInventory } from "../../inventory/inventory.ts";
 import { claim, pod, podSpec, volume } from "../../inventory/objects.test_support.ts";
-import { imageVolumeKey } from "../../wherry_api/storage/image_volumes.ts";
 import type { Snapshot } from "../backup/restic.ts";
 import { type Consistency, type SnapshotLabel, tagsOf } from "../backup/tags.ts";
 import { BackupContents, type DataManifests, imageUsagePredicate } from "./contents.ts";

@@ -2,9 +2,10 @@
  * Matches the claims and host paths in a backup with those in the running cluster, and joins them into groups that must
  * be restored together because the same pods use them. These functions do no I/O.
  */
+
+import { imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
 import { groupsOf } from "../../inventory/inventory.ts";
 import type { Item } from "../../inventory/item.ts";
-import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
 import type { Claim } from "./restored_claims.ts";
 
 /**

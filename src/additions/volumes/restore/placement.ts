@@ -10,8 +10,8 @@ import { mutableCopy, type Observed } from "../../../kinds/kind.ts";
 import { integerValue, parseQuantity } from "../../../kinds/machinery/quantity.ts";
 import { isReplicated, replicaRecordOf } from "../../../kinds/storage/replicated.ts";
 import { volumeAnnotations } from "../../../kinds/storage/volume_annotations.ts";
-import { imageVolumeKey, imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
-import { localPathFinalizer, localPathLocation, localPathProvisioner } from "../../wherry_api/storage/local_path.ts";
+import { imageVolumeKey, imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
+import { localPathFinalizer, localPathLocation, localPathProvisioner } from "../../../wherry_api/storage/local_path.ts";
 import type { Target } from "./operations.ts";
 
 export type Volume = Observed<PersistentVolume>;

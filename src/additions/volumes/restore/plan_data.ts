@@ -14,13 +14,13 @@
 import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { holdOf } from "../../../kinds/storage/volume_hold.ts";
+import { isWithin } from "../../../wherry_api/storage/host_paths.ts";
+import { composeServiceOf, imageVolumeOf, isSameService } from "../../../wherry_api/storage/image_volumes.ts";
+import { describePathHold } from "../../../wherry_api/storage/path_hold.ts";
 import { BackupError } from "../../backup/backup_error.ts";
 import { type InventoryInput, takeInventory } from "../../inventory/inventory.ts";
 import type { Item } from "../../inventory/item.ts";
 import { workloadsOf } from "../../inventory/workloads.ts";
-import { isWithin } from "../../wherry_api/storage/host_paths.ts";
-import { composeServiceOf, imageVolumeOf, isSameService } from "../../wherry_api/storage/image_volumes.ts";
-import { describePathHold } from "../../wherry_api/storage/path_hold.ts";
 import { readInventoryInput } from "../groups/read_inventory.ts";
 import { volumeHeldError } from "../hold/hold.ts";
 import type { ChosenSnapshot } from "./contents.ts";

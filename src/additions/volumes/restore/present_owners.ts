@@ -18,10 +18,10 @@ import type { Kind, Observed } from "../../../kinds/kind.ts";
 import { isNotFound, StatusError } from "../../../kinds/meta/status_error.ts";
 import { ingressKind } from "../../../kinds/networking/ingress.ts";
 import { type RoleBinding, roleBindingKind } from "../../../kinds/rbac/role_binding.ts";
+import { formatPort, heldPortsOf } from "../../../wherry_api/networking/held_ports.ts";
+import { recordedHostRoles, shareHostsAnnotation } from "../../../wherry_api/networking/host_record.ts";
+import { imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
 import type { RestorableObject } from "../../backup/restored_objects.ts";
-import { formatPort, heldPortsOf } from "../../wherry_api/networking/held_ports.ts";
-import { recordedHostRoles, shareHostsAnnotation } from "../../wherry_api/networking/host_record.ts";
-import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
 import { metadataOf } from "../trash/undeleted_objects.ts";
 
 type Listing<T> = Promise<{ readonly items: readonly T[] }>;

@@ -21,7 +21,7 @@ import {
 } from "../../../kinds/storage/replicated.ts";
 import { storageClassKind } from "../../../kinds/storage/storage_class.ts";
 import { holdOf, type VolumeHold } from "../../../kinds/storage/volume_hold.ts";
-import { imageVolumeKey, imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
+import { imageVolumeKey, imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
 import type { Repository } from "../backup/repository.ts";
 import type { Snapshot } from "../backup/restic.ts";
 import type { VolumeCluster } from "../cluster.ts";

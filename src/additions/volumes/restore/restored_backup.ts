@@ -6,13 +6,13 @@
 import type { Client } from "../../../client/client.ts";
 import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
-import { parseBackupName } from "../../backup/names.ts";
-import { scheduleObjectRef } from "../../backup/schedule.ts";
 import {
   backupStatusAnnotation,
   backupStatusOf,
   type VolumeBackupStatus,
-} from "../../wherry_api/storage/volume_backup.ts";
+} from "../../../wherry_api/storage/volume_backup.ts";
+import { parseBackupName } from "../../backup/names.ts";
+import { scheduleObjectRef } from "../../backup/schedule.ts";
 import { updateItemStatuses } from "../backup/record_status.ts";
 import { findBackupState } from "../backup/schedule_objects.ts";
 import { lastSegment } from "../move/relocate.ts";

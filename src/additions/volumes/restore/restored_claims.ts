@@ -8,9 +8,9 @@ import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts"
 import { type PersistentVolumeClaim, storageClassAnnotation } from "../../../kinds/core/persistent_volume_claim.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { volumeAnnotations } from "../../../kinds/storage/volume_annotations.ts";
+import { imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
+import { localPathLocation } from "../../../wherry_api/storage/local_path.ts";
 import { isBoundTo, isReservedFor } from "../../inventory/volume_items.ts";
-import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
-import { localPathLocation } from "../../wherry_api/storage/local_path.ts";
 
 export type Claim = Observed<PersistentVolumeClaim>;
 export type Volume = Observed<PersistentVolume>;

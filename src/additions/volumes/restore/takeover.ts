@@ -16,8 +16,8 @@ import { isAlreadyExists, isConflict, isNotFound } from "../../../kinds/meta/sta
 import type { DeepReadonly } from "../../../kinds/schema.ts";
 import { replicaRecordOf, replicaRecordPatch } from "../../../kinds/storage/replicated.ts";
 import { holdOf } from "../../../kinds/storage/volume_hold.ts";
+import { imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
 import { pinnedNodeOf, type WorkloadObjects } from "../../inventory/workloads.ts";
-import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
 import { readInventoryInput } from "../groups/read_inventory.ts";
 import { updateHold } from "../hold/hold.ts";
 import { manifestForRecreating, needsRecreating } from "../hold/volume_pods.ts";

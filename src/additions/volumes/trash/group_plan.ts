@@ -3,11 +3,12 @@
  * - which existing claims have replaced the deleted claims;
  * - which other data must be restored too, because the same workloads used it.
  */
+
+import { type ImageVolume, imageVolumeOf, isSameService } from "../../../wherry_api/storage/image_volumes.ts";
 import { type InventoryInput, takeInventory } from "../../inventory/inventory.ts";
 import type { Item } from "../../inventory/item.ts";
 import { isBoundTo } from "../../inventory/volume_items.ts";
 import { type Workload, workloadsOf } from "../../inventory/workloads.ts";
-import { type ImageVolume, imageVolumeOf, isSameService } from "../../wherry_api/storage/image_volumes.ts";
 import { type ClaimState, createdAtMsOf, type DeletedClaim, hasDataOf, type Volume } from "./claim_plan.ts";
 import { type Deletion, oneEntryPerVolume } from "./deletions.ts";
 import { claimsUsedWith, originOf } from "./marks.ts";

@@ -9,7 +9,7 @@ import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts"
 import type { Observed } from "../../../kinds/kind.ts";
 import type { DockerVolumes } from "../../../node/image_volumes/docker_volumes.ts";
 import type { StorageDirectories } from "../../../node/local_path/storage_directories.ts";
-import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
+import { imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
 import { parentOf } from "../paths.ts";
 import { dockerStorageName, type Trash } from "./trash.ts";
 

@@ -4,8 +4,9 @@
  *
  * The "holder" is the primary node of a replicated volume.
  */
+
+import { backupStatusOf } from "../../../wherry_api/storage/volume_backup.ts";
 import { type KeepReason, type PlannedDeletion, whyKeep } from "../../inventory/gate.ts";
-import { backupStatusOf } from "../../wherry_api/storage/volume_backup.ts";
 import { replacedAnnotationOf } from "./marks.ts";
 import { poolStorageName, type TrashEntry } from "./trash.ts";
 

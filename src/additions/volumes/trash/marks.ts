@@ -1,6 +1,6 @@
 /** The annotations on PersistentVolumes that `wherry undelete` reads and writes. */
 import { z } from "zod";
-import { usedWithAnnotation } from "../../wherry_api/storage/used_with.ts";
+import { usedWithAnnotation } from "../../../wherry_api/storage/used_with.ts";
 import { Replacement } from "./trash.ts";
 
 interface Annotated {

@@ -19,7 +19,7 @@ import { conditionOf, isMet } from "../../../node/eviction/pressure.ts";
 import type { Threshold } from "../../../node/eviction/thresholds.ts";
 import type { StorageDirectories } from "../../../node/local_path/storage_directories.ts";
 import type { DiskStats } from "../../../node/metrics/disk_stats.ts";
-import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
+import { imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
 import { parentOf } from "../paths.ts";
 import { ExpiryTracker } from "./expiry.ts";
 import {

@@ -1,8 +1,5 @@
 import { expect, test } from "bun:test";
-import {
-  type ContainerSettings,
-  composeSettingsAnnotation,
-} from "../../../additions/wherry_api/deploy/compose_settings.ts";
+import { type ContainerSettings, composeSettingsAnnotation } from "../../../wherry_api/deploy/compose_settings.ts";
 import { type Level, violationsOf } from "./standards.ts";
 
 /**

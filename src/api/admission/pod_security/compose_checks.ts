@@ -7,7 +7,7 @@ import {
   composeSettingsOf,
   isRootUser,
   needsHostAccess,
-} from "../../../additions/wherry_api/deploy/compose_settings.ts";
+} from "../../../wherry_api/deploy/compose_settings.ts";
 import { type Check, containersOf, describeContainers } from "./checked_pod.ts";
 
 export const checkHostAccess: Check = ({ annotations, spec }) => {

@@ -1,9 +1,9 @@
-import { composeSettingsAnnotation } from "../../../additions/wherry_api/deploy/compose_settings.ts";
 import { PodTemplateSpec } from "../../../kinds/core/pod/spec.ts";
 import { Pod, podKind } from "../../../kinds/core/pod.ts";
 import { checkMessage } from "../../../kinds/machinery/check.ts";
 import { invalid } from "../../../kinds/meta/status_error.ts";
 import { isRecord } from "../../../lib/record.ts";
+import { composeSettingsAnnotation } from "../../../wherry_api/deploy/compose_settings.ts";
 import { equalJson } from "../../registry/object.ts";
 import { collectionPrefix } from "../../registry/storage/keys.ts";
 import type { ObjectStorage } from "../../registry/storage/object_storage.ts";

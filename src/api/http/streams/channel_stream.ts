@@ -7,11 +7,11 @@
  * - v5 adds the frame [255, channel], which half-closes a channel so that, for example, `cat` sees end of file.
  */
 
-import type { ContainerStream } from "../../../additions/wherry_api/node/kubelet_request_handler.ts";
 import type { WebSocketConnection } from "../../../env/http.ts";
 import { describeError } from "../../../env/log.ts";
 import type { StatusError } from "../../../kinds/meta/status_error.ts";
 import { isRecord } from "../../../lib/record.ts";
+import type { ContainerStream } from "../../../wherry_api/node/kubelet_request_handler.ts";
 import { stringAt } from "../codec/json_value.ts";
 
 export const jsonStatusProtocols: readonly string[] = ["v5.channel.k8s.io", "v4.channel.k8s.io"];

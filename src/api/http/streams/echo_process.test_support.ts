@@ -1,4 +1,4 @@
-import type { ContainerStream } from "../../../additions/wherry_api/node/kubelet_request_handler.ts";
+import type { ContainerStream } from "../../../wherry_api/node/kubelet_request_handler.ts";
 
 const bytes = (text: string) => new TextEncoder().encode(text);
 const text = (frame: Uint8Array) => new TextDecoder().decode(frame);

@@ -1,7 +1,7 @@
-import type { LogRequest } from "../../../additions/wherry_api/node/kubelet_request_handler.ts";
 import { containerWaitingMessage } from "../../../kinds/core/pod/waiting_container.ts";
 import { badRequest, invalid, isNotFound, type StatusError } from "../../../kinds/meta/status_error.ts";
 import { isRecord } from "../../../lib/record.ts";
+import type { LogRequest } from "../../../wherry_api/node/kubelet_request_handler.ts";
 import { arrayAt, recordAt, stringAt } from "../codec/json_value.ts";
 import type { HttpOptions } from "../options.ts";
 import { isTrue, type ResourceRequest } from "../resource_routes.ts";

@@ -1,12 +1,12 @@
 import { describe, expect, test } from "bun:test";
+import type { WebSocketConnection } from "../../../env/http.ts";
+import { badRequest, notFound } from "../../../kinds/meta/status_error.ts";
 import type {
   AttachRequest,
   ExecRequest,
   KubeletLink,
   LogRequest,
-} from "../../../additions/wherry_api/node/kubelet_request_handler.ts";
-import type { WebSocketConnection } from "../../../env/http.ts";
-import { badRequest, notFound } from "../../../kinds/meta/status_error.ts";
+} from "../../../wherry_api/node/kubelet_request_handler.ts";
 import { pod, testServer } from "../http.test_support.ts";
 import { serveChannels } from "./channel_stream.ts";
 import { EchoProcess } from "./echo_process.test_support.ts";

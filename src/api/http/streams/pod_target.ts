@@ -1,5 +1,5 @@
-import type { KubeletLink, PodRef } from "../../../additions/wherry_api/node/kubelet_request_handler.ts";
 import { badRequest, StatusError } from "../../../kinds/meta/status_error.ts";
+import type { KubeletLink, PodRef } from "../../../wherry_api/node/kubelet_request_handler.ts";
 import { authorize } from "../../authorization.ts";
 import { arrayAt, recordAt, stringAt } from "../codec/json_value.ts";
 import type { HttpOptions } from "../options.ts";

@@ -4,10 +4,10 @@
  * - WebSocket channels, with two channels for each requested port.
  */
 
-import type { ByteStream } from "../../../additions/wherry_api/node/kubelet_request_handler.ts";
 import type { WebSocketConnection } from "../../../env/http.ts";
 import { describeError } from "../../../env/log.ts";
 import { SpdySession, type SpdyStream } from "../../../protocols/spdy/session.ts";
+import type { ByteStream } from "../../../wherry_api/node/kubelet_request_handler.ts";
 
 export const tunnelProtocol = "SPDY/3.1+portforward.k8s.io";
 /** The stream protocol for plain SPDY. */

@@ -1,11 +1,11 @@
 import { expect, test } from "bun:test";
 import { constants, createDeflate, createInflate } from "node:zlib";
 import fc from "fast-check";
-import type { ByteStream } from "../../../additions/wherry_api/node/kubelet_request_handler.ts";
 import type { WebSocketConnection } from "../../../env/http.ts";
 import { dictionary, EmptyHeaderWriter, HeaderReader } from "../../../protocols/spdy/headers.ts";
 import { Inflate, InflateError } from "../../../protocols/spdy/inflate.ts";
 import { SpdyError, SpdySession } from "../../../protocols/spdy/session.ts";
+import type { ByteStream } from "../../../wherry_api/node/kubelet_request_handler.ts";
 import { until } from "../http.test_support.ts";
 import { EchoProcess } from "./echo_process.test_support.ts";
 import { servePortChannels, serveSpdyPortForward } from "./port_forward.ts";

@@ -3,11 +3,11 @@
  * client opens a separate SPDY stream for stdin, stdout and so on, and names each in the `streamtype` header.
  */
 
-import type { ContainerStream } from "../../../additions/wherry_api/node/kubelet_request_handler.ts";
 import type { ProtocolSwitch, RawConnection } from "../../../env/http.ts";
 import { describeError } from "../../../env/log.ts";
 import { badRequest, StatusError } from "../../../kinds/meta/status_error.ts";
 import { SpdySession, type SpdyStream } from "../../../protocols/spdy/session.ts";
+import type { ContainerStream } from "../../../wherry_api/node/kubelet_request_handler.ts";
 import { type ChannelOptions, exitStatus, internalErrorStatus, parseTerminalSize } from "./channel_stream.ts";
 
 const encoder = new TextEncoder();

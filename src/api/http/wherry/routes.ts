@@ -7,9 +7,9 @@ import {
   legacyForecastPath,
   legacyTimeSeriesPath,
   timeSeriesPath,
-} from "../../../additions/wherry_api/metrics/forecast.ts";
-import { domainChecksPath, portChecksPath } from "../../../additions/wherry_api/networking/checks.ts";
-import { closedRoutesPath } from "../../../additions/wherry_api/networking/closed_route.ts";
+} from "../../../wherry_api/metrics/forecast.ts";
+import { domainChecksPath, portChecksPath } from "../../../wherry_api/networking/checks.ts";
+import { closedRoutesPath } from "../../../wherry_api/networking/closed_route.ts";
 import { imageRoutePath } from "../../image_service.ts";
 import type { HttpContext } from "../options.ts";
 import type { AuthenticatedHandler, HonoEnv, Route } from "../route.ts";

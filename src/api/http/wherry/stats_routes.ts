@@ -1,5 +1,5 @@
-import { parseTimeSeriesQuery } from "../../../additions/wherry_api/metrics/forecast.ts";
 import { badRequest } from "../../../kinds/meta/status_error.ts";
+import { parseTimeSeriesQuery } from "../../../wherry_api/metrics/forecast.ts";
 import { authorize } from "../../authorization.ts";
 import type { Identity } from "../../core.ts";
 import type { HttpOptions } from "../options.ts";

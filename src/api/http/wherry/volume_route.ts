@@ -1,6 +1,6 @@
-import { forwardedAccessHeader } from "../../../additions/wherry_api/storage/node_operations.ts";
 import { badRequest } from "../../../kinds/meta/status_error.ts";
 import { childAbortController } from "../../../lib/abort.ts";
+import { forwardedAccessHeader } from "../../../wherry_api/storage/node_operations.ts";
 import { authorize } from "../../authorization.ts";
 import type { Identity } from "../../core.ts";
 import { readBody } from "../codec/body.ts";

@@ -1,6 +1,6 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import { z } from "zod";
-import { joinRoles } from "../../../additions/wherry_api/cluster/bootstrap_token.ts";
+import { joinRoles } from "../../../wherry_api/cluster/bootstrap_token.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 

@@ -1,13 +1,13 @@
 import { Command, Option } from "@commander-js/extra-typings";
+import { readList } from "../../../client/rest/object.ts";
+import { secretKind } from "../../../kinds/core/secret.ts";
 import {
   bootstrapTokenNamespace,
   bootstrapTokenType,
   joinRoles,
   joinRolesOf,
   tokenField,
-} from "../../../additions/wherry_api/cluster/bootstrap_token.ts";
-import { readList } from "../../../client/rest/object.ts";
-import { secretKind } from "../../../kinds/core/secret.ts";
+} from "../../../wherry_api/cluster/bootstrap_token.ts";
 import type { Cli } from "../../cli.ts";
 import { alignTabs, kubectlDescribeTabStops } from "../../output/tab_writer.ts";
 import { printable } from "../../output/table.ts";

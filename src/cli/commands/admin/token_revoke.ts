@@ -1,12 +1,12 @@
 import { Command } from "@commander-js/extra-typings";
+import { resourcePath } from "../../../client/rest/api_connection.ts";
+import { secretKind } from "../../../kinds/core/secret.ts";
+import { isNotFound } from "../../../kinds/meta/status_error.ts";
 import {
   bootstrapTokenName,
   bootstrapTokenNamespace,
   parseJoinToken,
-} from "../../../additions/wherry_api/cluster/bootstrap_token.ts";
-import { resourcePath } from "../../../client/rest/api_connection.ts";
-import { secretKind } from "../../../kinds/core/secret.ts";
-import { isNotFound } from "../../../kinds/meta/status_error.ts";
+} from "../../../wherry_api/cluster/bootstrap_token.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 

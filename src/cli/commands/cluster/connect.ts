@@ -1,9 +1,9 @@
 import { Command } from "@commander-js/extra-typings";
-import { isValidSan } from "../../../additions/wherry_api/cluster/tls_san.ts";
 import type { ApiConnection } from "../../../client/rest/api_connection.ts";
 import { sleep } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
 import { goYaml } from "../../../lib/yaml/go_yaml.ts";
+import { isValidSan } from "../../../wherry_api/cluster/tls_san.ts";
 import type { Cli } from "../../cli.ts";
 import { httpConnection } from "../../client/http_connection.ts";
 import { UsageError } from "../../errors.ts";

@@ -1,8 +1,8 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import { projectNameIn } from "../../../additions/deploy/compose/project_namespace.ts";
-import { composeProjectLabel } from "../../../additions/wherry_api/storage/image_volumes.ts";
 import { type AnyObject, readAnyList, readList } from "../../../client/rest/object.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
+import { composeProjectLabel } from "../../../wherry_api/storage/image_volumes.ts";
 import type { Cli } from "../../cli.ts";
 import { containersOf } from "../../compose/containers.ts";
 import { workloadKinds } from "../../compose/target.ts";

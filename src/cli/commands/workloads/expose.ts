@@ -1,11 +1,11 @@
 import { Command, Option } from "@commander-js/extra-typings";
-import { composeProjectLabel } from "../../../additions/wherry_api/deploy/compose_label.ts";
-import { exposedService } from "../../../additions/wherry_api/networking/exposed_service.ts";
-import { tlsModes } from "../../../additions/wherry_api/networking/tls_annotation.ts";
 import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { type AnyObject, anyObject, findObject } from "../../../client/rest/object.ts";
 import { serviceKind } from "../../../kinds/core/service.ts";
 import { firstDifference } from "../../../kinds/machinery/equality.ts";
+import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
+import { exposedService } from "../../../wherry_api/networking/exposed_service.ts";
+import { tlsModes } from "../../../wherry_api/networking/tls_annotation.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { dryRunOption, outputOption, parseInteger } from "../../flags.ts";

@@ -1,9 +1,9 @@
 import { Command } from "@commander-js/extra-typings";
 import { type Scalable, scaleWarning } from "../../../additions/diagnosis/app_settings/scale_warning.ts";
-import { composeProjectLabel, imageVolumeKey } from "../../../additions/wherry_api/deploy/compose_label.ts";
 import { query, resourcePath } from "../../../client/rest/api_connection.ts";
 import { type AnyObject, anyObject, readList } from "../../../client/rest/object.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
+import { composeProjectLabel, imageVolumeKey } from "../../../wherry_api/deploy/compose_label.ts";
 import type { Cli } from "../../cli.ts";
 import { ExitError, formatError, UsageError } from "../../errors.ts";
 import { collect, dryRunOption, outputOption, parseInteger, selectorOption } from "../../flags.ts";

@@ -11,12 +11,12 @@ import { objectName } from "../../../additions/compose/names.ts";
 import type { ServiceBuild } from "../../../additions/compose/service_builds.ts";
 import type { ProjectRef } from "../../../additions/deploy/generated_values.ts";
 import { ignoreForbiddenOrNotFound, readRecord } from "../../../additions/deploy/record/store.ts";
-import { buildTagsKey, buildTagsPrefix } from "../../../additions/wherry_api/deploy/built_images.ts";
 import { type RestClient, resourcePath } from "../../../client/rest/api_connection.ts";
 import { findObject } from "../../../client/rest/object.ts";
 import { retryOnConflict } from "../../../client/retry_on_conflict.ts";
 import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { fieldOf } from "../../../lib/record.ts";
+import { buildTagsKey, buildTagsPrefix } from "../../../wherry_api/deploy/built_images.ts";
 
 const Entry = z.object({
   service: z.string(),

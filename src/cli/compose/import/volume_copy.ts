@@ -6,8 +6,6 @@
 import { objectName } from "../../../additions/compose/names.ts";
 import { removeAndWait } from "../../../additions/deploy/objects.ts";
 import { clusterLabel, recordImageVolume } from "../../../additions/volumes/move/image_volume.ts";
-import { imageVolumeOf } from "../../../additions/wherry_api/storage/image_volumes.ts";
-import { localPathLocation } from "../../../additions/wherry_api/storage/local_path.ts";
 import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { readList, readObject } from "../../../client/rest/object.ts";
 import { nameSuffix } from "../../../env/random.ts";
@@ -15,6 +13,8 @@ import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
 import { volumeAnnotations } from "../../../kinds/storage/volume_annotations.ts";
 import { fieldOf } from "../../../lib/record.ts";
+import { imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
+import { localPathLocation } from "../../../wherry_api/storage/local_path.ts";
 import type { Cli } from "../../cli.ts";
 import { waitForObject } from "../../client/wait_for_object.ts";
 import { deleteObject } from "../../objects/delete.ts";

@@ -3,12 +3,12 @@
 import { escapeVariableReferences } from "../../../additions/compose/environment.ts";
 import type { PortSpec } from "../../../additions/compose/service_spec.ts";
 import { podTemplateOf } from "../../../additions/deploy/plan/usage.ts";
-import { oneOffLabel, runsServiceCommandLabel } from "../../../additions/wherry_api/deploy/compose_label.ts";
-import { composeSettingsAnnotation, composeSettingsOf } from "../../../additions/wherry_api/deploy/compose_settings.ts";
-import { composeServiceLabel } from "../../../additions/wherry_api/storage/image_volumes.ts";
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
 import { fieldOf, isRecord } from "../../../lib/record.ts";
+import { oneOffLabel, runsServiceCommandLabel } from "../../../wherry_api/deploy/compose_label.ts";
+import { composeSettingsAnnotation, composeSettingsOf } from "../../../wherry_api/deploy/compose_settings.ts";
+import { composeServiceLabel } from "../../../wherry_api/storage/image_volumes.ts";
 import { containersIn } from "../workload_fields.ts";
 
 /** A label whose value is the pod's name. The pod's NetworkPolicy selects the pod by this label. */

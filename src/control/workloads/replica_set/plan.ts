@@ -1,10 +1,10 @@
-import { mustKeepRunning } from "../../../additions/wherry_api/deploy/built_images.ts";
-import { hasCompleted } from "../../../additions/wherry_api/deploy/compose_settings.ts";
 import { rfc3339 } from "../../../env/clock.ts";
 import type { ReplicaSet, ReplicaSetStatus } from "../../../kinds/apps/replica_set.ts";
 import { mutableCopy, type Observed } from "../../../kinds/kind.ts";
 import { matchesMap } from "../../../kinds/meta/label_selector.ts";
 import { timeMs } from "../../../kinds/meta/timestamp.ts";
+import { mustKeepRunning } from "../../../wherry_api/deploy/built_images.ts";
+import { hasCompleted } from "../../../wherry_api/deploy/compose_settings.ts";
 import {
   isPodActive,
   isPodReady,

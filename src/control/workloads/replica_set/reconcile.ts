@@ -1,4 +1,3 @@
-import { slotsByPod } from "../../../additions/wherry_api/storage/image_volumes.ts";
 import { type ControllerOptions, runController } from "../../../client/controller.ts";
 import type { Informer } from "../../../client/informer.ts";
 import { asAnyObserved, splitKey } from "../../../client/object.ts";
@@ -9,6 +8,7 @@ import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import type { Kind, KubeObject, Observed } from "../../../kinds/kind.ts";
 import { matchesSelector } from "../../../kinds/meta/label_selector.ts";
+import { slotsByPod } from "../../../wherry_api/storage/image_volumes.ts";
 import { type ControlContext, eventRecorder } from "../../context.ts";
 import { Expectations } from "../../expectations.ts";
 import { jsonEqual } from "../../json_equal.ts";

@@ -3,9 +3,9 @@
  * too.
  */
 
-import { composeSettingsOf } from "../../../additions/wherry_api/deploy/compose_settings.ts";
 import { timeMs } from "../../../kinds/meta/timestamp.ts";
 import { backoffDelayMs } from "../../../lib/backoff.ts";
+import { composeSettingsOf } from "../../../wherry_api/deploy/compose_settings.ts";
 import type { ObservedPod } from "../../pod_state.ts";
 
 const [firstDelayMs, maxDelayMs] = [2000, 5 * 60_000];

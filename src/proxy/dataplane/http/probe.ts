@@ -1,7 +1,8 @@
 /** Sends the requests that check a domain (see proxy/probe.ts), and answers the one that checks a port. */
-import { checkUserAgent } from "../../../additions/wherry_api/networking/checks.ts";
+
 import type { Clock } from "../../../env/clock.ts";
 import type { HttpFilter } from "../../../ingress/http_state.ts";
+import { checkUserAgent } from "../../../wherry_api/networking/checks.ts";
 import { type PortProbe, type ProbeResult, probeTimeoutMs, type RouteProbe } from "../../probe.ts";
 import { validatedHead } from "./filters/filtered_head.ts";
 import { forwardedHeaders } from "./filters/forwarded.ts";

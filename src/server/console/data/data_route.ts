@@ -4,9 +4,9 @@
  */
 
 import type { NodeRpcClient } from "../../../additions/rpc/operation.ts";
-import { dataPath } from "../../../additions/wherry_api/storage/data_api.ts";
 import type { Env } from "../../../env/env.ts";
 import { formatHexId } from "../../../store/membership/members_file.ts";
+import { dataPath } from "../../../wherry_api/storage/data_api.ts";
 import type { ApiServer } from "../../api/api_server.ts";
 import type { CallerRoute } from "../../api/caller_routes.ts";
 import type { Config } from "../../config/config.ts";

@@ -10,13 +10,13 @@ import { type VolumeCluster, volumeClusterFromApi } from "../../../additions/vol
 import { isMissingPrimaryData, listDeletions, purgeDeletion } from "../../../additions/volumes/trash/deletions.ts";
 import { purgeFromTrash, recoverFromTrash } from "../../../additions/volumes/trash/operations.ts";
 import { undelete } from "../../../additions/volumes/trash/undelete.ts";
-import { type DataJob, dataPath } from "../../../additions/wherry_api/storage/data_api.ts";
 import type { Authorizer } from "../../../api/authorization.ts";
 import type { Identity } from "../../../api/core.ts";
 import { readJson } from "../../../api/http/wherry/json_body.ts";
 import { DiskError } from "../../../env/disk.ts";
 import type { Env } from "../../../env/env.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
+import { type DataJob, dataPath } from "../../../wherry_api/storage/data_api.ts";
 import type { Caller } from "../../api/caller_routes.ts";
 import type { BackupContext } from "./context.ts";
 import { Destinations } from "./destinations.ts";

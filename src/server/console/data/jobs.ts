@@ -3,7 +3,6 @@
  * Jobs. Their progress and result are recorded in the store. See DESIGN.md.
  */
 
-import type { DataJob } from "../../../additions/wherry_api/storage/data_api.ts";
 import { rfc3339, sleep } from "../../../env/clock.ts";
 import type { Env } from "../../../env/env.ts";
 import { describeError } from "../../../env/log.ts";
@@ -12,6 +11,7 @@ import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { childAbortController } from "../../../lib/abort.ts";
 import { keyBytes } from "../../../store/bytes.ts";
 import type { Store } from "../../../store/store.ts";
+import type { DataJob } from "../../../wherry_api/storage/data_api.ts";
 
 export interface JobsOptions extends Pick<Env, "clock" | "random" | "log"> {
   readonly store: Pick<Store, "range" | "txn">;

@@ -7,9 +7,9 @@ import { describeKeepReason } from "../../../additions/inventory/gate.ts";
 import type { VolumeCluster } from "../../../additions/volumes/cluster.ts";
 import { listVolumes } from "../../../additions/volumes/listing/list_volumes.ts";
 import { listDeletions, oneEntryPerVolume } from "../../../additions/volumes/trash/deletions.ts";
-import type { DataList, TrashItem, VolumeSummary } from "../../../additions/wherry_api/storage/data_api.ts";
 import { rfc3339 } from "../../../env/clock.ts";
 import { namespaceKind } from "../../../kinds/core/namespace.ts";
+import type { DataList, TrashItem, VolumeSummary } from "../../../wherry_api/storage/data_api.ts";
 
 /**
  * Returns whether the user may see a namespace. Pass undefined to check for cluster-wide access, which is also required

@@ -14,9 +14,9 @@ import {
   restoreNamespace,
 } from "../../../additions/volumes/restore/restore_namespace.ts";
 import { describePlan, readBackupOrigin, runPlan, shownMembers } from "../../../additions/volumes/restore/run_plan.ts";
-import type { RestorePreview } from "../../../additions/wherry_api/storage/data_api.ts";
 import type { Client } from "../../../client/client.ts";
 import { isReplicated } from "../../../kinds/storage/replicated.ts";
+import type { RestorePreview } from "../../../wherry_api/storage/data_api.ts";
 import type { BackupContext } from "./context.ts";
 import type { JobWork } from "./jobs.ts";
 import type { RestoreRequest } from "./requests.ts";

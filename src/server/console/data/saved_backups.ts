@@ -24,11 +24,11 @@ import { BackupDataReader, chooseSnapshotFor } from "../../../additions/volumes/
 import { objectDisplayName } from "../../../additions/volumes/restore/restore_namespace.ts";
 import { objectsOfKind } from "../../../additions/volumes/restore/saved_inventory.ts";
 import { readSource } from "../../../additions/volumes/restore/source.ts";
-import type { BackupContentsSummary, FileListing } from "../../../additions/wherry_api/storage/data_api.ts";
 import { sleep } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
+import type { BackupContentsSummary, FileListing } from "../../../wherry_api/storage/data_api.ts";
 import { type BackupContext, requireSchedule } from "./context.ts";
 import type { JobOutput } from "./jobs.ts";
 import type { BackupReference } from "./requests.ts";

@@ -23,13 +23,13 @@ import {
   setSchedule,
 } from "../../../additions/volumes/backup/schedule_objects.ts";
 import { readInventoryInput } from "../../../additions/volumes/groups/read_inventory.ts";
-import type { BackupsOverview, ScheduleSummary } from "../../../additions/wherry_api/storage/data_api.ts";
 import type { Client } from "../../../client/client.ts";
 import { abortAfter } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
 import { uuid } from "../../../env/random.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
+import type { BackupsOverview, ScheduleSummary } from "../../../wherry_api/storage/data_api.ts";
 import type { BackupContext } from "./context.ts";
 import type { ScheduleRequest } from "./requests.ts";
 

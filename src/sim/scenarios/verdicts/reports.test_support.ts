@@ -1,12 +1,12 @@
 /** Reads what a visitor gets from the domain of the project "shop", and what each of Wherry's reports says about it. */
 import { z } from "zod";
 import { appsOf } from "../../../additions/console/app/model/apps.ts";
-import { domainChecksPath, portChecksPath } from "../../../additions/wherry_api/networking/checks.ts";
 import { deploymentKind } from "../../../kinds/apps/deployment.ts";
 import { replicaSetKind } from "../../../kinds/apps/replica_set.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import { serviceKind } from "../../../kinds/core/service.ts";
 import { ingressKind } from "../../../kinds/networking/ingress.ts";
+import { domainChecksPath, portChecksPath } from "../../../wherry_api/networking/checks.ts";
 import { projectDir, type Shop } from "../shop.test_support.ts";
 
 export const host = "shop.example.com";

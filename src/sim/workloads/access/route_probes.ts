@@ -3,12 +3,12 @@
  * (matrix.ts) sends the probes as different identities to check who may use each route.
  */
 
-import { composeProjectLabel, stoppedKey } from "../../../additions/wherry_api/deploy/compose_label.ts";
 import { operations } from "../../../registry/operations.ts";
 import { type Route, routes } from "../../../registry/routes.ts";
 import { settingsOf } from "../../../server/members/join.ts";
 import { tunnelProtocol } from "../../../server/tunnel/agent_protocol.ts";
 import { version } from "../../../server/version.ts";
+import { composeProjectLabel, stoppedKey } from "../../../wherry_api/deploy/compose_label.ts";
 import type { ApiRequest } from "../../api_requests.ts";
 import { type AccessCluster, appName, otherLocation, ownLocation } from "./cluster.ts";
 

@@ -3,8 +3,8 @@
 import type { Service } from "../../../../kinds/core/service.ts";
 import type { Observed } from "../../../../kinds/kind.ts";
 import type { Ingress } from "../../../../kinds/networking/ingress.ts";
+import { tlsAnnotation } from "../../../../wherry_api/networking/tls_annotation.ts";
 import type { ClusterApp } from "../../../diagnosis/apps.ts";
-import { tlsAnnotation } from "../../../wherry_api/networking/tls_annotation.ts";
 
 export interface Address {
   readonly text: string;

@@ -1,6 +1,7 @@
 /** Helpers for displaying the state of backups. The functions here are pure. */
+
+import type { BackupsOverview, ScheduleSummary } from "../../../../wherry_api/storage/data_api.ts";
 import { wherryCommand } from "../../../diagnosis/command_text.ts";
-import type { BackupsOverview, ScheduleSummary } from "../../../wherry_api/storage/data_api.ts";
 
 /**
  * Returns the overall status colour of the backups. Until a scheduled backup has succeeded, `last` is undefined and the

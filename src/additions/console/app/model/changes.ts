@@ -5,8 +5,8 @@ import type { Observed } from "../../../../kinds/kind.ts";
 import type { ObjectMeta } from "../../../../kinds/meta/meta.ts";
 import { formatTime } from "../../../../kinds/meta/timestamp.ts";
 import type { DeepReadonly } from "../../../../kinds/schema.ts";
+import { changeEventReason } from "../../../../wherry_api/cluster/event_history.ts";
 import { lastSeenMs } from "../../../diagnosis/pod_view.ts";
-import { changeEventReason } from "../../../wherry_api/cluster/event_history.ts";
 import { strings } from "../strings.ts";
 
 export interface ObjectChange {

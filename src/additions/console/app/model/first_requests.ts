@@ -3,11 +3,11 @@
  * downloading.
  */
 
+import { legacyForecastPath } from "../../../../wherry_api/metrics/forecast.ts";
+import { domainChecksPath, portChecksPath } from "../../../../wherry_api/networking/checks.ts";
+import { closedRoutesPath } from "../../../../wherry_api/networking/closed_route.ts";
 import { mountFailureSelector } from "../../../diagnosis/findings/cluster_findings.ts";
 import { sourcesPath } from "../../../sources/sources_path.ts";
-import { legacyForecastPath } from "../../../wherry_api/metrics/forecast.ts";
-import { domainChecksPath, portChecksPath } from "../../../wherry_api/networking/checks.ts";
-import { closedRoutesPath } from "../../../wherry_api/networking/closed_route.ts";
 import { pathOf, withStaleRead } from "./paths.ts";
 
 /** Lists the Raft members of the cluster's store. */

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { bootstrapTokenSecret } from "../../../wherry_api/cluster/bootstrap_token.ts";
+import { bootstrapTokenSecret } from "../../../../wherry_api/cluster/bootstrap_token.ts";
 import { serverUrl, tokenSummary } from "./joining.ts";
 
 test("a join token's summary lists the node roles that it allows, and omits the secret", () => {

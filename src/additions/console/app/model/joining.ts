@@ -1,5 +1,5 @@
 /** Helpers for adding a node: the join command, and summaries of join tokens. The functions here are pure. */
-import type { JoinRole } from "../../../wherry_api/cluster/bootstrap_token.ts";
+import type { JoinRole } from "../../../../wherry_api/cluster/bootstrap_token.ts";
 import type { Members } from "./members.ts";
 
 /**

@@ -5,8 +5,8 @@ import type { Node } from "../../../../kinds/core/node.ts";
 import type { PersistentVolume } from "../../../../kinds/core/persistent_volume.ts";
 import type { PersistentVolumeClaim } from "../../../../kinds/core/persistent_volume_claim.ts";
 import type { Observed } from "../../../../kinds/kind.ts";
+import { isStoppedByDeploy } from "../../../../wherry_api/deploy/compose_label.ts";
 import type { Observation } from "../../../diagnosis/observation.ts";
-import { isStoppedByDeploy } from "../../../wherry_api/deploy/compose_label.ts";
 import type { App } from "./apps.ts";
 
 /** Further inputs for the diagnosis. `sources` are the Git repositories that apps are deployed from. */

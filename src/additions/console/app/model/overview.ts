@@ -3,6 +3,8 @@
  * the checks of the local host. The functions here are pure.
  */
 
+import type { Forecast } from "../../../../wherry_api/metrics/forecast.ts";
+import type { DomainCheck } from "../../../../wherry_api/networking/checks.ts";
 import type { ClusterApp, ClusterObjects } from "../../../diagnosis/apps.ts";
 import { closedRouteFindings } from "../../../diagnosis/closed_routes.ts";
 import { type Finding, severities } from "../../../diagnosis/finding.ts";
@@ -11,8 +13,6 @@ import { healthFindings, isPodFinding } from "../../../diagnosis/findings/health
 import { sourceFindings } from "../../../diagnosis/findings/source_findings.ts";
 import type { ClosedRoute } from "../../../diagnosis/observation.ts";
 import type { Source } from "../../../sources/source.ts";
-import type { Forecast } from "../../../wherry_api/metrics/forecast.ts";
-import type { DomainCheck } from "../../../wherry_api/networking/checks.ts";
 import { forecastFindings } from "./metrics/forecast.ts";
 
 export interface OverviewInput {

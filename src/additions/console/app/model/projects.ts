@@ -2,8 +2,9 @@
  * Groups apps into projects. A project is a Compose project, a Helm release, or the apps that share a part-of label.
  * All other apps are grouped by namespace. The functions here are pure.
  */
+
+import { composeProjectLabel } from "../../../../wherry_api/deploy/compose_label.ts";
 import type { ObjectRef } from "../../../deploy/manifest.ts";
-import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import { resourceOf } from "./actions.ts";
 import type { App } from "./apps.ts";
 

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import type { VolumeSummary } from "../../../wherry_api/storage/data_api.ts";
+import type { VolumeSummary } from "../../../../wherry_api/storage/data_api.ts";
 import { backupRating, replicaRating } from "./volumes.ts";
 
 const nowMs = Date.parse("2026-11-23T12:00:00Z");

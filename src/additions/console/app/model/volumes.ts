@@ -4,8 +4,8 @@
 import type { PersistentVolumeClaim } from "../../../../kinds/core/persistent_volume_claim.ts";
 import type { Observed } from "../../../../kinds/kind.ts";
 import { ageOf, humanDuration } from "../../../../lib/duration.ts";
-import { isImageVolumeOf } from "../../../wherry_api/deploy/compose_label.ts";
-import type { VolumeSummary } from "../../../wherry_api/storage/data_api.ts";
+import { isImageVolumeOf } from "../../../../wherry_api/deploy/compose_label.ts";
+import type { VolumeSummary } from "../../../../wherry_api/storage/data_api.ts";
 import type { App } from "./apps.ts";
 
 export interface Rating {

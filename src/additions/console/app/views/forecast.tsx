@@ -1,7 +1,7 @@
 import { formatBytes } from "../../../../lib/byte_size.ts";
+import type { Forecast } from "../../../../wherry_api/metrics/forecast.ts";
 import { certificateLabel } from "../../../diagnosis/findings/certificate_findings.ts";
 import { daysUntilFull } from "../../../diagnosis/findings/forecast_findings.ts";
-import type { Forecast } from "../../../wherry_api/metrics/forecast.ts";
 import { Card, Stat, TableHead, useShowMore } from "../components.tsx";
 import { daysUntil } from "../model/metrics/forecast.ts";
 import { strings } from "../strings.ts";

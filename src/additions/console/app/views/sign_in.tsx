@@ -1,5 +1,5 @@
 import { useState } from "preact/hooks";
-import { consoleServerParameter } from "../../../wherry_api/networking/console_ingress.ts";
+import { consoleServerParameter } from "../../../../wherry_api/networking/console_ingress.ts";
 import type { OidcFailure } from "../../oidc_sign_in.ts";
 import { ApiFailure, fetchJson, withRetries } from "../api.ts";
 import { Failure } from "../components.tsx";

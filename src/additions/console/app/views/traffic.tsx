@@ -1,6 +1,6 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 import { formatBytes } from "../../../../lib/byte_size.ts";
-import type { ClusterTraffic, TrafficFlow, TrafficPeer } from "../../../wherry_api/metrics/traffic_report.ts";
+import type { ClusterTraffic, TrafficFlow, TrafficPeer } from "../../../../wherry_api/metrics/traffic_report.ts";
 import { HealthBadge } from "../components.tsx";
 import { linkTo, usePolled } from "../hooks.ts";
 import type { App } from "../model/apps.ts";

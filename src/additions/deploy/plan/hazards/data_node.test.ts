@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { volumeAnnotations } from "../../../../kinds/storage/volume_annotations.ts";
-import { localPathProvisioner } from "../../../wherry_api/storage/local_path.ts";
+import { localPathProvisioner } from "../../../../wherry_api/storage/local_path.ts";
 import {
   type HazardTestCase,
   hazardsAfter,

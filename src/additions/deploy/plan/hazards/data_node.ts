@@ -4,8 +4,8 @@
  */
 import { volumeAnnotations } from "../../../../kinds/storage/volume_annotations.ts";
 import { fieldOf } from "../../../../lib/record.ts";
-import { imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
-import { localPathProvisioner } from "../../../wherry_api/storage/local_path.ts";
+import { imageVolumeOf } from "../../../../wherry_api/storage/image_volumes.ts";
+import { localPathProvisioner } from "../../../../wherry_api/storage/local_path.ts";
 import { hostnameLabel, isActive, isKind, isTopLevelWorkload } from "../../record/workloads.ts";
 import { type Comparison, hazard } from "../comparison.ts";
 import type { Hazard } from "../hazard.ts";

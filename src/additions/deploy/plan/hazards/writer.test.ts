@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { stoppedKey } from "../../../wherry_api/deploy/compose_label.ts";
+import { stoppedKey } from "../../../../wherry_api/deploy/compose_label.ts";
 import {
   claim,
   composeDown,

@@ -5,8 +5,8 @@
  */
 
 import { listAt } from "../../../../lib/record.ts";
+import { stoppedKey } from "../../../../wherry_api/deploy/compose_label.ts";
 import { builtImagePrefix } from "../../../builds/image_name.ts";
-import { stoppedKey } from "../../../wherry_api/deploy/compose_label.ts";
 import type { Manifest } from "../../manifest.ts";
 import type { RecordedMount } from "../../record/record.ts";
 import { containsData, isSameBacking, mountsOfWorkload, overlapsData } from "../../record/services.ts";

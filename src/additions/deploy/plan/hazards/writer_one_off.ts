@@ -7,7 +7,7 @@ import type { AnyObject } from "../../../../client/rest/object.ts";
 import { storagePathsOverlap } from "../../../../kinds/core/pod/writable_data.ts";
 import { equalJson } from "../../../../lib/json/fields.ts";
 import { fieldOf } from "../../../../lib/record.ts";
-import { oneOffLabel, runsServiceCommandLabel } from "../../../wherry_api/deploy/compose_label.ts";
+import { oneOffLabel, runsServiceCommandLabel } from "../../../../wherry_api/deploy/compose_label.ts";
 import { isFinished } from "../../execute/stopped.ts";
 import { lastApplied } from "../../patch/last_applied.ts";
 import { containersOf, isActive, isKind, isTopLevelWorkload, projectOf } from "../../record/workloads.ts";

@@ -7,13 +7,13 @@ import type { Clock } from "../../../../env/clock.ts";
 import { describeError, type Log } from "../../../../env/log.ts";
 import type { Random } from "../../../../env/random.ts";
 import { StatusError } from "../../../../kinds/meta/status_error.ts";
-import type { OperationContext, OperationHandlers } from "../../../rpc/operation.ts";
 import {
   exactExcludePattern,
   isSystemPath,
   isWithin,
   restoreDirectoryName,
-} from "../../../wherry_api/storage/host_paths.ts";
+} from "../../../../wherry_api/storage/host_paths.ts";
+import type { OperationContext, OperationHandlers } from "../../../rpc/operation.ts";
 import type { Restic } from "../../backup/restic.ts";
 import { parentOf } from "../../paths.ts";
 import type { Trash } from "../../trash/trash.ts";

@@ -10,7 +10,7 @@ import { configMapKind } from "../../../../kinds/core/config_map.ts";
 import { podKind } from "../../../../kinds/core/pod.ts";
 import { mutableCopy } from "../../../../kinds/kind.ts";
 import { isNotFound, StatusError } from "../../../../kinds/meta/status_error.ts";
-import { type PathHold, parsePathHolds, pathHoldsConfigMapRef } from "../../../wherry_api/storage/path_hold.ts";
+import { type PathHold, parsePathHolds, pathHoldsConfigMapRef } from "../../../../wherry_api/storage/path_hold.ts";
 import type { VolumeCluster } from "../../cluster.ts";
 import type { GroupStopOptions } from "../../hold/hold.ts";
 import { deletePodsOf, recreateSavedPods, withSavedPods } from "../../hold/stop_pods.ts";

@@ -1,8 +1,8 @@
 /** The form fields for an app's settings, other than its variables and profiles. */
 
+import type { TlsMode } from "../../../../../wherry_api/networking/tls_annotation.ts";
 import type { AppSettings } from "../../../../deploy/settings/schema.ts";
 import { parseVolumeText, volumeText } from "../../../../deploy/settings/volume_text.ts";
-import type { TlsMode } from "../../../../wherry_api/networking/tls_annotation.ts";
 
 export interface DomainForm {
   readonly host: string;

@@ -1,6 +1,6 @@
 /** Validates the form for deploying an image, and converts it to Kubernetes objects. The functions here are pure. */
-import { hostIngress, hostnameProblem, serviceBackend } from "../../../../wherry_api/networking/host_ingress.ts";
-import type { TlsMode } from "../../../../wherry_api/networking/tls_annotation.ts";
+import { hostIngress, hostnameProblem, serviceBackend } from "../../../../../wherry_api/networking/host_ingress.ts";
+import type { TlsMode } from "../../../../../wherry_api/networking/tls_annotation.ts";
 
 export interface ImageForm {
   readonly image: string;

@@ -2,9 +2,10 @@
  * Derives warnings (findings) about low disk space and clock skew. Also computes replication lag and the days until a
  * certificate expires. The functions here are pure.
  */
+
+import type { Forecast } from "../../../../../wherry_api/metrics/forecast.ts";
 import type { Finding } from "../../../../diagnosis/finding.ts";
 import { diskForecastFindings } from "../../../../diagnosis/findings/forecast_findings.ts";
-import type { Forecast } from "../../../../wherry_api/metrics/forecast.ts";
 import { strings } from "../../strings.ts";
 
 export const daysUntil = (atMs: number, nowMs: number) => (atMs - nowMs) / 86_400_000;

@@ -1,5 +1,5 @@
 /** Combines the nodes' time series into an app's resource usage over the last day. The functions here are pure. */
-import type { CountSeries, NodeTimeSeries, TimeSeriesQuery } from "../../../../wherry_api/metrics/forecast.ts";
+import type { CountSeries, NodeTimeSeries, TimeSeriesQuery } from "../../../../../wherry_api/metrics/forecast.ts";
 import type { App } from "../apps.ts";
 
 export interface AppUsage {

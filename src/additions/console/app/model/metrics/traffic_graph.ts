@@ -2,7 +2,7 @@
  * Lays out the traffic graph: apps are boxes in rows, with clients above the apps that they call. The functions here
  * are pure.
  */
-import type { TrafficFlow, TrafficPeer } from "../../../../wherry_api/metrics/traffic_report.ts";
+import type { TrafficFlow, TrafficPeer } from "../../../../../wherry_api/metrics/traffic_report.ts";
 
 /** An edge of the graph: the traffic from a client to the app that it calls. `from` and `to` are box keys. */
 export interface Call {

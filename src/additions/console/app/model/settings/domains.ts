@@ -6,9 +6,9 @@
 import { forwardsAllPorts } from "../../../../../kinds/core/service/annotations.ts";
 import type { Observed } from "../../../../../kinds/kind.ts";
 import type { Ingress } from "../../../../../kinds/networking/ingress.ts";
-import { composeProjectLabel } from "../../../../wherry_api/deploy/compose_label.ts";
-import { imagePortsOf } from "../../../../wherry_api/deploy/image_ports.ts";
-import { exposedService, withTcpPort } from "../../../../wherry_api/networking/exposed_service.ts";
+import { composeProjectLabel } from "../../../../../wherry_api/deploy/compose_label.ts";
+import { imagePortsOf } from "../../../../../wherry_api/deploy/image_ports.ts";
+import { exposedService, withTcpPort } from "../../../../../wherry_api/networking/exposed_service.ts";
 import {
   defaultHttpPort,
   type HostTls,
@@ -16,7 +16,7 @@ import {
   hostnameProblem,
   serviceBackend,
   tcpPortsOf,
-} from "../../../../wherry_api/networking/host_ingress.ts";
+} from "../../../../../wherry_api/networking/host_ingress.ts";
 import type { App, ClusterObjects } from "../apps.ts";
 import type { Workload } from "./workload.ts";
 

@@ -6,8 +6,8 @@
  * variable between `value` and `valueFrom`, because a later `apply` could not merge the two. The functions here are
  * pure.
  */
-import { composeEnvironmentLabel, composeProjectLabel } from "../../../../wherry_api/deploy/compose_label.ts";
-import { environmentOwnerLabel, labelValueOf } from "../../../../wherry_api/deploy/values_label.ts";
+import { composeEnvironmentLabel, composeProjectLabel } from "../../../../../wherry_api/deploy/compose_label.ts";
+import { environmentOwnerLabel, labelValueOf } from "../../../../../wherry_api/deploy/values_label.ts";
 import {
   type ConfigKind,
   type ConfigObject,

@@ -6,8 +6,8 @@
 import type { PodSpec } from "../../../../../kinds/core/pod/spec.ts";
 import { compareQuantities, tryParseQuantity } from "../../../../../kinds/machinery/quantity.ts";
 import type { DeepReadonly } from "../../../../../kinds/schema.ts";
+import { stoppedKey } from "../../../../../wherry_api/deploy/compose_label.ts";
 import { type Scalable, sharedVolumeDescriptions } from "../../../../diagnosis/app_settings/scale_warning.ts";
-import { stoppedKey } from "../../../../wherry_api/deploy/compose_label.ts";
 import type { App, ClusterObjects } from "../apps.ts";
 
 export type ReadonlyPodSpec = DeepReadonly<PodSpec>;

@@ -5,7 +5,7 @@ import type { Node } from "../../../../../kinds/core/node.ts";
 import type { PersistentVolume } from "../../../../../kinds/core/persistent_volume.ts";
 import type { PersistentVolumeClaim } from "../../../../../kinds/core/persistent_volume_claim.ts";
 import type { Observed } from "../../../../../kinds/kind.ts";
-import { historyPath } from "../../../../wherry_api/cluster/event_history.ts";
+import { historyPath } from "../../../../../wherry_api/cluster/event_history.ts";
 import { AppStatus } from "../../components.tsx";
 import { linkTo, useLiveObjects, usePolled } from "../../hooks.ts";
 import { observationOf } from "../../model/observation.ts";

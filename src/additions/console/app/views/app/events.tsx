@@ -1,8 +1,8 @@
 import type { Event } from "../../../../../kinds/core/event_versions.ts";
 import type { Observed } from "../../../../../kinds/kind.ts";
+import { lastLinesAnnotation } from "../../../../../wherry_api/cluster/event_history.ts";
 import { relatedNameMatcher } from "../../../../diagnosis/causes/event_history.ts";
 import { lastSeenMs } from "../../../../diagnosis/pod_view.ts";
-import { lastLinesAnnotation } from "../../../../wherry_api/cluster/event_history.ts";
 import { Age, useShowMore } from "../../components.tsx";
 import type { App } from "../../model/apps.ts";
 import { subjectOf } from "../../model/observation.ts";

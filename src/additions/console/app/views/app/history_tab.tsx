@@ -1,5 +1,5 @@
+import { changeEventReason } from "../../../../../wherry_api/cluster/event_history.ts";
 import { wherryCommand } from "../../../../diagnosis/command_text.ts";
-import { changeEventReason } from "../../../../wherry_api/cluster/event_history.ts";
 import { Card, Command } from "../../components.tsx";
 import { strings } from "../../strings.ts";
 import { Changes } from "./changes.tsx";

@@ -1,9 +1,9 @@
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import type { Event } from "../../../../../kinds/core/event_versions.ts";
 import type { Observed } from "../../../../../kinds/kind.ts";
+import { lastLinesAnnotation } from "../../../../../wherry_api/cluster/event_history.ts";
 import { wherryCommand } from "../../../../diagnosis/command_text.ts";
 import { lastSeenMs } from "../../../../diagnosis/pod_view.ts";
-import { lastLinesAnnotation } from "../../../../wherry_api/cluster/event_history.ts";
 import { Card, Command, Search } from "../../components.tsx";
 import { LiveLogs, sourcesOf } from "../../live_logs.ts";
 import type { App } from "../../model/apps.ts";

@@ -4,7 +4,7 @@ import {
   formatTimeSeriesQuery,
   legacyTimeSeriesPath,
   type TimeSeries,
-} from "../../../../wherry_api/metrics/forecast.ts";
+} from "../../../../../wherry_api/metrics/forecast.ts";
 import { Age, Card, Failure } from "../../components.tsx";
 import { usePolled } from "../../hooks.ts";
 import { appUsageOf, timeRangeOf } from "../../model/metrics/load.ts";

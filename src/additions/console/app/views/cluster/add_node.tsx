@@ -2,7 +2,7 @@ import { useState } from "preact/hooks";
 import type { Secret } from "../../../../../kinds/core/secret.ts";
 import type { Observed } from "../../../../../kinds/kind.ts";
 import { humanDuration } from "../../../../../lib/duration.ts";
-import type { JoinRole } from "../../../../wherry_api/cluster/bootstrap_token.ts";
+import type { JoinRole } from "../../../../../wherry_api/cluster/bootstrap_token.ts";
 import { fetchApi, fetchJson } from "../../api.ts";
 import { Card, Command, Failure, TableHead } from "../../components.tsx";
 import { linkTo, usePolled } from "../../hooks.ts";

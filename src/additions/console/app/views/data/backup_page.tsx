@@ -1,7 +1,7 @@
 /** The page for browsing one backup. The user selects a namespace, and then sees its volumes, files and objects. */
 import { useState } from "preact/hooks";
 import { formatBytes } from "../../../../../lib/byte_size.ts";
-import type { BackupContentsSummary, FileListing } from "../../../../wherry_api/storage/data_api.ts";
+import type { BackupContentsSummary, FileListing } from "../../../../../wherry_api/storage/data_api.ts";
 import { Card, Failure, useShowMore } from "../../components.tsx";
 import { linkTo } from "../../hooks.ts";
 import { timeOfBackup } from "../../model/backups.ts";

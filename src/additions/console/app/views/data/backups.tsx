@@ -1,6 +1,6 @@
 import { formatFileSize } from "../../../../../lib/byte_size.ts";
 import { ageOf, humanDuration } from "../../../../../lib/duration.ts";
-import { type BackupsOverview, dataPath, type ScheduleSummary } from "../../../../wherry_api/storage/data_api.ts";
+import { type BackupsOverview, dataPath, type ScheduleSummary } from "../../../../../wherry_api/storage/data_api.ts";
 import { Card, Command, Failure, Stat, TableHead, useShowMore } from "../../components.tsx";
 import { linkTo, usePolled } from "../../hooks.ts";
 import { backupsTone, clusterRestoreCommand } from "../../model/backups.ts";

@@ -4,7 +4,7 @@
  */
 import { useEffect, useState } from "preact/hooks";
 import { ageOf } from "../../../../../lib/duration.ts";
-import { type DataJob, dataPath } from "../../../../wherry_api/storage/data_api.ts";
+import { type DataJob, dataPath } from "../../../../../wherry_api/storage/data_api.ts";
 import { Card } from "../../components.tsx";
 import { usePolled } from "../../hooks.ts";
 import { Badge, Notice } from "../../ui/index.ts";

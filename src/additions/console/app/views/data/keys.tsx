@@ -3,7 +3,7 @@
  * holds the key only in component state.
  */
 import { useState } from "preact/hooks";
-import type { ScheduleSummary } from "../../../../wherry_api/storage/data_api.ts";
+import type { ScheduleSummary } from "../../../../../wherry_api/storage/data_api.ts";
 import { Card, Failure } from "../../components.tsx";
 import { Field, Icon, Notice, useAction } from "../../ui/index.ts";
 import { Choice } from "./choice.tsx";

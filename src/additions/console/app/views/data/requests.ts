@@ -1,5 +1,5 @@
 import { useEffect, useState } from "preact/hooks";
-import { dataPath } from "../../../../wherry_api/storage/data_api.ts";
+import { dataPath } from "../../../../../wherry_api/storage/data_api.ts";
 import { ApiFailure, fetchJson } from "../../api.ts";
 
 export function sendDataRequest<T>(method: "POST" | "PUT" | "DELETE", route: string, body: object = {}): Promise<T> {

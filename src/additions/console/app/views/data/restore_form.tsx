@@ -1,5 +1,5 @@
 import { useState } from "preact/hooks";
-import type { RestorePreview } from "../../../../wherry_api/storage/data_api.ts";
+import type { RestorePreview } from "../../../../../wherry_api/storage/data_api.ts";
 import { Card, Failure } from "../../components.tsx";
 import { linkTo } from "../../hooks.ts";
 import { confirmAction, Field, Notice, useAction } from "../../ui/index.ts";

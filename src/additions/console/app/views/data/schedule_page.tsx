@@ -1,6 +1,6 @@
 import { useState } from "preact/hooks";
+import { type BackupsOverview, dataPath, type ScheduleSummary } from "../../../../../wherry_api/storage/data_api.ts";
 import { lostBackupsPhrase } from "../../../../backup/backup_problem.ts";
-import { type BackupsOverview, dataPath, type ScheduleSummary } from "../../../../wherry_api/storage/data_api.ts";
 import { fetchJson } from "../../api.ts";
 import { Card, Failure } from "../../components.tsx";
 import { linkTo } from "../../hooks.ts";

@@ -1,6 +1,6 @@
 import { formatBytes } from "../../../../../lib/byte_size.ts";
 import { ageOf, humanDuration } from "../../../../../lib/duration.ts";
-import { type DataList, dataPath, type TrashItem } from "../../../../wherry_api/storage/data_api.ts";
+import { type DataList, dataPath, type TrashItem } from "../../../../../wherry_api/storage/data_api.ts";
 import { Failure, TableHead } from "../../components.tsx";
 import { usePolled } from "../../hooks.ts";
 import { Badge, confirmAction, Empty, useAction } from "../../ui/index.ts";

@@ -1,7 +1,7 @@
 import type { PersistentVolumeClaim } from "../../../../../kinds/core/persistent_volume_claim.ts";
 import type { Observed } from "../../../../../kinds/kind.ts";
 import { formatBytes } from "../../../../../lib/byte_size.ts";
-import { type DataList, dataPath, type VolumeSummary } from "../../../../wherry_api/storage/data_api.ts";
+import { type DataList, dataPath, type VolumeSummary } from "../../../../../wherry_api/storage/data_api.ts";
 import { Failure, TableHead, useShowMore } from "../../components.tsx";
 import { linkTo, type Polled, useLiveObjects, usePolled } from "../../hooks.ts";
 import type { App } from "../../model/apps.ts";

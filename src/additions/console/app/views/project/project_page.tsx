@@ -1,6 +1,6 @@
 import type { PersistentVolumeClaim } from "../../../../../kinds/core/persistent_volume_claim.ts";
 import type { Observed } from "../../../../../kinds/kind.ts";
-import { composeProjectLabel } from "../../../../wherry_api/deploy/compose_label.ts";
+import { composeProjectLabel } from "../../../../../wherry_api/deploy/compose_label.ts";
 import { Card } from "../../components.tsx";
 import { linkTo, useLiveObjects } from "../../hooks.ts";
 import type { App } from "../../model/apps.ts";

@@ -3,18 +3,18 @@ import type { Event } from "../../../../../kinds/core/event_versions.ts";
 import type { Observed } from "../../../../../kinds/kind.ts";
 import type { Ingress } from "../../../../../kinds/networking/ingress.ts";
 import {
+  internalCaConfigMap,
+  tlsAnnotation,
+  tlsModes,
+  tlsRetryAnnotation,
+} from "../../../../../wherry_api/networking/tls_annotation.ts";
+import {
   type CertificateStatus,
   certificateStatus,
   tlsSecretName,
 } from "../../../../diagnosis/app_settings/certificate_status.ts";
 import { tlsSecretSelector } from "../../../../diagnosis/causes/ingress_causes.ts";
 import { wherryCommand } from "../../../../diagnosis/command_text.ts";
-import {
-  internalCaConfigMap,
-  tlsAnnotation,
-  tlsModes,
-  tlsRetryAnnotation,
-} from "../../../../wherry_api/networking/tls_annotation.ts";
 import { applyChange, fetchJson } from "../../api.ts";
 import { Card, Command, Failure, TableHead } from "../../components.tsx";
 import { useLiveObjects } from "../../hooks.ts";

@@ -1,7 +1,7 @@
 import { useState } from "preact/hooks";
 import { retryOnConflict } from "../../../../../client/retry_on_conflict.ts";
-import { composeEnvironmentLabel } from "../../../../wherry_api/deploy/compose_label.ts";
-import { environmentOwnerLabel } from "../../../../wherry_api/deploy/values_label.ts";
+import { composeEnvironmentLabel } from "../../../../../wherry_api/deploy/compose_label.ts";
+import { environmentOwnerLabel } from "../../../../../wherry_api/deploy/values_label.ts";
 import { fetchJson } from "../../api.ts";
 import { Card, Failure } from "../../components.tsx";
 import { usePolled } from "../../hooks.ts";

@@ -1,4 +1,4 @@
-import { composeProjectLabel } from "../../../../wherry_api/deploy/compose_label.ts";
+import { composeProjectLabel } from "../../../../../wherry_api/deploy/compose_label.ts";
 import { linkTo } from "../../hooks.ts";
 import type { App } from "../../model/apps.ts";
 import { originOf } from "../../model/origins.ts";

@@ -1,6 +1,6 @@
 /** The Ingress that gives the web console a hostname. The CLI writes it, and the proxy and the servers read it. */
-import type { Observed } from "../../../kinds/kind.ts";
-import type { Ingress } from "../../../kinds/networking/ingress.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import type { Ingress } from "../../kinds/networking/ingress.ts";
 
 export const consoleIngressRef = { namespace: "kube-system", name: "wherry-console" } as const;
 

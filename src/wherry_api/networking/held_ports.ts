@@ -4,8 +4,8 @@
  * and a re-created Service does not inherit it.
  */
 
-import type { Service } from "../../../kinds/core/service.ts";
-import type { Observed } from "../../../kinds/kind.ts";
+import type { Service } from "../../kinds/core/service.ts";
+import type { Observed } from "../../kinds/kind.ts";
 
 export const portsHeldCondition = "PortsHeld";
 /**

@@ -3,8 +3,8 @@
  * a node on which clients can reach it. node/status/host_report.ts writes them.
  */
 
-import type { Node } from "../../../kinds/core/node.ts";
-import type { Observed } from "../../../kinds/kind.ts";
+import type { Node } from "../../kinds/core/node.ts";
+import type { Observed } from "../../kinds/kind.ts";
 
 export interface HostReport {
   /** The ports on which host processes listen at the node's address, such as "22/TCP". */

@@ -1,6 +1,6 @@
 /** The built-in StorageClasses for replicated volumes. Wherry creates each class when a PVC first refers to it. */
-import { replicatedDriver } from "../../../kinds/storage/replicated.ts";
-import type { StorageClass } from "../../../kinds/storage/storage_class.ts";
+import { replicatedDriver } from "../../kinds/storage/replicated.ts";
+import type { StorageClass } from "../../kinds/storage/storage_class.ts";
 
 export const replicatedClassName = "replicated";
 export const failoverClassName = "replicated-failover";

@@ -3,8 +3,8 @@
  * administrators.
  */
 
-import type { Node } from "../../../kinds/core/node.ts";
-import type { DeepReadonly } from "../../../kinds/schema.ts";
+import type { Node } from "../../kinds/core/node.ts";
+import type { DeepReadonly } from "../../kinds/schema.ts";
 
 /** The Node annotation that lists the declared taints in kubectl's syntax, separated by commas. */
 export const declaredTaintsAnnotation = "wherry.io/node-taints";

@@ -4,9 +4,9 @@
  * Lease (control/services/address_leases.ts), and nodes watch it (node/load_balancer/announcer.ts).
  */
 
-import type { Lease } from "../../../kinds/coordination/lease.ts";
-import type { Observed } from "../../../kinds/kind.ts";
-import { ipFamily } from "../../../lib/ip.ts";
+import type { Lease } from "../../kinds/coordination/lease.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { ipFamily } from "../../lib/ip.ts";
 
 export const addressLeaseNamespace = "kube-system";
 /** The label that marks an address Lease. Its value is the IP address. */

@@ -1,7 +1,7 @@
 /** The extra subject alternative names (SANs) of the API server's certificate. */
 
-import { dnsSubdomainProblems } from "../../../kinds/machinery/names.ts";
-import { ipFamily } from "../../../lib/ip.ts";
+import { dnsSubdomainProblems } from "../../kinds/machinery/names.ts";
+import { ipFamily } from "../../lib/ip.ts";
 
 /** The ConfigMap whose values are the SANs that every server adds to its certificate. `wherry connect` writes it. */
 export const tlsSanConfigMap = { namespace: "kube-system", name: "wherry-tls-san" } as const;

@@ -4,8 +4,8 @@
  * can verify the cluster before it sends anything.
  */
 import { createHash, timingSafeEqual } from "node:crypto";
-import type { Secret } from "../../../kinds/core/secret.ts";
-import type { DeepReadonly } from "../../../kinds/schema.ts";
+import type { Secret } from "../../kinds/core/secret.ts";
+import type { DeepReadonly } from "../../kinds/schema.ts";
 
 export const bootstrapTokenType = "bootstrap.kubernetes.io/token";
 export const bootstrapTokenNamespace = "kube-system";

@@ -6,7 +6,7 @@
  * no API object, and a hold may be needed before the Node exists.
  */
 import * as z from "zod/mini";
-import { VolumeHold } from "../../../kinds/storage/volume_hold.ts";
+import { VolumeHold } from "../../kinds/storage/volume_hold.ts";
 
 export const pathHoldsConfigMapRef = (nodeName: string) => ({
   namespace: "kube-system",

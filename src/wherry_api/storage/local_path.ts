@@ -1,10 +1,10 @@
 /** Volumes that are directories on a node's disk: the definitions that the controllers and the nodes share. */
-import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
-import type { PersistentVolumeClaim } from "../../../kinds/core/persistent_volume_claim.ts";
-import type { Observed } from "../../../kinds/kind.ts";
-import type { DeepReadonly } from "../../../kinds/schema.ts";
-import type { StorageClass } from "../../../kinds/storage/storage_class.ts";
-import { volumeAnnotations } from "../../../kinds/storage/volume_annotations.ts";
+import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
+import type { PersistentVolumeClaim } from "../../kinds/core/persistent_volume_claim.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import type { DeepReadonly } from "../../kinds/schema.ts";
+import type { StorageClass } from "../../kinds/storage/storage_class.ts";
+import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
 
 /** The provisioner name. It matches k3s, so that StorageClasses written for k3s work unchanged. */
 export const localPathProvisioner = "rancher.io/local-path";

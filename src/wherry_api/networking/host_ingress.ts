@@ -1,6 +1,6 @@
 /** Builds an Ingress that routes one hostname to one backend. Shared by the CLI and the web console. */
-import { dnsSubdomainProblems } from "../../../kinds/machinery/names.ts";
-import type { Ingress, IngressBackend } from "../../../kinds/networking/ingress.ts";
+import { dnsSubdomainProblems } from "../../kinds/machinery/names.ts";
+import type { Ingress, IngressBackend } from "../../kinds/networking/ingress.ts";
 import { type TlsMode, tlsAnnotation } from "./tls_annotation.ts";
 
 /** The certificate source: a CA that Wherry requests a certificate from, or the user's own TLS Secret. */

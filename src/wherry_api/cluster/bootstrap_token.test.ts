@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import type { Secret } from "../../../kinds/core/secret.ts";
+import type { Secret } from "../../kinds/core/secret.ts";
 import {
   bootstrapTokenSecret,
   caHash,

@@ -3,8 +3,8 @@
  * the Namespace, which the namespace's users cannot write and every node can read.
  */
 import * as z from "zod/mini";
-import type { Namespace } from "../../../kinds/core/namespace.ts";
-import type { Observed } from "../../../kinds/kind.ts";
+import type { Namespace } from "../../kinds/core/namespace.ts";
+import type { Observed } from "../../kinds/kind.ts";
 
 export const ownedHostsAnnotation = "wherry.io/hosts";
 /**

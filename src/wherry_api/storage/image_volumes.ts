@@ -4,8 +4,8 @@
  * node/image_volumes/DESIGN.md.
  */
 import * as z from "zod/mini";
-import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
-import type { Observed } from "../../../kinds/kind.ts";
+import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
+import type { Observed } from "../../kinds/kind.ts";
 import { composeProjectLabel, imageVolumeKey } from "../deploy/compose_label.ts";
 
 export { composeProjectLabel, imageVolumeKey };
