@@ -1,4 +1,5 @@
 /** Finds the app that is named in `wherry releases` or `wherry rollback`. */
+import { objectName } from "../../additions/compose/names.ts";
 import { projectNamespace } from "../../additions/compose/namespace.ts";
 import type { DeploymentRecord } from "../../additions/deploy/record/record.ts";
 import { listRecords } from "../../additions/deploy/record/store.ts";
@@ -20,9 +21,11 @@ export async function findApp(cli: Cli, app: string): Promise<DeploymentRecord> 
     cli.flags.namespace,
     cli.flags.namespace ? [] : [...new Set(fallbackNamespaces)],
   );
-  const matches = records.filter(({ id, owner }) =>
+  const named = records.filter(({ id, owner }) =>
     [id.name, `${id.type}/${id.name}`, owner.type === "source" && owner.name].includes(app),
   );
+  // `why` knows a project only by its label.
+  const matches = named.length > 0 ? named : records.filter(({ id }) => objectName(id.name) === app);
   const [match] = matches;
   if (match === undefined)
     throw new Error(

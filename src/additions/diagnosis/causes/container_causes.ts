@@ -1,10 +1,11 @@
 import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { addQuantities, formatQuantity, parseQuantity } from "../../../kinds/machinery/quantity.ts";
+import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import { quoted, resourceArgument, wherryCommand } from "../command_text.ts";
 import type { Cause, Remedy } from "../diagnosis.ts";
 import { terminationText } from "../exit_code.ts";
-import type { Observation } from "../observation.ts";
+import type { Observation, WorkloadView } from "../observation.ts";
 import {
   containerStatusesOf,
   eventsOf,
@@ -97,6 +98,13 @@ function evictedPodCause({ status, spec }: Observed<Pod>): Cause {
   };
 }
 
+/** A Compose project is rolled back as a whole, with its variables and files. */
+function rollbackCommand(workload: WorkloadView): string {
+  const project = workload.labels[composeProjectLabel];
+  const args = project === undefined ? ["rollout", "undo", resourceArgument(workload)] : ["rollback", project];
+  return wherryCommand(args, workload.namespace);
+}
+
 /** Suggests a rollback if the previous revision had a different image. */
 function rollbackRemedy(
   { workload }: Observation,
@@ -109,7 +117,7 @@ function rollbackRemedy(
   if (workload === undefined || previousImage === undefined || !isDifferentImage(previousImage)) return undefined;
   return {
     text: `Roll back to the previous image, ${previousImage}`,
-    command: wherryCommand(["rollout", "undo", resourceArgument(workload)], workload.namespace),
+    command: rollbackCommand(workload),
   };
 }
 
@@ -326,7 +334,7 @@ function crashCause(observation: Observation, pod: Observed<Pod>, status: Readon
     workload !== undefined && previousRevision !== undefined && currentRevision !== undefined
       ? {
           text: "If the last change caused this, roll back",
-          command: wherryCommand(["rollout", "undo", resourceArgument(workload)], workload.namespace),
+          command: rollbackCommand(workload),
         }
       : undefined;
   const previousFlag = status.state?.terminated === undefined ? ["--previous"] : [];

@@ -283,6 +283,9 @@ test("the timeline lists changes in order and merges repeated steps", () => {
     ["the container app exited: exit code 1", 4],
   ]);
   expect(diagnosis.causes[0]?.remedy.command).toBe("wherry rollout undo deployment/shop -n default");
+  const labels = { "compose.wherry.io/project": "store" };
+  const ofProject = diagnose({ ...base, workload: base.workload && { ...base.workload, revisions, labels } });
+  expect(ofProject.causes[0]?.remedy.command).toBe("wherry rollback store -n default");
 });
 
 test("a crash appears once in the timeline even if an older Wherry version worded its event differently", () => {
