@@ -16,9 +16,13 @@ export interface Question {
 /** A command checks its plan several times, such as before and after a build, but asks about each hazard only once. */
 const answersByCommand = new WeakMap<GlobalFlags, Map<string, boolean>>();
 
-/** Whether the user accepts all the hazards. False without a terminal, in a dry run, and if --allow does not exist. */
+/** False without a terminal, in a dry run, and if --allow does not exist. */
+export const canAskAboutHazards = ({ env: { terminal }, flags }: Asker): boolean =>
+  flags.asksAboutHazards === true && terminal.inputIsTerminal && terminal.outputIsTerminal;
+
+/** Whether the user accepts all the hazards. False if the user cannot be asked. */
 export async function acceptsHazards({ env, flags }: Asker, hazards: readonly Question[]): Promise<boolean> {
-  if (!flags.asksAboutHazards || !env.terminal.inputIsTerminal || !env.terminal.outputIsTerminal) return false;
+  if (!canAskAboutHazards({ env, flags })) return false;
   const answers = answersByCommand.get(flags) ?? new Map<string, boolean>();
   answersByCommand.set(flags, answers);
   if ([...answers.values()].includes(false)) return false;

@@ -31,7 +31,13 @@ import { UsageError } from "../errors.ts";
 import { absolutePath, baseName, directoryOf } from "../path.ts";
 import { printableLines } from "../sources/source_details.ts";
 import { type DetectedFiles, detectAppType } from "./detect.ts";
-import { type DeployRequest, describeReusedSettings, filesToDeploy, withFlags } from "./settings.ts";
+import {
+  type DeployRequest,
+  describeReusedSettings,
+  filesToDeploy,
+  unsavedVariableNotes,
+  withFlags,
+} from "./settings.ts";
 
 /**
  * Returns the app's name, namespace and definition. The files are read twice. The first read finds the app's name. The
@@ -65,6 +71,7 @@ export async function findProject(
     await cli.warn(
       printableLines(`Kept from the last deploy${pending ? ", whose build failed" : ""}: ${reused.join(", ")}`),
     );
+  for (const note of unsavedVariableNotes(saved, request.change)) await cli.warn(printableLines(note));
   for (const note of detected.notes) await cli.warn(`note: ${note}. To deploy other files, name them with -f`);
   if (projectSources !== undefined) await warnAboutOverriddenVariables(cli, projectSources, settings);
   return withGeneratedValues(cli, { name, namespace, definition, hasNewSettings: true });

@@ -15,15 +15,17 @@ import { composeContext } from "../compose/deployment.ts";
 import { checkPreview, reportAllowedHazards } from "../compose/hazards.ts";
 import { findTarget, type TargetProject } from "../compose/target.ts";
 import { UsageError } from "../errors.ts";
+import { acceptsHazards, canAskAboutHazards } from "../hazard_prompt.ts";
 import { baseName } from "../path.ts";
 import { printableLines } from "../sources/source_details.ts";
 import { type DeployedApp, printChanges } from "./report.ts";
-import type { DeployRequest } from "./settings.ts";
+import { type DeployRequest, unsavedVariableNotes } from "./settings.ts";
 import { trialOnServer } from "./trial.ts";
 
 /**
  * Decides what `wherry deploy --name APP` with setting flags and without a directory refers to. Returns the app if its
- * saved files are meant, and undefined if the current directory is. Throws if it could be either.
+ * saved files are meant, and undefined if the current directory is. If it could be either, a person is asked. A script
+ * means its directory, which may have a new name at each run.
  */
 export async function findAppToReconfigure(
   cli: Cli,
@@ -48,6 +50,7 @@ export async function findAppToReconfigure(
   const found = await Promise.all(candidates.map((file) => cli.env.files.kindOf(`${directory}/${file}`)));
   const file = candidates.find((_, at) => found[at] === "file");
   if (file === undefined) return app;
+  if (!canAskAboutHazards(cli)) return undefined;
   // Another checkout has the same directory name, or files that name the app.
   const text = new TextDecoder().decode(await cli.env.disk.readFile(`${directory}/${file}`));
   const ownName = /^name:\s*["']?([\w.-]+)/m.exec(text)?.[1] ?? baseName(directory);
@@ -55,9 +58,9 @@ export async function findAppToReconfigure(
     normalisedProjectName(ownName) === name || known.some((other) => baseName(other) === baseName(directory));
   const others = await appsDeployedFrom(api, directory, cli.flags.namespace);
   if (isCheckout && others.every((other) => other.name === app.name)) return undefined;
-  throw new Error(
-    `nothing was changed, because ${app.name} was not deployed from this directory, which has its own ${file}. To change only the settings of ${app.name}, add --saved-files. To deploy this directory as ${app.name}, name it: wherry deploy . --name ${app.name}`,
-  );
+  const warning = `${app.name} was not deployed from this directory, and its ${file} would replace the app's files`;
+  if (await acceptsHazards(cli, [{ id: "directory", text: warning }])) return undefined;
+  throw new Error(`nothing was changed. To change only the settings of ${app.name}, add --saved-files`);
 }
 
 /** Returns undefined after a dry run. */
@@ -89,6 +92,7 @@ export async function deploySavedApp(
   const { bundle, buildPlan } = loaded;
   const options = { ...loaded.options, howToPrune: "add --remove-orphans" };
   await cli.warn(`Deploying the saved files of ${name} to the namespace ${namespace}`);
+  for (const note of unsavedVariableNotes(definition.settings, change)) await cli.warn(printableLines(note));
   if (flags.isDryRun) {
     const result = await preview(context, bundle, options);
     checkPreview(result, allow);

@@ -1,5 +1,5 @@
 /** Merges the flags of `wherry deploy` with the settings saved by earlier deploys. Does no I/O. */
-import type { SavedSettings } from "../../additions/deploy/settings/schema.ts";
+import type { SavedSettings, Settings } from "../../additions/deploy/settings/schema.ts";
 import {
   appKindOf,
   mergeSettings,
@@ -74,4 +74,13 @@ export function describeReusedSettings(settings: SavedSettings, { change, files 
   ];
   const names = reusedEntries("variables").map(([name]) => name);
   return names.length === 0 ? flags : [...flags, `the variable${names.length === 1 ? "" : "s"} ${names.join(", ")}`];
+}
+
+/** `-e NAME-` removes only a saved value, so it does nothing to a variable that the app's files set. */
+export function unsavedVariableNotes(saved: Pick<Settings, "variables"> | undefined, change: SettingsChange): string[] {
+  return Object.entries(change.variables ?? {})
+    .filter(([name, value]) => value === null && !Object.hasOwn(saved?.variables ?? {}, name))
+    .map(
+      ([name]) => `note: ${name} has no saved value to remove. If .env or the Compose file sets it, remove it there`,
+    );
 }

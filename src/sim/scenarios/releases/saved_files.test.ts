@@ -38,13 +38,15 @@ scenario(
   },
 );
 
-scenario("an unrelated current directory is not taken for the app", async (shop, cluster) => {
+scenario("a script deploys its current directory, unless it asks for the saved files", async (shop, cluster) => {
   await cluster.writeProjectFiles(projectDir, { "app/Dockerfile": dockerfile(), Dockerfile: dockerfile("RUN exit 1") });
   await shop.mustRun("deploy app --name blog -n shop");
-  expect((await shop.run("deploy --name blog -n shop -e LEVEL=2")).stderr).toContain("--saved-files");
   await shop.mustRun("deploy --name blog -n shop -e LEVEL=2 --saved-files");
   expect((await savedRequest(cluster, "blog")).variables).toEqual({ LEVEL: "2" });
   expect(cluster.node.builder.builds).toHaveLength(1);
+  await cluster.writeProjectFiles(projectDir, { Dockerfile: dockerfile("RUN true") });
+  expect(await shop.mustRun("deploy --name blog -n shop -e LEVEL=3")).toContain("Deploying blog from Dockerfile");
+  expect(cluster.node.builder.builds).toHaveLength(2);
 });
 
 scenario("a Dockerfile app's flags survive a failed build, and reach the build and the pod", async (shop, cluster) => {
@@ -104,7 +106,9 @@ scenario(
       "no earlier deploy has read it",
     );
     expect(await shop.mustRun("deploy --name shop --saved-files -e A=2")).toContain("does not use A");
-    await shop.mustRun("deploy --name shop --saved-files -e LEVEL-");
+    expect(await shop.mustRun("deploy --name shop --saved-files -e LEVEL-")).not.toContain("no saved value");
+    for (const files of ["--saved-files", "."])
+      expect(await shop.mustRun(`deploy --name shop ${files} -e LEVEL-`)).toContain("LEVEL has no saved value");
     expect(await shop.levelEnvByService()).toEqual({ web: "default" });
     for (const flags of ["--host a.test --no-host", "--no-port --port 81", "--probe /a --no-probe"])
       expect(await shop.run(`deploy ${flags}`)).toMatchObject({
