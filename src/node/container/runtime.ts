@@ -56,6 +56,7 @@ export interface ContainerRuntime {
   /** Locates or measures the container's writable layer. Throws if neither is possible. */
   writableLayer(containerId: string): Promise<WritableLayer>;
 
+  /** Finds an image by its name, its digest or its whole ID. */
   imageStatus(image: string): Promise<ObservedImage | undefined>;
   /**
    * Returns the repositories that an image was pulled from. The first call for an image is slow, because it reads the

@@ -302,6 +302,13 @@ export function containerRuntimeContract(name: string, create: () => Promise<Run
       expect(containers[0]?.exitCode).not.toBe(0);
     });
 
+    test("an image is not found by the start of its ID", async () => {
+      const id = (await fixture.runtime.imageStatus(fixture.commands.image))?.id ?? "";
+      expect((await fixture.runtime.imageStatus(id))?.id).toBe(id);
+      for (const prefix of [id.slice(7, 19), id.slice(0, 19), id.slice(0, -1)])
+        expect(await fixture.runtime.imageStatus(prefix)).toBeUndefined();
+    });
+
     test("an image in use is not removed, and removing a missing image is not an error", async () => {
       await startPod();
       const image = await fixture.runtime.imageStatus(fixture.commands.image);

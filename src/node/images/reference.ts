@@ -24,3 +24,12 @@ export function normalizedName(image: string): string {
   const digest = /@.*/.exec(image)?.[0];
   return repositoryOf(image) + (digest ?? `:${/:([^/:]+)$/.exec(image)?.[1] ?? "latest"}`);
 }
+
+/**
+ * Whether `reference` can have found the image only as the start of its ID. Docker resolves such prefixes, which would
+ * let a pod run another namespace's image by guessing two digits.
+ */
+export function isIdPrefixOf(reference: string, { tags }: { readonly tags: readonly string[] }): boolean {
+  if (!/^(sha256:)?[0-9a-f]{1,63}$/.test(reference)) return false;
+  return !tags.some((tag) => normalizedName(tag) === normalizedName(reference));
+}

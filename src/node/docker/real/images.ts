@@ -16,6 +16,7 @@ import {
   RuntimeError,
 } from "../../container/runtime.ts";
 import { repositoryOf } from "../../images/pull_secrets.ts";
+import { isIdPrefixOf } from "../../images/reference.ts";
 import { dockerError, pullError, statusOf } from "../errors.ts";
 import { imageStoreOf } from "../image_store.ts";
 import { pauseArchive, pauseImage } from "../pause_image.ts";
@@ -47,7 +48,8 @@ export class DockerImages {
 
   async status(image: string): Promise<ObservedImage | undefined> {
     const inspected = await this.#inspect(image);
-    return inspected && observedImage(inspected, this.#connection.reportsImageSources);
+    const found = inspected && observedImage(inspected, this.#connection.reportsImageSources);
+    return found === undefined || isIdPrefixOf(image, found) ? undefined : found;
   }
 
   async #inspect(image: string) {
