@@ -142,3 +142,12 @@ export function forbiddenObjectError(
   const details = { ...(name === "" ? {} : { name }), group, kind: resource };
   return new StatusError(403, "Forbidden", `${subject} is forbidden: ${why}`, details);
 }
+
+/**
+ * Reading a Namespace counts as a request in that namespace, so a RoleBinding there can allow it. Kubernetes does the
+ * same for writes. Wherry does not, because a Namespace records which hosts it owns.
+ */
+export function withOwnNamespace(attributes: ResourceAttributes): ResourceAttributes {
+  const { verb, group, resource, name } = attributes;
+  return resource === "namespaces" && group === "" && verb === "get" ? { ...attributes, namespace: name } : attributes;
+}

@@ -4,7 +4,7 @@ import { selectedName } from "../../kinds/meta/field_selector.ts";
 import { concatBytes } from "../../lib/bytes.ts";
 import { stringifyJson } from "../../lib/json/text.ts";
 import { isRecord } from "../../lib/record.ts";
-import { authorize, type ResourceAttributes } from "../authorization.ts";
+import { authorize, type ResourceAttributes, withOwnNamespace } from "../authorization.ts";
 import type { CoreEvent, CoreRequest, Identity } from "../core.ts";
 import { subresourcesOf, verbsOf } from "./api_resources.ts";
 import { decodeObject, decodePatch, readBody } from "./codec/body.ts";
@@ -254,7 +254,7 @@ export function attributesOf(
     isRead && (path.isLegacyWatch || (name === undefined && isTrue(query.watch))) ? "watch" : verbOf(method, path);
   const { fieldSelector } = query;
   const objectName = name === undefined && isRead && fieldSelector ? selectedName(fieldSelector) : name;
-  return {
+  return withOwnNamespace({
     identity,
     verb: verb ?? method.toLowerCase(),
     group,
@@ -262,7 +262,7 @@ export function attributesOf(
     subresource,
     namespace,
     name: objectName,
-  };
+  });
 }
 
 function verbOf(method: string, { name, subresource }: ResourcePath): CoreRequest["verb"] | undefined {

@@ -20,7 +20,14 @@ import {
   type AuthenticationOptions,
   createAuthentication,
 } from "../authentication/authentication.ts";
-import { type Authorizer, anyOf, authorize, mastersAuthorizer, type ResourceAttributes } from "../authorization.ts";
+import {
+  type Authorizer,
+  anyOf,
+  authorize,
+  mastersAuthorizer,
+  type ResourceAttributes,
+  withOwnNamespace,
+} from "../authorization.ts";
 import type {
   ApiCore,
   CoreConnectRequest,
@@ -327,7 +334,7 @@ function attributesOf(
   const { identity, resource, subresource, namespace, query } = request;
   const { fieldSelector } = query;
   const name = request.name ?? (fieldSelector ? selectedName(fieldSelector) : undefined);
-  return {
+  return withOwnNamespace({
     identity,
     verb,
     group: resource.group,
@@ -336,7 +343,7 @@ function attributesOf(
     namespace,
     name,
     fieldSelector,
-  };
+  });
 }
 
 /** Wraps a watch and converts its errors to StatusError. */
