@@ -27,8 +27,8 @@ export const VolumeHold = z.looseObject({
    */
   data: z.optional(z.record(z.string(), z.string())),
   /**
-   * The stopped pods that have no controller to re-create them. Wherry re-creates them from these manifests when the
-   * hold is released.
+   * The stopped pods that have no controller to re-create them. Wherry re-creates them when the hold is released. A
+   * manifest without `spec` only names its pod, and the whole manifest is in a Secret.
    */
   pods: z.optional(z.array(z.object({ uid: z.string(), manifest: z.record(z.string(), z.unknown()) }))),
 });

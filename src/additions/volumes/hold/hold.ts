@@ -14,7 +14,7 @@ import { mutableCopy, type Observed } from "../../../kinds/kind.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { describeHold, holdAnnotation, holdOf, type VolumeHold } from "../../../kinds/storage/volume_hold.ts";
 import type { VolumeCluster } from "../cluster.ts";
-import { deletePodsOf, recreateSavedPods, withSavedPods } from "./stop_pods.ts";
+import { deletePodsOf, recreateSavedPods, savePodManifests, withSavedPods } from "./stop_pods.ts";
 import { podsOfVolume, whyNotStoppable } from "./volume_pods.ts";
 import { volumeInUseOperation } from "./volume_use.ts";
 
@@ -99,7 +99,7 @@ export function stopPods(cluster: VolumeCluster, volumeName: string, options: St
 
 /**
  * Deletes the pods of held volumes and waits until they are gone. Their replacements cannot start until the hold is
- * released. A pod without a controller is first saved in the hold annotation, so that it can be re-created. Throws 504
+ * released. A pod without a controller is saved first, so that it can be re-created. Throws 504
  * if the pods do not stop in time.
  */
 export async function stopGroupPods(
@@ -154,6 +154,7 @@ function throwIfNotStoppable({ metadata, spec }: Volume, pods: readonly Observed
 }
 
 async function savePodsInHold(client: Client, volumeName: string, pods: readonly Observed<Pod>[]): Promise<void> {
+  await savePodManifests(client, pods);
   await updateHold(client, volumeName, (hold) => {
     if (hold === undefined)
       throw new StatusError(409, "VolumeNotHeld", `the hold on volume "${volumeName}" was released by another command`);

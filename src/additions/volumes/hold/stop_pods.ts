@@ -2,10 +2,12 @@
  * Stops and re-creates the pods of a volume or host path that is on hold. A hold is a stored marker that keeps pods
  * from using the data during an operation such as a move or a restore.
  */
+import { Buffer } from "node:buffer";
 import type { Client, ObjectName } from "../../../client/client.ts";
 import { sleep } from "../../../env/clock.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
 import { type Pod, podKind } from "../../../kinds/core/pod.ts";
+import { secretKind } from "../../../kinds/core/secret.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import {
   isAlreadyExists,
@@ -33,14 +35,28 @@ const pollMs = 200;
 /** How long pods may take to stop, beyond their grace period. */
 const stopMarginMs = 60_000;
 
+const manifestSecretOf = (podUid: string) => ({ namespace: "kube-system", name: `wherry-held-pod-${podUid}` });
+
 /**
- * Returns a copy of `hold` that includes the manifest of each pod without a controller, so that those pods can be
- * re-created later. Returns `hold` itself if there is no manifest to add.
+ * Saves the manifest of each pod without a controller in a Secret, because every agent can read a volume's hold. Call
+ * this before `withSavedPods`. The Secret is not in the pod's namespace, whose users could change it.
  */
+export async function savePodManifests(client: Client, pods: readonly Observed<Pod>[]): Promise<void> {
+  for (const pod of pods.filter(needsRecreating)) {
+    const data = { manifest: Buffer.from(JSON.stringify(manifestForRecreating(pod))).toString("base64") };
+    const secret = () => ({ metadata: manifestSecretOf(pod.metadata.uid), data });
+    await client.create(secretKind, secret()).catch((error: unknown) => {
+      if (!isAlreadyExists(error)) throw error;
+      return client.update(secretKind, secret());
+    });
+  }
+}
+
+/** Returns a copy of `hold` that names each pod without a controller, or `hold` itself if it names them all. */
 export function withSavedPods<Hold extends VolumeHold>(hold: Hold, pods: readonly Observed<Pod>[]): Hold {
   const newEntries = pods
     .filter((pod) => needsRecreating(pod) && !hold.pods?.some(({ uid }) => uid === pod.metadata.uid))
-    .map((pod) => ({ uid: pod.metadata.uid, manifest: manifestForRecreating(pod) }));
+    .map(({ metadata: { uid, namespace, name } }) => ({ uid, manifest: { metadata: { namespace, name } } }));
   return newEntries.length === 0 ? hold : { ...hold, pods: [...newEntries, ...(hold.pods ?? [])] };
 }
 
@@ -86,7 +102,19 @@ export async function deletePodsOf(
 
 /** Re-creates the pods that are saved in a hold. Safe to repeat. */
 export async function recreateSavedPods(api: Api, subject: string, hold: VolumeHold | undefined): Promise<void> {
-  for (const saved of hold?.pods ?? []) await recreatePod(api, subject, saved);
+  for (const { uid, manifest } of hold?.pods ?? []) {
+    // The hold of an earlier release has the whole manifest.
+    if (manifest.spec !== undefined) {
+      await recreatePod(api, subject, { uid, manifest });
+      continue;
+    }
+    const secret = await api.client.get(secretKind, manifestSecretOf(uid)).catch(ignoreNotFound);
+    // The Secret is deleted only after its pod exists again.
+    if (secret === undefined) continue;
+    const saved = JSON.parse(Buffer.from(secret.data?.manifest ?? "", "base64").toString());
+    await recreatePod(api, subject, { uid, manifest: saved });
+    await api.client.delete(secretKind, secret.metadata).catch(ignoreNotFound);
+  }
 }
 
 async function recreatePod(
@@ -116,8 +144,9 @@ async function recreatePod(
 }
 
 function findPod(client: Client, name: ObjectName): Promise<Observed<Pod> | undefined> {
-  return client.get(podKind, name).catch((error: unknown) => {
-    if (isNotFound(error)) return undefined;
-    throw error;
-  });
+  return client.get(podKind, name).catch(ignoreNotFound);
+}
+
+function ignoreNotFound(error: unknown): undefined {
+  if (!isNotFound(error)) throw error;
 }

@@ -2,12 +2,13 @@ import { expect, setDefaultTimeout, test } from "bun:test";
 import { nodeKind } from "../../../kinds/core/node.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
+import { secretKind } from "../../../kinds/core/secret.ts";
 import { mutableCopy } from "../../../kinds/kind.ts";
 import { holdOf } from "../../../kinds/storage/volume_hold.ts";
 import { simulationTimeoutMs } from "../../../sim/limits.test_support.ts";
 import { simulate } from "../../../sim/simulation.ts";
 import { localPathLocation } from "../../../wherry_api/storage/local_path.ts";
-import { takeHold } from "../hold/hold.ts";
+import { releaseHold, stopPods, takeHold, updateHold } from "../hold/hold.ts";
 import { listVolumes } from "../listing/list_volumes.ts";
 import { adoptDirectory } from "./adopt.ts";
 import { dbPod, startMoveFixture } from "./move.test_support.ts";
@@ -61,6 +62,27 @@ test("a move re-creates a pod even if its spec fails a newer validation rule", a
     await fixture.run(client.create(podKind, { metadata: dbPod, spec }, { restored: true }));
     expect(await fixture.run(moveVolume(fixture.cluster, fixture.volumeName, "n2", quietOptions))).toBe(true);
     await expectVolumeOnlyOn(fixture, "n2");
+  });
+});
+
+test.each(["this", "an earlier"])("a hold of %s release re-creates its pod, and leaves no Secret", async (release) => {
+  await withMoveFixture(async ({ run, cluster, volumeName, volume }) => {
+    const { client } = cluster;
+    const heldPodSecrets = async () =>
+      (await run(client.list(secretKind))).items.filter(({ metadata }) => metadata.name.startsWith("wherry-held-pod"));
+    const { metadata, spec } = await run(client.get(podKind, dbPod));
+    await run(takeHold(cluster, volumeName, { operation: "test", reason: "", finish: "" }));
+    await run(stopPods(cluster, volumeName, { nodeName: undefined }));
+    // Every agent can read the volume.
+    expect(holdOf(await volume())?.pods).toEqual([{ uid: metadata.uid, manifest: { metadata: dbPod } }]);
+    if (release === "an earlier") {
+      const pods = [{ uid: metadata.uid, manifest: { metadata: dbPod, spec } }];
+      await run(updateHold(client, volumeName, (hold) => hold && { ...hold, pods }));
+      for (const secret of await heldPodSecrets()) await run(client.delete(secretKind, secret.metadata));
+    }
+    await run(releaseHold(cluster, volumeName, "test"));
+    expect((await run(client.get(podKind, dbPod))).spec.containers).toEqual(spec.containers);
+    expect(await heldPodSecrets()).toEqual([]);
   });
 });
 

@@ -13,7 +13,7 @@ import { isNotFound, StatusError } from "../../../../kinds/meta/status_error.ts"
 import { type PathHold, parsePathHolds, pathHoldsConfigMapRef } from "../../../../wherry_api/storage/path_hold.ts";
 import type { VolumeCluster } from "../../cluster.ts";
 import type { GroupStopOptions } from "../../hold/hold.ts";
-import { deletePodsOf, recreateSavedPods, withSavedPods } from "../../hold/stop_pods.ts";
+import { deletePodsOf, recreateSavedPods, savePodManifests, withSavedPods } from "../../hold/stop_pods.ts";
 import { whyNotStoppable } from "../../hold/volume_pods.ts";
 import { findHostPathUsers } from "./operations.ts";
 
@@ -97,6 +97,7 @@ export async function stopPathPods(
   // cannot start.
   const podsUsingPath = await stoppablePodsOf(cluster, target, options.force);
   const pods = podsUsingPath.filter(({ metadata }) => options.podUids?.includes(metadata.uid) ?? true);
+  await savePodManifests(cluster.client, pods);
   await updatePathHold(cluster.client, target, (hold) => {
     if (hold !== undefined) return withSavedPods(hold, pods);
     throw new StatusError(409, "VolumeNotHeld", `the hold on ${subject} was released by another command`);
