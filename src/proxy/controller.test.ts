@@ -175,6 +175,30 @@ describe("the proxy controller", () => {
     cluster.stop();
   });
 
+  test("over the size limit, only the newest Services of the largest namespace are left out, until they fit", async () => {
+    const cluster = await startedCluster([ready("10.42.0.5")]);
+    const annotations = {
+      "wherry.io/dns-aliases": Array(1200)
+        .fill("a".repeat(63).concat(".b".repeat(68)))
+        .join(),
+    };
+    const names = Array.from({ length: 80 }, (_, index) => `large-${index + 10}`);
+    for (const name of names) {
+      const spec = { type: "ClusterIP", clusterIP: `10.43.2.${name.slice(-2)}`, ports: [{ port: 80 }] };
+      await cluster.client.create(serviceKind, { metadata: { name, namespace: "large", annotations }, spec });
+    }
+    await cluster.createService("later", "10.43.1.1");
+    const served = async () => {
+      await cluster.settle();
+      return cluster.link.states.at(-1)?.listeners.map(({ key }) => key.replace(/:.*/, "")) ?? [];
+    };
+    expect(await served()).toEqual(expect.arrayContaining(["default/later", "default/web", "large/large-10"]));
+    expect(await served()).not.toContain("large/large-89");
+    for (const name of names.slice(0, 20)) await cluster.client.delete(serviceKind, { namespace: "large", name });
+    expect(await served()).toHaveLength(62);
+    cluster.stop();
+  });
+
   test("retries a rejected state with the latest endpoints", async () => {
     const cluster = await startedCluster([ready("10.42.0.5")]);
     cluster.link.mode = "reject";

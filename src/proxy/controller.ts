@@ -96,7 +96,7 @@ export function startProxyController(options: ProxyControllerOptions, signal: Ab
 const zoneLabel = "topology.kubernetes.io/zone";
 /**
  * The size limit of the HTTP routes, including the address ranges that NetworkPolicies add to them. A message to the
- * proxy can hold 32 MiB, so 8 MiB remain for Services and DNS.
+ * proxy can hold 48 MiB, so there is room for `maxServicesBytes` and the rest of the state.
  */
 const maxHttpRoutesBytes = 24 * 1024 * 1024;
 const initialBackoffMs = 100;

@@ -1,8 +1,10 @@
+import { Buffer } from "node:buffer";
 import type { Informer } from "../client/informer.ts";
 import { clusterRecordsOf, type DnsService } from "../dns/cluster_records.ts";
 import type { Service } from "../kinds/core/service.ts";
 import type { EndpointSlice } from "../kinds/discovery/endpoint_slice.ts";
 import type { Observed } from "../kinds/kind.ts";
+import { tooLargeReason } from "../wherry_api/networking/host_record.ts";
 import {
   healthCheckOf,
   localEndpointAddresses,
@@ -13,6 +15,7 @@ import {
   wildcardListenersOf,
 } from "./rules.ts";
 import { parseProxyAnnotations } from "./service_annotations.ts";
+import { type SizedService, servicesOverLimit, tooLargeMessage } from "./service_size_limit.ts";
 import type { HealthCheck, Listener } from "./state.ts";
 
 /**
@@ -70,7 +73,9 @@ export class ObservedServices {
   readonly #services: Informer<Service>;
   readonly #slices: Informer<EndpointSlice>;
   readonly #options: RuleOptions;
-  readonly #configsByService = new Map<string, ServiceConfig>();
+  readonly #configsByService = new Map<string, ServiceConfig & SizedService>();
+  /** What replaces the configuration of each Service that is over the size limit. */
+  #oversized = new Map<string, ServiceConfig>();
   readonly #changedKeys = new Set<string>();
   /** The sorted keys of the Services. */
   #sortedKeys: readonly string[] = [];
@@ -139,10 +144,18 @@ export class ObservedServices {
       const config = { ...computed, listeners: reuseUnchanged(old.listeners, computed.listeners) };
       for (const field of viewFields) if (differs(old[field], config[field])) staleFields.add(field);
       if (service === undefined) this.#configsByService.delete(key);
-      else this.#configsByService.set(key, config);
+      else this.#configsByService.set(key, { ...config, service, bytes: sizeOf(config) });
     }
     this.#changedKeys.clear();
     if (staleFields.size === 0) return this.#view;
+    const wasOverLimit = this.#oversized.size > 0;
+    this.#oversized = new Map(
+      servicesOverLimit([...this.#configsByService.values()]).map(({ service }) => [
+        `${service.metadata.namespace}/${service.metadata.name}`,
+        { ...emptyConfig, problems: [{ service, reason: tooLargeReason, message: tooLargeMessage(service) }] },
+      ]),
+    );
+    if (wasOverLimit || this.#oversized.size > 0) for (const field of viewFields) staleFields.add(field);
     if (
       this.#sortedKeys.length !== this.#configsByService.size ||
       this.#sortedKeys.some((key) => !this.#configsByService.has(key))
@@ -153,7 +166,8 @@ export class ObservedServices {
     const oldView = this.#view;
     const concatField = <P extends keyof ServicesView>(field: P): ServicesView[P][number][] => {
       const list: ServicesView[P][number][] = [];
-      for (const key of this.#sortedKeys) list.push(...(this.#configsByService.get(key)?.[field] ?? []));
+      for (const key of this.#sortedKeys)
+        list.push(...((this.#oversized.get(key) ?? this.#configsByService.get(key))?.[field] ?? []));
       return list;
     };
     this.#view = {
@@ -204,6 +218,8 @@ const viewFields = [
   "dnsRecords",
   "problems",
 ] as const;
+
+const sizeOf = (config: ServiceConfig) => Buffer.byteLength(JSON.stringify({ ...config, problems: [] }));
 
 export function serviceKeyOf({ metadata }: Observed<EndpointSlice>): [string] | undefined {
   const name = metadata.labels?.[serviceNameLabel];

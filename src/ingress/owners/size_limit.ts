@@ -7,6 +7,7 @@
  * - A "broad" route has a wildcard host, or no host.
  * - An object that does not fit is "shed". Its routes are then "closed": they return 503.
  */
+import { fairShare } from "../../lib/fair_share.ts";
 import { closedRouteFilter } from "../annotations/closing.ts";
 import type { GatewayRoutes } from "../gateway/gateway_routes.ts";
 import { bySpecificity } from "../gateway/port_table.ts";
@@ -70,20 +71,6 @@ const sum = (values: Iterable<number>) => [...values].reduce((a, b) => a + b, 0)
 function closedRoute({ key, path, method, headers, query }: HttpRoute): HttpRoute {
   const conditions = { ...(method && { method }), ...(headers && { headers }), ...(query && { query }) };
   return { key, path, ...conditions, filters: [closedRouteFilter], backends: [] };
-}
-
-/**
- * Returns the highest per-namespace cap that keeps the total within `limit`. For example, the sizes 10, 80 and 90 with
- * a limit of 100 give a cap of 45.
- */
-function fairShare(sizes: readonly number[], limit: number): number {
-  let remaining = limit;
-  for (const [index, size] of sizes.toSorted((a, b) => a - b).entries()) {
-    const share = remaining / (sizes.length - index);
-    if (size > share) return share;
-    remaining -= size;
-  }
-  return Number.POSITIVE_INFINITY;
 }
 
 class Budget {

@@ -35,7 +35,7 @@ import {
  * - Version 8 added the probes that check domains.
  */
 export const protocolVersion = 8;
-export const maxLineBytes = 32 * 1024 * 1024;
+export const maxLineBytes = 48 * 1024 * 1024;
 
 /** The first message from the proxy. */
 export interface Hello {

@@ -71,7 +71,7 @@ describe("the link to the proxy", () => {
     link = await connect();
     const certificates = [{ hosts: [], certificate: "é".repeat(maxLineBytes / 2), key: "" }];
     await expect(link.apply({ ...stateOf(1), http: { listeners: [], certificates } })).rejects.toThrow(
-      "exceeds 32 MiB",
+      "exceeds 48 MiB",
     );
     await link.apply(stateOf(2));
     expect(generations()).toEqual([2]);
