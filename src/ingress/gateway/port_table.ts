@@ -85,9 +85,11 @@ export function gatewayHosts(
     const matchingRoutes = [...(exactRoutesByHost.get(name) ?? []), ...wildcardRoutes].filter(
       ({ listener, host }) => applicableListeners.has(listener) && coversHost(host, name),
     );
-    const allowedRoutes = matchingRoutes.filter(({ listener, route }) =>
-      owners.allowsFallbackRoutes(namespaceOfRoute(route) ?? "", name, listener.id),
-    );
+    const allowedRoutes = matchingRoutes.filter(({ listener: { id, gateway }, route }) => {
+      const namespace = namespaceOfRoute(route) ?? "";
+      if (owners.allowsFallbackRoutes(namespace, name, id)) return true;
+      return namespace === gateway.metadata.namespace && owners.isServedThrough(name, gateway.metadata.uid);
+    });
     if (!hostsOnPort.has(name) && allowedRoutes.length === matchingRoutes.length) return [];
     allowedRoutes.sort((a, b) => byPrecedence(a, b) || compareRoutes(a.route, b.route));
     return {

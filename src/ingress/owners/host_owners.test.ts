@@ -82,11 +82,11 @@ class Cluster {
     return this;
   }
 
-  addHttpRoute(namespace: string, gatewayNamespace: string, value: string, hostname?: string): this {
+  addHttpRoute(namespace: string, gatewayNamespace: string, value: string, hostname?: string, port?: number): this {
     const rules = [
       { matches: [{ path: { type: "PathPrefix", value } }], backendRefs: [{ name: namespace, port: 80 }] },
     ];
-    const parentRefs = [{ namespace: gatewayNamespace, name: "gateway" }];
+    const parentRefs = [{ namespace: gatewayNamespace, name: "gateway", ...(port && { port }) }];
     const spec = { parentRefs, rules, ...(hostname && { hostnames: [hostname] }) };
     this.httpRoutes.push(stored<HTTPRoute>({ metadata: { name: "route", ...this.#metadata(namespace) }, spec }));
     return this;
@@ -359,6 +359,21 @@ test.each([undefined, host, "*.example.com"])(
     const cluster = new Cluster().addGateway("infra", hostname).addHttpRoute("shop", "infra", "/", host).recordOwners();
     cluster.addHttpRoute("blog", "infra", "/blog", host).putIngress("thief", [`${host}/x`]);
     cluster.expectResponses({ [`${host}/blog`]: "blog", [`${host}/x`]: "shop" });
+  },
+);
+
+test.each([undefined, "*.example.com"])(
+  "a Gateway's own route for %s covers the hosts that other namespaces serve on its other listeners, and no others",
+  (hostname) => {
+    const cluster = new Cluster().putIngress("blog", ["blog.example.com/"]).recordOwners();
+    const shared = { protocol: "HTTP", allowedRoutes: { namespaces: { from: "All" } }, ...(hostname && { hostname }) };
+    const listeners = [80, 8080].map((port) => ({ ...shared, name: `port-${port}`, port }));
+    const metadata = { namespace: "infra", name: "gateway" };
+    cluster.gateways.push(stored<Gateway>({ metadata, spec: { gatewayClassName: "wherry", listeners } }));
+    cluster.addHttpRoute("infra", "infra", "/", undefined, 80).recordOwners();
+    cluster.addHttpRoute("shop", "infra", "/", host, 8080).recordOwners();
+    cluster.addHttpRoute("thief", "infra", "/login", undefined, 80);
+    cluster.expectResponses({ [`${host}/`]: "infra", [`${host}/login`]: "infra", "blog.example.com/": "blog" });
   },
 );
 

@@ -164,6 +164,11 @@ export class HostOwners {
     );
   }
 
+  /** Whether the owner of `host` serves it through a listener of the Gateway. */
+  isServedThrough(host: string, gatewayUid: string): boolean {
+    return [...(this.#ownership(host)?.listeners ?? [])].some((id) => id.startsWith(`${gatewayUid}/`));
+  }
+
   /** True if a host-wide annotation from `settingNamespace` applies to the routes of `routeNamespace` on `host`. */
   hostSettingsApply(settingNamespace: string, routeNamespace: string, host: string): boolean {
     return settingNamespace === routeNamespace || this.ownerOf(host) === settingNamespace;
