@@ -118,7 +118,7 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
       images: () => node?.images,
       routes: [
         ...gitSources.routes,
-        ...imageBuildRoutes(api, datastore, rpc, config, env, lifecycle),
+        ...imageBuildRoutes(api, datastore, rpc, agents, config, env, lifecycle),
         dataRoute(api, datastore, rpc.nodeRpc, config, env, lifecycle),
       ],
       receiveWebhook: gitSources.receiveWebhook,

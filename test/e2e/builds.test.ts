@@ -306,6 +306,12 @@ echo "= OOM score: $(cat /proc/self/oom_score_adj)"`,
     expect(await docker(server, "run", "--rm", "--network=none", stdout.trim(), "cat", "/small")).toBe("two\n");
   });
 
+  test("an agent fetches an earlier build that it lacks as a base image", async () => {
+    const base = (await build("base", ["FROM scratch", "COPY Dockerfile /base"])).stdout.trim();
+    await docker(agent, "image", "rm", base);
+    expect(await build("derived", [`FROM ${base}`, "COPY Dockerfile /derived"])).toMatchObject({ code: 0 });
+  });
+
   test("queries the registry with --pull, and has no login of another namespace", async () => {
     await docker(agent, "tag", "busybox:1.36", `${registry}/local:1`);
     const { stderr } = await build("private", [`FROM ${registry}/local:1`], "--pull", "-n", "tenant");

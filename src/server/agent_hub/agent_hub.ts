@@ -19,6 +19,7 @@ import { PodCidrs } from "../records/pod_cidrs.ts";
 import { AgentAuthorizer } from "./authorizer.ts";
 import { Enrollment } from "./enrollment.ts";
 import { HostGate } from "./host_gate.ts";
+import { ImageGrants } from "./image_grants.ts";
 import { AgentRegistry } from "./registry.ts";
 import { AgentRestriction } from "./restriction.ts";
 import { RouteReferences } from "./route_references.ts";
@@ -36,6 +37,7 @@ export interface AgentHub {
   readonly records: NodeRecords;
   readonly podCidrs: PodCidrs;
   readonly tunnels: AgentTunnels;
+  readonly imageGrants: ImageGrants;
   readonly volumeCalls: AgentVolumeCallAuthorizer;
   readonly createNodeAccessControl: NonNullable<ApiCoreOptions["createNodeAccessControl"]>;
   /** Connects the hub to the API, and returns the handlers for agents. Call it once, after the API has opened. */
@@ -83,8 +85,10 @@ export async function openAgentHub(
     name === nodeName || records.get(name)?.role === "server" || datastore.servers.isReachable(name) !== undefined;
   const podCidrs = new PodCidrs({ registry, client, clusterCidr: config.clusterCidr, isServer });
   const volumeCalls = new AgentVolumeCallAuthorizer(client);
+  const imageGrants = new ImageGrants();
   return {
     registry,
+    imageGrants,
     records,
     podCidrs,
     tunnels,
@@ -95,6 +99,7 @@ export async function openAgentHub(
         authorizer: new AgentAuthorizer({
           registry,
           index,
+          imageGrants,
           isConfigMapUsedByRoutes: (...object) => routeReferences?.has("configmaps", ...object) === true,
         }),
         admission: new AgentRestriction({

@@ -11,6 +11,7 @@ import { allow, eventsRule, readVerbs } from "../../api/rbac/rule_builders.ts";
 import { ruleAllows } from "../../api/rbac/rules.ts";
 import { dnsConfigMapNames } from "../../proxy/observed_dns.ts";
 import { keptImagesConfigMap } from "../../wherry_api/deploy/kept_images.ts";
+import type { ImageGrants } from "./image_grants.ts";
 import type { AgentRegistry } from "./registry.ts";
 
 /** The rules that apply to every agent. None of these resources holds credentials. */
@@ -33,6 +34,7 @@ const systemConfigMaps: readonly string[] = [...dnsConfigMapNames, keptImagesCon
 export interface AgentAuthorizerOptions {
   readonly registry: Pick<AgentRegistry, "get">;
   readonly index: NodeIndex;
+  readonly imageGrants: ImageGrants;
   /**
    * Whether the ConfigMap is referenced by an Ingress or Gateway that Wherry serves. For Secrets, see route_secrets.ts.
    */
@@ -55,7 +57,7 @@ export class AgentAuthorizer implements Authorizer {
   }
 
   #allowsSpecificObject(agent: string, attributes: ResourceAttributes): boolean {
-    const { registry, index, isConfigMapUsedByRoutes } = this.#options;
+    const { registry, index, imageGrants, isConfigMapUsedByRoutes } = this.#options;
     const { verb, group, resource, subresource, namespace = "", name = "" } = attributes;
     if (subresource) return false;
     const isRead = verb === "get" || verb === "list" || verb === "watch";
@@ -71,7 +73,7 @@ export class AgentAuthorizer implements Authorizer {
         // Recreate strategy. It needs get and patch for that.
         return (verb === "get" || verb === "patch") && index.runsComposeService(agent, namespace, name);
       case "wherry/images":
-        return verb === "get" && index.needsImage(agent, name);
+        return verb === "get" && (index.needsImage(agent, name) || imageGrants.allows(agent, name));
       default:
         return false;
     }

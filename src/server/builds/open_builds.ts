@@ -1,5 +1,6 @@
 /** A server's HTTP routes for image builds. Their code is loaded when the first build is requested. */
 import { hkdfSync } from "node:crypto";
+import type { AgentHub } from "../agent_hub/agent_hub.ts";
 import type { ApiServer } from "../api/api_server.ts";
 import type { CallerRoute } from "../api/caller_routes.ts";
 import type { Config } from "../config/config.ts";
@@ -12,6 +13,7 @@ export function imageBuildRoutes(
   api: ApiServer,
   { servers }: Datastore,
   { nodeRpc }: Rpc,
+  { imageGrants }: AgentHub,
   config: Config,
   { clock, random, log, collectTransferGarbage }: ServerEnv,
   { stopSignal }: Lifecycle,
@@ -20,6 +22,7 @@ export function imageBuildRoutes(
     client: api.admin,
     authorizer: api.core.authorizer,
     nodeRpc,
+    imageGrants,
     clock,
     random,
     collectTransferGarbage,

@@ -40,6 +40,7 @@ let nodes: FakeNodes;
 /** The images on each node. */
 let images: Map<string, Set<string>>;
 let lastJob: BuildJob | undefined;
+let lastGrant: unknown;
 let trash: unknown[];
 let keptCaches: readonly string[] | undefined;
 
@@ -108,6 +109,12 @@ const options = () => ({
   clock,
   signingKey: new Uint8Array(32),
   nodeRpc: nodes.nodeRpc,
+  imageGrants: {
+    during<T>(nodeName: string, images: readonly string[], work: () => Promise<T>) {
+      lastGrant = { nodeName, images };
+      return work();
+    },
+  },
   nodeName: "server1",
   networks: [],
   clusterDns: "10.96.0.10",
@@ -381,4 +388,11 @@ test("a deleted namespace loses its cache at once, and its images when the trash
   trash = [];
   expect([await cleanUp(), versionsOn("server1")]).toEqual([true, []]);
   expect((await client.listAll(configMapKind)).items).toEqual([]);
+});
+
+test("the node that builds may download the base images that the same namespace has built, and no others", async () => {
+  await addNode("agent1");
+  const foreign = builtImageName("blog", "web", "0".repeat(32));
+  await build(2, { args: { own: imageOf(1), foreign, local: "private:1" } });
+  expect(lastGrant).toEqual({ nodeName: "agent1", images: [imageOf(1)] });
 });

@@ -13,7 +13,8 @@ import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { networkPolicyKind } from "../../../kinds/networking/network_policy.ts";
 import { callAll } from "../../rpc/call_all.ts";
 import type { NodeRpcClient } from "../../rpc/operation.ts";
-import { isBuildOf } from "../image_name.ts";
+import { builtImagePrefix, isBuildOf } from "../image_name.ts";
+import { baseImagesToCopy } from "../node/base_images.ts";
 import { type BuildJob, checkImage, copyImage, type NodeBuild, prepareBuild, runBuild } from "../operations.ts";
 import {
   type BuildEvent,
@@ -43,6 +44,8 @@ export interface CoordinatorOptions {
   /** A client with the server's own permissions. */
   readonly client: Client;
   readonly nodeRpc: NodeRpcClient;
+  /** Lets an agent download images from this server while `work` runs. */
+  readonly imageGrants: { during<T>(nodeName: string, images: readonly string[], work: () => Promise<T>): Promise<T> };
   readonly nodeName: string;
   readonly clock: Clock;
   /** Signs the digests of inputs. */
@@ -76,9 +79,12 @@ export async function coordinateBuild(options: CoordinatorOptions, run: BuildRun
     const ownNode = nodes.find(({ metadata }) => metadata.name === options.nodeName);
     const lastNode = list.findLast((one) => one.name === name)?.node;
     const node = chooseNode(await prepareNodes(options, run, nodes), ownNode && architectureOf(ownNode), lastNode);
-    const nodeBuild = await buildOnNode(options, run, node.metadata.name, nodes, list, (image) => {
-      storedImage = image;
-    });
+    const builtBases = baseImagesToCopy(spec, namespace).filter((image) => image.startsWith(builtImagePrefix));
+    const nodeBuild = await options.imageGrants.during(node.metadata.name, builtBases, () =>
+      buildOnNode(options, run, node.metadata.name, nodes, list, (image) => {
+        storedImage = image;
+      }),
+    );
     const inputs = nodeBuild.inputs && signed(options, namespace, nodeBuild.inputs);
     const build = {
       name,
