@@ -282,7 +282,9 @@ test("a source has only its user's current permissions", async () => {
   const escalation = manifest("rbac.authorization.k8s.io/v1", "ClusterRoleBinding", "more", binding);
   await git.push("team", { "own.yaml": configMap("own", "two"), "more.yaml": escalation });
   expect((await synced("team")).status.error?.reason).toBe("Forbidden");
-  expect((await send("PATCH", `${sourcesPath}/team`, { prune: true })).body.message).toContain("--take-over");
+  expect((await send("PATCH", `${sourcesPath}/team`, { prune: true })).body.message).toMatch(
+    /add --as system:serviceaccount:team:dev\..*--take-over/,
+  );
   await git.push("team", { "more.yaml": null });
 
   await send("DELETE", `${accounts}/dev`);

@@ -38,7 +38,7 @@ import { type Approval, defaultSettings, type NewSource, type SourceChange, type
 import { SourceError } from "./source_error.ts";
 import { secretOfSource, sourceSecretType } from "./source_secrets.ts";
 import { nameFromUrl, shortCommit } from "./source_text.ts";
-import { requireBuildPermission, requireSignature, resolveUserIdentity } from "./source_user.ts";
+import { impersonationFlag, requireBuildPermission, requireSignature, resolveUserIdentity } from "./source_user.ts";
 import {
   type Definition,
   encodeValue,
@@ -213,11 +213,12 @@ export class SourceService {
         "Forbidden",
         `the source has the credentials or variables of ${before.user.name}, which you may not read. Remove the source, and add it again with your own`,
       );
-    if (takeOver !== true)
-      throw conflict(
-        `the source runs with the rights of ${before.user.name}. If you change it, the repository gets your rights instead. To confirm that, use --take-over`,
-      );
-    return user;
+    if (takeOver === true) return user;
+    const flag = user.name === before.user.name ? undefined : impersonationFlag(this.#context, user, before.user);
+    const keepHint = flag === undefined ? "" : ` To keep them, add ${flag}.`;
+    throw conflict(
+      `the source runs with the rights of ${before.user.name}.${keepHint} If you change it as yourself, the repository gets your rights instead. To confirm that, use --take-over`,
+    );
   }
 
   #replaceDefinition(source: StoredSource, definition: Definition, revision: string): Promise<StoredSource> {

@@ -8,12 +8,22 @@ import { type SourceContext, sourcePermission, type User } from "./context.ts";
 import { SourceError } from "./source_error.ts";
 import type { StoredSource } from "./stored_source.ts";
 
+const serviceAccountPattern = /^system:serviceaccount:([^:]+):([^:]+)$/;
+
+/** Returns the flag with which `caller` can act as `user`, if that is a ServiceAccount which they may impersonate. */
+export function impersonationFlag(context: SourceContext, caller: User, user: User): string | undefined {
+  const [, namespace, name] = serviceAccountPattern.exec(user.name) ?? [];
+  if (namespace === undefined || name === undefined) return undefined;
+  const permission = { verb: "impersonate", group: "", resource: "serviceaccounts", namespace, name };
+  return context.isAllowed(caller, permission) ? `--as ${user.name}` : undefined;
+}
+
 /**
  * Returns the UID of the user's ServiceAccount. Returns undefined if the user is not a ServiceAccount, and null if the
  * ServiceAccount does not exist.
  */
 async function serviceAccountUid({ client }: SourceContext, user: User): Promise<string | null | undefined> {
-  const [, namespace, name] = /^system:serviceaccount:([^:]+):([^:]+)$/.exec(user.name) ?? [];
+  const [, namespace, name] = serviceAccountPattern.exec(user.name) ?? [];
   if (name === undefined) return undefined;
   try {
     const { metadata } = await client.get(serviceAccountKind, { namespace, name });
@@ -48,14 +58,18 @@ export function requireSignature({ signingKey }: SourceContext, source: StoredSo
 export async function authorizeSource(context: SourceContext, source: StoredSource): Promise<void> {
   requireSignature(context, source);
   const { user, namespace } = source.definition;
-  const takeOverHint = `To run it with your rights, use: wherry source set ${source.name} --take-over`;
+  const takeOver = `wherry source set ${source.name} --take-over`;
+  const takeOverHint = `To give the repository your rights instead, use: ${takeOver}`;
   const uid = await serviceAccountUid(context, user);
   if (uid !== undefined && uid !== user.uid)
-    throw new SourceError("Forbidden", `the source runs as ${user.name}, which was deleted. ${takeOverHint}`);
+    throw new SourceError(
+      "Forbidden",
+      `the source runs as ${user.name}, which was deleted. Create it again, and run: ${takeOver} --as ${user.name}. ${takeOverHint}`,
+    );
   if (!context.isAllowed(user, sourcePermission("create", namespace)))
     throw new SourceError(
       "Forbidden",
-      `the source runs as ${user.name}, who may no longer create sources in the namespace ${namespace}. ${takeOverHint}`,
+      `the source runs as ${user.name}, who may no longer create sources in the namespace ${namespace}. Grant that right again. ${takeOverHint}`,
     );
 }
 
