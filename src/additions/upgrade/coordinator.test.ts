@@ -327,6 +327,16 @@ scenario(
   },
 );
 
+scenario(
+  "a repeated upgrade names the backup from before it, and another upgrade does not",
+  ["s1"],
+  async (cluster) => {
+    for (const skipBackup of [false, false, true])
+      expect((await cluster.run({ archive, skipBackup })).backup?.path).toBe("/backup-1");
+    expect((await cluster.run({ archive: laterReleaseArchive, skipBackup: true })).backup).toBeUndefined();
+  },
+);
+
 for (const armNode of ["s1", "s2", "a1"])
   scenario(
     `each node gets the archive for its architecture (${armNode} is arm64)`,

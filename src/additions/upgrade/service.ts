@@ -44,12 +44,17 @@ export function upgradeService(cluster: UpgradeCluster, random: Random): Upgrade
           throw conflictError(
             "Wherry cannot back up an external etcd: run etcdctl snapshot save, then pass --skip-backup",
           );
+        const plan =
+          archive === undefined
+            ? await planRollback(cluster, lastUpgrade)
+            : { ...(await planUpgrade(cluster, archive.node, [archive, ...otherArchives], lastUpgrade)), soakSeconds };
+        // A repeated upgrade may take no backup of its own, and a rollback may still need the earlier one.
+        const isRepeated = archive && lastUpgrade?.archive && lastUpgrade.version === plan.version;
         const upgrade: Upgrade = {
           id: uuid(random),
           clusterId: cluster.clusterId(),
-          ...(archive === undefined
-            ? await planRollback(cluster, lastUpgrade)
-            : { ...(await planUpgrade(cluster, archive.node, [archive, ...otherArchives], lastUpgrade)), soakSeconds }),
+          ...plan,
+          ...(isRepeated && lastUpgrade.backup && { backup: lastUpgrade.backup }),
           phase: skipBackup ? "staging" : "backup",
           timeoutSeconds,
           startedBy: user,
