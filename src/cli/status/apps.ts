@@ -39,29 +39,30 @@ interface PrefetchedObjects {
 }
 
 /**
- * Reads the health of all apps. If any list cannot be read, returns the API error instead, because partial data would
- * make healthy apps look down.
+ * Reads the health of all apps, or of those in `namespace`. If any list cannot be read, returns the API error instead,
+ * because partial data would make healthy apps look down.
  */
 export async function readApps(
   cli: Cli,
   { pods, services, closedRoutes }: PrefetchedObjects,
   { isFresh = true } = {},
+  namespace?: string,
 ): Promise<AppsReport | StatusError> {
   const { api } = await cli.session();
   try {
     const [deployments, statefulSets, daemonSets, replicaSets, jobs, cronJobs, ingresses] = await Promise.all([
-      readList(api, deploymentKind, undefined),
-      readList(api, statefulSetKind, undefined),
-      readList(api, daemonSetKind, undefined),
-      readList(api, replicaSetKind, undefined),
-      readList(api, jobKind, undefined),
-      readList(api, cronJobKind, undefined),
-      readList(api, ingressKind, undefined),
+      readList(api, deploymentKind, namespace),
+      readList(api, statefulSetKind, namespace),
+      readList(api, daemonSetKind, namespace),
+      readList(api, replicaSetKind, namespace),
+      readList(api, jobKind, namespace),
+      readList(api, cronJobKind, namespace),
+      readList(api, ingressKind, namespace),
     ]);
     const objects = { deployments, statefulSets, daemonSets, replicaSets, jobs, cronJobs, ingresses, pods, services };
     const [ingressChecks, checks] = await Promise.all([
-      readIngressEvidence(api, ingresses, undefined),
-      readChecks(api, undefined, { isFresh }),
+      readIngressEvidence(api, ingresses, namespace),
+      readChecks(api, namespace, { isFresh }),
     ]);
     const nowMs = cli.env.clock.now();
     const apps = clusterApps(objects, nowMs, { ...ingressChecks, ...checks, closedRoutes });

@@ -11,6 +11,7 @@ import type { Cli } from "../cli.ts";
 import { ExitError, formatError, UsageError } from "../errors.ts";
 import { alignTabs, kubectlTableTabStops } from "../output/tab_writer.ts";
 import { printable } from "../output/table.ts";
+import { inReadableNamespaces } from "./own_apps.ts";
 
 /** How often to poll the cluster's resourceVersion for changes. */
 const pollMs = 500;
@@ -87,10 +88,12 @@ async function screenText(cli: Cli, printStatus: (capturingCli: Cli) => Promise<
 /** Formats the failing pods and the latest warning events. */
 async function problemsText(cli: Cli): Promise<string> {
   const { api } = await cli.session();
-  const [pods, events] = await Promise.all([
-    readList(api, podKind, undefined),
-    readList(api, eventKind, undefined, { fieldSelector: "type=Warning" }),
-  ]);
+  const [pods, events] = await inReadableNamespaces(cli, (namespace) =>
+    Promise.all([
+      readList(api, podKind, namespace),
+      readList(api, eventKind, namespace, { fieldSelector: "type=Warning" }),
+    ]),
+  );
   const nowMs = cli.env.clock.now();
   const failing = pods.filter((pod) => !isSucceededOrDeleting(pod) && isPodFailing(pod, nowMs));
   const podRows = failing.map((pod) => {

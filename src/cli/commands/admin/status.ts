@@ -31,6 +31,7 @@ import { appToJson, findingLines, formatAppCounts, readApps, readDiskFindings } 
 import { cloneReports } from "../../status/clones.ts";
 import { faultToleranceText, fullDisksText, readMembers, unreachableMembersText } from "../../status/members.ts";
 import { backupNoteLines, otherDataLines, otherDataReport } from "../../status/other_data.ts";
+import { readOwnApps } from "../../status/own_apps.ts";
 import { readVolumesReport, volumeLines, volumeProblemsOf } from "../../status/volumes.ts";
 
 export function define(cli: Cli) {
@@ -138,9 +139,17 @@ function statusCommand(cli: Cli, checkOptions: { readonly isFresh: boolean }) {
         readList(api, serviceKind, undefined),
         readList(api, deploymentKind, undefined),
       ]).catch((error: unknown) => {
-        if (error instanceof StatusError && error.code >= 500) return error;
+        if (error instanceof StatusError && (error.code >= 500 || error.code === 403)) return error;
         throw error;
       });
+      if (objects instanceof StatusError && objects.code === 403) {
+        const own = await readOwnApps(cli, checkOptions);
+        lines.push(...own.lines);
+        // The cluster's health is unknown, so the JSON has no `clusterHealthy`.
+        Object.assign(report, own.report, { clusterHealthy: undefined });
+        areAppsUp = own.areAppsUp;
+        return printReport(isClusterHealthy);
+      }
       if (objects instanceof StatusError) {
         // This happens if, for example, the servers are connected but have no leader yet. Still print the lines
         // collected so far, because they help to find the cause.

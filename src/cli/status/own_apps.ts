@@ -1,0 +1,60 @@
+/** The part of `wherry status` that a user without rights on the nodes can see. */
+import { recordLabel } from "../../additions/deploy/record/keys.ts";
+import { rollbackFindings } from "../../additions/deploy/trial/findings.ts";
+import { sourceFindings } from "../../additions/diagnosis/findings/source_findings.ts";
+import { readList } from "../../client/rest/object.ts";
+import { configMapKind } from "../../kinds/core/config_map.ts";
+import { podKind } from "../../kinds/core/pod.ts";
+import { serviceKind } from "../../kinds/core/service.ts";
+import { isForbidden, StatusError } from "../../kinds/meta/status_error.ts";
+import type { Cli } from "../cli.ts";
+import { readClosedRoutes } from "../doctor/closed_routes.ts";
+import { listSourcesOrEmpty } from "../sources/source_api.ts";
+import { appToJson, findingLines, formatAppCounts, readApps } from "./apps.ts";
+
+/** Calls `read` for all namespaces, or for the session's namespace if that is forbidden. */
+export async function inReadableNamespaces<T>(cli: Cli, read: (namespace: string | undefined) => Promise<T>) {
+  const { namespace } = await cli.session();
+  return read(undefined).catch((error: unknown) => {
+    if (!isForbidden(error)) throw error;
+    return read(namespace);
+  });
+}
+
+/** Reports the apps that the user may read. Throws if there is no such namespace. */
+export function readOwnApps(cli: Cli, checkOptions: { readonly isFresh: boolean }) {
+  return inReadableNamespaces(cli, (namespace) => reportOf(cli, namespace, checkOptions)).catch((error: unknown) => {
+    if (!(error instanceof StatusError && isForbidden(error))) throw error;
+    throw new StatusError(403, "Forbidden", `${error.message}. To see the apps of your namespace, add -n NAMESPACE`);
+  });
+}
+
+async function reportOf(cli: Cli, namespace: string | undefined, checkOptions: { readonly isFresh: boolean }) {
+  const { api } = await cli.session();
+  const [pods, services, closedRoutes] = await Promise.all([
+    readList(api, podKind, namespace),
+    readList(api, serviceKind, namespace),
+    readClosedRoutes(cli, namespace),
+  ]);
+  const health = await readApps(cli, { pods, services, closedRoutes }, checkOptions, namespace);
+  if (health instanceof StatusError) throw health;
+  const records = await readList(api, configMapKind, namespace, { labelSelector: recordLabel }).catch(() => []);
+  const releaseProblems = rollbackFindings(records, cli.env.clock.now());
+  const sourceProblems = sourceFindings(await listSourcesOrEmpty(cli));
+  return {
+    areAppsUp: !health.findings.some(({ severity }) => severity === "high"),
+    report: {
+      namespace,
+      apps: health.apps.map(appToJson),
+      appProblems: health.findings,
+      releaseProblems,
+      sourceProblems,
+    },
+    lines: [
+      "Nodes and data:\tnot checked, because that needs rights in the whole cluster",
+      ...(namespace === undefined ? [] : [`Namespace:\t${namespace}`]),
+      `Apps:\t${formatAppCounts(health.apps)}`,
+      ...findingLines([...health.findings, ...releaseProblems, ...sourceProblems]),
+    ],
+  };
+}
