@@ -23,6 +23,8 @@ import type {
 import { type ResolvedUser, resolveUser, type UserInput } from "./user.ts";
 
 export const gracePeriodLabel = "io.kubernetes.pod.terminationGracePeriod";
+/** Docker's shutdown waits for the slowest container, so no pod may delay a reboot for longer than this. */
+const maxStopTimeoutSeconds = 600;
 
 const maxUserId = 2 ** 31 - 1;
 
@@ -212,6 +214,7 @@ export function containerConfig(input: ContainerConfigInput): ContainerConfig {
     ...(args && args.length > 0 ? { args } : {}),
     ...(container.workingDir ? { workingDir: container.workingDir } : {}),
     ...(container.lifecycle?.stopSignal ? { stopSignal: container.lifecycle.stopSignal } : {}),
+    stopTimeoutSeconds: Math.min(Number(pod.spec.terminationGracePeriodSeconds ?? 30), maxStopTimeoutSeconds),
     ...(input.runtimeHandler === undefined ? {} : { runtimeHandler: input.runtimeHandler }),
     env: input.env,
     mounts: input.mounts,

@@ -175,6 +175,8 @@ export interface ContainerConfig {
   readonly workingDir?: string;
   /** Defaults to the image's STOPSIGNAL. */
   readonly stopSignal?: string;
+  /** The grace period if the runtime stops the container by itself, as at a reboot. */
+  readonly stopTimeoutSeconds?: number;
   /** The name of a RuntimeHandler, or absent for the default handler. Sandboxes always use the default handler. */
   readonly runtimeHandler?: string;
   readonly env: readonly { readonly name: string; readonly value: string }[];

@@ -45,6 +45,12 @@ test("if the host lacks some capabilities, a privileged container gets all the o
   expect(hostConfig).not.toHaveProperty("Privileged");
 });
 
+test("Docker gets the grace period for stops of its own", () => {
+  const host = { lowestOomScore: 0, missingCapabilities: [], hasIpv6: true };
+  const body = containerBody("s", sandboxSettings, { ...config, stopTimeoutSeconds: 120 }, "c", host, undefined);
+  expect(body.StopTimeout).toBe(120);
+});
+
 test("missing capabilities are parsed from /proc/PID/status", () => {
   expect(parseMissingCapabilities("Name:\tbun\nCapEff:\t000001ffffffffff\n")).toEqual([]);
   expect(parseMissingCapabilities("CapEff:\t0000003ffeffffff\n")).toEqual(["SYS_RESOURCE"]);

@@ -223,6 +223,7 @@ export function containerBody(
     ...(config.args ? { Cmd: config.args } : {}),
     ...(config.workingDir ? { WorkingDir: config.workingDir } : {}),
     ...(config.stopSignal ? { StopSignal: config.stopSignal } : {}),
+    ...(config.stopTimeoutSeconds === undefined ? {} : { StopTimeout: config.stopTimeoutSeconds }),
     ...(user === undefined ? {} : { User: user }),
     Env: config.env.map(({ name, value }) => `${name}=${value}`),
     OpenStdin: config.stdin,
