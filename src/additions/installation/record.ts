@@ -25,6 +25,8 @@ export type EarlierVersion = z.infer<typeof EarlierVersion>;
  */
 const InstallationRecord = z.looseObject({
   role: z.enum(["server", "agent", "witness"]).optional(),
+  /** The name under which the node last ran. It is the default at the next start. */
+  nodeName: z.string().optional(),
   /** The executable that was used for the last start. */
   executable: z.string().optional(),
   /** The version that was used for the last start. */

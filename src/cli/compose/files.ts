@@ -87,8 +87,8 @@ export async function localNodeName(cli: Cli): Promise<string | undefined> {
   if (dataDir === undefined) return unverifiedNodeName(localNodes.map(({ metadata }) => metadata.name));
   const names = (localNodes.length > 0 ? localNodes : nodes).map(({ metadata }) => metadata.name);
   if (names.length === 1) return names[0];
-  const { dockerHost, settings } = await findLocalNode(cli.env, { dataDir });
-  const configuredName = settings["node-name"];
+  const { dockerHost, settings, record } = await findLocalNode(cli.env, { dataDir });
+  const configuredName = settings["node-name"] ?? record?.nodeName;
   if (configuredName !== undefined) return configuredName;
   const { hostName } = await hostInspector.inspect({ dataDir, dockerHost });
   const defaultName = hostName.toLowerCase().replaceAll("_", "-");

@@ -28,7 +28,12 @@ export const upCommand: ServerCommand = {
       settings: [
         configSetting,
         { name: "data-dir", value: "DIR", help: "Directory for all of the node's state", default: "/var/lib/wherry" },
-        { name: "node-name", value: "NAME", help: "Name of this node", defaultDescription: "the hostname" },
+        {
+          name: "node-name",
+          value: "NAME",
+          help: "Name of this node",
+          defaultDescription: "its current name; at the first start, the hostname",
+        },
         {
           name: "node-ip",
           value: "IP",

@@ -35,7 +35,12 @@ export const witnessCommand: ServerCommand = {
           help: "Directory for the witness's key and voting state",
           default: "/var/lib/wherry-witness",
         },
-        { name: "name", value: "NAME", help: "Member name of this witness", defaultDescription: "the hostname" },
+        {
+          name: "name",
+          value: "NAME",
+          help: "Member name of this witness",
+          defaultDescription: "its current name; at the first start, the hostname",
+        },
         { name: "bind-address", value: "IP", help: "IP address on which the witness listens", default: "0.0.0.0" },
         { name: "peer-port", value: "PORT", help: "Port on which the witness listens", default: "2380" },
         {

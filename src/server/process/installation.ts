@@ -16,6 +16,9 @@ import { describeError } from "../../env/log.ts";
 export const isTransientSetting = (name: string) =>
   ["token", "server", "recover"].includes(name) || name.startsWith("restore");
 
+/** These settings keep their value if they are omitted later. */
+const keptSettings = ["data-dir", "node-name", "name"];
+
 export interface StartInfo extends Pick<InstallationRecord, "role" | "executable" | "version"> {
   readonly dataDir: string;
   readonly settings: Settings;
@@ -31,7 +34,7 @@ export async function recordStart({ dataDir, ...start }: StartInfo, { disk, log 
   const settings = Object.fromEntries(Object.entries(start.settings).filter(([name]) => !isTransientSetting(name)));
   const previousRecord = await readInstallationRecord(disk, dataDir).catch(() => undefined);
   for (const [name, value] of Object.entries(previousRecord?.settings ?? {}))
-    if (!(name in settings) && name !== "data-dir")
+    if (!(name in settings) && !keptSettings.includes(name))
       log.warn(`--${name} was set at the previous start, but is not set now, so its default applies`, {
         previous: value.replace(/\/\/[^/@]*@/g, "//...@"),
       });

@@ -71,6 +71,7 @@ import {
   waitForAddressChange,
 } from "./host.ts";
 import { recordStart } from "./installation.ts";
+import { keptNodeName, saveNodeName } from "./node_name.ts";
 import { type NodeSetup, readNodeSetup } from "./node_setup.ts";
 
 /**
@@ -152,9 +153,11 @@ export async function up(argv: readonly string[], version: string): Promise<numb
       await unlock();
       return code;
     }
-    const defaults = await readRestoredSettings(env.disk, config.dataDir);
-    if (defaults !== undefined)
-      config = await waitForAddress(() => readConfig({ ...sources, defaults }), realClock, print);
+    const defaults = {
+      ...(await readRestoredSettings(env.disk, config.dataDir)),
+      "node-name": await keptNodeName(env, config.dataDir, config.nodeName),
+    };
+    config = await waitForAddress(() => readConfig({ ...sources, defaults }), realClock, print);
   } catch (error) {
     await unlock();
     print(`error: ${describeError(error)}`);
@@ -309,6 +312,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
       const serverOrExitCode = await Promise.race([starting, exit.promise]);
       if (typeof serverOrExitCode === "number") return serverOrExitCode;
       server = serverOrExitCode;
+      await saveNodeName(env, config.dataDir, config.nodeName);
       await setup.afterStart(config, env.log);
       serverOrExitCode.ready.then(
         async () => {

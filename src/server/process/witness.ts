@@ -26,6 +26,7 @@ import { checkTokenAfterJoin, saveCaHash } from "../members/token_flag.ts";
 import { serveWitnessCall } from "../rpc/witness_link.ts";
 import { DataDirectoryInUse, hostAddress, hostName, lockDataDirectory, resolvePath, waitForAddress } from "./host.ts";
 import { recordStart } from "./installation.ts";
+import { keptNodeName } from "./node_name.ts";
 import { type NodeSetup, readNodeSetup } from "./node_setup.ts";
 
 /** Runs a witness until SIGTERM or SIGINT. Returns the exit code, which has the same meaning as for `wherry up`. */
@@ -80,6 +81,7 @@ export async function runWitness(argv: readonly string[], version: string): Prom
   }
 
   const env = realEnv({ logLevel: config.logLevel, logFormat: config.logFormat });
+  if (settings.name === undefined) config = { ...config, name: await keptNodeName(env, config.dataDir, config.name) };
   await setup.beforeStart(config, env.log);
   await recordStart({ dataDir: config.dataDir, role: "witness", executable: process.execPath, version, settings }, env);
   releaseMemoryWhenIdle(env.clock);
