@@ -69,6 +69,8 @@ export class LogPrinter {
     for (const container of (await this.#listSelectedContainers()).filter(({ id }) => id !== ""))
       await this.#printLogs(container, { tail: this.#options.tail, follow: false }).catch((error: unknown) => {
         if (error instanceof BrokenPipe) throw error;
+        // A node that is short of space removes the containers of finished pods, with their logs.
+        if (container.pod.status.reason === "Evicted") return;
         isComplete = false;
         return this.#cli.warn(`error: cannot read the logs of ${this.#label(container)}: ${describeError(error)}`);
       });

@@ -3,6 +3,7 @@ import { sleep } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { podKind } from "../../kinds/core/pod.ts";
+import { timeMs } from "../../kinds/meta/timestamp.ts";
 import { imagePullLabel } from "../../wherry_api/deploy/compose_label.ts";
 import type { ControlContext } from "../context.ts";
 import { type DisruptionCause, disruptPod } from "../disruption/disrupt_pod.ts";
@@ -16,6 +17,8 @@ const missingNodeGraceMs = 40_000;
  * is still pulling.
  */
 const [idlePullPodTtlMs, activePullPodTtlMs] = [40_000, 20 * 60_000];
+/** Long enough for `wherry why` and the alerts to report the eviction. */
+const replacedPodTtlMs = 10 * 60_000;
 const maxTerminatedPods = 12_500;
 const outOfServiceTaint = "node.kubernetes.io/out-of-service";
 const nodeGoneCause: DisruptionCause = { reason: "DeletionByPodGC", message: "PodGC: node no longer exists" };
@@ -74,7 +77,20 @@ function isAbandonedPull(pod: ObservedPod, nowMs: number): boolean {
   return ageMs > (isPodTerminal(pod) || isDone || !pod.spec.nodeName ? idlePullPodTtlMs : activePullPodTtlMs);
 }
 
-/** Deletes garbage pods and abandoned image pull pods every 20 s. */
+/**
+ * Whether the node evicted or shut down the pod a while ago, and a controller that never deletes failed pods has
+ * replaced it.
+ */
+export function isReplacedPod({ metadata, status }: ObservedPod, nowMs: number): boolean {
+  if (status.phase !== "Failed" || !["Evicted", "Terminated", "NodeShutdown"].includes(status.reason ?? ""))
+    return false;
+  const kind = metadata.ownerReferences?.find(({ controller }) => controller)?.kind;
+  const times = [metadata.creationTimestamp, ...(status.conditions ?? []).map((one) => one.lastTransitionTime)];
+  const failedAtMs = Math.max(...times.map((time) => timeMs(time) ?? 0));
+  return (kind === "ReplicaSet" || kind === "ReplicationController") && nowMs - failedAtMs > replacedPodTtlMs;
+}
+
+/** Deletes garbage pods, replaced pods and abandoned image pull pods every 20 s. */
 export async function runPodGarbageCollector(context: ControlContext, signal: AbortSignal): Promise<void> {
   const { informers, clock } = context;
   const log = context.log.with({ area: "pod-garbage-collector" });
@@ -97,10 +113,10 @@ export async function runPodGarbageCollector(context: ControlContext, signal: Ab
         return ready !== true && spec?.taints?.some(({ key }) => key === outOfServiceTaint) === true;
       },
     };
-    const abandonedPullPods = pods.list().filter((pod) => isAbandonedPull(pod, clock.now()));
+    const leftovers = pods.list().filter((pod) => isAbandonedPull(pod, clock.now()) || isReplacedPod(pod, clock.now()));
     for (const { pod, isNodeGone } of [
       ...planPodGarbage(pods.list(), nodeState),
-      ...abandonedPullPods.map((pod) => ({ pod, isNodeGone: false })),
+      ...leftovers.map((pod) => ({ pod, isNodeGone: false })),
     ]) {
       if (signal.aborted) return;
       try {

@@ -11,8 +11,8 @@ import { disruptPod } from "../disruption/disrupt_pod.ts";
 import { isPodActive, isPodTerminal, type ObservedPod } from "../pod_state.ts";
 
 /**
- * The taints that mark a node as lost. If no node is ready, these taints do not evict pods, because the likely cause is
- * a control plane or network failure.
+ * The taints that mark a node as lost. They evict pods only while another node is ready, because otherwise the pods have
+ * nowhere to go.
  */
 const nodeLostTaintKeys: ReadonlySet<string> = new Set([
   "node.kubernetes.io/unreachable",
@@ -68,10 +68,8 @@ export function runTaintEvictionController(context: ControlContext, signal: Abor
   };
   pods.on({ add: enqueue, update: enqueue, delete: (pod) => pendingEvictions.delete(pod.metadata.uid) });
 
-  const anyReady = () =>
-    nodes
-      .list()
-      .some(({ status }) => status.conditions?.some(({ type, status: value }) => type === "Ready" && value === "True"));
+  const isReady = ({ status }: Observed<Node>) =>
+    status.conditions?.some(({ type, status: value }) => type === "Ready" && value === "True") === true;
 
   const reconcile: ControllerOptions["reconcile"] = async (key) => {
     const { namespace, name } = splitKey(key);
@@ -81,13 +79,13 @@ export function runTaintEvictionController(context: ControlContext, signal: Abor
     const { uid } = pod.metadata;
     const nowMs = clock.monotonicMs();
     const podFirstSeenMs = pendingEvictions.get(uid) ?? nowMs;
-    const isAnyNodeReady = anyReady();
+    const isOtherNodeReady = nodes.list().some((other) => other !== node && isReady(other));
     let waitMs: number | undefined;
     let isEvictionSuspended = false;
     for (const taint of noExecuteTaints(node)) {
       const allowedMs = toleratedMs(pod, taint);
       if (allowedMs === undefined) continue;
-      if (nodeLostTaintKeys.has(taint.key) && !isAnyNodeReady) {
+      if (nodeLostTaintKeys.has(taint.key) && !isOtherNodeReady) {
         isEvictionSuspended = true;
         continue;
       }
@@ -99,7 +97,8 @@ export function runTaintEvictionController(context: ControlContext, signal: Abor
         events.report(pod, "Normal", "TaintManagerEviction", `Cancelling deletion of Pod ${namespace}/${name}`);
       return {};
     }
-    pendingEvictions.set(uid, podFirstSeenMs);
+    // The toleration starts again, so that the first node to return from a power cut does not evict the others' pods.
+    pendingEvictions.set(uid, waitMs === undefined ? nowMs : podFirstSeenMs);
     if (waitMs === undefined) return { requeueAfterMs: 10_000 };
     if (waitMs > 0) return { requeueAfterMs: waitMs };
     await evict(pod);

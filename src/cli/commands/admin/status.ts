@@ -204,9 +204,11 @@ function statusCommand(cli: Cli, checkOptions: { readonly isFresh: boolean }) {
         pod.status.conditions?.some(({ type, status }) => type === "Ready" && status === "True") === true;
       const ready = pods.filter(isPodReady).length;
       const completed = pods.filter(({ status }) => status.phase === "Succeeded").length;
-      report.pods = { ready, completed, notReady: pods.length - ready - completed };
+      // An evicted pod never becomes ready. If nothing replaces it, its app is reported below.
+      const notReady = pods.filter(({ status }) => status.reason !== "Evicted").length - ready - completed;
+      report.pods = { ready, completed, notReady };
       lines.push(
-        `Pods:\t${ready} ready, ${completed} completed, ${pods.length - ready - completed} not ready`,
+        `Pods:\t${ready} ready, ${completed} completed, ${notReady} not ready`,
         `Workloads:\t${pluralize(deployments.length, "deployment")}, ${pluralize(services.length, "service")}`,
       );
       const [apps, diskFindings, sources] = await Promise.all([
