@@ -365,6 +365,19 @@ const taintCases: readonly [name: string, view: Observed<Node>, want: string[]][
     ["node.kubernetes.io/disk-pressure:NoSchedule"],
   ],
   [
+    "under disk pressure, with a kubelet that still admits pods",
+    {
+      ...node({}),
+      status: {
+        conditions: [
+          { type: "Ready", status: "True" },
+          { type: "DiskPressure", status: "True", message: "kubelet has disk pressure, but still admits pods" },
+        ],
+      },
+    },
+    ["node.kubernetes.io/disk-pressure:PreferNoSchedule"],
+  ],
+  [
     "ready again",
     node({ Ready: "True" }, { taints: [{ key: "node.kubernetes.io/not-ready", effect: "NoSchedule" }] }),
     [],

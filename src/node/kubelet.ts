@@ -14,12 +14,13 @@ import { createCsi } from "./csi/csi.ts";
 import { NodeDevices } from "./devices/node_devices.ts";
 import { EvictionManager } from "./eviction/eviction.ts";
 import { ImageGc } from "./eviction/image_gc.ts";
-import type { PressureCondition } from "./eviction/pressure.ts";
+import { blocksNewPods, type PressureCondition } from "./eviction/pressure.ts";
 import { GracefulShutdown } from "./graceful_shutdown.ts";
 import { ImageExchange } from "./images/exchange.ts";
 import { createKeptImagesReader } from "./images/kept_images.ts";
 import { ImageOrigins } from "./images/origins.ts";
 import { noImagePeers } from "./images/peers.ts";
+import { listWorkloadImages } from "./images/workload_images.ts";
 import type { KubeletOptions } from "./kubelet_options.ts";
 import { KubeletRequestHandler } from "./kubelet_request_handler.ts";
 import { KubeletRoot } from "./kubelet_root.ts";
@@ -93,7 +94,11 @@ export function createKubelet(options: KubeletOptions): Kubelet {
   });
   const logLinks = new LogLinks(files, () => stats.dockerRootDir(), log);
   const imageOrigins = options.imageOrigins ?? new ImageOrigins(files, options.dataDir, runtime);
-  const listRollbackImages = createKeptImagesReader(options.adminClient ?? client, clock);
+  const listNeededImages = createKeptImagesReader(
+    options.adminClient ?? client,
+    options.listWorkloadImages ?? (() => listWorkloadImages(client)),
+    clock,
+  );
   const peers = options.imagePeers ?? noImagePeers;
   const imageExchange = new ImageExchange({
     runtime,
@@ -133,7 +138,8 @@ export function createKubelet(options: KubeletOptions): Kubelet {
   });
   const context = createWorkerContext(options, {
     ...{ runtime, runtimeCache, imageExchange, origins: imageOrigins, storage, devices, policies },
-    ...{ metrics, events, log, kubeletRoot, pressures, assignedPods },
+    ...{ metrics, events, log, kubeletRoot, assignedPods },
+    pressures: () => pressures().filter((condition) => blocksNewPods(condition, settings.eviction.thresholds)),
     isShuttingDown: () => shutdown.notReadyReason !== undefined,
     networkReady: () => network.ready,
     terminatingPods: () => workers.terminatingPods(),
@@ -165,13 +171,16 @@ export function createKubelet(options: KubeletOptions): Kubelet {
     settings: settings.eviction,
     reservedBytes: settings.reserved.memoryBytes,
     files: options.kernelFiles,
+    podFiles: files,
+    podsDir: kubeletRoot.podsDir,
+    dockerRootDir: stats.dockerRootDir,
     cgroups: stats.usage.cgroups,
     podDiskUsage: stats.podDisks,
     imageGc: new ImageGc({
       runtime,
       origins: imageOrigins,
       settings: settings.eviction.images,
-      listRollbackImages,
+      listNeededImages,
       clock,
       log,
     }),

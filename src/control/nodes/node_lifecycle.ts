@@ -9,6 +9,7 @@ import { podKind } from "../../kinds/core/pod.ts";
 import { mutableCopy, type Observed } from "../../kinds/kind.ts";
 import { isConflict, isNotFound } from "../../kinds/meta/status_error.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
+import { admitsPodsSuffix } from "../../wherry_api/node/pressure.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
 import { jsonEqual } from "../json_equal.ts";
 import { isPodReady } from "../pod_state.ts";
@@ -71,8 +72,10 @@ export function desiredTaints(node: Observed<Node>, nowMs: number): DeepReadonly
   if (ready === "Unknown") add(unreachableTaintKey, "NoSchedule", "NoExecute");
   else if (ready !== "True") add(notReadyTaintKey, "NoSchedule", "NoExecute");
   if (node.spec.unschedulable) add(unschedulableTaintKey, "NoSchedule");
-  for (const [type, key] of Object.entries(taintKeyByCondition))
-    if (conditionOf(node, type)?.status === "True") add(key, "NoSchedule");
+  for (const [type, key] of Object.entries(taintKeyByCondition)) {
+    const { status, message } = conditionOf(node, type) ?? {};
+    if (status === "True") add(key, message?.endsWith(admitsPodsSuffix) ? "PreferNoSchedule" : "NoSchedule");
+  }
   return [...existing.filter(({ key }) => !managedTaintKeys.has(key)), ...desired];
 }
 

@@ -1,8 +1,11 @@
 /** Runs a complete kubelet on a simulated host that is low on resources. */
 import { afterEach, expect, test } from "bun:test";
+import { deploymentKind } from "../../kinds/apps/deployment.ts";
 import { simHostInfo } from "../../sim/devices/host.ts";
 import { TestNode } from "../kubelet.test_support.ts";
 import type { NodeSettings } from "../node_settings.ts";
+import { defaultEvictionSettings, defaultThresholdFlags } from "./settings.ts";
+import { parseThresholds } from "./thresholds.ts";
 
 let node: TestNode;
 afterEach(() => node.stop());
@@ -31,8 +34,9 @@ async function startNodeWith(settings: Partial<NodeSettings>, ...pods: readonly 
 
 const nodeCondition = (type: string) => node.nodeObject()?.status.conditions?.find((each) => each.type === type);
 
-test("low memory evicts one pod and sets MemoryPressure for five minutes", async () => {
-  await startNode(["greedy", "10Mi"], ["modest", "1Gi"]);
+test("a memory threshold that the owner has set evicts one pod, and keeps new pods away", async () => {
+  const thresholds = parseThresholds({ ...defaultThresholdFlags, hard: "memory.available<100Mi" });
+  await startNodeWith({ eviction: { ...defaultEvictionSettings, thresholds } }, ["greedy", "10Mi"], ["modest", "1Gi"]);
   node.kernelFiles.setUsage("greedy", { cores: 0, memoryBytes: 500 * 2 ** 20 });
   node.kernelFiles.setUsage("modest", { cores: 0, memoryBytes: 900 * 2 ** 20 });
   setFreeMemory(50);
@@ -55,9 +59,98 @@ test("low memory evicts one pod and sets MemoryPressure for five minutes", async
   await node.until(() => node.pod("late")?.status.phase === "Failed", "the rejection of a BestEffort pod");
   expect(node.pod("late")?.status.message).toBe("Pod was rejected: The node had condition: [MemoryPressure]. ");
 
-  await node.clock.advance(310_000);
+  await node.clock.advance(70_000);
   await node.until(() => nodeCondition("MemoryPressure")?.status === "False", "the condition to clear");
   expect(node.isReady("modest")).toBe(true);
+});
+
+test("low memory evicts only a pod that holds a large share of it, and not its replacement", async () => {
+  await startNode(["web"], ["leaky"]);
+  for (const name of ["web", "leaky"]) node.kernelFiles.setUsage(name, { cores: 0, memoryBytes: 500 * 2 ** 20 });
+  setFreeMemory(50);
+  await node.clock.advance(60_000);
+  expect(nodeCondition("MemoryPressure")?.message).toEndWith("but still admits pods");
+  expect([node.isReady("web"), node.isReady("leaky")]).toEqual([true, true]);
+  node.kernelFiles.setUsage("leaky", { cores: 0, memoryBytes: 4 * 2 ** 30 });
+  await node.until(() => node.pod("leaky")?.status.reason === "Evicted", "the eviction");
+  await node.createPod("next", { containers: [{ name: "main", image: "nginx" }] });
+  node.kernelFiles.setUsage("next", { cores: 0, memoryBytes: 4 * 2 ** 30 });
+  await node.clock.advance(60_000);
+  expect([node.isReady("web"), node.isReady("next")]).toEqual([true, true]);
+});
+
+test("file cache that the kernel can reclaim causes no memory pressure", async () => {
+  await startNode();
+  const text = `MemTotal: ${simHostInfo.memoryBytes / 1024} kB\nMemFree: 1 kB\nMemAvailable: 900000 kB\n`;
+  node.kernelFiles.contentsByPath.set("/proc/meminfo", text);
+  await node.clock.advance(30_000);
+  expect(nodeCondition("MemoryPressure")?.status).toBe("False");
+});
+
+const containerIdOf = (pod: string) =>
+  node.pod(pod)?.status.containerStatuses?.[0]?.containerID?.replace("docker://", "") ?? "";
+
+test("if other files fill the disk, pods keep running and new pods start", async () => {
+  await startNode(["web"]);
+  const id = containerIdOf("web");
+  node.diskStats.usedBytesByPath.set(`/var/lib/containerd/${id}`, 100 * 2 ** 20);
+  node.diskStats.stats = { ...node.diskStats.stats, availableBytes: 2 ** 20, freeInodes: node.diskStats.stats.inodes };
+  await node.clock.advance(120_000);
+  expect(nodeCondition("DiskPressure")?.status).toBe("True");
+  await node.createPod("late", { containers: [{ name: "main", image: "nginx" }] });
+  await node.until(() => node.isReady("late"), "a new pod");
+  expect(node.isReady("web")).toBe(true);
+});
+
+test("a pod that fills the disk gets its grace period, and fails only when it has stopped", async () => {
+  await startNode(["web"], ["second"]);
+  const uid = await node.createPod("hog", {
+    containers: [
+      {
+        name: "main",
+        image: "busybox",
+        command: ["sim", "ignore-sigterm"],
+        volumeMounts: [{ name: "tmp", mountPath: "/tmp" }],
+      },
+    ],
+    volumes: [{ name: "tmp", emptyDir: {} }],
+    terminationGracePeriodSeconds: 120,
+  });
+  await node.until(() => node.isReady("hog"), "a ready pod");
+  const volumes = `/data/kubelet/pods/${uid}/volumes/kubernetes.io~empty-dir`;
+  node.diskStats.usedBytesByPath.set(`${volumes}/tmp`, 20 * 2 ** 30);
+  node.diskStats.usedBytesByPath.set(`/var/lib/containerd/${containerIdOf("second")}`, 2 ** 30);
+  const { stats } = node.diskStats;
+  node.diskStats.fileSystem = async () =>
+    (await node.files.list(volumes)).length > 0 ? { ...stats, availableBytes: 0 } : stats;
+  await node.until(() => node.events("hog").some((event) => event.includes("Evicted")), "the eviction");
+  await node.clock.advance(110_000);
+  // A controller would replace a failed pod while this one still writes to its volumes.
+  expect(node.pod("hog")?.status.phase).toBe("Running");
+  await node.until(() => node.pod("hog")?.status.reason === "Evicted", "the end of the grace period");
+  await node.until(() => nodeCondition("DiskPressure")?.status === "False", "the freed space", 120_000);
+  expect([node.isReady("web"), node.isReady("second")]).toEqual([true, true]);
+});
+
+test("disk pressure keeps the image of a workload without pods", async () => {
+  await startNode();
+  for (const name of ["named", "unused"]) {
+    node.docker.addRegistryImage(`${name}:1`);
+    await node.createPod(name, { containers: [{ name: "main", image: `${name}:1` }] });
+    await node.until(() => node.isReady(name), "the pull");
+    await node.deletePod(name);
+  }
+  const labels = { app: "shop" };
+  const template = {
+    metadata: { labels },
+    spec: { containers: [{ name: "main", image: "docker.io/library/named:1" }] },
+  };
+  const spec = { replicas: 0, selector: { matchLabels: labels }, template };
+  await node.client.create(deploymentKind, { metadata: { name: "shop", namespace: "default" }, spec });
+  node.diskStats.stats = { ...node.diskStats.stats, availableBytes: 0 };
+  await node.clock.advance(120_000);
+  const tags = node.docker.images().flatMap((image) => image.tags);
+  expect([tags.includes("named:1"), tags.includes("unused:1")]).toEqual([true, false]);
 });
 
 test("disk pressure first removes exited containers and unused pulled images", async () => {
@@ -113,6 +206,7 @@ test("with reserved memory, a pod is evicted when the pods' cgroup is nearly ful
   expect(node.nodeObject()?.status.allocatable).toMatchObject({ memory: "400Mi", pods: "1" });
   await node.createPod("surplus", { containers: [{ name: "main", image: "nginx" }] });
   await node.until(() => node.pod("surplus")?.status.reason === "OutOfpods", "the rejection of the second pod");
+  node.kernelFiles.setUsage("greedy", { cores: 0, memoryBytes: 450 * 2 ** 20 });
   node.kernelFiles.contentsByPath.set("/sys/fs/cgroup/wherry.slice/memory.current", String(450 * 2 ** 20));
   await node.until(() => node.pod("greedy")?.status.reason === "Evicted", "the eviction");
   expect(node.pod("greedy")?.status.message).toContain("available: 50Mi");
@@ -159,6 +253,7 @@ test("under memory pressure, a pod is evicted if the attempt to stop an image bu
   await startNode(["web", "10Mi"]);
   // Before it evicts a pod, the kubelet calls `reclaimBuilds` to stop any image build that is running on the node.
   node.reclaimBuilds = () => new Promise(() => {});
+  node.kernelFiles.setUsage("web", { cores: 0, memoryBytes: 4 * 2 ** 30 });
   setFreeMemory(50);
   await node.clock.advance(30_000);
   expect(node.isReady("web")).toBe(true);

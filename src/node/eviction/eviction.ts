@@ -1,8 +1,8 @@
 /**
  * The eviction manager. If the node is low on memory, disk or PIDs, it sets the Node's pressure conditions, reclaims
- * unused resources, and then evicts pods one at a time until enough is free. It also evicts pods that exceed their
+ * unused resources, and then evicts the pods whose removal helps, one at a time. It also evicts pods that exceed their
  * ephemeral storage limits. The decisions are made by pure functions in this directory; this file takes the
- * measurements and carries out the decisions.
+ * measurements and carries out the decisions. See DESIGN.md.
  */
 import type { EventRecorder, EventSubject } from "../../client/events.ts";
 import { type Clock, sleep, sleepUntilNextTick } from "../../env/clock.ts";
@@ -13,23 +13,39 @@ import type { ContainerRuntime } from "../container/runtime.ts";
 import type { HostInfo } from "../host.ts";
 import type { Cgroups } from "../metrics/cgroups.ts";
 import type { DiskStats, FileSystemStats } from "../metrics/disk_stats.ts";
-import { hostProcessCounts, hostWorkingSetBytes } from "../metrics/host_stats.ts";
+import { hostProcessCounts, hostUnavailableBytes } from "../metrics/host_stats.ts";
 import type { KernelFiles } from "../metrics/kernel_files.ts";
 import type { KubeletOperationMetrics } from "../metrics/operation_metrics.ts";
 import type { PodDiskUsage, PodDiskUsageMeter } from "../metrics/pod_disk_usage.ts";
-import type { RuntimeCache } from "../pod/runtime_cache.ts";
 import type { PodFailure } from "../pod/status.ts";
 import type { ImageGc } from "./image_gc.ts";
-import { assessPressure, noPressure, type PressureCondition, type PressureState, resourceOf } from "./pressure.ts";
-import { type Candidate, evictionMessage, isCritical, rankForEviction } from "./ranking.ts";
+import { type PodLeftoversOptions, removeRotatedLogs, removeTerminatedPodData } from "./pod_leftovers.ts";
+import {
+  assessPressure,
+  conditionOf,
+  noPressure,
+  type PressureCondition,
+  type PressureState,
+  resourceOf,
+  type Shortage,
+} from "./pressure.ts";
+import {
+  type Candidate,
+  evictionGraceSeconds,
+  evictionHelps,
+  evictionMessage,
+  immediateGraceSeconds,
+  isCritical,
+  rankForEviction,
+} from "./ranking.ts";
 import type { EvictionSettings } from "./settings.ts";
 import { hasStorageLimit, storageLimitViolation } from "./storage_limits.ts";
-import { absoluteAmount, type Observations, type Threshold } from "./thresholds.ts";
+import { absoluteAmount, type Observations, type Signal, type Threshold } from "./thresholds.ts";
 
 /** How long to wait for image builds to free their resources. After that, pods are evicted as usual. */
 const buildReclaimTimeoutMs = 60_000;
 
-export interface EvictionOptions {
+export interface EvictionOptions extends PodLeftoversOptions {
   readonly settings: EvictionSettings;
   /** The memory that is reserved for the system and unavailable to pods. */
   readonly reservedBytes: number;
@@ -41,7 +57,6 @@ export interface EvictionOptions {
   readonly cgroups: Cgroups;
   readonly disks: DiskStats;
   readonly podDiskUsage: PodDiskUsageMeter;
-  readonly runtimeCache: RuntimeCache;
   readonly runtime: Pick<ContainerRuntime, "removeContainer" | "imageDirectory">;
   readonly imageGc: ImageGc;
   readonly metrics: KubeletOperationMetrics;
@@ -57,7 +72,7 @@ export interface EvictionOptions {
    * caches. Returns false if there was nothing to free.
    */
   readonly reclaimBuilds?: ((resource: "memory" | "disk") => Promise<boolean>) | undefined;
-  pods(): readonly Observed<Pod>[];
+  dockerRootDir(): Promise<string | undefined>;
   /** Terminates the pod permanently. */
   failPod(uid: string, failure: PodFailure): void;
   /** Called when the pressure conditions have changed. */
@@ -70,7 +85,6 @@ const lowMemoryIntervalMs = 1000;
 const imageGcIntervalMs = 300_000;
 const warningRepeatIntervalMs = 1_800_000;
 const cleanupTimeoutMs = 30_000;
-const immediateGraceSeconds = 1;
 /** The maximum age of the disk usage data that eviction decisions use. */
 const maxDiskUsageAgeMs = 15_000;
 
@@ -80,6 +94,10 @@ export class EvictionManager {
   #conditions: readonly PressureCondition[] = [];
   /** True if no pod could be evicted the last time that a threshold was met. */
   #hasNoCandidate = false;
+  /** The pods that were running when the current MemoryPressure began. */
+  #uidsBeforeMemoryPressure: ReadonlySet<string> = new Set();
+  /** The evicted pods that are still within their grace period. */
+  #stoppingUids: readonly string[] = [];
   /** When each warning was last reported. */
   readonly #warnedAtMs = new Map<string, number>();
 
@@ -121,18 +139,11 @@ export class EvictionManager {
    * its resources are freed in time.
    */
   async #observeAfterReclaimingBuilds(): Promise<Observations> {
-    const { settings, clock, reclaimBuilds, log } = this.#options;
+    const { clock, reclaimBuilds, log } = this.#options;
     let observations = await this.#observe();
     // The first pass may stop a build, and the second may delete the caches.
     for (let pass = 0; pass < 2 && reclaimBuilds !== undefined; pass++) {
-      const { thresholds, pressureTransitionMs } = settings;
-      const evictionSignal = assessPressure(
-        thresholds,
-        observations,
-        this.#state,
-        clock.monotonicMs(),
-        pressureTransitionMs,
-      ).mostUrgentShortage?.threshold.signal;
+      const evictionSignal = this.#assess(observations).shortages[0]?.threshold.signal;
       if (evictionSignal === undefined || evictionSignal === "pid.available") break;
       const reclaiming = reclaimBuilds(evictionSignal === "memory.available" ? "memory" : "disk").catch(
         (error: unknown) => log.warn("cannot free the resources of image builds", { error: describeError(error) }),
@@ -154,7 +165,7 @@ export class EvictionManager {
   async #observe(): Promise<Observations> {
     const { files, hostInfo, disks, dataDir, reservedBytes, cgroups } = this.#options;
     // Memory is short if either the host or the pods' cgroup is nearly full.
-    const hostBytes = hostWorkingSetBytes(files);
+    const hostBytes = hostUnavailableBytes(files);
     const podsBytes = reservedBytes > 0 ? cgroups.podsWorkingSetBytes() : undefined;
     const usedMemoryBytes = podsBytes === undefined ? hostBytes : Math.max(hostBytes ?? 0, podsBytes + reservedBytes);
     const processes = hostProcessCounts(files);
@@ -233,52 +244,85 @@ export class EvictionManager {
 
   /** Updates the pressure conditions and reclaims resources. Returns the UIDs of the evicted pods. */
   async #sync(observations: Observations): Promise<string[]> {
-    const { settings, clock, onConditionsChanged } = this.#options;
-    const evaluate = (measured: Observations) =>
-      assessPressure(settings.thresholds, measured, this.#state, clock.monotonicMs(), settings.pressureTransitionMs);
-    const { state, conditions, mostUrgentShortage } = evaluate(observations);
+    const { events, log, onConditionsChanged } = this.#options;
+    const { state, conditions, shortages } = this.#assess(observations);
     this.#state = state;
     const before = this.#conditions;
     this.#conditions = conditions;
     if (before.join() !== conditions.join()) onConditionsChanged();
+    if (conditions.includes("MemoryPressure") && !before.includes("MemoryPressure"))
+      this.#uidsBeforeMemoryPressure = new Set(this.#runningPods().map(({ metadata }) => metadata.uid));
+    this.#stoppingUids = this.#stoppingUids.filter((uid) => this.#isRunning(uid));
 
     const evictedUids = await this.#evictOverStorageLimits();
-    if (evictedUids.length > 0 || mostUrgentShortage === undefined) return evictedUids;
-    const { threshold } = mostUrgentShortage;
-    const resource = resourceOf(threshold.signal);
-    const { events, log } = this.#options;
-    events.report(this.#nodeSubject, "Warning", "EvictionThresholdMet", `Attempting to reclaim ${resource}`);
-    if (resource === "ephemeral-storage" || resource === "inodes") {
-      await this.#removeTerminatedContainers();
-      await this.#options.imageGc.removeUnused();
-      const remainingShortage = evaluate(await this.#observe()).mostUrgentShortage;
-      if (remainingShortage === undefined) return [];
-      await this.#options.reclaimVolumeSpace?.(remainingShortage.threshold);
-      // Evict a pod only if the same shortage persists. If a different resource is now the most urgent, leave it to the
-      // next pass, which tries to reclaim that resource before it evicts anything.
-      if (evaluate(await this.#observe()).mostUrgentShortage?.threshold !== remainingShortage.threshold) return [];
-    }
-    const candidates = rankForEviction(await this.#candidates(), resource);
-    const [first] = candidates;
-    if (first === undefined) {
-      if (!this.#hasNoCandidate) log.warn("the node is low on a resource, but no pod can be evicted", { resource });
-      this.#hasNoCandidate = true;
-      return [];
-    }
-    this.#hasNoCandidate = false;
-    const message = evictionMessage(first, threshold, mostUrgentShortage.observation);
-    const graceSeconds = threshold.graceMs === 0 ? immediateGraceSeconds : settings.maxGraceSeconds;
-    this.#evict(first.pod, threshold.signal, { message, isDisruption: true, graceSeconds });
-    return [first.pod.metadata.uid];
+    if (evictedUids.length > 0) return evictedUids;
+    const resources = [...new Set(shortages.map(({ threshold }) => resourceOf(threshold.signal)))];
+    for (const resource of this.#hasNoCandidate ? [] : resources)
+      events.report(this.#nodeSubject, "Warning", "EvictionThresholdMet", `Attempting to reclaim ${resource}`);
+    // A pod that is still stopping may free enough, so only a hard shortage of memory or PIDs does not wait for it.
+    const isWaiting = this.#stoppingUids.length > 0;
+    const others = shortages.filter((one) => !isDiskShortage(one) && !(isWaiting && one.threshold.graceMs > 0));
+    let uid = await this.#evictOne(others, observations);
+    const onDisk = uid === undefined && !isWaiting && shortages.some(isDiskShortage) ? await this.#reclaimDisk() : [];
+    uid ??= await this.#evictOne(onDisk, observations);
+    const hasNoCandidate = uid === undefined && others.length + onDisk.length > 0;
+    if (hasNoCandidate && !this.#hasNoCandidate)
+      log.warn("the node is low on a resource, but evicting a pod would not help", { resource: resources.join() });
+    this.#hasNoCandidate = hasNoCandidate;
+    return uid === undefined ? [] : [uid];
   }
 
-  /** Removes the exited containers of terminated pods, with their logs. */
-  async #removeTerminatedContainers(): Promise<void> {
-    const { pods, runtimeCache, runtime } = this.#options;
-    const terminated = pods().filter(({ status }) => status.phase === "Succeeded" || status.phase === "Failed");
-    const leftovers = terminated.flatMap(({ metadata }) => runtimeCache.forPod(metadata.uid).containers);
-    for (const { id, state } of leftovers) if (state === "exited") await runtime.removeContainer(id);
-    if (leftovers.length > 0) await runtimeCache.refresh();
+  /** Evicts a pod for the first shortage that one can relieve, and returns its UID. */
+  async #evictOne(shortages: readonly Shortage[], observations: Observations): Promise<string | undefined> {
+    for (const shortage of shortages) {
+      const candidate = await this.#choosePod(shortage, observations);
+      if (candidate === undefined) continue;
+      const { threshold, observation } = shortage;
+      const message = evictionMessage(candidate, threshold, observation);
+      const graceSeconds = evictionGraceSeconds(candidate.pod, threshold, this.#options.settings.maxGraceSeconds);
+      this.#evict(candidate.pod, threshold.signal, { message, isDisruption: true, graceSeconds });
+      return candidate.pod.metadata.uid;
+    }
+    return undefined;
+  }
+
+  #assess(observations: Observations) {
+    const { settings, clock } = this.#options;
+    const { thresholds, pressureTransitionMs } = settings;
+    return assessPressure(thresholds, observations, this.#state, clock.monotonicMs(), pressureTransitionMs);
+  }
+
+  /** Frees what Wherry owns, the least valuable first, until no disk is short. Returns the shortages that remain. */
+  async #reclaimDisk(): Promise<Shortage[]> {
+    const { imageGc, podFiles, dockerRootDir, runtimeCache, reclaimVolumeSpace, log } = this.#options;
+    let shortages: Shortage[] = [];
+    const steps = [
+      () => removeTerminatedPodData(this.#options),
+      () => imageGc.removeUnused(),
+      async () => removeRotatedLogs(podFiles, await dockerRootDir(), runtimeCache.containers()),
+      async () => {
+        for (const { threshold } of shortages) await reclaimVolumeSpace?.(threshold);
+      },
+    ];
+    for (const step of steps) {
+      await step().catch((error: unknown) => log.debug("cannot free disk space", { error: describeError(error) }));
+      shortages = this.#assess(await this.#observe()).shortages.filter(isDiskShortage);
+      if (shortages.length === 0) break;
+    }
+    return shortages;
+  }
+
+  async #choosePod(shortage: Shortage, observations: Observations): Promise<Candidate | undefined> {
+    const { hostInfo, reservedBytes } = this.#options;
+    const { signal, isDefault } = shortage.threshold;
+    // A replacement that is as large as the evicted pod shows that a restart does not help.
+    const mayBeReplacement = ({ pod }: Candidate) =>
+      isDefault && signal === "memory.available" && !this.#uidsBeforeMemoryPressure.has(pod.metadata.uid);
+    const candidates = (await this.#candidates(signal, observations)).filter(
+      (candidate) =>
+        !mayBeReplacement(candidate) && evictionHelps(candidate, shortage, hostInfo.memoryBytes - reservedBytes),
+    );
+    return rankForEviction(candidates, resourceOf(signal))[0];
   }
 
   async #evictOverStorageLimits(): Promise<string[]> {
@@ -305,36 +349,43 @@ export class EvictionManager {
     log.warn("evicting a pod", { pod: `${namespace}/${name}`, why: failure.message.trim() });
     events.report(pod, "Warning", "Evicted", failure.message);
     metrics.evictions.add({ eviction_signal: evictionSignal });
+    this.#stoppingUids = [...this.#stoppingUids, uid];
     failPod(uid, { reason: "Evicted", ...failure });
   }
 
+  #isRunning(uid: string): boolean {
+    return this.#options.runtimeCache.forPod(uid).containers.some(({ state }) => state === "running");
+  }
+
   #runningPods(): Observed<Pod>[] {
-    const { pods, runtimeCache } = this.#options;
-    return pods().filter(({ metadata, status }) => {
+    return this.#options.pods().filter(({ metadata, status }) => {
       const isTerminatedOrDeleting =
         status.phase === "Succeeded" || status.phase === "Failed" || metadata.deletionTimestamp !== undefined;
-      return (
-        !isTerminatedOrDeleting && runtimeCache.forPod(metadata.uid).containers.some(({ state }) => state === "running")
-      );
+      return !isTerminatedOrDeleting && !this.#stoppingUids.includes(metadata.uid) && this.#isRunning(metadata.uid);
     });
   }
 
-  async #candidates(): Promise<Candidate[]> {
+  /** The running pods. Their disk usage counts only on the file system that `signal` is about. */
+  async #candidates(signal: Signal, observations: Observations): Promise<Candidate[]> {
     const { runtimeCache, cgroups, podDiskUsage } = this.#options;
-    const usage = await podDiskUsage.usage(maxDiskUsageAgeMs);
+    const usage = conditionOf(signal) === "DiskPressure" ? await podDiskUsage.usage(maxDiskUsageAgeMs) : undefined;
+    const [nodeFs, imageFs] = [observations["nodefs.available"], observations["imagefs.available"]];
+    const isOneDisk = imageFs === undefined || imageFs.capacity === nodeFs?.capacity;
+    const isShort = (disk: "nodefs" | "imagefs") => isOneDisk || signal.startsWith(disk);
     return this.#runningPods().map((pod) => {
       const { uid } = pod.metadata;
       const containers = runtimeCache.forPod(uid).containers.filter(({ state }) => state === "running");
       const memoryByContainer = containers.map(
         ({ id, name }) => [name, cgroups.cpuAndMemory(id)?.workingSetBytes ?? 0] as const,
       );
-      const disk = usage.get(uid);
+      const disk = usage?.get(uid);
+      const volumeSizes = isShort("nodefs") ? [...(disk?.volumes.values() ?? [])] : [];
       const processes = containers.map(({ id }) => Number(cgroups.readContainerFile(id, "pids", "pids.current")) || 0);
       return {
         pod,
         memoryBytesByContainer: new Map(memoryByContainer),
-        diskBytesByContainer: containerDiskUsage(disk),
-        volumeBytes: [...(disk?.volumes.values() ?? [])].reduce((sum, bytes) => sum + bytes, 0),
+        diskBytesByContainer: containerDiskUsage(isShort("imagefs") ? disk : undefined),
+        volumeBytes: volumeSizes.reduce((sum, bytes) => sum + bytes, 0),
         processes: processes.reduce((sum, count) => sum + count, 0),
       };
     });
@@ -342,10 +393,9 @@ export class EvictionManager {
 
   /** Waits until the evicted pods have stopped, because only then can the freed resources be measured. */
   async #waitForCleanup(uids: readonly string[], signal: AbortSignal): Promise<void> {
-    const { clock, runtimeCache } = this.#options;
+    const { clock } = this.#options;
     const deadlineMs = clock.monotonicMs() + cleanupTimeoutMs;
-    const isAnyRunning = () =>
-      uids.some((uid) => runtimeCache.forPod(uid).containers.some(({ state }) => state === "running"));
+    const isAnyRunning = () => uids.some((uid) => this.#isRunning(uid));
     while (isAnyRunning() && clock.monotonicMs() < deadlineMs && !signal.aborted) await sleep(clock, 1000, signal);
   }
 
@@ -372,6 +422,8 @@ export class EvictionManager {
     return { apiVersion: "v1", kind: "Node", metadata: { name: nodeName, uid: nodeName } };
   }
 }
+
+const isDiskShortage = ({ threshold }: Shortage) => conditionOf(threshold.signal) === "DiskPressure";
 
 function containerDiskUsage(disk: PodDiskUsage | undefined): Map<string, number> {
   const all = new Map(disk?.layers);

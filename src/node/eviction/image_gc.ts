@@ -14,6 +14,8 @@ export interface ImageGcSettings {
   /** Collection starts when disk usage reaches `highPercent`, and frees space down to `lowPercent`. */
   readonly highPercent: number;
   readonly lowPercent: number;
+  /** Caps the free space that each percentage stands for. Absent if the owner has set a percentage. */
+  readonly maxFreeBytes?: { readonly atHigh: number; readonly atLow: number } | undefined;
   /** An image is not removed to free space until it is this old. */
   readonly minAgeMs: number;
   /** An image that is unused for this long is always removed. A value of 0 disables the limit. */
@@ -46,10 +48,11 @@ export function imagesToRemove(
 }
 
 /** The number of bytes to free, or 0 if usage is below the high threshold. Pure. */
-export function bytesToFree({ highPercent, lowPercent }: ImageGcSettings, disk: FileSystemStats): number {
+export function bytesToFree({ highPercent, lowPercent, maxFreeBytes }: ImageGcSettings, disk: FileSystemStats): number {
+  const { atHigh = disk.sizeBytes, atLow = disk.sizeBytes } = maxFreeBytes ?? {};
   const used = disk.sizeBytes - disk.availableBytes;
-  if (disk.sizeBytes === 0 || (100 * used) / disk.sizeBytes < highPercent) return 0;
-  return Math.ceil(used - (disk.sizeBytes * lowPercent) / 100);
+  if (disk.sizeBytes === 0 || (100 * used) / disk.sizeBytes < highPercent || disk.availableBytes > atHigh) return 0;
+  return Math.ceil(Math.min(used - (disk.sizeBytes * lowPercent) / 100, atLow - disk.availableBytes));
 }
 
 export interface ImageGcOptions {
@@ -58,10 +61,10 @@ export interface ImageGcOptions {
   readonly origins: ImageOrigins;
   readonly settings: ImageGcSettings;
   /**
-   * Lists the IDs, digests and names of the images that must be kept for rollbacks. If the list cannot be read, this
-   * resolves to undefined and no image is removed.
+   * Lists the IDs, digests and names of the images that workloads and rollbacks need. If the list cannot be read,
+   * this resolves to undefined and no image is removed.
    */
-  listRollbackImages(): Promise<readonly string[] | undefined>;
+  listNeededImages(): Promise<readonly string[] | undefined>;
   readonly clock: Clock;
   readonly log: Log;
 }
@@ -87,18 +90,18 @@ export class ImageGc {
     const select = (images: readonly UnusedImage[]) =>
       imagesToRemove(images, settings, targetBytes, clock.monotonicMs());
     // Listing the images to keep needs an API request, so do it only if an image is due for removal.
-    const selected = select(unused).length === 0 ? [] : select(await this.#excludeRollbackImages(unused));
+    const selected = select(unused).length === 0 ? [] : select(await this.#excludeNeededImages(unused));
     return { targetBytes, freedBytes: await this.#remove(selected) };
   }
 
   /** Removes all unused images regardless of age, to avoid evicting pods. Returns the number of bytes freed. */
   async removeUnused(): Promise<number> {
-    return this.#remove(await this.#excludeRollbackImages(await this.#listUnused()));
+    return this.#remove(await this.#excludeNeededImages(await this.#listUnused()));
   }
 
-  async #excludeRollbackImages(images: readonly UnusedImage[]): Promise<UnusedImage[]> {
-    const { runtime, origins, listRollbackImages } = this.#options;
-    const references = images.length === 0 ? undefined : await listRollbackImages();
+  async #excludeNeededImages(images: readonly UnusedImage[]): Promise<UnusedImage[]> {
+    const { runtime, origins, listNeededImages } = this.#options;
+    const references = images.length === 0 ? undefined : await listNeededImages();
     if (references === undefined) return [];
     const kept = new Set(references.flatMap((reference) => [reference, normalizedName(reference)]));
     const keptIds = new Set<string>();

@@ -23,6 +23,8 @@ const image = (id: string, firstSeenAtMs: number, lastUsedAtMs: number) => ({
 test("usage above the high threshold is reduced to the low threshold", () => {
   expect(bytesToFree(settings, disk(84))).toBe(0);
   expect(bytesToFree(settings, disk(90))).toBe(100);
+  const capped = { ...settings, maxFreeBytes: { atHigh: 20, atLow: 30 } };
+  expect([bytesToFree(capped, disk(90)), bytesToFree(capped, disk(99))]).toEqual([0, 20]);
 });
 
 test("images are selected least recently used first, subject to the minimum and maximum age", () => {
@@ -55,7 +57,7 @@ test("removes an image only if Wherry pulled it and no user has tagged it, even 
     runtime,
     origins: originsAfterRestart,
     settings,
-    listRollbackImages: async () => [],
+    listNeededImages: async () => [],
     clock,
     log,
   });
@@ -86,7 +88,7 @@ test("keeps the images that rollbacks need, and removes nothing if the list of t
     await origins.recordPull(name, { id: docker.image(name)?.id ?? "" }, pull);
   }
   let kept: string[] | undefined;
-  const gc = new ImageGc({ runtime, origins, settings, listRollbackImages: async () => kept, clock, log });
+  const gc = new ImageGc({ runtime, origins, settings, listNeededImages: async () => kept, clock, log });
   expect(await clock.complete(gc.removeUnused(), 10_000)).toBe(0);
   kept = [docker.image("id:1")?.id ?? "", `docker.io/library/${docker.image("digest:1")?.digests?.[0]}`, "name:1"];
   await clock.complete(gc.removeUnused(), 10_000);

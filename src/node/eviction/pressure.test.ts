@@ -1,8 +1,9 @@
 import { describe, expect, test } from "bun:test";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { assessPressure, noPressure } from "./pressure.ts";
-import { type Candidate, evictionMessage, rankForEviction } from "./ranking.ts";
+import { assessPressure, blocksNewPods, noPressure } from "./pressure.ts";
+import { type Candidate, evictionGraceSeconds, evictionMessage, rankForEviction } from "./ranking.ts";
+import { thresholdsFromFlags } from "./settings.ts";
 import { storageLimitViolation } from "./storage_limits.ts";
 import { type Observations, parseThresholds } from "./thresholds.ts";
 
@@ -17,10 +18,10 @@ describe("node pressure", () => {
     const thresholds = parseThresholds({ ...emptyFlags, hard: "memory.available<100Mi" });
     const belowThreshold = assessPressure(thresholds, withAvailableMebibytes(99), noPressure, 0, 300_000);
     expect(belowThreshold.conditions).toEqual(["MemoryPressure"]);
-    expect(belowThreshold.mostUrgentShortage?.threshold.signal).toBe("memory.available");
+    expect(belowThreshold.shortages[0]?.threshold.signal).toBe("memory.available");
     const recovered = assessPressure(thresholds, withAvailableMebibytes(100), belowThreshold.state, 10_000, 300_000);
     expect(recovered.conditions).toEqual(["MemoryPressure"]);
-    expect(recovered.mostUrgentShortage).toBeUndefined();
+    expect(recovered.shortages[0]).toBeUndefined();
     expect(
       assessPressure(thresholds, withAvailableMebibytes(100), recovered.state, 300_001, 300_000).conditions,
     ).toEqual([]);
@@ -30,27 +31,27 @@ describe("node pressure", () => {
     const soft = { soft: "memory.available<20%", softGracePeriod: "memory.available=1m30s" };
     const thresholds = parseThresholds({ ...emptyFlags, ...soft, minimumReclaim: "memory.available=100Mi" });
     const first = assessPressure(thresholds, withAvailableMebibytes(150), noPressure, 0, 0);
-    expect(first.mostUrgentShortage).toBeUndefined();
+    expect(first.shortages[0]).toBeUndefined();
     expect(first.conditions).toEqual(["MemoryPressure"]);
     const brieflyRecovered = assessPressure(thresholds, withAvailableMebibytes(250), first.state, 60_000, 0);
     expect(
-      assessPressure(thresholds, withAvailableMebibytes(150), brieflyRecovered.state, 90_000, 0).mostUrgentShortage,
+      assessPressure(thresholds, withAvailableMebibytes(150), brieflyRecovered.state, 90_000, 0).shortages[0],
     ).toBeUndefined();
     const afterGracePeriod = assessPressure(thresholds, withAvailableMebibytes(150), first.state, 90_000, 0);
-    expect(afterGracePeriod.mostUrgentShortage).toBeDefined();
+    expect(afterGracePeriod.shortages[0]).toBeDefined();
     const partlyReclaimed = assessPressure(thresholds, withAvailableMebibytes(250), afterGracePeriod.state, 100_000, 0);
-    expect(partlyReclaimed.mostUrgentShortage).toBeDefined();
+    expect(partlyReclaimed.shortages[0]).toBeDefined();
     expect(
-      assessPressure(thresholds, withAvailableMebibytes(300), partlyReclaimed.state, 110_000, 0).mostUrgentShortage,
+      assessPressure(thresholds, withAvailableMebibytes(300), partlyReclaimed.state, 110_000, 0).shortages[0],
     ).toBeUndefined();
   });
 
   test("memory pressure is handled before disk pressure", () => {
     const thresholds = parseThresholds({ ...emptyFlags, hard: "nodefs.available<10%,memory.available<100Mi" });
     const lowMemoryAndDisk = { ...withAvailableMebibytes(1), "nodefs.available": { available: 0, capacity: 100 } };
-    const { conditions, mostUrgentShortage } = assessPressure(thresholds, lowMemoryAndDisk, noPressure, 0, 0);
+    const { conditions, shortages } = assessPressure(thresholds, lowMemoryAndDisk, noPressure, 0, 0);
     expect(conditions.toSorted()).toEqual(["DiskPressure", "MemoryPressure"]);
-    expect(mostUrgentShortage?.threshold.signal).toBe("memory.available");
+    expect(shortages[0]?.threshold.signal).toBe("memory.available");
   });
 
   test("thresholds with invalid syntax are rejected with the kubelet's messages", () => {
@@ -61,6 +62,28 @@ describe("node pressure", () => {
       "grace period must be specified for the soft eviction threshold memory.available",
     );
   });
+});
+
+test.each([
+  ["the default on a small disk", undefined, 1e9, 0.14e9, true],
+  ["the default on a large disk", undefined, 2e12, 3e9, false],
+  ["the default on a large, full disk", undefined, 2e12, 2e9, true],
+  ["the owner's percentage on a large disk", "imagefs.available<15%", 2e12, 290e9, true],
+])("disk pressure with %s", (_, hard, capacity, available, expected) => {
+  const thresholds = thresholdsFromFlags({ ...emptyFlags, hard });
+  const { conditions } = assessPressure(thresholds, { "imagefs.available": { available, capacity } }, noPressure, 0, 0);
+  expect(conditions.includes("DiskPressure")).toBe(expected);
+  expect(blocksNewPods("DiskPressure", thresholds)).toBe(hard !== undefined);
+});
+
+test.each([
+  ["nodefs.available", 0, undefined, 30],
+  ["memory.available", 0, undefined, 1],
+  ["memory.available", 1000, undefined, 30],
+  ["nodefs.available", 1000, 5, 5],
+] as const)("the grace period for %s after %d ms, with the maximum %p, is %d s", (signal, graceMs, max, expected) => {
+  const threshold = { signal, minAvailable: { quantity: 1 }, graceMs };
+  expect(evictionGraceSeconds(candidate("web", 0).pod, threshold, max)).toBe(expected);
 });
 
 function candidate(name: string, usedMebibytes: number, requested?: string, priority = 0, processes = 1): Candidate {

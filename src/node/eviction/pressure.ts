@@ -20,6 +20,18 @@ const signalEffects: Readonly<Record<Signal, readonly [PressureCondition, Starve
 export const conditionOf = (signal: Signal) => signalEffects[signal][0];
 export const resourceOf = (signal: Signal) => signalEffects[signal][1];
 
+/**
+ * Whether the condition keeps new pods off the node. With the default thresholds it does not, because an app that is
+ * restarted or deployed may have no other node.
+ */
+export const blocksNewPods = (condition: PressureCondition, thresholds: readonly Threshold[]): boolean =>
+  thresholds.some(({ signal, isDefault }) => !isDefault && conditionOf(signal) === condition);
+
+export interface Shortage {
+  readonly threshold: Threshold;
+  readonly observation: Observation;
+}
+
 export interface PressureState {
   /** For each threshold that is currently met, the monotonic time at which it was first met. */
   readonly metSinceMs: ReadonlyMap<Threshold, number>;
@@ -38,8 +50,8 @@ export interface Assessment {
   readonly state: PressureState;
   /** A condition stays set for the transition period after it was last true, so that it does not flap. */
   readonly conditions: readonly PressureCondition[];
-  /** The most urgent threshold whose grace period has expired, if any. It determines which resource to reclaim. */
-  readonly mostUrgentShortage: { readonly threshold: Threshold; readonly observation: Observation } | undefined;
+  /** The thresholds whose grace period has expired, the most urgent first. */
+  readonly shortages: readonly Shortage[];
 }
 
 export function isMet(
@@ -72,12 +84,16 @@ export function assessPressure(
   for (const { signal } of metThresholds) lastTrueMs.set(conditionOf(signal), nowMs);
   for (const [condition, seenMs] of lastTrueMs) if (nowMs - seenMs > transitionPeriodMs) lastTrueMs.delete(condition);
   // Memory comes first, because reclaiming anything else needs memory.
-  const [mostUrgent] = [...pastGracePeriod].sort((a, b) => rankOf(a) - rankOf(b));
-  const observation = mostUrgent && observations[mostUrgent.signal];
+  const shortages = pastGracePeriod
+    .toSorted((a, b) => rankOf(a) - rankOf(b))
+    .flatMap((threshold) => {
+      const observation = observations[threshold.signal];
+      return observation === undefined ? [] : [{ threshold, observation }];
+    });
   return {
     state: { metSinceMs, pastGracePeriod: new Set(pastGracePeriod), lastTrueMs },
     conditions: [...lastTrueMs.keys()],
-    mostUrgentShortage: mostUrgent && observation && { threshold: mostUrgent, observation },
+    shortages,
   };
 }
 

@@ -1,10 +1,10 @@
-/** Ranks pods for eviction and builds the eviction message. Pure. The order and the messages match the kubelet's. */
+/** Chooses the pod to evict, its grace period and the message. Pure. The order and the messages match the kubelet's. */
 
 import { podResourcesWithOverhead } from "../../kinds/core/pod/resources.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { formatQuantity, integerValue, quantityOf, tryParseQuantity } from "../../kinds/machinery/quantity.ts";
-import { resourceOf, type StarvedResource } from "./pressure.ts";
+import { conditionOf, resourceOf, type Shortage, type StarvedResource } from "./pressure.ts";
 import { absoluteAmount, type Observation, type Threshold } from "./thresholds.ts";
 
 export interface Candidate {
@@ -54,6 +54,42 @@ export function rankForEviction(candidates: readonly Candidate[], resource: Star
       return exceedsRequestOrder || priorityOf(a.candidate) - priorityOf(b.candidate) || b.excess - a.excess;
     })
     .map(({ candidate }) => candidate);
+}
+
+/** More than the logs of a container and the temporary files of an ordinary app. */
+const significantDiskBytes = 512 * 2 ** 20;
+/** A pod's inodes are not counted, so they are estimated from its size, at one block for each file. */
+const bytesPerInode = 4096;
+
+/** Whether the pod holds so much of the resource that its removal helps. `podsMemoryBytes` is what all pods may use. */
+export function evictionHelps(
+  candidate: Candidate,
+  { threshold, observation }: Shortage,
+  podsMemoryBytes: number,
+): boolean {
+  const resource = resourceOf(threshold.signal);
+  if (resource === "pids") return true;
+  if (resource === "memory")
+    return !threshold.isDefault || usageAboveRequest(candidate, resource) >= podsMemoryBytes / 4;
+  const thresholdBytes =
+    absoluteAmount(threshold.minAvailable, observation.capacity) * (resource === "inodes" ? bytesPerInode : 1);
+  const freedBytes = sum(candidate.diskBytesByContainer) + candidate.volumeBytes;
+  return freedBytes >= Math.min(thresholdBytes / 4, significantDiskBytes);
+}
+
+export const immediateGraceSeconds = 1;
+/** Limits how long a pod that ignores SIGTERM can go on filling the disk. */
+const longestGraceSeconds = 600;
+
+/** Only a hard shortage of memory or PIDs cuts the pod's grace period, because the host may hang in the meantime. */
+export function evictionGraceSeconds(
+  { spec }: Observed<Pod>,
+  { signal, graceMs }: Threshold,
+  maxSoftGraceSeconds: number | undefined,
+): number {
+  const ownSeconds = Number(spec.terminationGracePeriodSeconds ?? 30);
+  if (graceMs > 0) return Math.min(ownSeconds, maxSoftGraceSeconds ?? longestGraceSeconds);
+  return conditionOf(signal) === "DiskPressure" ? Math.min(ownSeconds, longestGraceSeconds) : immediateGraceSeconds;
 }
 
 const formatBytes = (bytes: number) => formatQuantity(quantityOf(Math.floor(bytes), "BinarySI"));

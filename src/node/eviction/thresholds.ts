@@ -15,7 +15,7 @@ export const signals = [
 ] as const;
 export type Signal = (typeof signals)[number];
 
-export type Amount = { readonly percent: number } | { readonly quantity: number };
+export type Amount = { readonly percent: number; readonly maxQuantity?: number } | { readonly quantity: number };
 
 export interface Threshold {
   readonly signal: Signal;
@@ -25,6 +25,8 @@ export interface Threshold {
   readonly graceMs: number;
   /** How much must be free in addition to `minAvailable` before eviction stops. */
   readonly minimumReclaim?: Amount;
+  /** True unless the owner has set the threshold. DESIGN.md lists how the defaults differ from Kubernetes. */
+  readonly isDefault?: boolean;
 }
 
 export interface Observation {
@@ -35,7 +37,8 @@ export interface Observation {
 export type Observations = Readonly<Partial<Record<Signal, Observation>>>;
 
 export function absoluteAmount(amount: Amount, capacity: number): number {
-  return "percent" in amount ? Math.floor((capacity * amount.percent) / 100) : amount.quantity;
+  if ("quantity" in amount) return amount.quantity;
+  return Math.min(Math.floor((capacity * amount.percent) / 100), amount.maxQuantity ?? Number.POSITIVE_INFINITY);
 }
 
 export interface ThresholdFlags {

@@ -8,19 +8,27 @@ import { keptImagesConfigMap, keptImagesKey } from "../../wherry_api/deploy/kept
 const timeoutMs = 2000;
 
 /**
- * Returns a function that lists the images that garbage collection must keep for rollbacks. While the API is
- * unreachable, the function returns its previous result, or undefined if no read has succeeded yet.
+ * Returns a function that lists the images that garbage collection must keep for workloads and rollbacks. While the API
+ * is unreachable, the function returns its previous result, or undefined if no read has succeeded yet.
  */
-export function createKeptImagesReader(client: Client, clock: Clock): () => Promise<readonly string[] | undefined> {
+export function createKeptImagesReader(
+  client: Client,
+  listWorkloadImages: () => Promise<readonly string[]>,
+  clock: Clock,
+): () => Promise<readonly string[] | undefined> {
   let lastList: readonly string[] | undefined;
+  const listRollbackImages = () =>
+    client.get(configMapKind, keptImagesConfigMap).then(
+      ({ data }) => (data?.[keptImagesKey] ?? "").split("\n").filter(Boolean),
+      (error: unknown) => {
+        // Treat Forbidden like a missing ConfigMap, because servers with an older Wherry version deny this request.
+        if (isNotFound(error) || isForbidden(error)) return [];
+        throw error;
+      },
+    );
   const read = async () => {
-    try {
-      const { data } = await client.get(configMapKind, keptImagesConfigMap);
-      lastList = (data?.[keptImagesKey] ?? "").split("\n").filter(Boolean);
-    } catch (error) {
-      // Treat Forbidden like a missing ConfigMap, because servers with an older Wherry version deny this request.
-      if (isNotFound(error) || isForbidden(error)) lastList = [];
-    }
+    const lists = await Promise.all([listRollbackImages(), listWorkloadImages()]).catch(() => undefined);
+    lastList = lists?.flat() ?? lastList;
   };
   return async () => {
     const done = new AbortController();

@@ -29,6 +29,12 @@ export function hostWorkingSetBytes(files: KernelFiles): number | undefined {
   return total === undefined ? undefined : total - free - inactive;
 }
 
+/** The working set, without the active file cache that the kernel can reclaim too, such as a database's files. */
+export function hostUnavailableBytes(files: KernelFiles): number | undefined {
+  const { MemTotal: total, MemFree: free = 0, MemAvailable = 0, "Inactive(file)": inactive = 0 } = hostMemory(files);
+  return total === undefined ? undefined : total - Math.max(free + inactive, MemAvailable);
+}
+
 export interface TrafficCounters {
   readonly bytes: number;
   readonly packets: number;

@@ -138,15 +138,19 @@ export class PodDiskUsageMeter {
 
   #volumeTargets(): MeasureTarget[] {
     const { podsDir, pods } = this.#options;
-    return pods().flatMap(({ metadata: { uid }, spec }) =>
-      (spec.volumes ?? [])
-        .filter(({ emptyDir }) => emptyDir !== undefined && emptyDir.medium !== "Memory")
-        .map(({ name }): MeasureTarget => {
-          const directory = `${podsDir}/${uid}/volumes/kubernetes.io~empty-dir/${name}`;
-          return { uid, category: "volumes", name, mustExist: false, source: { directory } };
-        }),
+    return pods().flatMap((pod) =>
+      emptyDirPaths(podsDir, pod).map(({ name, directory }): MeasureTarget => {
+        return { uid: pod.metadata.uid, category: "volumes", name, mustExist: false, source: { directory } };
+      }),
     );
   }
+}
+
+/** The pod's emptyDir volumes that are on disk. */
+export function emptyDirPaths(podsDir: string, { metadata, spec }: Observed<Pod>) {
+  return (spec.volumes ?? [])
+    .filter(({ emptyDir }) => emptyDir !== undefined && !emptyDir.medium)
+    .map(({ name }) => ({ name, directory: `${podsDir}/${metadata.uid}/volumes/kubernetes.io~empty-dir/${name}` }));
 }
 
 export function totalDiskBytes(podUsage: PodDiskUsage | undefined): number {

@@ -24,7 +24,7 @@ export interface AdmissionOptions {
   readonly hostInfo: HostInfo;
   readonly settings: NodeSettings;
   readonly allocations: ResourceAllocations;
-  /** The node's current pressure conditions. */
+  /** The node's current pressure conditions that keep new pods off it. */
   pressures(): readonly PressureCondition[];
   /**
    * The names of the resources that device plugins provide. Admission skips them, because they are checked when the

@@ -195,7 +195,8 @@ function phaseOf(input: StatusInput, mainStatuses: readonly ContainerStatus[], i
   const { pod, observed } = input;
   const previousPhase = pod.status.phase;
   if (previousPhase === "Succeeded" || previousPhase === "Failed") return previousPhase;
-  if (input.failure) return "Failed";
+  // A controller replaces a failed pod at once, so two pods would write to one volume during the grace period.
+  if (input.failure) return observed.containers.some(({ state }) => state === "running") ? "Running" : "Failed";
   // A pod enters a terminal phase only after its sidecars have stopped, because that phase guarantees that nothing is
   // running.
   const sidecarsStopped = !(pod.spec.initContainers ?? []).some(
@@ -341,8 +342,10 @@ export function podStatus(input: StatusInput): PodStatus {
   // Preserve the conditions that other components wrote.
   for (const other of previousConditions.values()) conditions.push({ ...other });
 
-  const reason = input.failure?.reason ?? pod.status.reason;
-  const message = input.failure?.message ?? pod.status.message;
+  // A restart of the kubelet forgets a failure that has not taken effect yet, so its reason must not be stored.
+  const failure = phase === "Failed" ? input.failure : undefined;
+  const reason = failure?.reason ?? pod.status.reason;
+  const message = failure?.message ?? pod.status.message;
   return {
     phase,
     conditions,

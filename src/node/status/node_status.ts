@@ -4,8 +4,9 @@ import { rfc3339 } from "../../env/clock.ts";
 import type { NodeCondition, NodeStatus } from "../../kinds/core/node.ts";
 import { canonicalQuantity } from "../../kinds/machinery/quantity.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
+import { admitsPodsSuffix } from "../../wherry_api/node/pressure.ts";
 import type { ObservedImage, RuntimeVersion } from "../container/runtime.ts";
-import type { PressureCondition } from "../eviction/pressure.ts";
+import { blocksNewPods, type PressureCondition } from "../eviction/pressure.ts";
 import { absoluteAmount, type Signal } from "../eviction/thresholds.ts";
 import type { HostInfo } from "../host.ts";
 import type { NodeSettings } from "../node_settings.ts";
@@ -128,7 +129,9 @@ export function nodeStatus(input: NodeStatusInput, old: DeepReadonly<NodeStatus>
   const kubeletConditions = [
     ...pressureTexts.map(([type, underPressure, withoutPressure]) => {
       const isTrue = input.pressures.includes(type);
-      return condition(type, isTrue, ...(isTrue ? underPressure : withoutPressure));
+      const [reason, message] = isTrue ? underPressure : withoutPressure;
+      const admitsPods = isTrue && !blocksNewPods(type, input.settings.eviction.thresholds);
+      return condition(type, isTrue, reason, admitsPods ? message + admitsPodsSuffix : message);
     }),
     condition(
       "Ready",

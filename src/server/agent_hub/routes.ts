@@ -10,6 +10,7 @@ import type { Client } from "../../client/client.ts";
 import type { Clock } from "../../env/clock.ts";
 import { type HttpHandler, notifyWritten, type Peer, type ProtocolSwitch, whenWritten } from "../../env/http.ts";
 import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
+import { listWorkloadImages } from "../../node/images/workload_images.ts";
 import { Tunnel } from "../../protocols/tunnel/tunnel.ts";
 import { StoreError } from "../../store/store.ts";
 import { checkJoinToken } from "../members/join_tokens.ts";
@@ -73,6 +74,8 @@ export function withAgentRoutes(api: HttpHandler, options: AgentRoutesOptions): 
       }
       case `GET ${agentPaths.pods}`:
         return servePolicyPods(client, url.searchParams);
+      case `GET ${agentPaths.images}`:
+        return jsonResponse(200, { images: await listWorkloadImages(client) });
       default:
         return (await options.routeSecrets.serve(agent.name, request.method, url)) ?? api.fetch(request, peer);
     }

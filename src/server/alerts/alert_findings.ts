@@ -180,16 +180,16 @@ export async function readClusterCertificates(
   return [caCertificate, ...(await Promise.all(items.map(read))).flat()];
 }
 
+const FileSystem = z.object({
+  availableBytes: z.number(),
+  capacityBytes: z.number().positive(),
+  inodes: z.number().default(0),
+  inodesFree: z.number().default(0),
+});
 const Summary = z.object({
   node: z.object({
-    fs: z
-      .object({
-        availableBytes: z.number(),
-        capacityBytes: z.number().positive(),
-        inodes: z.number().default(0),
-        inodesFree: z.number().default(0),
-      })
-      .optional(),
+    fs: FileSystem.optional(),
+    runtime: z.object({ imageFs: FileSystem }).optional().catch(undefined),
   }),
 });
 const diskTimeoutMs = 5000;
@@ -202,7 +202,10 @@ async function nodeDiskFindings(node: string, { kubelets, clock }: FindingSource
   const timeout = abortAfter(clock, diskTimeoutMs);
   try {
     const response = await kubelets(node)?.serve("GET", "/stats/summary", timeout.signal);
-    const { fs } = Summary.parse(await response?.json()).node;
+    const { fs: nodeFs, runtime } = Summary.parse(await response?.json()).node;
+    const [fs] = [nodeFs, runtime?.imageFs]
+      .filter((one) => one !== undefined)
+      .sort((a, b) => a.availableBytes / a.capacityBytes - b.availableBytes / b.capacityBytes);
     if (fs === undefined) return [];
     const { availableBytes, capacityBytes, inodes, inodesFree } = fs;
     // The path is a placeholder, which is replaced with the node's name in the message below.

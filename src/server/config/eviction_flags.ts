@@ -2,19 +2,20 @@
 import { z } from "zod";
 import { describeError } from "../../env/log.ts";
 import {
+  defaultEvictionSettings,
   defaultThresholdFlags,
   type EvictionSettings,
   parseNonNegativeDurationMs,
+  thresholdsFromFlags,
 } from "../../node/eviction/settings.ts";
-import { parseThresholds } from "../../node/eviction/thresholds.ts";
 import { ConfigError, type Setting } from "./settings.ts";
 
 export const evictionFlags: readonly Setting[] = [
   {
     name: "eviction-hard",
     value: "SIGNALS",
-    help: "Evict pods immediately below these thresholds",
-    default: defaultThresholdFlags.hard,
+    help: "Evict pods whose removal helps, and admit no new pods, below these thresholds",
+    defaultDescription: `${defaultThresholdFlags.hard}, with at most 2Gi and 100000 inodes; new pods are admitted`,
   },
   {
     name: "eviction-soft",
@@ -30,7 +31,7 @@ export const evictionFlags: readonly Setting[] = [
     name: "eviction-max-pod-grace-period",
     value: "SECONDS",
     help: "Time that a pod gets to terminate in a soft eviction",
-    default: "0",
+    defaultDescription: "its grace period",
   },
   {
     name: "eviction-minimum-reclaim",
@@ -41,15 +42,20 @@ export const evictionFlags: readonly Setting[] = [
     name: "eviction-pressure-transition-period",
     value: "TIME",
     help: "Time that the Node keeps a pressure condition after the shortage ends",
-    default: "5m",
+    default: "1m",
   },
   {
     name: "image-gc-high-threshold",
     value: "PERCENT",
     help: "Disk usage at which unused images that were pulled for pods are removed",
-    default: "85",
+    defaultDescription: "85, with at most 10Gi free",
   },
-  { name: "image-gc-low-threshold", value: "PERCENT", help: "Disk usage at which image removal stops", default: "80" },
+  {
+    name: "image-gc-low-threshold",
+    value: "PERCENT",
+    help: "Disk usage at which image removal stops",
+    defaultDescription: "80, or 15Gi free",
+  },
   {
     name: "minimum-image-ttl-duration",
     value: "TIME",
@@ -74,14 +80,14 @@ const percent = z.coerce.number({ error: "must be a number" }).int().min(0).max(
 const signalList = z.string();
 
 export const evictionFlagShapes = {
-  "eviction-hard": signalList.default(defaultThresholdFlags.hard),
+  "eviction-hard": signalList.optional(),
   "eviction-soft": signalList.default(""),
   "eviction-soft-grace-period": signalList.default(""),
-  "eviction-max-pod-grace-period": z.coerce.number({ error: "must be a number" }).int().min(0).default(0),
+  "eviction-max-pod-grace-period": z.coerce.number({ error: "must be a number" }).int().min(0).optional(),
   "eviction-minimum-reclaim": signalList.default(""),
-  "eviction-pressure-transition-period": durationSchema.default(300_000),
-  "image-gc-high-threshold": percent.default(85),
-  "image-gc-low-threshold": percent.default(80),
+  "eviction-pressure-transition-period": durationSchema.default(defaultEvictionSettings.pressureTransitionMs),
+  "image-gc-high-threshold": percent.optional(),
+  "image-gc-low-threshold": percent.optional(),
   "minimum-image-ttl-duration": durationSchema.default(120_000),
   "image-maximum-gc-age": durationSchema.default(0),
 };
@@ -90,7 +96,9 @@ const FlagValues = z.object(evictionFlagShapes);
 
 /** Converts the flag values into eviction settings. Throws ConfigError if they are invalid. */
 export function evictionSettingsOf(values: z.infer<typeof FlagValues>): EvictionSettings {
-  const [highPercent, lowPercent] = [values["image-gc-high-threshold"], values["image-gc-low-threshold"]];
+  const defaults = defaultEvictionSettings.images;
+  const [high, low] = [values["image-gc-high-threshold"], values["image-gc-low-threshold"]];
+  const [highPercent, lowPercent] = [high ?? defaults.highPercent, low ?? defaults.lowPercent];
   if (lowPercent >= highPercent)
     throw new ConfigError(
       `image-gc-low-threshold ${lowPercent} must be less than image-gc-high-threshold ${highPercent}`,
@@ -102,6 +110,7 @@ export function evictionSettingsOf(values: z.infer<typeof FlagValues>): Eviction
     images: {
       highPercent,
       lowPercent,
+      maxFreeBytes: high === undefined && low === undefined ? defaults.maxFreeBytes : undefined,
       minAgeMs: values["minimum-image-ttl-duration"],
       maxAgeMs: values["image-maximum-gc-age"],
     },
@@ -110,7 +119,7 @@ export function evictionSettingsOf(values: z.infer<typeof FlagValues>): Eviction
 
 function thresholdsOf(values: z.infer<typeof FlagValues>): EvictionSettings["thresholds"] {
   try {
-    return parseThresholds({
+    return thresholdsFromFlags({
       hard: values["eviction-hard"],
       soft: values["eviction-soft"],
       softGracePeriod: values["eviction-soft-grace-period"],

@@ -114,6 +114,7 @@ export async function startKubelet(
     networkClient: access.proxyClient,
     runtime: await withImageVolumes({ access, pods, runtime, trash }, config, env, lifecycle),
     imagePeers: access.imagePeers,
+    listWorkloadImages: () => access.listWorkloadImages(),
     imageOrigins,
     lastFrozenMs: (podUid) => fence.lastFrozenMs(podUid),
     paused: env.freezer,

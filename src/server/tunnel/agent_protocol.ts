@@ -18,6 +18,8 @@ export const agentPaths = {
   volumes: "/wherry/v1/agent/volumes",
   /** Lists and watches all pods, reduced to what NetworkPolicies need. */
   pods: "/wherry/v1/agent/pods",
+  /** Lists the images that workloads name, which garbage collection keeps. */
+  images: "/wherry/v1/agent/images",
 } as const;
 
 /** The value of the Upgrade header. */
@@ -34,6 +36,8 @@ export const clonedReason = "AgentCloned";
  * change.
  */
 export const hostIdHeader = "wherry-host";
+
+export const AgentImagesResponse = z.object({ images: z.array(z.string()) });
 
 export const AgentSyncRequest = z.object({
   /** Whether the agent serves Ingresses. If false, the agent loses the right to read Ingress Secrets. */

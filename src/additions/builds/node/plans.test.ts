@@ -30,7 +30,7 @@ test("a build stops before the node reaches an eviction threshold", () => {
     resourceShortageError("n1", { ...nodeWith(900), ...changes })?.failure.reason;
   expect(reasonOf({})).toBeUndefined();
   expect(reasonOf({ availableMemoryBytes: 120 * mebibyte })).toBe("OutOfMemory");
-  expect(reasonOf({ imagefs: { ...disk, availableBytes: 3.1e9 } })).toBe("DiskFull");
+  expect(reasonOf({ imagefs: { ...disk, availableBytes: 2.3e9 } })).toBe("DiskFull");
   expect(reasonOf({ nodefs: { ...disk, freeInodes: 51_000 } })).toBe("DiskFull");
 });
 

@@ -79,7 +79,7 @@ function diskPressureCauses(node: Observed<Node>): Cause[] {
   return [
     {
       id: "DiskFull",
-      summary: `the disk of the node ${name} is full: the node rejects new pods and evicts running pods`,
+      summary: `the disk of the node ${name} is nearly full`,
       evidence: pressure.message,
       remedy: { text: "Remove unused images", command: wherryCommand(["images", "prune"]) },
     },

@@ -183,15 +183,15 @@ function nodeFindings({ metadata: { name }, status, spec }: Observed<Node>): Fin
   if (condition("DiskPressure")?.status === "True")
     add(
       "DiskPressure",
-      `the disk of the node ${name} is too full for pods (DiskPressure)`,
-      "its pods are evicted, and no new pods are scheduled on it",
+      `the disk of the node ${name} is nearly full (DiskPressure)`,
+      "its trash is emptied, and pods with large temporary files are evicted",
       wherryCommand(["why", `node/${name}`]),
     );
   if (condition("MemoryPressure")?.status === "True")
     add(
       "MemoryPressure",
       `the node ${name} is low on memory`,
-      "its pods are evicted, and no new pods are scheduled on it",
+      "the pods that use the most memory are evicted or killed",
       wherryCommand(["top", "pods", "-A", "--sort-by=memory"]),
     );
   if (spec.unschedulable === true)

@@ -74,17 +74,21 @@ function severityOf(freeFraction: number, highBelow: number, mediumBelow: number
   return freeFraction < highBelow ? "high" : freeFraction < mediumBelow ? "medium" : undefined;
 }
 
-/** Reports a disk that is low on space or inodes. At high severity, the kubelet is evicting pods or soon will. */
+const gibibyte = 2 ** 30;
+
+/** Reports a disk that is low on space or inodes. The severity is high no later than the node reports DiskPressure. */
 export function diskFindings({ path, sizeBytes, availableBytes, inodes, freeInodes }: DiskDiagnostics): Finding[] {
   // Do not suggest `docker image prune`, because it would also delete images that users built or pushed on this host.
   const cleanupRemedy = (duFlags: string) => ({
     command: `wherry images prune   # then check: du ${duFlags} --max-depth=2 ${quoted(path)} | sort -h | tail`,
     autoFixable: false,
   });
-  const spaceSeverity = severityOf(availableBytes / sizeBytes, 0.1, 0.2);
+  const pressureBytes = Math.min(0.15 * sizeBytes, 2 * gibibyte);
+  const highBelowBytes = Math.max(pressureBytes, Math.min(0.1 * sizeBytes, 10 * gibibyte));
+  const spaceSeverity = severityOf(availableBytes / sizeBytes, highBelowBytes / sizeBytes, 0.2);
   const inodeSeverity = inodes === 0 ? undefined : severityOf(freeInodes / inodes, 0.05, 0.1);
   const risk =
-    "pods are evicted and images cannot be pulled; on a completely full disk, the cluster cannot store changes";
+    "the trash is emptied and builds fail; on a completely full disk, apps and the cluster cannot store changes";
   return [
     ...(spaceSeverity === undefined
       ? []

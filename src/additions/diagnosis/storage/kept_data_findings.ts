@@ -43,7 +43,7 @@ export function keptDataFindings(kept: readonly KeptData[]): Finding[] {
         severity: isLowOnSpace && isLarge ? "medium" : "low",
         finding: `the trash of the node ${node} keeps ${formatBytes(total)} that does not expire: ${descriptions.join(", ")}${more}`,
         risk: isLowOnSpace
-          ? "its disk is short of space, and pods are evicted before this data is deleted"
+          ? "its disk is short of space, and this data is not deleted to free any"
           : "it takes space until you purge it",
         command: `wherry undelete --list   # then, if it is not needed: wherry volume purge --id ${largestFirst[0]?.id}`,
         autoFixable: false,

@@ -1,4 +1,5 @@
 import { expect, test } from "bun:test";
+import { defaultEvictionSettings } from "../../../node/eviction/settings.ts";
 import { SimulatedDisk } from "../../../sim/devices/disk.ts";
 import { SimPodFiles } from "../../../sim/devices/host.ts";
 import { SimDiskStats } from "../../../sim/devices/kernel_files.ts";
@@ -19,7 +20,7 @@ async function setUp({ clock, random, log, signal }: Simulation, retentionMs = 7
   const disk = new SimulatedDisk({ random: random.fork(), clock });
   const diskStats = new SimDiskStats();
   await complete(disk.makeDirectory("/data"));
-  const thresholds = [{ signal: "nodefs.available", minAvailable: { percent: 10 }, graceMs: 0 }] as const;
+  const { thresholds } = defaultEvictionSettings;
   const paths = { dataDir: "/data", baseDirectory: "/data/storage" };
   let stop = new AbortController();
   signal.addEventListener("abort", () => stop.abort());
@@ -135,6 +136,16 @@ test("on a full disk, purges the oldest entries first and stops once there is en
     await clock.advance(3 * 60_000);
     expect(await names(trash)).toEqual(["a", "b"]);
     expect(removed[0]).toEndWith("_c.purging");
+  }));
+
+test("a large disk keeps its entries while gigabytes are free, even if that is under 1%", () =>
+  simulate(1, async (sim) => {
+    const { clock, diskStats, start, put, names } = await setUp(sim);
+    const trash = start();
+    await put(trash, "a");
+    diskStats.stats = { ...diskStats.stats, sizeBytes: 2e12, availableBytes: 10e9 };
+    await clock.advance(10 * 60_000);
+    expect(await names(trash)).toEqual(["a"]);
   }));
 
 test("partly purged data cannot be recovered, and is removed after a restart", () =>

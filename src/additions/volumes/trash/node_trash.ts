@@ -16,6 +16,7 @@ import { untilAborted } from "../../../lib/abort.ts";
 import { isRecord } from "../../../lib/record.ts";
 import { KeyedMutex } from "../../../node/csi/keyed_mutex.ts";
 import { conditionOf, isMet } from "../../../node/eviction/pressure.ts";
+import { maxDefaultThreshold } from "../../../node/eviction/settings.ts";
 import type { Threshold } from "../../../node/eviction/thresholds.ts";
 import type { StorageDirectories } from "../../../node/local_path/storage_directories.ts";
 import type { DiskStats } from "../../../node/metrics/disk_stats.ts";
@@ -75,7 +76,11 @@ export const TrashIndex = z.object({ version: z.literal(1), baseDirectories: z.a
 const checkEveryMs = 60_000;
 const claimTimeoutMs = 5000;
 /** Entries are purged early if free space falls below this threshold, even if the kubelet's eviction is turned off. */
-const fallbackThreshold: Threshold = { signal: "nodefs.available", minAvailable: { percent: 1 }, graceMs: 0 };
+const fallbackThreshold: Threshold = {
+  signal: "nodefs.available",
+  minAvailable: { percent: 1, maxQuantity: maxDefaultThreshold.bytes },
+  graceMs: 0,
+};
 
 const nameOf = (path: string) => path.slice(path.lastIndexOf("/") + 1);
 const recordPathOf = ({ path }: TrashEntry) => `${path}.json`;
