@@ -52,6 +52,7 @@ export interface Kubelet {
   checkPorts(podUid: string, request: PortRequest): Promise<PortCheck[]>;
   /** Serves this node's images to other nodes. */
   readonly imageExchange: ImageExchange;
+  readonly isRuntimeDown: () => boolean;
   /** Resolves when the Node is ready in the API. */
   readonly ready: Promise<void>;
   /** Deletes the usage history of a namespace that no longer exists. */
@@ -262,6 +263,7 @@ export function createKubelet(options: KubeletOptions): Kubelet {
       return pod === undefined || !pid ? [] : portChecker.check(pod, pid, request);
     },
     imageExchange,
+    isRuntimeDown: () => runtimeCache.isDown,
     ready: ready.promise,
     forgetNamespaceUsage: (namespace) => stats.usage.forgetNamespace(namespace),
   };

@@ -79,6 +79,11 @@ export const registeredKeys: readonly Key[] = [
   ...group("annotation", "PersistentVolumeClaim, PersistentVolume", "editor", [
     ["wherry.io/backup", "object", "Leaves the volume out of backups. On a claim, it counts only if the claim is bound", "false"],
   ]),
+  ...group("annotation", "PersistentVolumeClaim", "editor", [
+    ["wherry.io/failover-after", "object", "Overrides the `failoverAfter` of a replicated volume's class with a duration or `never`. Wherry copies it to the volume, and to the pods of a Compose service", "30s"],
+    ["wherry.io/holder", "object", "Shows the node that holds a replicated volume", "n1"],
+    ["wherry.io/standby-obstacle", "object", "Shows why a replicated volume's workloads would not start on its standby", "none"],
+  ]),
   ...group("annotation", "PersistentVolumeClaim, PersistentVolume, Pod", "editor", [
     ["wherry.io/backup-exclude", "object", "Leaves files of the volume, or of the pod's host paths, out of backups", "*"],
   ]),

@@ -13,6 +13,7 @@ import { withImageFacts } from "./execute/image_facts.ts";
 import { withLock } from "./execute/lock.ts";
 import { isLoadBalancerService, reportHostAndPortConflicts, reportOutcomes } from "./execute/outcome.ts";
 import { waitForOldPodsToStop } from "./execute/rollout.ts";
+import { reportStandbyObstacles } from "./execute/standby_notes.ts";
 import { storeValues } from "./generated_values.ts";
 import { keyOf, type Manifest, refOf } from "./manifest.ts";
 import { createObject, deleteObject } from "./objects.ts";
@@ -152,6 +153,7 @@ async function checkAndExecute(
       isComposeProject && reportOutcomes(context, manifestsOf(checked)),
       reportHostAndPortConflicts(context, objectsToCheckForConflicts, (one) => changedKeys.includes(keyOf(refOf(one)))),
     ]);
+    if (errors.length === 0) await reportStandbyObstacles(context, checked.observed, [...lastManifestByKey.values()]);
     if (isComposeProject && options.waitsForOldPodsToStop && errors.length === 0)
       await Promise.all(
         [...lastManifestByKey.values()].filter(usesRollingUpdate).map((one) => waitForOldPodsToStop(context, one)),

@@ -98,7 +98,7 @@ export async function applyProject(
     const containersToCheck = containers.filter(
       (container) => shouldCheckAllImages || builtImages.has(specOf(container)?.image ?? ""),
     );
-    for (const { container } of await outdatedContainers(hosts, containersToCheck))
+    for (const container of await outdatedContainers(cli, hosts, containersToCheck))
       outdatedWorkloads.add(workloadNameOf(container));
     await releasePortReservations(cli, bundle.manifests.filter(isSelected));
   };

@@ -1,7 +1,9 @@
 /** Pulls images into the nodes' Docker daemons, and detects when a tag refers to a new image. */
+import { inspectThroughApi } from "../../additions/deploy/execute/pinned_images.ts";
 import type { RunningCommand } from "../../env/command_runner.ts";
 import { describeError } from "../../env/log.ts";
 import type { Cli } from "../cli.ts";
+import { deployContext } from "../deploy_context.ts";
 import { type DockerHost, inspectImage, localDockerHost, nodeDockerHosts } from "../images/docker_hosts.ts";
 import { recordPull } from "../images/node_api.ts";
 import { haveSameContent } from "../images/push_image.ts";
@@ -54,8 +56,16 @@ export async function localImageId(host: DockerHost, { id, imageId }: Container)
 }
 
 /** Finds the containers that run an outdated image, because their tag now refers to a different image. */
-export async function outdatedContainers(hosts: readonly DockerHost[], containers: readonly Container[]) {
-  const outdated: { readonly container: Container; readonly host: DockerHost; readonly newId: string }[] = [];
+export async function outdatedContainers(cli: Cli, hosts: readonly DockerHost[], containers: readonly Container[]) {
+  const outdated: Container[] = [];
+  // On a server, only its own Docker is within reach. The other nodes are asked through the API.
+  for (const container of hosts[0]?.isLocal ? containers : []) {
+    const { pod, imageId } = container;
+    if (pod.spec.nodeName === hosts[0]?.name || imageId === "" || imageId.includes("@")) continue;
+    const inspect = inspectThroughApi(await deployContext(cli));
+    const tagged = await inspect(pod.spec.nodeName ?? "", specOf(container)?.image ?? "");
+    if (typeof tagged === "object" && tagged.id !== imageId) outdated.push(container);
+  }
   for (const host of hosts) {
     const nodeContainers = containers.filter(({ pod, imageId }) => pod.spec.nodeName === host.name && imageId !== "");
     for (const [image, imageContainers] of Map.groupBy(nodeContainers, (container) => specOf(container)?.image ?? "")) {
@@ -65,8 +75,7 @@ export async function outdatedContainers(hosts: readonly DockerHost[], container
         const id = await localImageId(host, container);
         if (id === undefined || id === taggedImage.Id) continue;
         const runningImage = await inspectImage(host, id);
-        if (!runningImage || !haveSameContent(runningImage, taggedImage))
-          outdated.push({ container, host, newId: taggedImage.Id });
+        if (!runningImage || !haveSameContent(runningImage, taggedImage)) outdated.push(container);
       }
     }
   }

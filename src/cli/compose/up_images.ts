@@ -131,7 +131,10 @@ export async function prepareImages(
   flags: ImageFlags,
 ): Promise<ComposeDeployment> {
   if (pulls.length > 0) {
-    const failed = await pullImages(cli, await nodeDockerHosts(cli), pulls, { isQuiet: flags.quietPull === true });
+    const hosts = await nodeDockerHosts(cli, [], { warnsOfOtherNodes: false });
+    if (hosts[0]?.isLocal && (await readList((await cli.session()).api, nodeKind, undefined)).length > 1)
+      await cli.warn("warning: only this node pulls. For the other nodes, run: wherry compose pull --to USER@HOST");
+    const failed = await pullImages(cli, hosts, pulls, { isQuiet: flags.quietPull === true });
     if (failed.length > 0) throw new Error(`nothing was changed, because ${failed.join(", ")} cannot be pulled`);
   }
   const buildsReplacedByPull = deployment.converted.builds.filter(({ image }) => pulls.includes(image));

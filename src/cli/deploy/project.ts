@@ -81,8 +81,8 @@ async function pullAndFindOutdated(cli: Cli, deployment: ComposeDeployment): Pro
   if (hosts.length === 0) return [];
   const { pulls } = await planImages(cli, hosts, deployment, { build: true });
   await prepareImages(cli, deployment, { pulls, builds: [] }, {});
-  const outdated = await outdatedContainers(hosts, await listContainers(cli, target));
-  return outdated.flatMap(({ container }) => workloadNameOf(container) ?? []);
+  const outdated = await outdatedContainers(cli, hosts, await listContainers(cli, target));
+  return outdated.flatMap((container) => workloadNameOf(container) ?? []);
 }
 
 async function planWithImages(

@@ -19,6 +19,8 @@ export interface DockerHost {
   readonly nodeName?: string | undefined;
   /** True if the user named this host with `--to`. */
   readonly isExplicit?: boolean;
+  /** True for the node on which this command runs. */
+  readonly isLocal?: boolean;
   docker(args: readonly string[], input?: AsyncIterable<Uint8Array>): RunningCommand;
   /** Lists the paths in the archive that `docker save` produces on this host, without transferring the archive. */
   listArchivePaths(image: string): Promise<readonly string[]>;
@@ -56,7 +58,11 @@ async function remoteDockerHost(cli: Cli, target: string, node?: string): Promis
  * - Otherwise, if this host is a node, its own daemon.
  * - Otherwise, the daemons of all ready nodes, reached over SSH with the login that `wherry connect` saved.
  */
-export async function nodeDockerHosts(cli: Cli, sshTargets: readonly string[] = []): Promise<DockerHost[]> {
+export async function nodeDockerHosts(
+  cli: Cli,
+  sshTargets: readonly string[] = [],
+  { warnsOfOtherNodes = true } = {},
+): Promise<DockerHost[]> {
   // Connect to one host at a time, because SSH may prompt for input.
   const hosts: DockerHost[] = [];
   for (const target of sshTargets) hosts.push(await remoteDockerHost(cli, target));
@@ -65,7 +71,7 @@ export async function nodeDockerHosts(cli: Cli, sshTargets: readonly string[] = 
   const { api } = await cli.session();
   const nodes = await readList(api, nodeKind, undefined);
   if (isOnNode) {
-    if (nodes.length > 1)
+    if (nodes.length > 1 && warnsOfOtherNodes)
       await cli.warn("warning: only this node is included. For the other nodes, use --to USER@HOST");
     return [await localDockerHost(cli, await localNodeName(cli).catch(() => undefined))];
   }
@@ -102,7 +108,12 @@ export async function localDockerFlags({ env }: Cli): Promise<string[]> {
 
 /** The daemon of the node on this host. */
 export async function localDockerHost(cli: Cli, nodeName?: string): Promise<DockerHost> {
-  return { ...shellDockerHost(cli, await localDockerFlags(cli)), name: nodeName ?? "this host", nodeName };
+  return {
+    ...shellDockerHost(cli, await localDockerFlags(cli)),
+    name: nodeName ?? "this host",
+    nodeName,
+    isLocal: true,
+  };
 }
 
 /** The daemon that the user's own `docker` commands use. */

@@ -11,6 +11,7 @@ import { listVolumeProtections, type VolumeProtection } from "../../additions/di
 import { readReplicationLagMs } from "../../additions/volumes/listing/replication_lag.ts";
 import { type ReplicaState, replicationParameters } from "../../kinds/storage/replicated.ts";
 import { humanDuration } from "../../lib/duration.ts";
+import { shownReplicaState } from "../../wherry_api/storage/data_api.ts";
 import type { Cli } from "../cli.ts";
 import { printable } from "../output/table.ts";
 import { connectVolumeCluster } from "../volumes/volume_cluster.ts";
@@ -28,6 +29,8 @@ export interface VolumeStatus {
         readonly state: ReplicaState;
         readonly standby?: string | undefined;
         readonly copyAgeSeconds?: number | undefined;
+        /** Why the volume's workloads would not start on the standby. */
+        readonly standbyObstacle?: string | undefined;
         /** Whether automatic failover is currently ready to act. Omitted if it is not configured. */
         readonly failoverArmed?: boolean | undefined;
       }
@@ -70,6 +73,7 @@ function volumeStatus(row: VolumeProtection, copyAgeMs: number | undefined, nowM
     replication: record && {
       state: record.state,
       standby: record.standby,
+      standbyObstacle: record.standbyObstacle,
       copyAgeSeconds: copyAgeMs === undefined ? undefined : Math.ceil(copyAgeMs / 1000),
       failoverArmed:
         replicationParameters(volume).failoverAfterMs === undefined
@@ -104,7 +108,7 @@ export function volumeLines(
 
 function replicationText(replication: VolumeStatus["replication"]): string[] {
   if (replication === undefined) return [];
-  const { state, standby, copyAgeSeconds, failoverArmed } = replication;
+  const { standby, copyAgeSeconds, failoverArmed } = replication;
   const copy =
     standby === undefined
       ? "no standby"
@@ -112,5 +116,5 @@ function replicationText(replication: VolumeStatus["replication"]): string[] {
         ? `no copy on ${standby} yet`
         : `copy on ${standby} ${humanDuration(copyAgeSeconds * 1000)} old`;
   const failover = failoverArmed === undefined ? [] : [failoverArmed ? "failover armed" : "failover NOT armed"];
-  return [`${copy} (${state})`, ...failover];
+  return [`${copy} (${shownReplicaState(replication)})`, ...failover];
 }

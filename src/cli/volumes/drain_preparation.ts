@@ -6,7 +6,6 @@
 import { isReady } from "../../additions/diagnosis/pod_view.ts";
 import { takeInventory } from "../../additions/inventory/inventory.ts";
 import type { VolumeCluster } from "../../additions/volumes/cluster.ts";
-import { unschedulableReasonsByNode } from "../../additions/volumes/groups/placement.ts";
 import { readInventoryInput } from "../../additions/volumes/groups/read_inventory.ts";
 import { queryStandbyProblem } from "../../additions/volumes/replication/copy_status.ts";
 import {
@@ -14,8 +13,8 @@ import {
   type GroupMember,
   type ReplicaGroup,
   replicaGroupOf,
-  whyPinnedElsewhere,
 } from "../../additions/volumes/replication/groups.ts";
+import { checkStartOn } from "../../additions/volumes/replication/read_group.ts";
 import { prepareStandby } from "../../additions/volumes/replication/switchover.ts";
 import { waitForReplicationRound } from "../../additions/volumes/replication/wait_for_round.ts";
 import { sleep } from "../../env/clock.ts";
@@ -125,10 +124,11 @@ const isAvailableServer = ({ metadata, status }: Observed<Node>): boolean =>
 async function prepareGroup(
   cluster: VolumeCluster,
   group: ReplicaGroup,
-  { name, record }: GroupMember,
+  member: GroupMember,
   availableServers: readonly string[],
   { remainingMs, onProgress }: { readonly remainingMs: () => number; readonly onProgress: (line: string) => void },
 ): Promise<string | undefined> {
+  const { name, record } = member;
   // A "hold" locks a volume during an operation such as a restore.
   const [hold] = group.members.flatMap(({ volume }) => holdOf(volume) ?? []);
   if (hold !== undefined) return describeHold(hold);
@@ -136,18 +136,21 @@ async function prepareGroup(
   if (record.state === "Switching") return undefined;
   // Prefer the current standby.
   const servers = availableServers.toSorted((a, b) => Number(b === record.standby) - Number(a === record.standby));
-  const placementProblems = await unschedulableReasonsByNode(cluster, group, servers);
-  const names = group.members.map((member) => member.name);
-  const serverProblems = await Promise.all(
-    servers.map(
-      async (server) =>
-        whyPinnedElsewhere(group, server) ??
-        placementProblems.get(server) ??
-        queryStandbyProblem(cluster, server, names),
-    ),
-  );
-  const target = servers.find((_, index) => serverProblems[index] === undefined);
-  if (target === undefined) return [...new Set(serverProblems)].join("; ") || "no other server is ready";
+  const names = group.members.map((one) => one.name);
+  const problems = new Set<string>();
+  let target: string | undefined;
+  // One server at a time, because the check makes the server fetch the images.
+  for (const server of servers) {
+    const problem =
+      (await queryStandbyProblem(cluster, server, names)) ??
+      (await checkStartOn(cluster, member, server, { onProgress, imageTimeoutMs: remainingMs() })).problem;
+    if (problem === undefined) {
+      target = server;
+      break;
+    }
+    problems.add(problem);
+  }
+  if (target === undefined) return [...problems].join("; ") || "no other server is ready";
   if (target !== record.standby || record.state === "Copying")
     return prepareStandby(cluster, name, target, { onProgress, timeoutMs: Math.min(remainingMs(), dayMs) }).then(
       () => undefined,

@@ -18,10 +18,12 @@ const pollMs = 200;
 const stuckTimeoutMs = 15_000;
 const movingStates: readonly string[] = ["Switching", "Promoting", "Copying"];
 
-function whyStuck({ state, standby, reason }: ReplicaRecord): string {
+function whyStuck({ state, standby, reason, standbyObstacle }: ReplicaRecord): string {
   // "Protected" means that the standby has a complete copy, so the volume is ready to move.
   if (state !== "Protected") return `it is ${state}${reason ? `: ${reason}` : ""}`;
-  return `a pod still uses it, or its standby ${standby} is cordoned, is not ready or cannot run its pods`;
+  return (
+    standbyObstacle ?? `a pod still uses it, or its standby ${standby} is cordoned, is not ready or cannot run its pods`
+  );
 }
 
 /**

@@ -22,7 +22,19 @@ export const freezeNote = "Its pods there freeze";
 const section = (heading: string, lines: readonly string[], ...advice: string[]): string[] =>
   lines.length === 0 ? [] : [heading, ...lines.map((line) => printable(`  ${line}`)), ...advice];
 
-export function removalWarnings(items: readonly Item[], node: string, copies: readonly RemainingCopy[]): string[] {
+/** A user's snapshot or kept data on the node that is removed. */
+export interface LocalSnapshot {
+  readonly volume: string;
+  readonly name: string;
+  readonly path: string;
+}
+
+export function removalWarnings(
+  items: readonly Item[],
+  node: string,
+  copies: readonly RemainingCopy[],
+  snapshots: readonly LocalSnapshot[] = [],
+): string[] {
   const localItems = items.filter(
     (item) => item.node === node && item.path !== undefined && item.coverage.action !== "system",
   );
@@ -35,6 +47,14 @@ export function removalWarnings(items: readonly Item[], node: string, copies: re
     ...section(
       "Warning: these replicated volumes are affected:",
       items.flatMap((item) => replicatedVolumeWarning(item, node, copies) ?? []),
+    ),
+    ...section(
+      `Warning: the cluster loses these snapshots and kept data, because they are only on ${node} (claim, name, path):`,
+      snapshots.map(({ volume, name, path }) => {
+        const claim = items.find((item) => item.volume?.metadata.name === volume)?.claim?.metadata;
+        return `${claim === undefined ? volume : `${claim.namespace}/${claim.name}`}  ${name}  ${path}`;
+      }),
+      "Copy the files that you need before you run wherry uninstall there.",
     ),
   ];
 }

@@ -2,7 +2,7 @@
 
 import { formatBytes } from "../../lib/byte_size.ts";
 import { ageOf, humanDuration } from "../../lib/duration.ts";
-import type { VolumeSummary } from "../../wherry_api/storage/data_api.ts";
+import { shownReplicaState, type VolumeSummary } from "../../wherry_api/storage/data_api.ts";
 import { alignTabs, kubectlTableTabStops } from "../output/tab_writer.ts";
 import { printable } from "../output/table.ts";
 
@@ -35,7 +35,7 @@ function standbyText({ replication }: VolumeSummary): string {
 function statusText({ phase, hold, replication }: VolumeSummary): string {
   // A "hold" locks a volume during an operation such as a restore.
   if (hold !== undefined) return `Held (${hold.operation})`;
-  return phase === "Bound" && replication !== undefined ? replication.state : phase;
+  return phase === "Bound" && replication !== undefined ? shownReplicaState(replication) : phase;
 }
 
 export function volumeTable(volumes: readonly VolumeSummary[], withNamespace: boolean, nowMs: number): string {

@@ -24,6 +24,7 @@ import {
   string,
   time,
 } from "../schema.ts";
+import { checkFailoverAnnotation } from "../storage/failover_setting.ts";
 import { VolumeHealthStatus } from "./gated_messages.ts";
 import { PersistentVolumeClaimSpec } from "./pod/volume.ts";
 import type { TypedObjectReference } from "./reference.ts";
@@ -271,7 +272,10 @@ export const persistentVolumeClaimKind = defineKind<typeof PersistentVolumeClaim
     if (claim.spec !== undefined) alignDataSources(claim.spec);
   },
   validate(claim, { old }) {
-    const errors = validateClaimSpec(claim.spec ?? {}, "spec");
+    const errors = [
+      ...validateClaimSpec(claim.spec ?? {}, "spec"),
+      ...checkFailoverAnnotation(claim.metadata?.annotations, old?.metadata.annotations),
+    ];
     return old === undefined ? errors : [...errors, ...validateClaimUpdate(claim, old)];
   },
   warnings: ({ metadata, spec }) => [

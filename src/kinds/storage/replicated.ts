@@ -15,14 +15,19 @@ import type { Errors } from "../machinery/validation.ts";
 import { invalidValue, notSupportedValue } from "../meta/status_error.ts";
 import { formatTime, parseGoDurationMs, timeMs } from "../meta/timestamp.ts";
 import type { DeepReadonly } from "../schema.ts";
+import { failoverAfterAnnotation, fencingMs, replicatedDriver } from "./failover_setting.ts";
 import { volumeAnnotations } from "./volume_annotations.ts";
 
-/** The provisioner of the class, and the CSI driver name of its volumes. The driver is built into the kubelet. */
-export const replicatedDriver = "replicated.wherry.io";
+export { failoverAfterAnnotation, fencingMs, replicatedDriver };
+
 /** The finalizer that keeps the PersistentVolume until the holder has moved the volume's data to the trash. */
 export const replicatedFinalizer = "wherry.io/replicated";
 /** The PersistentVolume annotation that stores the `ReplicaRecord` as JSON. */
 export const replicaAnnotation = "wherry.io/replica";
+
+/** The leader repeats these parts of the record on the claim, because a namespace's users cannot read volumes. */
+export const holderAnnotation = "wherry.io/holder";
+export const standbyObstacleAnnotation = "wherry.io/standby-obstacle";
 
 /** How often a changed volume is copied to its standby. */
 export const copyIntervalMs = 10_000;
@@ -32,11 +37,6 @@ export const copyIntervalMs = 10_000;
  * Protected.
  */
 export const copyStallTimeoutMs = 25_000;
-/**
- * How long a volume stays in the state Fencing, to ensure that the holder has stopped writing. The value is the lease
- * duration (15 s), plus the holder's watchdog timeout (10 s), plus a margin (5 s).
- */
-export const fencingMs = 30_000;
 const defaultMaxLossMs = 60_000;
 const maxLossLowerBoundMs = 2 * copyIntervalMs;
 
@@ -68,9 +68,9 @@ export function checkReplicationParameters(parameters: StringMap, path: string):
 }
 
 /** Returns a volume's replication parameters, which were copied from its class into `spec.csi.volumeAttributes`. */
-export function replicationParameters({ spec }: Observed<PersistentVolume>): ReplicationParameters {
+export function replicationParameters({ metadata, spec }: Observed<PersistentVolume>): ReplicationParameters {
   const { failoverAfter = "", maxLoss = "" } = spec.csi?.volumeAttributes ?? {};
-  const failoverAfterMs = parseGoDurationMs(failoverAfter);
+  const failoverAfterMs = parseGoDurationMs(metadata.annotations?.[failoverAfterAnnotation] ?? failoverAfter);
   return {
     failoverAfterMs: failoverAfterMs === undefined ? undefined : Math.max(failoverAfterMs, fencingMs),
     maxLossMs: Math.max(parseGoDurationMs(maxLoss) ?? defaultMaxLossMs, maxLossLowerBoundMs),
@@ -127,6 +127,8 @@ const ReplicaRecord = z.object({
    * reason is already clear from `state` or `armed`.
    */
   failoverBlocked: z.optional(z.string()),
+  /** Why the volume's workloads would not start on the standby, and the remedy. */
+  standbyObstacle: z.optional(z.string()),
   /**
    * The sorted names of all volumes in this volume's group, including this volume. Absent if the volume is used alone.
    */
@@ -225,6 +227,9 @@ export function whyNotMountable(record: ReplicaRecord | undefined, nodeName: str
   if (state === "Promoting") return `node ${holder} is still taking it over${reason ? `: ${reason}` : ""}`;
   return undefined;
 }
+
+/** The part of a record's `reason` by which the holder reports that its pool lacks the volume. */
+export const lostDataReason = (holder: string): string => `node ${holder} has lost the data`;
 
 /** Whether this record allows the node to renew its lease. The record must come from a linearizable read. */
 export function grantsLease(record: ReplicaRecord | undefined, nodeName: string): boolean {

@@ -51,6 +51,14 @@ export interface ContainerRuntime {
    */
   events(signal: AbortSignal): AsyncIterable<RuntimeEvent>;
 
+  /** Whether a sandbox's process exists. It asks the kernel, so it works while the runtime is down. */
+  isProcessRunning(pid: number): Promise<boolean>;
+  /**
+   * Whether a container may have mounted a directory whose path contains `path`, or one below it. It asks the kernel,
+   * so it works while the runtime is down.
+   */
+  isMountedByContainer(path: string): Promise<boolean>;
+
   /** A path on the file system that holds images and writable layers, or undefined if none is known. */
   imageDirectory(): Promise<string | undefined>;
   /** Locates or measures the container's writable layer. Throws if neither is possible. */

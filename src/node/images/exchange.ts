@@ -87,12 +87,13 @@ export class ImageExchange {
 
   /**
    * Fetches the image from another node. Returns undefined if no node served it. `onFailure` is called with the reason
-   * if a node had the image, but that copy could not be used.
+   * if a node had the image, but that copy could not be used. `from` names the only node to ask.
    */
   async fetch(
     image: string,
     signal: AbortSignal,
     onFailure: (reason: string) => void,
+    from?: string,
   ): Promise<FetchedImage | undefined> {
     const name = normalizedTag(image);
     if (name === undefined) return undefined;
@@ -106,14 +107,22 @@ export class ImageExchange {
       const fetched = await otherTransfer;
       if (fetched !== undefined) return fetched;
     }
-    const transfer = this.#fetchFromAny(image, name, signal, onFailure).finally(() => this.#inFlight.delete(name));
+    const transfer = this.#fetchFromAny(image, name, signal, onFailure, from).finally(() =>
+      this.#inFlight.delete(name),
+    );
     this.#inFlight.set(name, transfer);
     return transfer;
   }
 
-  async #fetchFromAny(image: string, name: string, signal: AbortSignal, onFailure: (reason: string) => void) {
+  async #fetchFromAny(
+    image: string,
+    name: string,
+    signal: AbortSignal,
+    onFailure: (reason: string) => void,
+    from?: string,
+  ) {
     const { peers, architecture } = this.#options;
-    const allOffers = await peers.offers(image);
+    const allOffers = await peers.offers(image, from);
     const offers = allOffers.filter((offer) => canRunImage(architecture, platformOf(offer)));
     // Warn about a wrong architecture only for a non-public image. For a public image, this node can usually pull the
     // right architecture from the registry.

@@ -2,9 +2,9 @@
 export interface ImagePeers {
   /**
    * Asks the other nodes for the image, and returns one offer from each node that has it and may share it. Unresponsive
-   * nodes are skipped. Never throws.
+   * nodes are skipped. Never throws. A server asks only the node `from`, if that is given.
    */
-  offers(image: string): Promise<readonly PeerOffer[]>;
+  offers(image: string, from?: string): Promise<readonly PeerOffer[]>;
 }
 
 /** A node's description of an image that it can send to other nodes. */

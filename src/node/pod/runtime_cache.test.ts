@@ -26,6 +26,7 @@ test("an exit is seen promptly, even if Docker sends the event before its contai
       runtime: {
         list: async () => ({ sandboxes: [], containers: [container(state)] }),
         ping: async () => undefined,
+        isProcessRunning: async () => true,
         async *events() {
           await new Promise<void>((resolve) => clock.schedule(1000, resolve));
           yield { type: "died", podUid: pod.uid, containerId: "c1" };
@@ -72,7 +73,7 @@ test("containers are rarely listed while nothing changes, but an exit without an
       isReachable = reachable;
     };
     const cache = new RuntimeCache({
-      runtime: { list, ping, events },
+      runtime: { list, ping, events, isProcessRunning: async () => true },
       clock,
       log,
       onPodChanged() {},
@@ -103,7 +104,7 @@ test("a container start event triggers a list call, unless a pod worker refreshe
       }
       await sleep(clock, 60_000, signal);
     }
-    const runtime = { list, events, ping: async () => undefined };
+    const runtime = { list, events, ping: async () => undefined, isProcessRunning: async () => true };
     const cache = new RuntimeCache({ runtime, clock, log, onPodChanged() {}, onReachabilityChanged() {} });
     cache.run(signal);
     await clock.advance(1200);
@@ -127,7 +128,7 @@ test("refreshes requested during a list call are batched into one call, and afte
       const uids = running.filter((uid) => podUids?.includes(uid) ?? true);
       return { sandboxes: [], containers: uids.map((uid) => ({ ...container("running"), pod: { ...pod, uid } })) };
     };
-    const runtime = { list, async *events() {}, ping: async () => undefined };
+    const runtime = { list, async *events() {}, ping: async () => undefined, isProcessRunning: async () => true };
     const cache = new RuntimeCache({
       runtime,
       clock,

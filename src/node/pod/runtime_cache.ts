@@ -10,7 +10,7 @@ import type { ContainerRuntime, ObservedContainer, ObservedSandbox } from "../co
 import type { PodObservation } from "./actions.ts";
 
 export interface RuntimeCacheOptions {
-  readonly runtime: Pick<ContainerRuntime, "list" | "events" | "ping">;
+  readonly runtime: Pick<ContainerRuntime, "list" | "events" | "ping" | "isProcessRunning">;
   readonly clock: Clock;
   readonly log: Log;
   /** Called when a sandbox or container of this pod has changed. */
@@ -55,11 +55,21 @@ export class RuntimeCache {
    */
   readonly #refreshTimers = new Map<string, Timer>();
   #reachable: boolean | undefined;
+  readonly #deadSandboxIds = new Set<string>();
   /** The time of the last list call, if that call covered all pods and found no change. Otherwise undefined. */
   #lastUnchangedListMs: number | undefined;
 
   constructor(options: RuntimeCacheOptions) {
     this.#options = options;
+  }
+
+  get isDown(): boolean {
+    return this.#reachable === false;
+  }
+
+  /** Whether the sandbox is cached as running, but its process has ended while the runtime is down. */
+  hasDiedUnobserved(sandboxId: string): boolean {
+    return this.#deadSandboxIds.has(sandboxId);
   }
 
   forPod(podUid: string): PodObservation {
@@ -126,8 +136,10 @@ export class RuntimeCache {
       listed = groupByPod(await runtime.list(scope === "all" ? undefined : [...scope]));
     } catch (error) {
       this.#setReachable(false, describeError(error));
+      await this.#findDeadSandboxes();
       throw error;
     }
+    this.#deadSandboxIds.clear();
     const changedUids: string[] = [];
     for (const uid of scope === "all" ? new Set([...this.#entries.keys(), ...listed.keys()]) : scope) {
       const entry = listed.get(uid);
@@ -138,6 +150,17 @@ export class RuntimeCache {
     this.#setReachable(true, "");
     if (scope === "all" && changedUids.length === 0) this.#lastUnchangedListMs = clock.monotonicMs();
     for (const uid of changedUids) onPodChanged(uid);
+  }
+
+  async #findDeadSandboxes(): Promise<void> {
+    const { runtime, onPodChanged } = this.#options;
+    for (const [uid, { observation }] of this.#entries)
+      for (const { id, state, pid } of observation.sandboxes) {
+        if (state !== "running" || !pid || this.#deadSandboxIds.has(id) || (await runtime.isProcessRunning(pid)))
+          continue;
+        this.#deadSandboxIds.add(id);
+        onPodChanged(uid);
+      }
   }
 
   #setReachable(reachable: boolean, reason: string): void {

@@ -26,7 +26,10 @@ export interface SourcesOptions {
 /** The credentials for `image` in the pod's imagePullSecrets. Missing Secrets are skipped. */
 export async function readPullCredentials(
   client: Client,
-  pod: Observed<Pod>,
+  pod: {
+    readonly metadata: Pick<Observed<Pod>["metadata"], "namespace">;
+    readonly spec: Pick<Observed<Pod>["spec"], "imagePullSecrets">;
+  },
   image: string,
 ): Promise<readonly RegistryCredentials[]> {
   const names = (pod.spec.imagePullSecrets ?? []).flatMap(({ name }) => name ?? []);

@@ -400,7 +400,8 @@ export class PodWorker {
   #probeState(container: ObservedContainer): ProbeState {
     const pod = this.pod;
     const spec = pod && containerSpec(pod, container.name);
-    return spec ? this.#prober.state(container, spec) : { started: true, ready: true };
+    const state = spec ? this.#prober.state(container, spec) : { started: true, ready: true };
+    return this.#context.runtimeCache.hasDiedUnobserved(container.sandboxId) ? { ...state, ready: false } : state;
   }
 
   /** Decides which resources the pod's containers are allocated. */

@@ -1,5 +1,6 @@
 /** Exchanges images between servers. An agent uses ../agent/image_peers.ts. */
 
+import { callAll } from "../../additions/rpc/call_all.ts";
 import type { OperationHandlers } from "../../additions/rpc/operation.ts";
 import type { ImageService } from "../../api/image_service.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
@@ -29,8 +30,13 @@ export function serveImages(handlers: OperationHandlers, getImageService: () => 
  */
 export function serverImagePeers(rpc: Rpc, servers: Pick<Servers, "urlOf">): ImagePeers {
   return {
-    async offers(name) {
-      const outcomes = await Array.fromAsync(rpc.callServers(getImageOfferOperation, { name }, offerTimeoutMs));
+    async offers(name, from) {
+      if (from !== undefined && servers.urlOf(from) === undefined) return [];
+      const outcomes = await Array.fromAsync(
+        from === undefined
+          ? rpc.callServers(getImageOfferOperation, { name }, offerTimeoutMs)
+          : callAll(rpc.nodeRpc, [from], getImageOfferOperation, { name }, { timeoutMs: offerTimeoutMs }),
+      );
       return outcomes.flatMap((outcome): PeerOffer[] => {
         const url = servers.urlOf(outcome.nodeName);
         if (!outcome.ok || url === undefined) return [];

@@ -8,6 +8,8 @@ import type { Pod } from "../../kinds/core/pod.ts";
 import type { ContainerRuntime } from "../../node/container/runtime.ts";
 import type { ImageExchange } from "../../node/images/exchange.ts";
 import { ImageOrigins } from "../../node/images/origins.ts";
+import { noImagePeers } from "../../node/images/peers.ts";
+import { ImagePrefetcher } from "../../node/images/prefetcher.ts";
 import type { Kubelet } from "../../node/kubelet.ts";
 import type { ProxyController } from "../../proxy/controller.ts";
 import { DomainChecker } from "../../proxy/domain_checker.ts";
@@ -25,6 +27,7 @@ import type { ServerEnv } from "../server_env.ts";
 import { startFencing } from "../volumes/start_fencing.ts";
 import { startVolumes } from "../volumes/start_volumes.ts";
 import type { NodeAccess } from "./node_access.ts";
+import { servePrefetch } from "./serve_prefetch.ts";
 import { startKubelet, startLocalStorage, startNodeStats, watchNodePods } from "./start_kubelet.ts";
 import { announceAddresses, startProxy } from "./start_proxy.ts";
 
@@ -77,7 +80,9 @@ export async function startNode(
   const { fence, runtime } = await startFencing({ access, pods, runtime: unfencedRuntime }, config, env, lifecycle);
   const { client } = access;
   const imageOrigins = new ImageOrigins(env.podFiles, config.dataDir, runtime);
+  let isDockerDown = () => false;
   const volumes = await startVolumes({
+    isDockerDown: () => isDockerDown(),
     imageOrigins,
     client,
     handlers,
@@ -100,6 +105,8 @@ export async function startNode(
     for (const { uid, ports } of pods) items.push(...(await checkPorts(uid, { ports, isFresh })));
     return { items };
   });
+  const prefetcher = Promise.withResolvers<ImagePrefetcher>();
+  servePrefetch(handlers, client, prefetcher.promise);
   handlers.start();
   const kubeletDependencies = {
     access,
@@ -120,7 +127,18 @@ export async function startNode(
     lifecycle,
   );
   exchange = imageExchange;
+  prefetcher.resolve(
+    new ImagePrefetcher({
+      runtime,
+      exchange,
+      origins: imageOrigins,
+      peers: access.imagePeers ?? noImagePeers,
+      clock: env.clock,
+      signal: lifecycle.stopSignal,
+    }),
+  );
   checkPorts = started.checkPorts;
+  isDockerDown = started.isRuntimeDown;
   const kubelet = startNodeStats(
     { link: requestHandler, forgetUsage: forgetNamespaceUsage },
     kubeletDependencies,

@@ -3,14 +3,17 @@
  * before starting the kubelet, which must use the returned runtime.
  */
 
-import { Fence } from "../../additions/volumes/fencing/fence.ts";
+import { Fence, type FenceOptions } from "../../additions/volumes/fencing/fence.ts";
 import { FencedPods } from "../../additions/volumes/fencing/fenced_pods.ts";
 import { fencedRuntime } from "../../additions/volumes/fencing/fenced_runtime.ts";
+import { claimKeyOfVolume, claimKeysOfPod } from "../../additions/volumes/replication/volume_pods.ts";
 import { EventRecorder } from "../../client/events.ts";
 import { Informer } from "../../client/informer.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { ContainerRuntime } from "../../node/container/runtime.ts";
+import { KubeletRoot } from "../../node/kubelet_root.ts";
+import { markersDir } from "../../node/volumes/local_storage.ts";
 import type { Config } from "../config/config.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { NodeAccess } from "../node/node_access.ts";
@@ -18,7 +21,7 @@ import type { ServerEnv } from "../server_env.ts";
 
 export async function startFencing(
   { access, pods, runtime }: { access: NodeAccess; pods: Informer<Pod>; runtime: ContainerRuntime },
-  { nodeName }: Config,
+  { nodeName, dataDir }: Config,
   env: ServerEnv,
   lifecycle: Lifecycle,
 ): Promise<{ readonly fence: Fence; readonly runtime: ContainerRuntime }> {
@@ -27,7 +30,16 @@ export async function startFencing(
   const log = env.log.with({ area: "fencing" });
   const events = new EventRecorder({ client, clock, log, component: "volume-fencing", host: nodeName });
   const fencedPods = new FencedPods(runtime, guard);
-  const fence = new Fence({ client, events, guard, pods: fencedPods, runtime, nodeName, clock, log });
+  const { podsDir } = new KubeletRoot(dataDir);
+  // The markers also show the pods that are gone from the API, and those of an earlier process.
+  const podsUsing: FenceOptions["podsUsing"] = async (volume) => {
+    const claimKey = claimKeyOfVolume(volume) ?? "";
+    const uids = pods.list().flatMap((pod) => (claimKeysOfPod(pod).includes(claimKey) ? pod.metadata.uid : []));
+    for (const uid of await env.podFiles.list(podsDir))
+      if ((await env.podFiles.list(markersDir(`${podsDir}/${uid}`))).includes(volume.metadata.name)) uids.push(uid);
+    return uids;
+  };
+  const fence = new Fence({ client, events, guard, pods: fencedPods, podsUsing, runtime, nodeName, clock, log });
   // Automatic failover must not be enabled ("armed") before replication starts. The replication code later replaces
   // this callback with one that checks whether the volume's standby copy is up to date.
   fence.armOnlyIf(() => false);

@@ -22,7 +22,7 @@ import type { ServerEnv } from "../server_env.ts";
 import type { VolumeContext } from "./volume_context.ts";
 
 export function startReplication(
-  { client, handlers, nodeRpc, clock, config, env, fence, runtime, lifecycle }: VolumeContext,
+  { client, handlers, nodeRpc, clock, config, env, fence, runtime, isDockerDown, lifecycle }: VolumeContext,
   { volumes, beforeMount: mountChecks }: { volumes: Informer<PersistentVolume>; beforeMount: MountCheck[] },
   trash: Trash,
 ): void {
@@ -50,6 +50,8 @@ export function startReplication(
     // Provides a strictly increasing timestamp for each round of replication.
     nextRoundTimeMs: createRoundTimeSource(clock),
     isInUse: (name) => isLocalVolumeInUse(env.podFiles, podsDir, name),
+    isMountedWithoutDocker: async (name) =>
+      isDockerDown() ? runtime.isMountedByContainer(env.pool.dataPath(name).slice(env.pool.root.length)) : undefined,
     isInTrash: async (name) =>
       (await trash.list()).some(({ reason, volume }) => reason === "deleted" && volume.metadata.name === name),
   };

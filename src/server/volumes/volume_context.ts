@@ -25,6 +25,8 @@ export interface VolumeContext {
   readonly config: Config;
   readonly env: ServerEnv;
   readonly runtime: ContainerRuntime;
+  /** Whether the kubelet's last request to Docker has failed. */
+  readonly isDockerDown: () => boolean;
   readonly imageOrigins: ImageOrigins;
   /**
    * Self-fencing for replicated volumes. If a volume is "armed", this node stops writes to it when the node's lease on

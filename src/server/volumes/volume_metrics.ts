@@ -117,7 +117,7 @@ export function volumeMetricFamilies(rows: readonly VolumeProtection[], nowMs: n
     ),
     gauge(
       "wherry_volume_failover_armed",
-      "1 if the volume would fail over automatically now. Absent if its class has no failoverAfter.",
+      "1 if the volume would fail over automatically now. Absent if automatic failover is not turned on.",
       ({ record, volume }) =>
         record === undefined || replicationParameters(volume).failoverAfterMs === undefined
           ? undefined

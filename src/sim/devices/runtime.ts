@@ -129,6 +129,12 @@ export class SimRuntime implements ContainerRuntime {
     await this.#docker.simulateCall("version", 1, 3);
   }
 
+  isProcessRunning = async (pid: number) =>
+    [...this.#docker.sandboxes.values()].some((sandbox) => sandbox.pid === pid && sandbox.state === "running");
+  isMountedByContainer = async (path: string) =>
+    [...this.#docker.containers.values()].some(
+      ({ state, config }) => state === "running" && config.mounts.some(({ hostPath }) => hostPath.includes(path)),
+    );
   imageDirectory = async () => "/var/lib/containerd";
   writableLayer = async (id: string) => ({ directory: `/var/lib/containerd/${id}` });
 

@@ -45,6 +45,8 @@ export interface VolumeSummary {
         readonly copyAgeSeconds?: number | undefined;
         /** Explains the current `state`, or why the volume cannot fail over. */
         readonly reason?: string | undefined;
+        /** Why the volume's workloads would not start on the standby. */
+        readonly standbyObstacle?: string | undefined;
       }
     | undefined;
   /** Set while an operation, such as a restore, prevents pods from using the volume. */
@@ -175,3 +177,7 @@ export interface RestorePreview {
     readonly warnings: readonly string[];
   }[];
 }
+
+/** The state that people read. A current copy is no protection if the workloads would not start beside it. */
+export const shownReplicaState = ({ state, standbyObstacle }: NonNullable<VolumeSummary["replication"]>): string =>
+  state === "Protected" && standbyObstacle !== undefined ? "DataOnly" : state;

@@ -4,6 +4,7 @@ import type { StorageClass } from "../../kinds/storage/storage_class.ts";
 
 export const replicatedClassName = "replicated";
 export const failoverClassName = "replicated-failover";
+export const builtInFailoverAfter = "30s";
 
 export function builtInReplicatedClass(name: string): StorageClass | undefined {
   if (name !== replicatedClassName && name !== failoverClassName) return undefined;
@@ -13,6 +14,6 @@ export function builtInReplicatedClass(name: string): StorageClass | undefined {
     reclaimPolicy: "Delete",
     volumeBindingMode: "WaitForFirstConsumer",
     allowVolumeExpansion: true,
-    ...(name === failoverClassName ? { parameters: { failoverAfter: "30s" } } : {}),
+    ...(name === failoverClassName ? { parameters: { failoverAfter: builtInFailoverAfter } } : {}),
   };
 }

@@ -8,6 +8,7 @@ import type { Bundle } from "../bundle.ts";
 import { keyOf, refOf } from "../manifest.ts";
 import { isKind, projectOf, targetKey } from "../record/workloads.ts";
 import { bindMountNotes, hiddenCodeNotes, tooLargeProblems } from "./bind_mounts.ts";
+import { withExistingClaimSettings } from "./claim_settings.ts";
 import { type Comparison, serviceChanges } from "./comparison.ts";
 import { withRunningConfigMaps } from "./copied_files.ts";
 import { dataHazards, reusedVolumeNotes } from "./hazards/data.ts";
@@ -98,8 +99,9 @@ export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, op
 /** Rewrites the manifests so that they keep what is deployed: data, restrictions and unchanged pods. */
 function fitToCluster(observed: ClusterSnapshot, original: Bundle): { bundle: Bundle; notes: string[] } {
   const withFinalTemplates = (input: Bundle) => {
-    const { bundle, notes } = reuseExistingVolumes(observed, input);
-    return { bundle: withRollingUpdates(observed, bundle), notes };
+    const reused = reuseExistingVolumes(observed, input);
+    const { bundle, notes } = withExistingClaimSettings(observed, reused.bundle);
+    return { bundle: withRollingUpdates(observed, bundle), notes: [...reused.notes, ...notes] };
   };
   const fitted = withFinalTemplates(withRunningConfigMaps(observed, original, (one) => withFinalTemplates(one).bundle));
   const { bundle, notes } = withKeptRestrictions(observed, fitted.bundle);

@@ -95,7 +95,7 @@ const backups = {
 // biome-ignore format: one row for each finding
 const volumes = {
   ClaimUnbound: withAlert("medium", "Pods are waiting for a volume", "Read [the claim's events](volumes.md#events)"),
-  VolumeOnLostNode: withAlert("high; medium if no pod uses it", "A volume's node is unreachable. A replicated volume waits for a failover or a promotion", "Start the node, or [recover the volume](../guides/what-survives.md#a-dead-server)"),
+  VolumeOnLostNode: withAlert("high; medium if no pod uses it", "A volume's node is unreachable, or the holder of a replicated volume has lost Docker or the data. A replicated volume waits for a failover, a move or a promotion", "Start the node, or [recover the volume](../guides/what-survives.md#a-dead-server)"),
   VolumeOnRemovedNode: withAlert("high; medium if no pod uses it", "A volume's node is no longer in the cluster", "[Adopt its directory](../guides/volumes.md#adopt-a-directory), or [recover it](../guides/what-survives.md#a-dead-server)"),
   VolumeDirectoryMissing: withAlert("high", "A pod cannot start, because its local volume's directory does not exist", "Mount the disk (`mount -a`), adopt the directory that has the data, or restore a backup. `mkdir` gives the pod an **empty** volume"),
   VolumeHeld: withAlert("high; medium if no pod uses it", "A volume has been [held](volumes.md#held-volumes) for ten minutes", "Repeat the interrupted command, which `wherry why` prints"),
@@ -107,13 +107,14 @@ const volumes = {
 const replication = {
   VolumeNoStandby: withAlert("medium; low on a single node", "A volume is `Alone`", "Join or start another server that has btrfs-progs"),
   VolumeBehind: withAlert("medium", "The copy is older than a minute or than `maxLoss`, or still incomplete after 30 minutes", "Fix the cause in the message. Copying resumes automatically"),
-  FailoverNotArmed: withAlert("medium", "The class has `failoverAfter`, but the volume [would not fail over](replication.md#automatic-failover)", "See the message, or the events in `wherry describe pv NAME`"),
+  StandbyCannotRun: withAlert("medium", "The copy is current, but the volume's pods [would not start on the standby](replication.md#would-it-start-there)", "Remove the obstacle that the message names"),
+  FailoverNotArmed: withAlert("medium", "Automatic failover is turned on, but the volume [would not fail over](replication.md#automatic-failover)", "See the message, or the events in `wherry describe pv NAME`"),
   VolumeFrozen: withAlert("high", "The pods are frozen, during a failover or because the cluster has no quorum", "Wait for the failover, or start the unreachable servers"),
   VolumePromotionStuck: withAlert("high", "The new holder cannot finish taking over", "Fix the cause in the message or in that node's log"),
   VolumeConflict: withAlert("high", "The cluster's record disagrees with the pools", "[Choose a copy](replication.md#conflicts)"),
   ReplicaRecordUnreadable: withAlert("high", "The annotation `wherry.io/replica` was edited, or is from a later release", "Undo the edit, or upgrade"),
   VolumeNearlyFull: withAlert("medium", "A volume uses 90% of its size", "Raise the claim's request, or delete files"),
-  VolumeDataKept: withAlert("low", "A node keeps data that a promotion, rollback or restore has replaced", "Copy what you need from the path in `wherry volume copies CLAIM`, then add `--delete SNAPSHOT`"),
+  VolumeDataKept: withAlert("low", "A node keeps data that a promotion, rollback or restore has replaced", "Copy what you need from the path in `wherry volume copies CLAIM`, then add `--delete-kept`"),
   VolumeDataStranded: withAlert("medium", "A former holder cannot set its data aside, usually because of a nested subvolume", "Copy what you need from the path in the message, then remove the subvolume"),
   PoolNearlyFull: withAlert("high", "The pool has little free space, and cannot grow", "Delete snapshots or kept data, or free space on the disk"),
   PoolUnavailable: withAlert("high", "The pool cannot be mounted", "Mount its disk, or see that node's log"),

@@ -40,8 +40,12 @@ export function lostHolderProblems({
     const about = `${namespace}/${name}`;
     const holderStatus = holderNode === undefined ? "no longer in the cluster" : "unreachable";
     const blockedReason = record.requested?.action === "promote" ? undefined : record.failoverBlocked;
+    const obstacleSuffix =
+      record.standbyObstacle && `, and its pods would not start on ${standby}: ${record.standbyObstacle}`;
     const blockedSuffix =
-      blockedReason === undefined ? "" : `, and its automatic failover is blocked: ${blockedReason}`;
+      blockedReason === undefined
+        ? (obstacleSuffix ?? "")
+        : `, and its automatic failover is blocked: ${blockedReason}`;
     const problem = (evidence: string, text: string, commandLine: string, hint: string): VolumeProblem[] => [
       {
         about,
@@ -129,7 +133,9 @@ export function lostHolderProblems({
       `Start ${holder} again if you can, because the copy lacks the last writes. Otherwise make sure that it is ` +
         "powered off, and continue from the copy. The command shows its age and asks first",
       wherryCommand(promoteArgs, namespace),
-      `only if ${holder} is powered off; the copy on ${node} lacks the last writes`,
+      node === standby && record.standbyObstacle !== undefined
+        ? `only if ${holder} is powered off; it first lists the steps that let the pods start on ${node}`
+        : `only if ${holder} is powered off; the copy on ${node} lacks the last writes`,
     );
   });
 }

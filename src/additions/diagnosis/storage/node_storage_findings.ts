@@ -41,13 +41,14 @@ export function nodeStorageFindings(
 ): Finding[] {
   const volumes = listVolumeProtections(input);
   const hasScheduledVolumeBackups = backupStateOf(input.backups)?.volumes === "on";
-  return (input.nodeStorage ?? []).flatMap((report) => [
+  const reports = input.nodeStorage ?? [];
+  const findings = reports.flatMap((report) => [
     ...resticFindings(report, volumes, hasScheduledVolumeBackups),
     ...poolFindings(report),
     ...damageFindings(report, volumes),
     ...fullVolumeFindings(report, volumes),
-    ...replacedDataFindings(report, volumes),
   ]);
+  return [...findings, ...replacedDataFindings(reports, volumes)];
 }
 
 function resticFindings(
@@ -147,21 +148,31 @@ function fullVolumeFindings({ nearlyFull = [] }: NodeStorage, volumes: readonly 
   });
 }
 
-function replacedDataFindings({ node, kept }: NodeStorage, volumes: readonly VolumeProtection[]): Finding[] {
-  return volumes.flatMap(({ volume, about, claim, namespace }): Finding[] => {
-    const names = kept.filter((each) => each.volume === volume.metadata.name).map(({ snapshot }) => snapshot);
-    const [oldest] = names;
-    if (oldest === undefined) return [];
-    return [
-      {
-        id: "VolumeDataKept",
-        about: `${about} on ${node}`,
-        severity: "low",
-        finding: `the node ${node} keeps replaced data of the PVC ${about}: ${names.join(", ")}`,
-        risk: "it may have writes that the volume lacks, and it uses space until you delete it",
-        command: `${wherryCommand(["volume", "copies", claim], namespace)}   # shows its path; to delete it, add --delete ${oldest}`,
-        autoFixable: false,
-      },
-    ];
-  });
+/** One finding for each group of volumes, because one command deletes all of its kept data. */
+function replacedDataFindings(reports: readonly NodeStorage[], volumes: readonly VolumeProtection[]): Finding[] {
+  const rows = volumes.flatMap((row) =>
+    reports.flatMap(({ node, kept }) =>
+      kept
+        .filter(({ volume }) => volume === row.volume.metadata.name)
+        .map(({ snapshot }) => ({ ...row, node, snapshot })),
+    ),
+  );
+  return [...Map.groupBy(rows, ({ record, volume }) => record?.group?.[0] ?? volume.metadata.name).values()].flatMap(
+    (group): Finding[] => {
+      const [first] = group;
+      if (first === undefined) return [];
+      const list = (field: "node" | "about" | "snapshot") => [...new Set(group.map((row) => row[field]))].join(", ");
+      return [
+        {
+          id: "VolumeDataKept",
+          about: `${first.about} on ${list("node")}`,
+          severity: "low",
+          finding: `replaced data of the PVC ${list("about")} is kept on ${list("node")}: ${list("snapshot")}`,
+          risk: "it may have writes that the volume lacks, and it uses space until you delete it",
+          command: `${wherryCommand(["volume", "copies", first.claim], first.namespace)}   # shows its path; to delete all of it, add --delete-kept`,
+          autoFixable: false,
+        },
+      ];
+    },
+  );
 }

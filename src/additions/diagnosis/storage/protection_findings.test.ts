@@ -217,12 +217,23 @@ describe("replicated volumes", () => {
     [{ state: "Behind", copiedAt: timeAgo(5) }, {}, ["VolumeBehind medium"]],
     [{}, autoFailoverParameters, ["FailoverNotArmed medium"]],
     [{ armed: true, failoverBlocked: "the standby is cordoned" }, autoFailoverParameters, ["FailoverNotArmed medium"]],
+    [{ standbyObstacle: "no image" }, {}, ["StandbyCannotRun medium"]],
+    [{ standbyObstacle: "no image", failoverBlocked: "no image" }, autoFailoverParameters, ["FailoverNotArmed medium"]],
+    [{ state: "Behind", reason: "cannot copy to node n2: node n1 has lost the data" }, {}, ["VolumeOnLostNode high"]],
     [{ state: "Conflict" }, {}, ["VolumeConflict high"]],
     [{ state: "Fencing", armed: true }, autoFailoverParameters, ["VolumeFrozen high"]],
     [{ state: "Promoting" }, {}, ["VolumePromotionStuck high"]],
     [{ version: 2 }, {}, ["ReplicaRecordUnreadable high"]],
   ])("the replication state %j with the parameters %j yields the findings %j", (fields, parameters, expected) => {
     expect(findingIds({ volumes: [replicatedVolume(fields, parameters)] })).toEqual(expected);
+  });
+
+  test("the kept data of a volume on several nodes is one finding", () => {
+    const nodeStorage = ["n1", "n2"].map((name) => ({
+      node: name,
+      kept: [{ volume: "pv1", snapshot: `kept-${name}` }],
+    }));
+    expect(findingIds({ volumes: [replicatedVolume({})], nodeStorage })).toEqual(["VolumeDataKept low"]);
   });
 
   test("on a single server, having no standby is only informational", () => {

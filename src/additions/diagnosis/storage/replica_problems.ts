@@ -6,6 +6,7 @@
  * - `standby`: the node that receives copies.
  * - `armed`: whether the volume is ready for automatic failover.
  */
+
 import type { Node } from "../../../kinds/core/node.ts";
 import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
@@ -13,11 +14,13 @@ import { timeMs } from "../../../kinds/meta/timestamp.ts";
 import {
   estimateReplicationLagMs,
   isReplicated,
+  lostDataReason,
   type ReplicaRecord,
   replicaAnnotation,
   replicationParameters,
 } from "../../../kinds/storage/replicated.ts";
 import { humanDuration } from "../../../lib/duration.ts";
+import { isRuntimeDown } from "../../../wherry_api/node/runtime_down.ts";
 import { isUnreachable } from "../causes/node_causes.ts";
 import { wherryCommand } from "../command_text.ts";
 import type { Cause } from "../diagnosis.ts";
@@ -137,6 +140,22 @@ function outageOf(protection: VolumeProtection, input: ReplicaInput): Outage | u
       remedyCommand: wherryCommand(["get", "nodes"]),
       hint: "if it takes longer, check that the other node is ready",
     };
+  if (state === "Behind" && reason?.includes(lostDataReason(holder)))
+    return {
+      id: "VolumeOnLostNode",
+      summary: `the node ${holder} does not have the data of the PVC ${about}: its disk was lost, or a new server has its name`,
+      risk: "no pod starts on the volume until it has another holder",
+      remedyCommand: wherryCommand(["volume", "promote", claim], namespace),
+      hint: `continue from the copy on ${standby}, which may lack the last writes`,
+    };
+  if (state === "Protected" && dockerDownForMs(holder, input) >= transitionGraceMs)
+    return {
+      id: "VolumeOnLostNode",
+      summary: `the replicated volume of the PVC ${about} is held by the node ${holder}, whose Docker is down`,
+      risk: `no pod starts on the volume until Docker runs on ${holder} or the volume has moved`,
+      remedyCommand: wherryCommand(["volume", "move", claim, "--to", standby ?? "NODE"], namespace),
+      hint: `if you cannot start Docker on ${holder}, move the volume; no write is lost`,
+    };
   if (state !== "Promoting" || (reason === undefined && stateAgeMs(record, input) < transitionGraceMs))
     return undefined;
   return {
@@ -152,7 +171,7 @@ function riskFindings(protection: VolumeProtection, record: ReplicaRecord, input
   // Without quorum, the record may be out of date, so report nothing.
   if (input.servers?.hasQuorum === false) return [];
   const { about, volume, claim, namespace } = protection;
-  const { state, holder, standby, reason, armed, failoverBlocked } = record;
+  const { state, holder, standby, reason, armed, failoverBlocked, standbyObstacle } = record;
   const makeFinding = (
     id: Finding["id"],
     severity: Severity,
@@ -190,6 +209,14 @@ function riskFindings(protection: VolumeProtection, record: ReplicaRecord, input
     );
   }
   const wantsFailover = replicationParameters(volume).failoverAfterMs !== undefined;
+  if (state === "Protected" && standbyObstacle !== undefined && failoverBlocked !== standbyObstacle)
+    return makeFinding(
+      "StandbyCannotRun",
+      "medium",
+      `the PVC ${about} has a copy on ${standby}, but its pods would not start there: ${standbyObstacle}`,
+      `its pods are down during a drain of ${holder}, and if it fails, a promotion is not enough`,
+      `${wherryCommand(["volume", "list"], namespace)}   # shows Protected once that is fixed`,
+    );
   if (!wantsFailover || state !== "Protected" || (failoverBlocked === undefined && (armed || !isPastGrace))) return [];
   return makeFinding(
     "FailoverNotArmed",
@@ -224,6 +251,12 @@ function strandedFindings({ about, volume, claim, namespace }: VolumeProtection,
 
 const reasonSuffix = (reason: string | undefined) => (reason === undefined ? "" : `: ${reason}`);
 const stateAgeMs = ({ since }: ReplicaRecord, { nowMs }: ReplicaInput) => nowMs - (timeMs(since) ?? 0);
+
+function dockerDownForMs(name: string, { nodes, nowMs }: ReplicaInput): number {
+  const node = nodes.find(({ metadata }) => metadata.name === name);
+  if (node === undefined || !isRuntimeDown(node)) return 0;
+  return nowMs - (timeMs(node.status.conditions?.find(({ type }) => type === "Ready")?.lastTransitionTime) ?? nowMs);
+}
 
 function isNodeLost(name: string, { nodes }: ReplicaInput): boolean {
   const node = nodes.find(({ metadata }) => metadata.name === name);

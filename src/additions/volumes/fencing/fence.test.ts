@@ -78,6 +78,7 @@ async function setUpHolder(sim: Simulation, parameters: Record<string, string> =
       guard: processGuard,
       pods: fencedPods,
       runtime: unfencedRuntime,
+      podsUsing: async () => [pod.uid],
       nodeName: "n1",
     });
     await fence.recover();

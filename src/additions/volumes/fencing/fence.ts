@@ -16,10 +16,10 @@ import { type PersistentVolume, persistentVolumeKind } from "../../../kinds/core
 import type { Observed } from "../../../kinds/kind.ts";
 import { isNotFound } from "../../../kinds/meta/status_error.ts";
 import {
+  failoverAfterAnnotation,
   type ReplicaRecord,
   replicaRecordOf,
   replicaRecordPatch,
-  replicationParameters,
   withArmed,
 } from "../../../kinds/storage/replicated.ts";
 import { type ContainerRuntime, RuntimeError } from "../../../node/container/runtime.ts";
@@ -32,6 +32,7 @@ import {
   hasVolumeMoved,
   type Lease,
   leaseAfterRead,
+  needsFencing,
   noLease,
   parseEpochs,
   renewEveryMs,
@@ -44,6 +45,8 @@ export interface FenceOptions {
   readonly guard: Guard;
   readonly pods: FencedPods;
   readonly runtime: Pick<ContainerRuntime, "stopPodSandbox">;
+  /** Returns the UIDs of this node's pods that use the volume or are about to, whether or not they are fenced. */
+  podsUsing(volume: Observed<PersistentVolume>): Promise<readonly string[]>;
   readonly nodeName: string;
   readonly clock: Clock;
   readonly log: Log;
@@ -52,6 +55,8 @@ export interface FenceOptions {
 interface HeldVolume {
   readonly volume: Observed<PersistentVolume>;
   readonly record: ReplicaRecord;
+  /** True if a pod may have started before failover was turned on. The guard cannot freeze such a pod. */
+  readonly hasUnfencedPod: boolean;
 }
 
 /**
@@ -122,7 +127,7 @@ export class Fence {
    */
   observe(volume: Observed<PersistentVolume>, isDeleted = false): void {
     const { name } = volume.metadata;
-    const isFenced = !isDeleted && replicationParameters(volume).failoverAfterMs !== undefined;
+    const isFenced = !isDeleted && needsFencing(volume);
     if (!isFenced || replicaRecordOf(volume)?.holder !== this.#options.nodeName)
       this.#observedHeldVolumeNames.delete(name);
     else if (!this.#observedHeldVolumeNames.has(name)) {
@@ -274,16 +279,27 @@ export class Fence {
       if (volume !== undefined && record === undefined) throw new Error("its record is unreadable");
       const readResult = { record, requestedAtMs, mayRenew: this.#mayRenew(name) };
       this.#leases.set(name, leaseAfterRead(this.#leases.get(name) ?? noLease, readResult, nodeName));
-      return volume !== undefined && record?.holder === nodeName ? { volume, record } : undefined;
+      if (volume === undefined || record?.holder !== nodeName) return undefined;
+      return { volume, record, hasUnfencedPod: !record.armed && (await this.#hasUnfencedPod(volume)) };
     } catch (error) {
       log.debug("cannot renew a volume's lease", { volume: name, error: describeError(error) });
       return undefined;
     }
   }
 
-  #shouldArm({ volume, record }: HeldVolume): boolean {
+  /**
+   * A pod that is not listed here reads the volume later than this pass did. So it is fenced, unless the volume has
+   * changed again, and then the write that arms it fails.
+   */
+  async #hasUnfencedPod(volume: Observed<PersistentVolume>): Promise<boolean> {
+    const { name, annotations } = volume.metadata;
+    if (annotations?.[failoverAfterAnnotation] === undefined) return false;
+    return (await this.#options.podsUsing(volume)).some((uid) => !this.#options.pods.get(uid)?.epochs.has(name));
+  }
+
+  #shouldArm({ volume, record, hasUnfencedPod }: HeldVolume): boolean {
     const { pods, clock } = this.#options;
-    if (this.#isStopping || !canFailOver(record)) return false;
+    if (this.#isStopping || hasUnfencedPod || !canFailOver(volume, record)) return false;
     if (!record.armed && !(pods.hasDiscoveredExisting && this.#mayArm(volume.metadata.name))) return false;
     if (clock.monotonicMs() < (this.#guardFailure?.retryAtMs ?? 0)) return false;
     return pods.findUnfreezablePod(volume.metadata.name) === undefined;
@@ -345,13 +361,15 @@ export class Fence {
     return armed ? undefined : "disarmed";
   }
 
-  #reportWhyNotArmed({ volume, record }: HeldVolume, isArmed: boolean): void {
+  #reportWhyNotArmed({ volume, record, hasUnfencedPod }: HeldVolume, isArmed: boolean): void {
     const { pods, events, nodeName } = this.#options;
     const { name } = volume.metadata;
     if (isArmed) this.#reportedReasonsNotArmed.delete(name);
-    if (isArmed || !canFailOver(record)) return;
+    if (isArmed || !canFailOver(volume, record)) return;
     const uid = pods.findUnfreezablePod(name);
-    const cause = uid === undefined ? this.#guardFailure?.message : `the cgroup of pod ${uid} has no freezer`;
+    const unfenced = hasUnfencedPod ? "a pod started before it was turned on. Restart the volume's pods" : undefined;
+    const cause =
+      uid === undefined ? (unfenced ?? this.#guardFailure?.message) : `the cgroup of pod ${uid} has no freezer`;
     if (cause === undefined || cause === this.#reportedReasonsNotArmed.get(name)) return;
     this.#reportedReasonsNotArmed.set(name, cause);
     events.report(volume, "Warning", "FailoverNotArmed", `Automatic failover is off on node ${nodeName}: ${cause}`);

@@ -9,12 +9,12 @@ import type { Informer } from "../../../client/informer.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
 import type { Pod } from "../../../kinds/core/pod.ts";
-import { isReplicated, replicationParameters } from "../../../kinds/storage/replicated.ts";
+import { failoverAfterAnnotation, isReplicated } from "../../../kinds/storage/replicated.ts";
 import { type ContainerRuntime, RuntimeError, type SandboxConfig } from "../../../node/container/runtime.ts";
 import type { PausedContainers } from "../../../node/probes/handlers.ts";
 import type { Fence } from "./fence.ts";
 import { epochsLabel, type FencedPods } from "./fenced_pods.ts";
-import { formatEpochs } from "./lease.ts";
+import { formatEpochs, needsFencing } from "./lease.ts";
 
 export interface FencedRuntimeOptions {
   readonly fence: Pick<Fence, "acquire" | "admit">;
@@ -119,11 +119,12 @@ function createVolumeLookup({ client, pods }: FencedRuntimeOptions): (pod: Sandb
     for (const { persistentVolumeClaim, ephemeral, name: volumeName } of pod.spec.volumes ?? []) {
       const claimName = persistentVolumeClaim?.claimName ?? (ephemeral && `${name}-${volumeName}`);
       if (claimName === undefined) continue;
-      const { spec } = await client.get(persistentVolumeClaimKind, { namespace, name: claimName });
+      const { metadata, spec } = await client.get(persistentVolumeClaimKind, { namespace, name: claimName });
       if (!spec.volumeName) throw new RuntimeError("Unavailable", `The claim ${namespace}/${claimName} is not bound`);
       const volume = await client.get(persistentVolumeKind, { name: spec.volumeName });
-      if (isReplicated(volume) && replicationParameters(volume).failoverAfterMs !== undefined)
-        fencedVolumeNames.add(spec.volumeName);
+      // The claim counts too, because a pod can start before the leader has copied its setting to the volume.
+      const isTurnedOn = (metadata.annotations?.[failoverAfterAnnotation] ?? "never") !== "never";
+      if (isReplicated(volume) && (isTurnedOn || needsFencing(volume))) fencedVolumeNames.add(spec.volumeName);
     }
     if (pods.get(namespace, name)?.metadata.uid === uid) cache.set(uid, [...fencedVolumeNames]);
     return [...fencedVolumeNames];

@@ -4,7 +4,14 @@
  * freezes the volume's pods. The guard does so only while the volume is "armed" (its automatic failover is active).
  * This module does no I/O.
  */
-import { grantsLease, type ReplicaRecord } from "../../../kinds/storage/replicated.ts";
+import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import {
+  grantsLease,
+  type ReplicaRecord,
+  replicaRecordOf,
+  replicationParameters,
+} from "../../../kinds/storage/replicated.ts";
 import type { GuardInstruction } from "./guard.ts";
 
 export const leaseMs = 15_000;
@@ -48,8 +55,17 @@ export function leaseAfterRead(
 }
 
 /** Whether an automatic failover is possible. The lease is worth enforcing only in that case. */
-export function canFailOver({ standby, failoverBlocked }: ReplicaRecord): boolean {
-  return standby !== undefined && failoverBlocked === undefined;
+export function canFailOver(volume: Observed<PersistentVolume>, { standby, failoverBlocked }: ReplicaRecord): boolean {
+  return (
+    replicationParameters(volume).failoverAfterMs !== undefined &&
+    standby !== undefined &&
+    failoverBlocked === undefined
+  );
+}
+
+/** Whether the volume's pods need a lease. After failover is turned off, they do until the volume is disarmed. */
+export function needsFencing(volume: Observed<PersistentVolume>): boolean {
+  return replicationParameters(volume).failoverAfterMs !== undefined || replicaRecordOf(volume)?.armed === true;
 }
 
 /** The epochs of a pod's volumes at the time when the pod's sandbox was created, by PersistentVolume name. */

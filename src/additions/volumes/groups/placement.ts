@@ -91,13 +91,13 @@ export class PlacementChecker {
     const arrivingWorkloads = expectedPods(this.#objects(), volumes, nodeName).filter(
       (other) => !group.workloads.some(({ namespace, name }) => namespace === other.namespace && name === other.name),
     );
-    const arrivingNames: string[] = [];
+    const podCountBefore = target.pods.length;
     for (const workload of withoutReplacedPods(arrivingWorkloads)) {
       const pod = this.#podFor(workload, workload.movingClaims);
       if (filterFailureReason(pod, target, otherNodes, this.#plugins) !== undefined) continue;
       target = withPod(target, pod);
-      arrivingNames.push(`${workload.name} in ${workload.namespace}`);
     }
+    const hasArrivals = target.pods.length > podCountBefore;
     const movingClaims = group.items.flatMap(({ claim }) => claim?.metadata.name ?? []);
     // Wherry creates an "image volume" (a Docker volume) for each VOLUME instruction in a Compose service's image. The
     // ComposeImageVolumes plugin would reject every node except the one that currently stores these volumes. Skip that
@@ -117,7 +117,7 @@ export class PlacementChecker {
         else if (!workload.isIdle) target = withPod(target, pod);
       }
       const [first] = failed;
-      const note = arrivingNames.length === 0 ? "" : ` (also on the way there: ${arrivingNames.join(", ")})`;
+      const note = hasArrivals && first?.reason.includes("Insufficient") ? ", beside the others that move there" : "";
       if (first !== undefined && failed.length === unplaced.length)
         return `${first.workload.name} cannot run on node ${nodeName}: ${first.reason}${note}`;
       unplaced = failed.map(({ workload }) => workload);

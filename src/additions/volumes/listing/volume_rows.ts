@@ -24,7 +24,8 @@ export function volumeRow(volume: Observed<PersistentVolume>, copyAgeMs: number 
     replication: record && {
       state: record.state,
       standby: record.standby,
-      reason: record.reason ?? record.failoverBlocked,
+      reason: record.reason ?? record.failoverBlocked ?? record.standbyObstacle,
+      standbyObstacle: record.standbyObstacle,
       copyAgeSeconds: copyAgeMs === undefined ? undefined : Math.ceil(copyAgeMs / 1000),
     },
     // A "hold" is a stored marker that keeps pods from using data during an operation such as a restore.

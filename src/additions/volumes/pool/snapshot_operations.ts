@@ -1,4 +1,5 @@
 /** Defines and handles the node RPCs for `wherry volume snapshot` and `wherry volume rollback`. */
+
 import { z } from "zod";
 import type { Client } from "../../../client/client.ts";
 import type { Clock } from "../../../env/clock.ts";
@@ -8,6 +9,7 @@ import { replicaRecordOf, whyNotMountable } from "../../../kinds/storage/replica
 import { describeHold, holdOf } from "../../../kinds/storage/volume_hold.ts";
 import type { Operation, OperationHandlers } from "../../rpc/operation.ts";
 import { type GroupSnapshotDependencies, takeGroupSnapshot } from "../replication/group_snapshot.ts";
+import { dataTimeMsOf } from "../replication/snapshot_names.ts";
 import { capacityBytesOf } from "./claim_checks.ts";
 import { PoolError, type Snapshot, snapshotPrefixes } from "./pool.ts";
 
@@ -117,7 +119,7 @@ export function serveSnapshots(handlers: OperationHandlers, options: SnapshotHan
   /** Converts a stored snapshot to the form that users see, without the internal prefix and set suffix in its name. */
   const toVisible = (volumeName: string, { name, createdAtMs }: Snapshot): VisibleSnapshot => ({
     name: name.startsWith(userPrefix) ? name.slice(userPrefix.length).replace(setSuffix, "") : name,
-    createdAtMs,
+    createdAtMs: dataTimeMsOf({ name, createdAtMs }),
     path: pool.snapshotPath(volumeName, name),
     set: setSuffix.exec(name)?.[1],
     // Index 0 in a set is the volume that the user specified.

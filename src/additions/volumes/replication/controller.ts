@@ -6,12 +6,14 @@
  * A "record" is a volume's replication state, which is stored in an annotation of its PersistentVolume. Its `holder` is
  * the node that serves the volume, and its `epoch` increases whenever the holder changes.
  */
+
 import type { Client } from "../../../client/client.ts";
 import { runController } from "../../../client/controller.ts";
 import { EventRecorder } from "../../../client/events.ts";
 import { Informers } from "../../../client/informers.ts";
 import { WorkQueue } from "../../../client/workqueue.ts";
 import type { Log } from "../../../env/log.ts";
+import { describeError } from "../../../env/log.ts";
 import type { Random } from "../../../env/random.ts";
 import { type PersistentVolume, persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
@@ -20,12 +22,15 @@ import { isConflict, isNotFound } from "../../../kinds/meta/status_error.ts";
 import { isReplicated, type ReplicaRecord } from "../../../kinds/storage/replicated.ts";
 import type { NodeRpcClient } from "../../rpc/operation.ts";
 import { compareAndSwapRecord } from "./change_record.ts";
+import { syncClaim } from "./claim_sync.ts";
 import { readCopyStatus } from "./copy_status.ts";
-import type { GroupMember } from "./groups.ts";
+import type { GroupMember, ReplicaGroup } from "./groups.ts";
+import { dockerGraceMs, type Observation } from "./observation.ts";
 import { Observer, type ObserverOptions } from "./observer.ts";
 import type { CopyStatus } from "./operations.ts";
 import { planGroup, planPodDeletion } from "./plan.ts";
 import type { VolumeRecord } from "./promotion.ts";
+import { StandbyImages } from "./standby_images.ts";
 
 export interface ReplicaControllerOptions extends Omit<ObserverOptions, "informers"> {
   /** An API client whose writes succeed only while this server is the leader. */
@@ -54,7 +59,8 @@ export async function runVolumeReplicaController(
   const enqueue = (volume: Observed<PersistentVolume>) => {
     if (isReplicated(volume)) queue.add(volume.metadata.name);
   };
-  volumes.on({ add: enqueue, update: enqueue });
+  const images = new StandbyImages(options.nodeRpc, clock);
+  volumes.on({ add: enqueue, update: enqueue, delete: ({ metadata }) => images.forget(metadata.name) });
   /** Created only when the first replicated volume appears, so that nodes and workloads are not watched before then. */
   let observer: Observer | undefined;
 
@@ -118,6 +124,28 @@ export async function runVolumeReplicaController(
     }
   };
 
+  /** Returns the time until the standby is asked for its images again, or 0 if it has just been asked. */
+  const refreshImages = async (clusterObserver: Observer, group: ReplicaGroup, nodes: Observation["nodes"]) => {
+    const [first] = group.members;
+    const [holder, standby] = [first?.record.holder, first?.record.standby].map((name) =>
+      nodes.find((node) => node.name === name),
+    );
+    if (first === undefined || !standby?.isReady || standby.unschedulableReason !== undefined) return resyncMs;
+    if (["Switching", "Promoting", "Conflict"].includes(first.record.state)) return resyncMs;
+    const from = holder?.isReady ? holder.name : undefined;
+    return images.refresh(first.name, standby.name, from, clusterObserver.workloadsToStart(group));
+  };
+
+  const syncClaims = async ({ members, items }: ReplicaGroup) => {
+    for (const member of members) {
+      const claim = items.find(({ volume }) => volume?.metadata.name === member.name)?.claim;
+      if (claim === undefined) continue;
+      await syncClaim(client, member, claim).catch((error: unknown) =>
+        log.debug("cannot update a replicated volume's claim", { volume: member.name, error: describeError(error) }),
+      );
+    }
+  };
+
   const reconcile = async (name: string) => {
     observer ??= new Observer({ ...options, informers }, enqueue);
     if (!observer.hasSynced) return { requeueAfterMs: retryMs };
@@ -131,13 +159,23 @@ export async function runVolumeReplicaController(
     for (const member of members) await deletePodsIfNeeded(observer, member);
 
     const statuses = new Map<string, ReadonlyMap<string, CopyStatus> | "unreachable">();
-    const observed = { ...observer.observe(group), statuses };
+    const standbyImageProblem = images.problemOf(name, members[0].record.standby);
+    const observed = { ...observer.observe(group), statuses, standbyImageProblem };
+    const imagesDueMs = await refreshImages(observer, group, observed.nodes);
+    // The cluster may have changed while the standby was asked.
+    if (imagesDueMs === 0) return void queue.add(name);
     let plan = planGroup(observed);
     while (plan.action === "query") {
       statuses.set(plan.node, await queryCopyStatuses(plan.node, members));
       plan = planGroup({ ...observed, nowMs: clock.now() });
     }
-    if (plan.action === "wait") return { requeueAfterMs: Math.min(Math.ceil(plan.forMs ?? resyncMs), resyncMs) };
+    if (plan.action === "wait") {
+      await syncClaims(group);
+      const graceLeftMs = observed.nodes
+        .map(({ dockerDownForMs = dockerGraceMs }) => dockerGraceMs - dockerDownForMs)
+        .filter((ms) => ms > 0);
+      return { requeueAfterMs: Math.ceil(Math.min(plan.forMs ?? resyncMs, resyncMs, imagesDueMs, ...graceLeftMs)) };
+    }
     if (members.length > 1 && !(await isCacheCurrent(members))) return { requeueAfterMs: retryMs };
     await writeRecords(members, plan.changes);
     return undefined;

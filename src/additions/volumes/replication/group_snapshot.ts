@@ -54,9 +54,9 @@ export async function takeGroupSnapshot(
   if (specs.length <= 1) return takeAll();
   try {
     await pool.sync();
-    const containersBefore = await containersOf(dependencies, specs);
-    // If pausing is unnecessary or unavailable, take the snapshots directly, and then verify that nothing was written.
-    if (containersBefore.areAllStoppedOrFenced || freezer === undefined) {
+    const containersBefore = await containersOf(dependencies, specs).catch(() => undefined);
+    // If pausing is unnecessary or impossible, take the snapshots directly, and then verify that nothing was written.
+    if (containersBefore === undefined || containersBefore.areAllStoppedOrFenced || freezer === undefined) {
       const snapshots = await takeAll();
       for (const { volume, name } of specs)
         if (await pool.hasChangedSince(volume, name)) throw new Error(`volume ${volume} changed during the snapshots`);

@@ -9,7 +9,6 @@ import type { Observed } from "../../../kinds/kind.ts";
 import { type ReplicaRecord, replicaRecordOf } from "../../../kinds/storage/replicated.ts";
 import { type Group, groupsOf } from "../../inventory/inventory.ts";
 import type { Item } from "../../inventory/item.ts";
-import { nodeOfVolume } from "../../inventory/volume_items.ts";
 import { isBeingDeleted } from "./volume_pods.ts";
 
 type Volume = Observed<PersistentVolume>;
@@ -66,22 +65,6 @@ export function replicaGroupOf(inventory: readonly Item[], volumeName: string): 
     workloads: [...found].flatMap(({ workloads }) => workloads),
     members: [...found].flatMap(({ members }) => members).sort((a, b) => (a.name < b.name ? -1 : 1)),
   };
-}
-
-/**
- * Returns a message if the group's workloads also use unreplicated data on another node, and so cannot run on
- * `nodeName`.
- */
-export function whyPinnedElsewhere({ items }: Pick<Group, "items">, nodeName: string): string | undefined {
-  const pinnedItem = items.find(({ volume, node, path }) => {
-    if (node === undefined || node === nodeName) return false;
-    if (volume === undefined) return true;
-    return replicaRecordOf(volume) === undefined && (path !== undefined || nodeOfVolume(volume) !== undefined);
-  });
-  return (
-    pinnedItem &&
-    `the same workload also uses ${pinnedItem.title}, which is not replicated and stays on node ${pinnedItem.node}`
-  );
 }
 
 /**

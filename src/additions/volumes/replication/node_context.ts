@@ -25,6 +25,8 @@ export interface NodeContext {
   nextRoundTimeMs(afterMs: number): number;
   /** Whether a container on this node uses the volume, or is about to. */
   isInUse(volume: string): Promise<boolean>;
+  /** Whether a container still mounts the volume, according to the kernel. Undefined unless Docker is down. */
+  isMountedWithoutDocker(volume: string): Promise<boolean | undefined>;
   /** Whether the volume has been deleted and is in this node's trash. */
   isInTrash(volume: string): Promise<boolean>;
 }

@@ -228,7 +228,9 @@ export class NodeReplicas {
     const { pool, nodeName } = this.#context;
     const status = await this.#receiver.status(name);
     const holder = toGroupMember(this.#volumes.get(undefined, name))?.record.holder ?? nodeName;
-    if (!status.hasData || holder === nodeName) return status;
+    if (!status.hasData) return status;
+    if (holder === nodeName)
+      return { ...status, isMountedWithoutDocker: await this.#context.isMountedWithoutDocker(name) };
     // Ignore errors, because the data subvolume may have been removed since its status was read.
     const nested = await pool.nestedSubvolumes(name).catch(() => []);
     if (nested.length === 0) return status;

@@ -21,6 +21,8 @@ export interface NodeState {
    * `readyUnknownForMs` is set.
    */
   readonly sinceFailureMs: number;
+  /** How long this leader has seen the node report that Docker is down. */
+  readonly dockerDownForMs?: number | undefined;
   /** How long the node has been cordoned or not ready. */
   readonly unavailableForMs: number;
   /**
@@ -58,6 +60,11 @@ export interface Observation {
   readonly nowMs: number;
   /** The cluster's nodes, with the best standby candidate first. */
   readonly nodes: readonly NodeState[];
+  /**
+   * Why the standby lacks an image of the workloads. It is no reason to replace the standby, because another server
+   * would have the same sources.
+   */
+  readonly standbyImageProblem?: string | undefined;
   /** The estimated time since each deleted node failed. A node is listed only if this leader observed its deletion. */
   readonly deletedNodes?: ReadonlyMap<string, Pick<NodeState, "sinceFailureMs">>;
   /**
@@ -92,6 +99,8 @@ export type Plan =
 export const retryMs = 2000;
 export const nodeOf = ({ nodes }: Observation, name: string | undefined) => nodes.find((node) => node.name === name);
 export const isAvailable = (node: NodeState | undefined) => node?.isReady === true && !node.isCordoned;
+/** How long Docker must be down before its node counts as failed. A restart or an upgrade of Docker takes less. */
+export const dockerGraceMs = 30_000;
 export const displayNamesOf = (members: readonly MemberState[]) =>
   members.map(({ displayName }) => displayName).join(", ");
 

@@ -3,6 +3,7 @@
  * set of replicated volumes that the same pods use. The "holder" node serves the group, and the "standby" node stores a
  * copy of it.
  */
+
 import type { Client } from "../../../client/client.ts";
 import type { Informer } from "../../../client/informer.ts";
 import type { Informers } from "../../../client/informers.ts";
@@ -21,7 +22,9 @@ import type { Kind, KubeObject, Observed } from "../../../kinds/kind.ts";
 import { timeMs } from "../../../kinds/meta/timestamp.ts";
 import { isReplicated, replicationParameters } from "../../../kinds/storage/replicated.ts";
 import { holdOf } from "../../../kinds/storage/volume_hold.ts";
-import { groupOfVolume, takeInventory } from "../../inventory/inventory.ts";
+import { isRuntimeDown } from "../../../wherry_api/node/runtime_down.ts";
+import { groupOfVolume, type InventoryInput, takeInventory } from "../../inventory/inventory.ts";
+import type { Workload } from "../../inventory/workloads.ts";
 import { PlacementChecker } from "../groups/placement.ts";
 import {
   displayNameOf,
@@ -30,9 +33,9 @@ import {
   replicaGroupOf,
   toGroupFieldValue,
   toGroupMember,
-  whyPinnedElsewhere,
 } from "./groups.ts";
 import type { MemberState, NodeState, Observation } from "./observation.ts";
+import { groupAsItWouldStart, obstacleOn, obstacleText } from "./obstacles.ts";
 import { claimKeyOfVolume, claimKeysOfPod } from "./volume_pods.ts";
 
 export interface ObserverOptions {
@@ -75,6 +78,7 @@ export class Observer {
   readonly #volumes: Informer<PersistentVolume>;
   readonly #histories = new Map<string, History>();
   readonly #readyUnknownSinceMs = new Map<string, number>();
+  readonly #dockerDownSinceMs = new Map<string, number>();
   readonly #unavailableSinceMs = new Map<string, number>();
   /** For each deleted Node, the monotonic time at which it became unreachable or was deleted, whichever came first. */
   readonly #deletedNodeLostAtMs = new Map<string, number>();
@@ -114,6 +118,7 @@ export class Observer {
     const onNodeChange = (node: Observed<Node>) => {
       const readyStatus = readyConditionOf(node)?.status;
       this.#trackSince(this.#readyUnknownSinceMs, node.metadata.name, readyStatus === "Unknown");
+      this.#trackSince(this.#dockerDownSinceMs, node.metadata.name, isRuntimeDown(node));
       this.#trackSince(
         this.#unavailableSinceMs,
         node.metadata.name,
@@ -138,12 +143,30 @@ export class Observer {
   }
 
   groupOf(volumeName: string): ReplicaGroup {
-    const { informers } = this.#options;
     const requestedMember = toGroupMember(this.#volumes.get(undefined, volumeName));
     if (requestedMember === undefined) return { items: [], workloads: [], members: [] };
-    const namespace = requestedMember.volume.spec.claimRef?.namespace ?? "";
+    const group = replicaGroupOf(takeInventory(this.#inventoryInputOf(requestedMember)), volumeName);
+    // A volume in the Released phase is not in the inventory, so it forms a group by itself.
+    return group.members.some(({ name }) => name === volumeName)
+      ? group
+      : { items: [], workloads: [], members: [requestedMember] };
+  }
+
+  workloadsToStart(group: ReplicaGroup): readonly Workload[] {
+    return this.#asItWouldStart(group).workloads;
+  }
+
+  #asItWouldStart(group: ReplicaGroup): ReplicaGroup {
+    const [first] = group.members;
+    if (first === undefined || group.workloads.every(({ pod }) => !pod?.metadata.deletionTimestamp)) return group;
+    return groupAsItWouldStart(this.#inventoryInputOf(first), first.name);
+  }
+
+  #inventoryInputOf({ volume }: GroupMember): InventoryInput {
+    const { informers } = this.#options;
+    const namespace = volume.spec.claimRef?.namespace ?? "";
     const list = <T extends KubeObject>(kind: Kind<T>) => informers.of(kind).list(namespace);
-    const inventory = takeInventory({
+    return {
       volumes: this.#volumes.byIndex(namespaceIndex, namespace),
       claims: list(persistentVolumeClaimKind),
       pods: list(podKind),
@@ -152,22 +175,18 @@ export class Observer {
       daemonSets: list(daemonSetKind),
       cronJobs: list(cronJobKind),
       namespaces: informers.of(namespaceKind).list(),
-    });
-    const group = replicaGroupOf(inventory, volumeName);
-    // A volume in the Released phase is not in the inventory, so it forms a group by itself.
-    return group.members.some(({ name }) => name === volumeName)
-      ? group
-      : { items: [], workloads: [], members: [requestedMember] };
+    };
   }
 
   podsOf({ volume }: GroupMember): readonly Observed<Pod>[] {
     return this.#options.informers.of(podKind).byIndex(claimIndex, claimKeyOfVolume(volume) ?? "");
   }
 
-  /** Whether the node's Ready condition is Unknown, or the node was deleted. */
+  /** Whether the node cannot confirm that a pod has stopped: it is unreachable or deleted, or its Docker is down. */
   isLost(nodeName: string): boolean {
     return (
       this.#readyUnknownSinceMs.has(nodeName) ||
+      this.#dockerDownSinceMs.has(nodeName) ||
       this.#options.informers.of(nodeKind).get(undefined, nodeName) === undefined
     );
   }
@@ -180,13 +199,14 @@ export class Observer {
       if (spec.taints?.some(({ effect }) => effect !== "PreferNoSchedule")) return 2;
       return name === formerHolder ? 0 : 1;
     };
+    const starting = this.#asItWouldStart(group);
     return {
       members: group.members.map((member) => this.#memberState(member, group)),
       nodes: informers
         .of(nodeKind)
         .list()
         .toSorted((a, b) => rank(a) - rank(b) || a.metadata.name.localeCompare(b.metadata.name))
-        .map((node) => this.#nodeState(node, group)),
+        .map((node) => this.#nodeState(node, group, starting)),
       deletedNodes: new Map(
         [...this.#deletedNodeLostAtMs].map(([name, lostAtMs]) => [
           name,
@@ -221,14 +241,15 @@ export class Observer {
     };
   }
 
-  #nodeState(node: Observed<Node>, group: ReplicaGroup): NodeState {
+  #nodeState(node: Observed<Node>, group: ReplicaGroup, starting: ReplicaGroup): NodeState {
     const { name } = node.metadata;
     const ready = readyConditionOf(node);
     const [isServer, isReady] = [this.#options.isServer(name), ready?.status === "True"];
-    const unschedulableReason =
+    const obstacle =
       isServer && isReady
-        ? (whyPinnedElsewhere(group, name) ?? this.#placement.whyUnschedulable(group, name, { ignoreCordon: true }))
+        ? obstacleOn(starting, node, this.#placement.whyUnschedulable(starting, name, { ignoreCordon: true }))
         : undefined;
+    const unschedulableReason = obstacle && obstacleText(obstacle);
     const histories = group.members.map((member) => this.#historyOf(member));
     for (const { unschedulableSinceMs } of histories)
       this.#trackSince(unschedulableSinceMs, name, unschedulableReason !== undefined);
@@ -239,6 +260,7 @@ export class Observer {
       isReady,
       isCordoned: node.spec.unschedulable === true,
       readyUnknownForMs,
+      dockerDownForMs: this.#elapsed(this.#dockerDownSinceMs.get(name)),
       sinceFailureMs: this.#sinceFailureMs(name, this.#lostForMs(node), group),
       unavailableForMs: this.#elapsed(this.#unavailableSinceMs.get(name)) ?? 0,
       unschedulableReason,

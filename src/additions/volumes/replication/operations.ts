@@ -15,6 +15,8 @@ export const CopyStatus = z.object({
   epoch: z.number().optional(),
   /** Whether the node has the writable volume, as a holder does. */
   hasData: z.boolean(),
+  /** Whether a container still mounts the data. Reported only by a holder whose Docker is down. */
+  isMountedWithoutDocker: z.boolean().optional(),
   /** Whether the node's trash has the deleted volume. */
   inTrash: z.boolean(),
   /**

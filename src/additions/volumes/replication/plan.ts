@@ -25,7 +25,12 @@ import {
   planRecordUpdate,
   statusesOn,
 } from "./observation.ts";
-import { planFailoverBlockedUpdate, planLostHolder, planRequestedPromotion } from "./plan_failover.ts";
+import {
+  failsOverFromDocker,
+  planFailoverBlockedUpdate,
+  planLostHolder,
+  planRequestedPromotion,
+} from "./plan_failover.ts";
 import { remainingPromotionRecords } from "./promotion.ts";
 
 /** A standby that is down or cordoned is replaced after this long, so that a reboot does not cause a full copy. */
@@ -74,7 +79,8 @@ function planForHolder(observation: HolderObservation): Plan {
     return planRecordUpdate(holderVolumes, (record) => isAffected(record) && fields) ?? wait;
   }
   const holder = nodeOf(observation, observation.holder);
-  if (holder === undefined || holder.readyUnknownForMs !== undefined) return planLostHolder(observation);
+  if (holder === undefined || holder.readyUnknownForMs !== undefined || failsOverFromDocker(observation))
+    return planLostHolder(observation);
   const cancelFencingPlan = planRecordUpdate(
     holderVolumes,
     ({ state }) => state === "Fencing" && { state: "Protected", reason: undefined },
@@ -151,7 +157,7 @@ function planLiveHolder(observation: HolderObservation, holder: NodeState): Plan
   const standby = nodeOf(observation, standbyName);
 
   const shouldSwitch =
-    (target !== undefined || isHolderDrained) &&
+    (target !== undefined || (isHolderDrained && observation.standbyImageProblem === undefined)) &&
     canRunWorkloads(standby) &&
     !holderVolumes.some(({ isOnHold }) => isOnHold) &&
     records.every((record) => record.standby === standbyName && stateWithoutSwitchover(record.state) === "Protected");
@@ -170,7 +176,12 @@ function planLiveHolder(observation: HolderObservation, holder: NodeState): Plan
 
 export function withStandby(record: ReplicaRecord, standby: string): ReplicaRecord {
   if (record.standby === standby) return record;
-  const clearedCopyFields = { copiedAt: undefined, copiedTogether: undefined, idleCopy: undefined };
+  const clearedCopyFields = {
+    copiedAt: undefined,
+    copiedTogether: undefined,
+    idleCopy: undefined,
+    standbyObstacle: undefined,
+  };
   return { ...record, ...clearedCopyFields, standby, state: "Copying", reason: undefined };
 }
 

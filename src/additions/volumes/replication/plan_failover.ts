@@ -13,7 +13,9 @@ import { fencingMs, type ReplicaRecord } from "../../../kinds/storage/replicated
 import { humanDuration } from "../../../lib/duration.ts";
 import {
   displayNamesOf,
+  dockerGraceMs,
   type HolderObservation,
+  isAvailable,
   nodeOf,
   type Plan,
   planRecordUpdate,
@@ -34,7 +36,7 @@ function whyCannotFailOver(observation: HolderObservation): string | undefined {
   if (!toleratesServerFailure) return "the cluster has fewer than three votes; add a server or a witness";
   const withoutAutoFailover = members.filter(({ parameters }) => parameters.failoverAfterMs === undefined);
   if (withoutAutoFailover.length > 0)
-    return `the same workload also uses ${displayNamesOf(withoutAutoFailover)}, whose class has no failoverAfter; its volumes fail over only together`;
+    return `the same workload also uses ${displayNamesOf(withoutAutoFailover)}, which has no automatic failover; its volumes fail over only together`;
   const onOtherHolders = members.filter(({ record }) => record.holder !== holder);
   if (onOtherHolders.length > 0)
     return `the same workload also uses ${displayNamesOf(onOtherHolders)}, which another node holds; bring them together with "wherry volume move"`;
@@ -45,27 +47,52 @@ function whyCannotFailOver(observation: HolderObservation): string | undefined {
     return `${displayNamesOf(holderVolumes)} have not been copied at one instant yet; if this persists, upgrade the holder and the standby`;
   const standby = nodeOf(observation, holderVolumes[0]?.record.standby);
   if (standby?.isCordoned) return `the standby is cordoned; run "wherry uncordon ${standby.name}"`;
-  return standby?.unschedulableReason;
+  return standbyObstacleOf(observation);
 }
 
-/**
- * Stores the result of `whyCannotFailOver` in each record's `failoverBlocked`. Returns undefined if nothing changes.
- */
+function standbyObstacleOf(observation: HolderObservation): string | undefined {
+  const standby = nodeOf(observation, observation.holderVolumes[0]?.record.standby);
+  return standby && (standby.unschedulableReason ?? observation.standbyImageProblem);
+}
+
+/** Updates each record's `failoverBlocked` and `standbyObstacle`. Returns undefined if nothing changes. */
 export function planFailoverBlockedUpdate(observation: HolderObservation): Plan | undefined {
   const blockedReason = whyCannotFailOver(observation);
   return planRecordUpdate(observation.holderVolumes, (_, { parameters }) => ({
     failoverBlocked: parameters.failoverAfterMs === undefined ? undefined : blockedReason,
+    standbyObstacle: standbyObstacleOf(observation),
   }));
 }
 
-/** Plans the next step for a group whose holder is unreachable or was deleted. */
+/**
+ * Whether the group fails over although its holder responds, because Docker is down there. Containers can outlive
+ * Docker, so this needs fencing like any failover. A requested move goes first, because it loses nothing.
+ */
+export function failsOverFromDocker(observation: HolderObservation): boolean {
+  const { holderVolumes, holder } = observation;
+  return (
+    (nodeOf(observation, holder)?.dockerDownForMs ?? 0) >= dockerGraceMs &&
+    whyCannotFailOver(observation) === undefined &&
+    holderVolumes.every(
+      ({ record: { state, armed, requested, standby } }) =>
+        (state === "Protected" || state === "Fencing") &&
+        armed &&
+        requested === undefined &&
+        isAvailable(nodeOf(observation, standby)),
+    )
+  );
+}
+
+/** Plans the next step for a group whose holder is unreachable, was deleted, or has lost Docker. */
 export function planLostHolder(observation: HolderObservation): Plan {
   const { holderVolumes, holder } = observation;
   const node = nodeOf(observation, holder);
   // A deleted Node may still be running, so it is fenced like an unreachable node.
-  const { readyUnknownForMs = 0 } = node ?? { readyUnknownForMs: Infinity };
+  const isResponding = node !== undefined && node.readyUnknownForMs === undefined;
+  const failedForMs =
+    node === undefined ? Infinity : (node.readyUnknownForMs ?? (node.dockerDownForMs ?? 0) - dockerGraceMs);
   // If the time of the failure is unknown, assume that the holder has been writing until now.
-  const sinceFailureMs = (node ?? observation.deletedNodes?.get(holder))?.sinceFailureMs ?? 0;
+  const sinceFailureMs = isResponding ? 0 : ((node ?? observation.deletedNodes?.get(holder))?.sinceFailureMs ?? 0);
   const cancelMovePlan = planRecordUpdate(
     holderVolumes,
     ({ state, requested }) =>
@@ -75,7 +102,8 @@ export function planLostHolder(observation: HolderObservation): Plan {
         reason: `node ${holder} was lost during the move`,
       },
   );
-  const preliminaryPlan = cancelMovePlan ?? planCopyTimeUpdate(observation, sinceFailureMs);
+  const preliminaryPlan =
+    cancelMovePlan ?? (isResponding ? undefined : planCopyTimeUpdate(observation, sinceFailureMs));
   if (preliminaryPlan !== undefined) return preliminaryPlan;
 
   const isFencing = holderVolumes.every(({ record }) => record.state === "Fencing");
@@ -89,9 +117,7 @@ export function planLostHolder(observation: HolderObservation): Plan {
     return planFailoverBlockedUpdate(observation) ?? wait;
   if (!isFencing) {
     const msUntilFencing =
-      Math.max(...holderVolumes.map(({ parameters }) => parameters.failoverAfterMs ?? 0)) -
-      fencingMs -
-      readyUnknownForMs;
+      Math.max(...holderVolumes.map(({ parameters }) => parameters.failoverAfterMs ?? 0)) - fencingMs - failedForMs;
     const clearBlockedReasonPlan = planFailoverBlockedUpdate(observation);
     if (clearBlockedReasonPlan !== undefined || msUntilFencing > 0)
       return clearBlockedReasonPlan ?? { action: "wait", forMs: msUntilFencing };
@@ -154,10 +180,9 @@ function planFailover(
       `the copy on node ${standby} may lack ${humanDuration(lossMs)} of writes, but maxLoss is ${humanDuration(maxLossMs)}. Start node ${holder}, or accept the loss with "wherry volume promote"`,
       formatTime(nowMs - round.ageMs),
     );
-  if (!isFencingComplete)
-    return (
-      planRecordUpdate(holderVolumes, () => ({ state: "Fencing", reason: `node ${holder} is unreachable` })) ?? wait
-    );
+  const isDockerDown = nodeOf(observation, holder)?.dockerDownForMs !== undefined;
+  const reason = isDockerDown ? `Docker is down on node ${holder}` : `node ${holder} is unreachable`;
+  if (!isFencingComplete) return planRecordUpdate(holderVolumes, () => ({ state: "Fencing", reason })) ?? wait;
   // A group must be promoted from the snapshots of one round. For a single volume, name no snapshot, so that the
   // standby uses whichever copy is newest when it takes over.
   const snapshots = holderVolumes.length > 1 ? round.snapshots : [];

@@ -5,22 +5,27 @@
  *
  * A "record" is a volume's replication state, which is stored in an annotation of its PersistentVolume.
  */
+
 import { nodeKind } from "../../../kinds/core/node.ts";
-import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
+import { type PersistentVolume, persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
+import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { type ReplicaRecord, replicaRecordOf } from "../../../kinds/storage/replicated.ts";
+import type { Item } from "../../inventory/item.ts";
 import { changeRecord } from "./change_record.ts";
 import { readCopyStatusByNode, type StatusReader } from "./copy_status.ts";
-import { displayNameOf, type GroupMember, whyPinnedElsewhere } from "./groups.ts";
+import { displayNameOf, type GroupMember } from "./groups.ts";
+import type { Obstacle } from "./obstacles.ts";
 import { choosePromotionSources, type PromotionSource } from "./promotion.ts";
-import { readReplicaGroup, whyCannotRunOn } from "./read_group.ts";
-import { type ClientAndClock, type WaitOptions, waitForNextEpoch } from "./switchover.ts";
+import { checkStartOn, readReplicaGroup } from "./read_group.ts";
+import { type ClientAndClock, unstoppableText, type WaitOptions, waitForNextEpoch } from "./switchover.ts";
 
 export interface PromotionChoice {
   readonly to?: string | undefined;
   readonly snapshot?: string | undefined;
   /** Proceed even if the workload's volumes would be from different instants, or some would stay on the old node. */
   readonly allowMixed?: boolean | undefined;
+  readonly onProgress?: ((message: string) => void) | undefined;
 }
 
 export interface PreparedPromotion {
@@ -34,6 +39,8 @@ export interface PreparedPromotion {
   readonly members: readonly (GroupMember & { readonly source: PromotionSource })[];
   /** Describes the risk that the user accepted with `allowMixed`. Undefined if there is none. */
   readonly inconsistencyWarning: string | undefined;
+  /** The workload's data that is not replicated, and stays on another node. */
+  readonly dataLeftBehind: readonly Item[];
   readonly isHolderReachable: boolean;
   /** The highest epoch found on any node or record. The epoch increases with each change of the holder. */
   readonly highestEpoch: number;
@@ -79,7 +86,11 @@ export async function preparePromotion(
   const holderHasAllData = membersOnHolder.every(
     ({ record }, index) => record.state !== "Conflict" && statusesByVolume[index]?.get(record.holder)?.hasData,
   );
-  if (choice.snapshot === undefined && holderHasAllData)
+  // Without Docker, only fencing can stop the containers, and a switchover would wait for them forever.
+  const isHolderUnstoppable = statusesByVolume.some((byNode) => byNode.get(record.holder)?.isMountedWithoutDocker);
+  if (isHolderUnstoppable && node !== record.holder && !membersOnHolder.every((member) => member.record.armed))
+    throw new Error(`cannot promote ${displayNameOf(requestedMember)}: ${unstoppableText(record.holder)} again`);
+  if (choice.snapshot === undefined && holderHasAllData && !(isHolderUnstoppable && node !== record.holder))
     throw new Error(
       node === record.holder
         ? `node ${node} already holds volume ${name}`
@@ -93,23 +104,24 @@ export async function preparePromotion(
   if (sources[0] === undefined) throw new Error(`node ${node} has no complete copy of volume ${name}; ${copiesHint}`);
 
   const otherVolumeNames = group.members.filter((member) => member !== requestedMember).map(displayNameOf);
-  const inconsistencyWarning =
+  const mixedInstants =
     areFromSameInstant && membersOnHolder.length === group.members.length
-      ? whyPinnedElsewhere(group, node)
+      ? undefined
       : `the same workload also uses ${otherVolumeNames.join(", ")}, and node ${node} does not have all of these volumes from one instant`;
+  const cannotPromote = (why: string) => new Error(`cannot promote ${displayNameOf(requestedMember)}: ${why}`);
+  const checkOptions = { ignoreCordon: true, mayLeaveData: true, onProgress: choice.onProgress };
+  const { obstacle, problem } =
+    node === record.holder
+      ? { obstacle: undefined, problem: undefined }
+      : await checkStartOn(reader, requestedMember, node, checkOptions);
+  if (problem !== undefined) throw cannotPromote(`${problem}${stepsAfterLoss(obstacle, node)}`);
+  const dataLeftBehind = obstacle?.dataLeftBehind ?? [];
+  const inconsistencyWarning = mixedInstants ?? obstacle?.cause;
   if (inconsistencyWarning !== undefined && choice.allowMixed !== true)
-    throw new Error(
-      `cannot promote ${displayNameOf(requestedMember)}: ${inconsistencyWarning}. A database whose files are from different instants can be corrupt. Start node ${record.holder} or restore a backup if you can. To go on anyway, add --allow-mixed`,
-    );
-  // Check that the workload can be scheduled on the new node. Skip the check if unreplicated data pins the workload to
-  // another node, because the user has already accepted that with `allowMixed`.
-  const placementProblem =
-    whyPinnedElsewhere(group, node) === undefined &&
-    node !== record.holder &&
-    (await whyCannotRunOn(reader, group, node));
-  if (placementProblem)
-    throw new Error(
-      `cannot promote ${displayNameOf(requestedMember)}: ${placementProblem}. Change the node, or change the workload and force-delete its old pods`,
+    throw cannotPromote(
+      mixedInstants === undefined && dataLeftBehind.every(({ kind }) => kind === "image-volume")
+        ? `${inconsistencyWarning}. To start with that volume empty, add --allow-mixed. Its files are kept on node ${record.holder}`
+        : `${inconsistencyWarning}. A database whose files are from different instants can be corrupt. Start node ${record.holder} or restore a backup if you can. To go on anyway, add --allow-mixed`,
     );
   const epochs = statusesByVolume.flatMap((byNode) => [...byNode.values()].map(({ epoch = 0 }) => epoch));
   return {
@@ -120,9 +132,15 @@ export async function preparePromotion(
       sources[index] === undefined ? [] : { ...member, source: sources[index] },
     ),
     inconsistencyWarning,
+    dataLeftBehind,
     isHolderReachable: statusesByVolume.some((byNode) => byNode.has(record.holder)),
     highestEpoch: Math.max(...membersOnHolder.map((member) => member.record.epoch), ...epochs),
   };
+}
+
+function stepsAfterLoss(obstacle: Obstacle | undefined, node: string): string {
+  if (obstacle?.tiedService === undefined) return "";
+  return `. Or tie it to ${node}: put the project's files there, and run "wherry compose up -d --allow data:${obstacle.tiedService}:node" on ${node}, which cannot start the service yet. Then run this command again`;
 }
 
 /**
@@ -179,5 +197,19 @@ export async function promote(
     const failureReason = (record: ReplicaRecord) =>
       record.requested?.node === node ? undefined : (record.reason ?? "the promotion was cancelled");
     await waitForNextEpoch(reader, name, preparedRecord.epoch, failureReason, options);
+  }
+  await releaseImageVolumes(reader, promotion.dataLeftBehind);
+}
+
+/**
+ * Lets the workloads start without the image volumes that a promotion has left behind, so that they get empty ones. The
+ * volumes are retained first, so their files stay on their node until a person deletes them.
+ */
+async function releaseImageVolumes({ client }: ClientAndClock, items: readonly Item[]): Promise<void> {
+  for (const { kind, volume, claim } of items) {
+    if (kind !== "image-volume" || volume === undefined || claim === undefined) continue;
+    const patch = { metadata: { uid: volume.metadata.uid }, spec: { persistentVolumeReclaimPolicy: "Retain" } };
+    await client.patch(persistentVolumeKind, volume.metadata, "application/merge-patch+json", patch);
+    await client.delete(persistentVolumeClaimKind, claim.metadata, { preconditions: { uid: claim.metadata.uid } });
   }
 }

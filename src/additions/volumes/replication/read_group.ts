@@ -1,15 +1,15 @@
-/**
- * Helpers for CLI commands that move a replicated volume. If a pod uses several volumes, they form a group and move
- * together.
- */
+/** Reads a replicated volume's group and its obstacles, for the commands that move it. */
 import type { Client } from "../../../client/client.ts";
-import type { Clock } from "../../../env/clock.ts";
+import { nodeKind } from "../../../kinds/core/node.ts";
 import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { takeInventory } from "../../inventory/inventory.ts";
-import { unschedulableReasonsByNode } from "../groups/placement.ts";
+import type { VolumeCluster } from "../cluster.ts";
+import { fetchImagesOn, imagesOf } from "../groups/images.ts";
+import { type PlacementOptions, unschedulableReasonsByNode } from "../groups/placement.ts";
 import { readInventoryInput } from "../groups/read_inventory.ts";
-import { type ReplicaGroup, replicaGroupOf, toGroupMember, whyPinnedElsewhere } from "./groups.ts";
+import { type GroupMember, type ReplicaGroup, replicaGroupOf, toGroupMember } from "./groups.ts";
+import { groupAsItWouldStart, type Obstacle, obstacleOn, obstacleText } from "./obstacles.ts";
 
 export async function readReplicaGroup(client: Client, volume: Observed<PersistentVolume>): Promise<ReplicaGroup> {
   const inventory = takeInventory(await readInventoryInput(client, volume.spec.claimRef?.namespace));
@@ -19,14 +19,42 @@ export async function readReplicaGroup(client: Client, volume: Observed<Persiste
   return group.members.length > 0 || member === undefined ? group : { ...group, members: [member] };
 }
 
-/** Returns why the group's workloads could not run on the node, or undefined if they could. */
-export async function whyCannotRunOn(
-  cluster: { readonly client: Client; readonly clock: Clock },
-  group: ReplicaGroup,
-  node: string,
-): Promise<string | undefined> {
-  return (
-    whyPinnedElsewhere(group, node) ??
-    (await unschedulableReasonsByNode(cluster, group, [node], { ignoreCordon: true })).get(node)
-  );
+export interface StartCheckOptions extends PlacementOptions {
+  /** Accepts that data which is not replicated stays behind, and goes on to check the images. */
+  readonly mayLeaveData?: boolean | undefined;
+  readonly onProgress?: ((message: string) => void) | undefined;
+  /** How long to wait for images (default: 15 minutes). */
+  readonly imageTimeoutMs?: number | undefined;
+}
+
+export interface StartCheck {
+  readonly obstacle: Obstacle | undefined;
+  /** Why the workloads would not start: an obstacle that was not accepted, or an image that the node cannot get. */
+  readonly problem: string | undefined;
+}
+
+const [quietWaitMs, longestImageWaitMs] = [4000, 15 * 60_000];
+
+/** Checks whether the workloads of the member's group would start on the node, which fetches their images for that. */
+export async function checkStartOn(
+  cluster: VolumeCluster,
+  { name, volume, record }: GroupMember,
+  nodeName: string,
+  options: StartCheckOptions,
+): Promise<StartCheck> {
+  const { client, nodeRpc } = cluster;
+  const group = groupAsItWouldStart(await readInventoryInput(client, volume.spec.claimRef?.namespace), name);
+  const reasons = await unschedulableReasonsByNode(cluster, group, [nodeName], options);
+  const obstacle = obstacleOn(group, await client.get(nodeKind, { name: nodeName }), reasons.get(nodeName));
+  if (obstacle !== undefined && !(options.mayLeaveData && obstacle.dataLeftBehind))
+    return { obstacle, problem: obstacleText(obstacle) };
+  const request = { images: imagesOf(group.workloads), from: record.holder };
+  let images = await fetchImagesOn(nodeRpc, nodeName, { ...request, waitMs: quietWaitMs, skipsBackOff: true });
+  if (images.isFetching) {
+    options.onProgress?.(`Fetching the images on ${nodeName}`);
+    const waitMs = Math.min(options.imageTimeoutMs ?? longestImageWaitMs, longestImageWaitMs);
+    images = await fetchImagesOn(nodeRpc, nodeName, { ...request, waitMs });
+  }
+  const slowFetch = images.isFetching ? `node ${nodeName} is still fetching the images. Try again later` : undefined;
+  return { obstacle, problem: images.problem ?? slowFetch };
 }

@@ -12,7 +12,7 @@ import { descendsFrom, readLineage, writeLineage } from "./lineage.ts";
 import type { NodeContext } from "./node_context.ts";
 import { type CopyStatus, type SyncRequest, snapshotDownload } from "./operations.ts";
 import { pruneCopies } from "./prune.ts";
-import { type Copy, copiesOf, parseCopyName } from "./snapshot_names.ts";
+import { type Copy, copiesOf, dataTimeMsOf, parseCopyName } from "./snapshot_names.ts";
 
 export function isAddressedTo(nodeName: string, request: SyncRequest, record: ReplicaRecord | undefined): boolean {
   if (record === undefined || record.state === "Conflict") return false;
@@ -129,7 +129,11 @@ export class Receiver {
       lineage: await readLineage(pool, volume, allCopies),
       kept: (await pool.snapshots(volume))
         .filter(({ name }) => name.startsWith(snapshotPrefixes.kept))
-        .map(({ name, createdAtMs }) => ({ name, createdAtMs, path: pool.snapshotPath(volume, name) })),
+        .map((kept) => ({
+          name: kept.name,
+          createdAtMs: dataTimeMsOf(kept),
+          path: pool.snapshotPath(volume, kept.name),
+        })),
     };
   }
 }

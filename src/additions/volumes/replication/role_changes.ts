@@ -21,7 +21,7 @@ import { descendsFrom, lineageAt, readLineage, writeLineage } from "./lineage.ts
 import type { NodeContext } from "./node_context.ts";
 import { remainingPromotionRecords } from "./promotion.ts";
 import { pruneCopies } from "./prune.ts";
-import { copiesOf, copyName, keptDataSnapshotName, parseCopyName } from "./snapshot_names.ts";
+import { type Copy, copiesOf, copyName, keptDataSnapshotName, parseCopyName } from "./snapshot_names.ts";
 
 /**
  * Returns the name for the "kept-" snapshot that preserves this node's data during a promotion (a change of holder).
@@ -46,6 +46,16 @@ async function pruneAncestorCopies(context: NodeContext, name: string, nameToKee
   const lineage = await readLineage(pool, name, await copiesOf(pool, name));
   const pruneOptions = { namesToKeep: [nameToKeep], replacedAtMs: clock.now() };
   await pruneCopies(context, name, { ...pruneOptions, descendsFrom: (copy) => descendsFrom(lineage, copy) });
+}
+
+/** Turns this node's copies into "kept-" snapshots, because the volume continues from other data. */
+function keepCopies(context: NodeContext, { name, record: { group } }: GroupMember): Promise<void> {
+  return pruneCopies(context, name, {
+    namesToKeep: [],
+    replacedAtMs: context.clock.now(),
+    group,
+    descendsFrom: () => false,
+  });
 }
 
 /**
@@ -94,6 +104,8 @@ async function installData(context: NodeContext, member: GroupMember): Promise<b
   const source = snapshot ?? copies.findLast(({ isDamaged }) => !isDamaged)?.name;
   if (source === undefined) throw new Error(`it has no copy; see "wherry volume copies ${name}"`);
   if (hasData) await pruneAncestorCopies(context, name, undefined);
+  // Do this before the lineage is replaced, because it tells which copies supersede others.
+  else if (source.startsWith(snapshotPrefixes.kept)) await keepCopies(context, member);
   const sourcePosition = parseCopyName(source);
   await writeLineage(
     pool,
@@ -148,9 +160,7 @@ export async function stepDown(context: NodeContext, member: GroupMember): Promi
     if (await context.isInUse(name)) return false;
     const copies = await copiesOf(pool, name);
     const promotedCopy = copies.find((copy) => copy.name === snapshot);
-    // Keep a snapshot that the new holder probably has too, as the base for an incremental transfer. The best choice is
-    // the promoted snapshot. Otherwise use the second newest, because the newest may not have reached the new holder.
-    const commonSnapshot = (promotedCopy ?? copies.at(-2) ?? copies.at(-1))?.name;
+    const commonSnapshot = (promotedCopy ?? (await findCommonCopy(context, member, copies)))?.name;
     await pruneAncestorCopies(context, name, commonSnapshot);
     if (
       kind === "switchover" &&
@@ -171,12 +181,25 @@ export async function stepDown(context: NodeContext, member: GroupMember): Promi
   } else if (kind === "chosen" && snapshot?.startsWith(snapshotPrefixes.kept)) {
     // The user promoted an older, "kept-" snapshot. Preserve this node's copies as "kept-" snapshots too, because they
     // may be all that is left of the former holder's newer data.
-    await pruneCopies(context, name, { namesToKeep: [], replacedAtMs: clock.now(), descendsFrom: () => false });
+    await keepCopies(context, member);
   }
   // Update the marker last. If this node had the current epoch while it still had live data, it would look like a
   // second holder, and a conflict would be reported.
   await pool.writeEpoch(name, record.epoch);
   return true;
+}
+
+/**
+ * Returns the newest copy that the new holder's data descends from, as the base for an incremental transfer. Any later
+ * copy is only an earlier state of the data that this node keeps, and would otherwise be kept as well.
+ */
+async function findCommonCopy(context: NodeContext, { name, record }: GroupMember, copies: readonly Copy[]) {
+  if (record.promotion?.snapshot?.startsWith(snapshotPrefixes.kept)) return undefined;
+  const lineage = (await readCopyStatus(context, record.holder, name).catch(() => undefined))?.lineage;
+  // Without an answer, guess: the newest copy may not have reached the new holder.
+  return lineage === undefined
+    ? (copies.at(-2) ?? copies.at(-1))
+    : copies.findLast((copy) => descendsFrom(lineage, copy));
 }
 
 /**

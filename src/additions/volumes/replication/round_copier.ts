@@ -3,7 +3,9 @@
  * that was taken for replication. A "round" is a set of copies, one for each volume, that were taken at the same
  * instant.
  */
+
 import { StatusError } from "../../../kinds/meta/status_error.ts";
+import { lostDataReason } from "../../../kinds/storage/replicated.ts";
 import { readGroupStatus } from "./copy_status.ts";
 import { descendsFrom, type Lineage, readLineage, withSnapshot, writeLineage } from "./lineage.ts";
 import type { NodeContext } from "./node_context.ts";
@@ -109,7 +111,7 @@ export class RoundCopier {
     const { pool, nodeName } = this.#context;
     const { volume } = state;
     if (!(await pool.hasData(volume)))
-      throw new Error(`node ${nodeName} has lost the data; to use the copy, run "wherry volume promote ${volume}"`);
+      throw new Error(`${lostDataReason(nodeName)}; to use the copy, run "wherry volume promote ${volume}"`);
     await ensureEpochMarker(this.#context, volume, state.epoch);
     state.localCopies = await copiesOf(pool, volume);
     state.lineage = await readLineage(pool, volume, state.localCopies);

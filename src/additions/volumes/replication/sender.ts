@@ -143,7 +143,10 @@ export class Sender {
   }
 
   async #areAllVolumesUnused(): Promise<boolean> {
-    for (const { name } of this.#members) if (await this.#context.isInUse(name)) return false;
+    // Without Docker, the kubelet cannot finish stopping a pod, even if its containers have exited.
+    for (const { name } of this.#members)
+      if ((await this.#context.isInUse(name)) && (await this.#context.isMountedWithoutDocker(name)) !== false)
+        return false;
     return true;
   }
 

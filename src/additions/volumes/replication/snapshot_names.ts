@@ -43,6 +43,16 @@ export const keptCopyName = ({ takenAtMs }: Copy) =>
   `${snapshotPrefixes.kept}copy-${compactTime(takenAtMs)}.${String(takenAtMs % 1000).padStart(3, "0")}`;
 
 /**
+ * Returns when a snapshot's data stopped being the volume's. Kept data has that time in its name, because it becomes a
+ * snapshot only when its node returns, which can be days later.
+ */
+export function dataTimeMsOf({ name, createdAtMs }: Pick<Snapshot, "name" | "createdAtMs">): number {
+  const pattern = /^kept-(?:epoch\d+|copy)-(\d{4})(\d\d)(\d\d)-(\d\d)(\d\d)(\d\d).*/;
+  if (!pattern.test(name)) return createdAtMs;
+  return Math.min(createdAtMs, Date.parse(name.replace(pattern, "$1-$2-$3T$4:$5:$6Z")));
+}
+
+/**
  * Returns a function that generates the timestamp for each new round. The function returns the current time, increased
  * if necessary to exceed both `afterMs` and its previous result.
  */

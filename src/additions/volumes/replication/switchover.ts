@@ -9,6 +9,7 @@
  * - Epoch: a counter that increases when the holder changes.
  * - Record: a volume's replication state, stored in an annotation of its PersistentVolume.
  */
+
 import type { Client } from "../../../client/client.ts";
 import { keyOf } from "../../../client/object.ts";
 import { type Clock, sleep } from "../../../env/clock.ts";
@@ -18,12 +19,13 @@ import { type PersistentVolume, persistentVolumeKind } from "../../../kinds/core
 import type { Observed } from "../../../kinds/kind.ts";
 import { type ReplicaRecord, replicaRecordOf } from "../../../kinds/storage/replicated.ts";
 import { describeHold, holdOf } from "../../../kinds/storage/volume_hold.ts";
+import { isRuntimeDown } from "../../../wherry_api/node/runtime_down.ts";
 import { needsRecreating, podsOfVolume, whyNotStoppable } from "../hold/volume_pods.ts";
 import { changeRecord } from "./change_record.ts";
-import { queryStandbyProblem, type StatusReader } from "./copy_status.ts";
+import { queryStandbyProblem, readCopyStatusByNode, type StatusReader } from "./copy_status.ts";
 import { displayNameOf, type GroupMember, toGroupMember } from "./groups.ts";
 import { withStandby } from "./plan.ts";
-import { readReplicaGroup, whyCannotRunOn } from "./read_group.ts";
+import { checkStartOn, readReplicaGroup } from "./read_group.ts";
 
 export interface ClientAndClock {
   readonly client: Client;
@@ -113,7 +115,7 @@ async function whyCannotMove(
  * deleted, and their controllers re-create them on `toNode`. Returns false if all volumes were already there.
  */
 export async function switchOver(
-  context: ClientAndClock,
+  context: ClientAndClock & StatusReader,
   volumeName: string,
   toNode: string,
   options: MoveOptions = {},
@@ -122,15 +124,20 @@ export async function switchOver(
   const group = await readReplicaGroup(client, await client.get(persistentVolumeKind, { name: volumeName }));
   if (group.members.length === 0) throw new Error(`volume ${volumeName} is not a replicated volume`);
   const membersToMove = group.members.filter(({ record }) => record.holder !== toNode || record.state === "Conflict");
-  if (membersToMove.length === 0) return false;
+  const [firstToMove] = membersToMove;
+  if (firstToMove === undefined) return false;
   await checkNodeIsServer(client, volumeName, toNode);
   for (const { name, volume, record } of membersToMove) {
     checkMovable(name, record);
-    const problem = await whyCannotMove(client, volume, options);
+    const problem =
+      (await whyCannotMove(client, volume, options)) ?? (await whyHolderCannotStop(context, name, record));
     if (problem !== undefined) throw new Error(`cannot move volume ${name}: ${problem}`);
   }
-  const placementProblem = await whyCannotRunOn(context, group, toNode);
-  if (placementProblem !== undefined) throw new Error(`cannot move volume ${volumeName}: ${placementProblem}`);
+  const { problem } = await checkStartOn(context, firstToMove, toNode, {
+    ignoreCordon: true,
+    onProgress: options.onProgress,
+  });
+  if (problem !== undefined) throw new Error(`cannot move volume ${volumeName}: ${problem}`);
   const otherDisplayNames = membersToMove.filter(({ name }) => name !== volumeName).map(displayNameOf);
   if (otherDisplayNames.length > 0)
     options.onProgress?.(`Also moving ${otherDisplayNames.join(", ")}, which the same workload uses`);
@@ -138,6 +145,16 @@ export async function switchOver(
   // iteration normally starts the entire move, and the later iterations only wait for it.
   for (const member of membersToMove) await moveMember(context, member, toNode, options);
   return true;
+}
+
+export const unstoppableText = (holder: string): string =>
+  `Docker is down on node ${holder}, and containers there still use the volume. Start Docker, or power ${holder} off and run "wherry volume promote"`;
+
+async function whyHolderCannotStop(context: ClientAndClock & StatusReader, name: string, { holder }: ReplicaRecord) {
+  const node = (await context.client.list(nodeKind)).items.find(({ metadata }) => metadata.name === holder);
+  if (node === undefined || !isRuntimeDown(node)) return undefined;
+  const status = (await readCopyStatusByNode(context, [holder], name)).get(holder);
+  return status?.isMountedWithoutDocker === false ? undefined : unstoppableText(holder);
 }
 
 async function checkNodeIsServer(client: Client, volumeName: string, nodeName: string): Promise<void> {

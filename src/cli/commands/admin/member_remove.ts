@@ -2,9 +2,10 @@ import { Command } from "@commander-js/extra-typings";
 import { takeInventory } from "../../../additions/inventory/inventory.ts";
 import { readInventoryInput } from "../../../additions/volumes/groups/read_inventory.ts";
 import { readNonHolderCopies } from "../../../additions/volumes/listing/replication_lag.ts";
+import { snapshotsOn } from "../../../additions/volumes/pool/snapshots.ts";
 import { describeError } from "../../../env/log.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
-import { replicaRecordOf } from "../../../kinds/storage/replicated.ts";
+import { isReplicated, replicaRecordOf } from "../../../kinds/storage/replicated.ts";
 import type { Cli } from "../../cli.ts";
 import { readAgents } from "../../status/agents.ts";
 import { readMembers } from "../../status/members.ts";
@@ -63,7 +64,16 @@ async function volumeWarning(cli: Cli, node: string): Promise<string | undefined
             : [{ node: other, volume, ageMs: ageMs ?? ownAgeMs, mayBeInconsistent: ageMs === undefined }],
       );
     const replicas = (await Promise.all(otherNodes.map(replicasOn))).flat();
-    return removalWarnings(takeInventory(input), node, replicas).join("\n") || undefined;
+    const replicated = (input.volumes ?? []).filter(isReplicated).map(({ metadata }) => metadata.name);
+    const snapshots = await Promise.all(
+      replicated.map(async (volume) => (await snapshotsOn(cluster, node, volume)).map((one) => ({ ...one, volume }))),
+    ).catch(() => undefined);
+    const warnings = removalWarnings(takeInventory(input), node, replicas, snapshots?.flat());
+    if (snapshots === undefined)
+      warnings.push(
+        `Warning: ${node} cannot be asked for its snapshots and kept data. Any that it has stay only in its pool.`,
+      );
+    return warnings.join("\n") || undefined;
   } catch (error) {
     return `Warning: cannot list the local volumes on ${node}: ${describeError(error)}. Check "wherry get pv" before you run wherry uninstall there.`;
   }

@@ -213,7 +213,7 @@ export function define(cli: Cli) {
     if (!hasImageWork) await printNotes();
     let signal: AbortSignal | undefined;
     const onPreviewed = async () => {
-      for (const { container } of await outdatedContainers(hosts, await listContainers(cli, target)))
+      for (const container of await outdatedContainers(cli, hosts, await listContainers(cli, target)))
         workloadsToRecreate.add(workloadNameOf(container) ?? "");
       await stopOrStartServices(cli, target, resumeRequest, signal);
     };

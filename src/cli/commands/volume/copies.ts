@@ -1,6 +1,9 @@
 import { Command, Option } from "@commander-js/extra-typings";
+import type { VolumeCluster } from "../../../additions/volumes/cluster.ts";
 import { type CopyRow, listCopies } from "../../../additions/volumes/replication/copy_list.ts";
 import { deleteCopyOperation } from "../../../additions/volumes/replication/operations.ts";
+import { readReplicaGroup } from "../../../additions/volumes/replication/read_group.ts";
+import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { humanDuration } from "../../../lib/duration.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
@@ -13,14 +16,22 @@ export function define(cli: Cli) {
     .description("List what each node has of a replicated volume: its data, a standby copy, or data that was kept")
     .argument("[claim]", "Name of the claim or of its PersistentVolume (default: all volumes, including deleted ones)")
     .option("--delete <snapshot>", "Permanently delete kept data, or the copy of a volume that no longer exists")
+    .addOption(
+      new Option(
+        "--delete-kept",
+        "Permanently delete all kept data of the claim and of the volumes that are used with it",
+      ).conflicts(["delete", "output"]),
+    )
     .option("--node <node>", "Only this node")
     .option("-y, --yes", "Do not ask for confirmation")
     .addOption(new Option("-o, --output <format>", "Output format").choices(["json"]).conflicts("delete"))
     .addHelpText("after", "\nExample:\n  wherry volume copies data-db-0 -n shop")
-    .action(async (claim, { delete: snapshot, node, yes, output }) => {
+    .action(async (claim, { delete: snapshot, deleteKept, node, yes, output }) => {
       if (snapshot !== undefined && claim === undefined) throw new UsageError("--delete needs the name of a claim");
+      if (deleteKept && claim === undefined) throw new UsageError("--delete-kept needs the name of a claim");
       const cluster = await connectVolumeCluster(cli);
       const volume = claim === undefined ? undefined : await volumeNameOf(cli, cluster.client, claim);
+      if (deleteKept && volume !== undefined) return deleteKeptData(cli, cluster, volume, { node, yes });
       const { copies: all, unreachable } = await listCopies(cluster, volume);
       const copies = all.filter((row) => node === undefined || row.node === node);
       for (const [name, cause] of unreachable)
@@ -40,6 +51,36 @@ export function define(cli: Cli) {
       await cluster.nodeRpc.call(row.node, deleteCopyOperation, { volume: row.volume, snapshot });
       await cli.print(`${snapshot} deleted from ${row.node}`);
     });
+}
+
+async function deleteKeptData(
+  cli: Cli,
+  cluster: VolumeCluster,
+  volumeName: string,
+  { node, yes }: { readonly node: string | undefined; readonly yes: boolean | undefined },
+): Promise<void> {
+  const volume = await cluster.client.get(persistentVolumeKind, { name: volumeName });
+  const { members } = await readReplicaGroup(cluster.client, volume);
+  if (members.length === 0) throw new Error(`volume ${volumeName} is not a replicated volume, so it has no kept data`);
+  const rows: CopyRow[] = [];
+  const unreachableNodes = new Set<string>();
+  for (const { name, record } of members) {
+    const { copies, unreachable } = await listCopies(cluster, name);
+    if (record.state === "Conflict" || !copies.some((row) => row.kind === "data" && row.node === record.holder))
+      throw new Error(
+        `nothing was deleted, because the kept data may be the last good copy: volume ${name} is not usable on node ${record.holder}. Recover it first, or delete one snapshot with --delete`,
+      );
+    rows.push(...copies.filter((row) => row.kind === "kept" && (node ?? row.node) === row.node));
+    for (const other of unreachable.keys()) unreachableNodes.add(other);
+  }
+  for (const other of unreachableNodes) await cli.warn(`warning: node ${other} does not respond, and keeps its data`);
+  if (rows.length === 0) return cli.print("No kept data found.");
+  if (!yes) await cli.print(`This permanently deletes:\n${formatTable(rows)}`);
+  if (!yes && !(await askForConfirmation(cli))) return cli.print("Nothing was deleted.");
+  for (const { node, volume, snapshot = "" } of rows) {
+    await cluster.nodeRpc.call(node, deleteCopyOperation, { volume, snapshot });
+    await cli.print(`${snapshot} of ${volume} deleted from ${node}`);
+  }
 }
 
 /** Formats one row per copy. The epoch is a counter that increases whenever the volume changes nodes. */

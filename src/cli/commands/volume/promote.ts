@@ -1,4 +1,5 @@
 import { Command } from "@commander-js/extra-typings";
+import type { Item } from "../../../additions/inventory/item.ts";
 import { displayNameOf } from "../../../additions/volumes/replication/groups.ts";
 import {
   findAlreadyPromotedNode,
@@ -34,13 +35,22 @@ export function define(cli: Cli) {
       const promotedNode = await findAlreadyPromotedNode(cluster, volume, { to, snapshot });
       if (promotedNode !== undefined)
         return cli.print(`persistentvolume/${name} was already promoted on ${promotedNode}`);
-      const promotion = await preparePromotion(cluster, volume, { to, snapshot, allowMixed });
+      const onProgress = (message: string) => void cli.print(message);
+      const promotion = await preparePromotion(cluster, volume, { to, snapshot, allowMixed, onProgress });
       await cli.print(describeConsequences(promotion, cluster.clock.now()).join("\n"));
       if (!yes && !(await askForConfirmation(cli))) return cli.print("Nothing was changed.");
-      await promote(cluster, promotion, { onProgress: (message) => void cli.print(message) });
+      await promote(cluster, promotion, { onProgress });
       for (const member of promotion.members)
         await cli.print(`persistentvolume/${member.name} promoted on ${promotion.node}`);
+      for (const item of promotion.dataLeftBehind) await cli.warn(describeLeftBehind(item));
     });
+}
+
+function describeLeftBehind({ kind, title, node, path, volume, claim, namespace }: Item): string {
+  if (kind === "image-volume")
+    return `note: ${title} is replaced by an empty volume. Its files stay in ${path} on ${node}, as pv/${volume?.metadata.name}`;
+  if (claim === undefined) return `warning: the pods start without the files of ${title} on ${node}`;
+  return `warning: the pods cannot start yet, because ${title} is on ${node}. Restore it from a backup. To start empty instead, run "wherry delete pvc ${claim.metadata.name} -n ${namespace}", and deploy again`;
 }
 
 /**

@@ -8,6 +8,7 @@ import type { Cli } from "../../cli.ts";
 import { type DockerHost, nodeDockerHosts, shellDockerHost } from "../../images/docker_hosts.ts";
 import { inspectDaemon } from "../../images/load_archive.ts";
 import { type PushResult, pushImage } from "../../images/push_image.ts";
+import { replaceOnOtherNodes } from "../../images/replace_on_nodes.ts";
 import { shellQuote } from "../../ssh.ts";
 import { dockerHostsIfAllReachable, dockerOutput } from "../node_images.ts";
 
@@ -80,7 +81,7 @@ export async function buildWithLocalDocker(
   isQuiet = false,
 ): Promise<ReadonlyMap<string, PushResult>> {
   const pushResultsByImage = new Map<string, PushResult>();
-  const hosts = builds.length === 0 ? [] : await nodeDockerHosts(cli);
+  const hosts = builds.length === 0 ? [] : await nodeDockerHosts(cli, [], { warnsOfOtherNodes: false });
   const commonFlags = [...(await platformFlags(cli, hosts)), ...(isQuiet ? ["--quiet"] : [])];
   for (const serviceBuild of builds) {
     const { image, build } = serviceBuild;
@@ -94,6 +95,8 @@ export async function buildWithLocalDocker(
     const code = await cli.env.hostInspector.run(dockerfilePipe + prefix + argv.map(shellQuote).join(" "));
     if (code !== 0) throw new Error(`cannot build ${image}: docker build exited with code ${code}`);
     pushResultsByImage.set(image, await pushImage(cli, image, hosts));
+    const [{ isLocal = false, nodeName = undefined } = {}] = hosts;
+    if (isLocal && nodeName !== undefined) await replaceOnOtherNodes(cli, image, nodeName);
   }
   return pushResultsByImage;
 }

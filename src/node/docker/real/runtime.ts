@@ -2,6 +2,7 @@
  * Implements ContainerRuntime on Docker Engine 20.10 to 29, through dockerode. This file creates, starts, stops and
  * removes containers, and delegates lists, images, processes and storage to the other files in this directory.
  */
+
 import { existsSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import type { Clock } from "../../../env/clock.ts";
@@ -41,6 +42,7 @@ import { listHostDevices } from "./host_devices.ts";
 import { DockerImageFiles } from "./image_files.ts";
 import { DockerImages } from "./images.ts";
 import { type AllPodsLimits, podCgroup, removePodCgroup, setAllPodsLimits, setPodLimits } from "./pod_cgroups.ts";
+import { isMountedByAnyProcess } from "./process_mounts.ts";
 import { DockerProcesses } from "./processes.ts";
 import { DockerStorage } from "./storage.ts";
 import { ImageStoreRecord } from "./store_record.ts";
@@ -496,6 +498,14 @@ class DockerRuntime implements ContainerRuntime {
   events(signal: AbortSignal): AsyncIterable<RuntimeEvent> {
     const onConnected = () => this.#storage.invalidate();
     return watchDockerEvents({ ...this.#options, connection: this.#connection, onConnected }, signal);
+  }
+
+  async isProcessRunning(pid: number): Promise<boolean> {
+    return existsSync(`/proc/${pid}`);
+  }
+
+  isMountedByContainer(path: string): Promise<boolean> {
+    return isMountedByAnyProcess(path);
   }
 
   imageDirectory(): Promise<string | undefined> {

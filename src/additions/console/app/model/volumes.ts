@@ -36,7 +36,7 @@ export function replicaRating({ replication }: VolumeSummary): Rating {
   if (standby === undefined) return { tone: "warning", text: "No standby" };
   if (copyAgeSeconds === undefined) return { tone: "warning", text: `${standby}: no copy yet` };
   const age = `${humanDuration(copyAgeSeconds * 1000)} old`;
-  return { tone: state === "Behind" ? "warning" : "good", text: `${standby}: ${age}` };
+  return { tone: state === "Behind" || replication.standbyObstacle ? "warning" : "good", text: `${standby}: ${age}` };
 }
 
 export function usesVolume(

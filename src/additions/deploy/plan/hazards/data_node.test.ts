@@ -1,4 +1,5 @@
 import { expect, test } from "bun:test";
+import { holderAnnotation, replicatedDriver } from "../../../../kinds/storage/replicated.ts";
 import { volumeAnnotations } from "../../../../kinds/storage/volume_annotations.ts";
 import { localPathProvisioner } from "../../../../wherry_api/storage/local_path.ts";
 import {
@@ -38,6 +39,14 @@ const stoppedOnN1: ScenarioStep = (cluster) => {
   cluster.remove(/\/pods\//);
 };
 
+const movedToN2: ScenarioStep = (cluster) => {
+  const path = "/api/v1/namespaces/shop/persistentvolumeclaims/data";
+  const claim = cluster.objects.get(path);
+  const annotations = { ...claim?.metadata?.annotations, [holderAnnotation]: "n2" };
+  cluster.put(path, { ...claim, metadata: { ...claim?.metadata, annotations } });
+};
+const stoppedAndMovedToN2 = [withNamedVolume, runsOnN1(replicatedDriver), stoppedOnN1, movedToN2];
+
 /**
  * Each case has a title, a sequence of deploys and cluster changes, and the IDs of the hazards (risky changes) expected
  * for the last deploy. A bind mount or a loopback port pins a service to `node`, where the deploy command runs.
@@ -53,6 +62,13 @@ const cases: HazardTestCase[] = [
     [withNamedVolume, runsOnN1(), stoppedOnN1, withBindMountOn("n1")],
     [],
   ],
+  [
+    "a replicated volume on another node",
+    [withNamedVolume, runsOnN1(replicatedDriver), withLoopbackPortOnN2],
+    ["data:db:node"],
+  ],
+  ["the first holder of a volume that has moved", [...stoppedAndMovedToN2, withBindMountOn("n1")], ["data:db:node"]],
+  ["the present holder of a volume that has moved", [...stoppedAndMovedToN2, withBindMountOn("n2")], []],
   ["a bind mount on another node", [withNamedVolume, runsOnN1(), withBindMountOn("n2")], ["data:db:node"]],
   ["a loopback port on another node", [withNamedVolume, runsOnN1(), withLoopbackPortOnN2], ["data:db:node"]],
   ["a bind mount on the data's node", [withNamedVolume, runsOnN1(), withBindMountOn("n1")], []],

@@ -2,6 +2,7 @@
  * Detects a workload that would be pinned to one node while its volume is on another node, so that it could never
  * start. This is reported as a hazard: a risky change that the user must confirm.
  */
+import { holderAnnotation, replicatedDriver } from "../../../../kinds/storage/replicated.ts";
 import { volumeAnnotations } from "../../../../kinds/storage/volume_annotations.ts";
 import { fieldOf } from "../../../../lib/record.ts";
 import { imageVolumeOf } from "../../../../wherry_api/storage/image_volumes.ts";
@@ -20,14 +21,17 @@ const pinnedNodeOf = (workload: LiveObject | undefined) =>
  * PVC, because most users may not read PersistentVolumes.
  */
 function nodeOfClaim({ object: claim }: LiveObject, objects: readonly LiveObject[]): unknown {
-  if (claim.metadata?.annotations?.[volumeAnnotations.provisioner] !== localPathProvisioner)
-    return imageVolumeOf(claim)?.node;
-  return (
-    objects
-      .filter((one) => isKind(one, "Pod") && isActive(one) && referencesObject(one.object, claim))
-      .map(({ object }) => fieldOf(object, "spec", "nodeName"))
-      .find(Boolean) ?? claim.metadata?.annotations?.[volumeAnnotations.selectedNode]
-  );
+  const annotations = claim.metadata?.annotations ?? {};
+  const provisioner = annotations[volumeAnnotations.provisioner];
+  if (provisioner !== localPathProvisioner && provisioner !== replicatedDriver) return imageVolumeOf(claim)?.node;
+  const podNode = objects
+    .filter((one) => isKind(one, "Pod") && isActive(one) && referencesObject(one.object, claim))
+    .map(({ object }) => fieldOf(object, "spec", "nodeName"))
+    .find(Boolean);
+  // The selected node is only a replicated volume's first holder.
+  return provisioner === replicatedDriver
+    ? (annotations[holderAnnotation] ?? podNode)
+    : (podNode ?? annotations[volumeAnnotations.selectedNode]);
 }
 
 export function volumeOnOtherNodeHazards({
@@ -53,10 +57,15 @@ export function volumeOnOtherNodeHazards({
     );
     if (remoteClaim === undefined) return [];
     const message = `${manifest.name} would have to run on the node ${targetNode}, and could not start, because the claim ${remoteClaim.claim.name} is on ${remoteClaim.node}`;
+    // A volume cannot move while its workload is pinned to the node that it is on.
+    const move =
+      pinnedNodeOf(liveOf(manifest)) === undefined
+        ? "first use wherry volume move"
+        : "go ahead, and then use wherry volume move, or wherry volume promote if that node is lost";
     const remedy =
       bundle.project === undefined
-        ? `Select the node ${remoteClaim.node}, or first use wherry volume move`
-        : `Bind mounts and ports with a host IP tie a service to the node that deploys it. Deploy on ${remoteClaim.node}, or first use wherry volume move`;
+        ? `Select the node ${remoteClaim.node}, or ${move}`
+        : `Bind mounts and ports with a host IP tie a service to the node that deploys it. Deploy on ${remoteClaim.node}, or ${move}`;
     return [hazard("data", [manifest.name, "node"], message, remedy)];
   });
 }

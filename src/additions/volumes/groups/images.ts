@@ -1,0 +1,84 @@
+/** Asks a node to have the images of a group's workloads ready. */
+import { z } from "zod";
+import { isForbidden, StatusError } from "../../../kinds/meta/status_error.ts";
+import type { Workload } from "../../inventory/workloads.ts";
+import type { NodeRpcClient, Operation } from "../../rpc/operation.ts";
+
+const FetchImagesRequest = z.object({
+  images: z.array(
+    z.object({
+      image: z.string(),
+      namespace: z.string(),
+      pullSecrets: z.array(z.string()),
+      neverPulls: z.boolean().optional(),
+      /** Such an image is fetched too, but is no obstacle if that fails. */
+      isOptional: z.boolean().optional(),
+    }),
+  ),
+  /** The node that runs the images now. */
+  from: z.string().optional(),
+  waitMs: z.number().min(0).max(3_600_000),
+  skipsBackOff: z.boolean().optional(),
+});
+export type FetchImagesRequest = z.infer<typeof FetchImagesRequest>;
+
+/** `problem` completes the sentence "node n2 ...". */
+const FetchImagesResult = z.object({ problem: z.string().optional(), isFetching: z.boolean() });
+export type FetchImagesResult = z.infer<typeof FetchImagesResult>;
+
+/** Starts to fetch the images that the node lacks, and reports the state after `waitMs` at the latest. */
+export const fetchImagesOperation: Operation<FetchImagesRequest, FetchImagesResult> = {
+  name: "images-fetch",
+  allowed: "admins",
+  request: FetchImagesRequest,
+  result: FetchImagesResult,
+};
+
+/** Points the node's tag at the image that has this tag on the node `from`. */
+export const replaceImageOperation: Operation<{ image: string; from: string }, { problem?: string | undefined }> = {
+  name: "image-replace",
+  allowed: "admins",
+  request: z.object({ image: z.string(), from: z.string() }),
+  result: z.object({ problem: z.string().optional() }),
+};
+
+export function imagesOf(workloads: readonly Workload[]): FetchImagesRequest["images"] {
+  const images = workloads.flatMap(({ namespace, spec, isIdle, pod }) =>
+    [
+      ...[...(spec.initContainers ?? []), ...spec.containers].map((one) => [one.image, one.imagePullPolicy]),
+      ...(spec.volumes ?? []).map(({ image }) => [image?.reference, image?.pullPolicy]),
+    ].flatMap(([image, policy]) =>
+      image === undefined
+        ? []
+        : {
+            image,
+            namespace,
+            pullSecrets: (spec.imagePullSecrets ?? []).flatMap(({ name }) => name ?? []),
+            neverPulls: policy === "Never",
+            isOptional: isIdle || pod?.metadata.deletionTimestamp !== undefined,
+          },
+    ),
+  );
+  return [...new Map(images.map((one) => [JSON.stringify(one), one])).values()];
+}
+
+/** How long a call may take beyond its `waitMs`. */
+const responseMarginMs = 3000;
+
+/** A node of an earlier release fetches nothing, and reports no problem. Throws if the node does not respond. */
+export async function fetchImagesOn(
+  nodeRpc: NodeRpcClient,
+  node: string,
+  request: FetchImagesRequest,
+): Promise<FetchImagesResult> {
+  if (request.images.length === 0) return { isFetching: false };
+  try {
+    const options = { timeoutMs: request.waitMs + responseMarginMs };
+    const { problem, isFetching } = await nodeRpc.call(node, fetchImagesOperation, request, options);
+    return { problem: problem && `node ${node} ${problem}`, isFetching };
+  } catch (error) {
+    if (isForbidden(error) || (error instanceof StatusError && [404, 501].includes(error.code)))
+      return { isFetching: false };
+    throw error;
+  }
+}

@@ -1,0 +1,52 @@
+import { inspectThroughApi } from "../../additions/deploy/execute/pinned_images.ts";
+import { ignoreForbiddenOrNotFound } from "../../additions/deploy/record/store.ts";
+import { replaceImageOperation } from "../../additions/volumes/groups/images.ts";
+import { readList } from "../../client/rest/object.ts";
+import { describeError } from "../../env/log.ts";
+import { nodeKind } from "../../kinds/core/node.ts";
+import { controlPlaneLabel } from "../../kinds/core/node_labels.ts";
+import type { Cli } from "../cli.ts";
+import { deployContext } from "../deploy_context.ts";
+import { connectVolumeCluster } from "../volumes/volume_cluster.ts";
+
+const timeoutMs = 30 * 60_000;
+
+/**
+ * Gives the image that the node `from` has built to every other node that has an earlier one of that name, because its
+ * pods would go on using that. A node without the name fetches the image when it needs it. Throws if a node keeps the
+ * earlier image.
+ */
+export async function replaceOnOtherNodes(cli: Cli, image: string, from: string): Promise<void> {
+  const context = await deployContext(cli);
+  const nodes = (await readList(context.api, nodeKind, undefined).catch(ignoreForbiddenOrNotFound)) ?? [];
+  const isAgent = ({ metadata }: (typeof nodes)[number]) => metadata.labels?.[controlPlaneLabel] === undefined;
+  // Servers come first, because an agent accepts an image only if all servers agree on it.
+  const others = nodes
+    .filter(({ metadata }) => metadata.name !== from)
+    .sort((a, b) => Number(isAgent(a)) - Number(isAgent(b)));
+  if (others.length === 0) return;
+  const inspect = inspectThroughApi(context);
+  const built = await inspect(from, image);
+  const { nodeRpc } = await connectVolumeCluster(cli);
+  for (const {
+    metadata: { name },
+  } of others) {
+    const earlier = await inspect(name, image);
+    if (earlier === undefined || (typeof built === "object" && typeof earlier === "object" && earlier.id === built.id))
+      continue;
+    if (earlier === "unknown") {
+      await cli.warn(
+        `warning: node ${name} cannot be asked, and may keep an earlier ${image}. Build again when it is ready`,
+      );
+      continue;
+    }
+    const { problem } = await nodeRpc
+      .call(name, replaceImageOperation, { image, from }, { timeoutMs })
+      .catch((error: unknown) => ({ problem: `cannot get the image ${image}: ${describeError(error)}` }));
+    if (problem !== undefined)
+      throw new Error(
+        `node ${name} ${problem}. It would run the earlier image. Add --builder cluster, or run: wherry images push ${image} --to USER@HOST`,
+      );
+    await cli.print(`${image} is on ${name}`);
+  }
+}

@@ -1,0 +1,29 @@
+import type { OperationHandlers } from "../../additions/rpc/operation.ts";
+import { fetchImagesOperation, replaceImageOperation } from "../../additions/volumes/groups/images.ts";
+import type { Client } from "../../client/client.ts";
+import type { ImagePrefetcher } from "../../node/images/prefetcher.ts";
+import { readPullCredentials } from "../../node/pod/sources.ts";
+
+/** `prefetcher` resolves when the kubelet exists, which is after the handlers must be registered. */
+export function servePrefetch(handlers: OperationHandlers, client: Client, prefetcher: Promise<ImagePrefetcher>): void {
+  handlers.handle(fetchImagesOperation, async ({ images, from, waitMs, skipsBackOff = false }) => {
+    const states = await Promise.all(
+      images.map(async ({ pullSecrets, isOptional, ...wanted }) => {
+        const owner = {
+          metadata: { namespace: wanted.namespace },
+          spec: { imagePullSecrets: pullSecrets.map((name) => ({ name })) },
+        };
+        const credentials = () => readPullCredentials(client, owner, wanted.image);
+        const state = await (await prefetcher).ensure({ ...wanted, from, credentials }, waitMs, skipsBackOff);
+        return isOptional ? { isFetching: false, problem: undefined } : state;
+      }),
+    );
+    return {
+      problem: states.find(({ problem }) => problem !== undefined)?.problem,
+      isFetching: states.some(({ isFetching }) => isFetching),
+    };
+  });
+  handlers.handle(replaceImageOperation, async ({ image, from }) => ({
+    problem: await (await prefetcher).replace(image, from),
+  }));
+}
