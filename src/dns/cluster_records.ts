@@ -4,12 +4,16 @@
  */
 
 import type { Namespace } from "../kinds/core/namespace.ts";
-import { dnsAliasesOf, networksAnnotation } from "../kinds/core/service/annotations.ts";
+import { copyOfAnnotation, dnsAliasesOf, networksAnnotation } from "../kinds/core/service/annotations.ts";
 import type { Service } from "../kinds/core/service.ts";
 import type { EndpointSlice } from "../kinds/discovery/endpoint_slice.ts";
 import type { Observed } from "../kinds/kind.ts";
 import { ipFamily } from "../lib/ip.ts";
+import { composeProjectLabel } from "../wherry_api/deploy/compose_label.ts";
 import type { Directive } from "./directives.ts";
+
+/** No Compose file can name the result, because network names have no slash. */
+const privateNetwork = (namespace: string, network: string) => `${namespace}/${network.replace(/^shared:/, "")}`;
 
 export interface ClusterRecords {
   /** The cluster's domain: "cluster.local". */
@@ -129,6 +133,12 @@ export function clusterRecordsOf({
     if (group === undefined) continue;
     groupsByService.set(key, [...(groupsByService.get(key) ?? []), { slice: name, group }]);
   }
+  const projectOf = ({ namespace, labels }: Observed<Service>["metadata"]) =>
+    `${namespace}/${labels?.[composeProjectLabel]}`;
+  // By project, so that a service that is added to a copy does not resolve the original's names either.
+  const copiedProjects = new Set(
+    services.flatMap(({ metadata }) => (metadata.annotations?.[copyOfAnnotation] ? projectOf(metadata) : [])),
+  );
   const dnsServices: DnsService[] = [];
   for (const { metadata, spec } of services) {
     const { namespace = "", name } = metadata;
@@ -144,13 +154,13 @@ export function clusterRecordsOf({
     if (addresses.length === 0) continue;
     const serviceGroups = groupsByService.get(`${namespace}/${name}`) ?? [];
     const otherNames = dnsAliasesOf({ metadata });
-    const networks = metadata.annotations?.[networksAnnotation];
+    const networks = (metadata.annotations?.[networksAnnotation] || undefined)
+      ?.split(",")
+      .map((network) => (copiedProjects.has(projectOf(metadata)) ? privateNetwork(namespace, network) : network));
     dnsServices.push({
       namespace,
       name,
-      ...(networks
-        ? { networks: networks.split(","), pods: podsIn(slicesByService.get(`${namespace}/${name}`) ?? []) }
-        : {}),
+      ...(networks ? { networks, pods: podsIn(slicesByService.get(`${namespace}/${name}`) ?? []) } : {}),
       ...(otherNames.length === 0 ? {} : { otherNames }),
       ...(isHeadless ? {} : { addresses }),
       ports: portsOf(spec.ports ?? []),

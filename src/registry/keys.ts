@@ -64,6 +64,9 @@ export const registeredKeys: readonly Key[] = [
     ["wherry.io/retry-refused", "object", "Tries another pod if one refuses a connection", "true"],
     ["compose.wherry.io/networks", "shared", "Lists the Compose networks in which the Service's names resolve", "default", "shared:{namespace}_default"],
   ]),
+  ...group("annotation", "Service, Namespace", "editor", [
+    ["wherry.io/copy-of", "namespace", "Names the namespace that a restore copied. On a Service, keeps its project off the networks of other namespaces", "{namespace}"],
+  ]),
   ...group("annotation", "Pod", "editor", [
     ["wherry.io/backup-pre-command", "object", "Runs a command in the pod before its volumes are saved", ...commands],
     ["wherry.io/backup-post-command", "object", "Runs a command in the pod after its volumes are saved", ...commands],

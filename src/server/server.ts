@@ -103,7 +103,7 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
   const history = runHistory(api, datastore, rpc, config, env, lifecycle);
   // Resume an unfinished restore from a backup before the API starts listening. Otherwise, a running agent (worker
   // node) could act on the restored objects before the restore has prepared them.
-  const { backupsUnblocked } = await resumeClusterRestore(api, rpc.nodeRpc, config, env, lifecycle);
+  const { backupsUnblocked } = await resumeClusterRestore(api, datastore, rpc.nodeRpc, config, env, lifecycle);
   const gitSources = openSources(api, datastore, rpc, env, lifecycle);
   const { port: apiPort, clientAs } = await serveApi(
     {

@@ -106,6 +106,12 @@ export const BackupState = z.object({
   file: z.string().optional(),
   /** Set if the cluster was restored from the backup in `file`. The next backup is then due immediately. */
   restored: z.literal("true").optional(),
+  /** Set while the destination belongs to the cluster that this one was restored from (volumes/backup/adoption.ts). */
+  paused: z.literal("true").optional(),
+  /** When the attempt that is in progress began. */
+  running: z.string().optional(),
+  /** What that attempt is saving, such as "volume shop/data: 1 GiB of 4 GiB". */
+  progress: z.string().optional(),
   /** The error of the last attempt, if it failed. */
   problem: z.string().optional(),
   /** The time of the last attempt, if it failed. */

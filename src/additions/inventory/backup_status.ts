@@ -37,6 +37,6 @@ export function backupStatusOfItem({ id, volume }: Item, statuses: ItemStatuses)
  * currently have no pod are not checked.
  */
 export interface BackupObjects
-  extends Pick<InventoryInput, "deployments" | "statefulSets" | "daemonSets" | "cronJobs" | "namespaces"> {
+  extends Pick<InventoryInput, "deployments" | "statefulSets" | "daemonSets" | "cronJobs" | "jobs" | "namespaces"> {
   readonly itemStatuses?: ItemStatuses | undefined;
 }

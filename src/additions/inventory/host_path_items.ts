@@ -95,6 +95,28 @@ export function hostPathItems(
   return items.map((item) => ({ ...item, excludes: [...item.excludes, ...nestedExcludePatterns(item, items)] }));
 }
 
+/**
+ * Leaves a path out of a namespace in which nothing runs on it, if another namespace saves it. The usual case is the
+ * stopped copy of a namespace. If nothing runs on the path at all, the oldest namespace keeps it.
+ */
+export function withoutIdleDuplicates(
+  items: readonly UngroupedItem[],
+  namespaces: readonly Observed<Namespace>[],
+): UngroupedItem[] {
+  const createdAt = new Map(namespaces.map(({ metadata }) => [metadata.name, metadata.creationTimestamp]));
+  const isIdle = ({ workloads }: UngroupedItem) => workloads.every((workload) => workload.isIdle);
+  const rankOf = (item: UngroupedItem) =>
+    `${Number(isIdle(item))} ${createdAt.get(item.namespace ?? "")} ${item.namespace}`;
+  const saved = items.filter(({ coverage }) => coverage.action === "save");
+  const ranked = saved.toSorted((a, b) => (rankOf(a) < rankOf(b) ? -1 : 1));
+  return items.map((item) => {
+    if (item.coverage.action !== "save" || !isIdle(item)) return item;
+    const owner = ranked.find(({ path, node }) => path === item.path && node === item.node)?.namespace;
+    const reason = `it is saved with the namespace ${owner}`;
+    return owner === item.namespace ? item : { ...item, coverage: { action: "excluded", reason } };
+  });
+}
+
 /** Whether the data of `inner` is also part of `outer`. */
 export function isNestedIn(inner: UngroupedItem, outer: UngroupedItem): boolean {
   if (inner.volume !== undefined || outer.volume !== undefined) return false;

@@ -127,3 +127,31 @@ test("a copy of data is kept unless a good copy supersedes it or the user reques
   );
   expect(whyKeep({ target: good(2), remainingCopies: [], isDeletionRequested: true })).toBeUndefined();
 });
+
+const pinnedSpec = podSpec(["/srv/data"], { nodeSelector: { "kubernetes.io/hostname": "n1" } });
+
+test.each([
+  ["a Compose service", { labels: composeLabels }, { "bind-mount/shop/shop/srv/data": "save" }],
+  ["another Job", {}, {}],
+])("the host paths of a finished Job: %s", (_, metadata, expected) => {
+  const jobs = [deployment("db", pinnedSpec, metadata)];
+  expect(backupActionsById({ jobs, namespaces: namespaces() })).toEqual(expected);
+});
+
+test.each([
+  { replicas: { old: 1, new: 0 }, saving: ["old"] },
+  { replicas: { old: 0, new: 0 }, saving: ["old"] },
+  { replicas: { old: 0, new: 1 }, saving: ["new"] },
+  { replicas: { old: 1, new: 1 }, saving: ["new", "old"] },
+])("a stopped workload does not save a path that another namespace saves: %j", ({ replicas, saving }) => {
+  const template = { metadata: { labels: composeLabels }, spec: pinnedSpec };
+  const input = {
+    namespaces: ["old", "new"].map((name, year) => ({ metadata: { name, creationTimestamp: `202${year}` } })),
+    deployments: Object.entries(replicas).map(([namespace, count]) => ({
+      metadata: { namespace, name: "db" },
+      spec: { replicas: count, template },
+    })),
+  };
+  const saved = takeInventory(input as never).filter(({ coverage }) => coverage.action === "save");
+  expect(saved.map(({ namespace }) => namespace)).toEqual([...saving]);
+});

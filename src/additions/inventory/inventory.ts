@@ -2,10 +2,10 @@
 import type { Namespace } from "../../kinds/core/namespace.ts";
 import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { hostPathItems, isNestedIn } from "./host_path_items.ts";
+import { hostPathItems, isNestedIn, withoutIdleDuplicates } from "./host_path_items.ts";
 import { type BackupCoverage, dumpAnnotation, type Item, type UngroupedItem } from "./item.ts";
 import { volumeItems } from "./volume_items.ts";
-import { type Workload, type WorkloadObjects, workloadsOf } from "./workloads.ts";
+import { exitedServicesOf, type Workload, type WorkloadObjects, workloadsOf } from "./workloads.ts";
 
 /** An image that exists on a node but cannot be pulled from any registry. */
 export interface LocalImageOnNode {
@@ -37,9 +37,11 @@ export interface Group {
 /** Returns all items, sorted by ID. */
 export function takeInventory(input: InventoryInput): Item[] {
   const workloads = workloadsOf(input);
+  const { namespaces = [] } = input;
+  const paths = hostPathItems([...workloads, ...exitedServicesOf(input, workloads)], namespaces);
   const storage = [
     ...volumeItems(input.volumes ?? [], input.claims ?? [], workloads),
-    ...hostPathItems(workloads, input.namespaces ?? []),
+    ...withoutIdleDuplicates(paths, namespaces),
   ];
   const dumpsAndImages = [...dumpItems(input), ...imageItems(input.localImages ?? [])];
   return [...assignGroups(storage), ...dumpsAndImages.map((item) => ({ ...item, group: item.id }))].sort((a, b) =>

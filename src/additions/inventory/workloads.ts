@@ -3,6 +3,7 @@ import type { DaemonSet } from "../../kinds/apps/daemon_set.ts";
 import type { Deployment } from "../../kinds/apps/deployment.ts";
 import type { StatefulSet } from "../../kinds/apps/stateful_set.ts";
 import type { CronJob } from "../../kinds/batch/cron_job.ts";
+import type { Job } from "../../kinds/batch/job.ts";
 import type { PersistentVolumeClaim } from "../../kinds/core/persistent_volume_claim.ts";
 import type { PodSpec, PodTemplateSpec } from "../../kinds/core/pod/spec.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
@@ -18,6 +19,7 @@ export interface WorkloadObjects {
   readonly statefulSets?: readonly Observed<StatefulSet>[] | undefined;
   readonly daemonSets?: readonly Observed<DaemonSet>[] | undefined;
   readonly cronJobs?: readonly Observed<CronJob>[] | undefined;
+  readonly jobs?: readonly Observed<Job>[] | undefined;
   readonly claims?: readonly Observed<PersistentVolumeClaim>[] | undefined;
 }
 
@@ -76,6 +78,26 @@ export function workloadsOf(objects: WorkloadObjects): Workload[] {
     ...podWorkloads.map((workload) => ({ ...workload, templateNodeName: templateNodeNames.get(keyOf(workload)) })),
     ...templates.filter((template) => !keysWithPods.has(keyOf(template))),
   ];
+}
+
+/**
+ * Returns the Compose services with `restart: "no"` that are not among the `running` workloads. Unlike other finished
+ * Jobs, they run again at the next deploy, on the same bind mounts.
+ */
+export function exitedServicesOf({ jobs = [], pods = [] }: WorkloadObjects, running: readonly Workload[]): Workload[] {
+  return jobs
+    .filter(({ metadata }) => !metadata.ownerReferences?.length)
+    .flatMap(({ metadata: { namespace, name, uid }, spec }) => {
+      const lastPod = pods.findLast(({ metadata }) => metadata.ownerReferences?.some((owner) => owner.uid === uid));
+      return workloadsOfTemplate(namespace, `job/${name}`, spec.template, true).map((workload) => ({
+        ...workload,
+        node: workload.node ?? lastPod?.spec.nodeName,
+      }));
+    })
+    .filter(
+      ({ namespace, name, composeService }) =>
+        composeService !== undefined && !running.some((other) => other.name === name && other.namespace === namespace),
+    );
 }
 
 export function workloadOfPod(pod: Observed<Pod>): Workload {

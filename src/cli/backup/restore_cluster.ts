@@ -32,10 +32,12 @@ import { nonDataFileNames } from "../../additions/volumes/restore/paths/host_pat
 import { displayName } from "../../additions/volumes/restore/placement.ts";
 import { savedInventoryInput } from "../../additions/volumes/restore/saved_inventory.ts";
 import { spaceNeeded } from "../../additions/volumes/restore/space.ts";
+import { readLines } from "../../client/rest/watch.ts";
 import { isReplicated } from "../../kinds/storage/replicated.ts";
 import { formatBytes } from "../../lib/byte_size.ts";
 import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
 import type { Cli } from "../cli.ts";
+import { directoryOf } from "../path.ts";
 import { describeCredentials } from "./restored_credentials.ts";
 
 export interface ClusterRestoreFlags {
@@ -74,7 +76,7 @@ export async function restoreCluster(cli: Cli, source: RestoreSource, flags: Clu
     (await resticRepository?.snapshots().catch(rethrowWithNoVolumesHint)) ?? [],
     inventoryInput.namespaces,
   );
-  const { unsaved, ...chosen } = chooseClusterData(inventoryInput, contents);
+  const { unsaved, earlierPaths, ...chosen } = chooseClusterData(inventoryInput, contents);
   const [volumes, paths] = [
     await withSizes(resticRepository, chosen.volumes),
     await withSizes(resticRepository, chosen.paths),
@@ -90,12 +92,17 @@ export async function restoreCluster(cli: Cli, source: RestoreSource, flags: Clu
   for (const { image, time, backup } of images) await cli.print(`  image ${image}: from ${time} (${backup})`);
   await warnAboutMissingData(cli, plan);
   await warnAboutHostPaths(cli, plan, unsaved, dataDir);
+  for (const { namespace, name, backup: earlier } of earlierPaths)
+    await cli.warn(
+      `WARNING: ${name} of ${namespace} is NOT RESTORED, because no workload in this backup uses it. Its last data is in ${earlier}. Before you start its app, run: wherry restore ${directoryOf(path)} -n ${namespace} --volume ${name}`,
+    );
   const credentials = describeCredentials(backup, revision, env);
   const nonDefaultSettings = Object.entries(manifest.settings).filter(
     ([name, value]) => defaultSettings[name] !== value,
   );
+  const replacesOriginal = await askIfReplacesOriginal(cli);
   const files = {
-    [clusterPlanFile]: encodeClusterPlan(plan),
+    [clusterPlanFile]: encodeClusterPlan({ ...plan, replacesOriginal }),
     [restoredSettingsFile]: new TextEncoder().encode(`${JSON.stringify(Object.fromEntries(nonDefaultSettings))}\n`),
   };
 
@@ -111,12 +118,26 @@ export async function restoreCluster(cli: Cli, source: RestoreSource, flags: Clu
       `Nodes in the backup: ${restored.nodeNames.join(", ")}. On a new host, the server replaces every node that ${flags.starting ? "--restore-map-node" : "--map-node"} does not name, and uses the backup's data even if that node has survived. On one of these nodes, it waits for the others; if one is permanently lost, run: wherry delete node NAME`,
     );
   for (const line of credentials) await cli.print(line);
+  if (!replacesOriginal)
+    await cli.print(
+      "Backups to the original's destination are paused. If this cluster replaces the original, run this when the server is up: wherry backup adopt",
+    );
   if (flags.starting) return;
   const upFlags = nonDefaultSettings.map(([name, value]) => ` --${name} ${value}`).join("");
   await cli.print(`To start the server, run: wherry up --data-dir ${dataDir}${upFlags}`);
   await cli.print(
     "Then join any other servers as new members. On a former server, first run wherry uninstall --keep-program, which keeps its volumes. For a join token, run: wherry token create --role server",
   );
+}
+
+/** False without a terminal. Ctrl-C ends the command, which has written nothing yet. */
+async function askIfReplacesOriginal({ env: { terminal } }: Cli): Promise<boolean> {
+  if (!terminal.inputIsTerminal || !terminal.outputIsTerminal) return false;
+  await terminal.write(
+    "Does this cluster replace the original? It then continues the original's backups, and its schedule prunes the old ones. In a drill, answer no. [y/N] ",
+  );
+  for await (const line of readLines(terminal.input())) return /^y(es)?$/i.test(line.trim());
+  return false;
 }
 
 function requireRestoreTools({ env: { restic, restoreFiles: files } }: Cli) {

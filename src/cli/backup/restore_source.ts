@@ -74,6 +74,17 @@ export async function openSource(
   return openOther(name);
 }
 
+/** Returns the newest archive of a directory or bucket. Any other argument is returned as it is. */
+export async function newestBackupIn(cli: Cli, pathOrUrl: string): Promise<string> {
+  const location = resolveLocation(cli, pathOrUrl).replace(/(?<=.)\/+$/, "");
+  const files = location.endsWith(".age") ? undefined : await listIfDestination(cli, location);
+  if (files === undefined) return pathOrUrl;
+  const name = files.toSorted().findLast(parseBackupName);
+  if (name === undefined) throw new BackupError(`there are no backups in ${location}`);
+  await cli.warn(`Using ${name}, the backup of ${parseBackupName(name)?.created}`);
+  return `${location}/${name}`;
+}
+
 /** The archives of one destination. The user is prompted for the key once. */
 class Archives implements ArchiveReader {
   readonly #cli: Cli;

@@ -1,5 +1,4 @@
-/** Reads and writes the backup schedule and its state through the CLI's API connection. */
-import type { BackupSchedule } from "../../additions/backup/schedule.ts";
+/** Reads the backup schedule and its state through the CLI's API connection. */
 import * as scheduleStore from "../../additions/volumes/backup/schedule_objects.ts";
 import { Client } from "../../client/client.ts";
 import type { ApiConnection } from "../../client/rest/api_connection.ts";
@@ -9,5 +8,3 @@ export const clientOf = (api: ApiConnection) => new Client(connectionTransport(a
 
 export const findSchedule = (api: ApiConnection) => scheduleStore.findSchedule(clientOf(api));
 export const findBackupState = (api: ApiConnection) => scheduleStore.findBackupState(clientOf(api));
-export const writeSchedule = (api: ApiConnection, schedule: BackupSchedule) =>
-  scheduleStore.writeSchedule(clientOf(api), schedule);

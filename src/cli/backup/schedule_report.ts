@@ -34,10 +34,15 @@ export async function printSettings(cli: Cli, schedule: BackupSchedule): Promise
 
 export async function printResult(cli: Cli, state: BackupState | undefined): Promise<void> {
   const problem = state && backupProblem(state, cli.env.clock.now());
+  if (state?.running !== undefined)
+    await cli.print(
+      printable(
+        `a backup has been running since ${state.running}${state.progress ? `, saving ${state.progress}` : ""}`,
+      ),
+    );
   if (problem !== undefined) return cli.print(printable(problem));
-  await cli.print(
-    state?.last === undefined ? "no backup taken yet" : `last: ${state.last} (${state.file}), next: ${state.due}`,
-  );
+  if (state?.last !== undefined) await cli.print(`last: ${state.last} (${state.file}), next: ${state.due}`);
+  else if (state?.running === undefined) await cli.print("no backup taken yet");
   // `checked` is the time of the last successful integrity check.
   if (state?.checked !== undefined) await cli.print(`volume data was last read back: ${state.checked}`);
   if (state?.volumeProblem !== undefined)

@@ -97,7 +97,7 @@ export const adminCommands: readonly CommandEntry[] = [
       },
       {
         name: "adopt",
-        summary: "Let the schedule prune backups that it did not write",
+        summary: "Take over the backups of the original cluster, or of an earlier schedule",
         load: () => import("../commands/backup/adopt.ts"),
       },
       {

@@ -45,8 +45,8 @@ export interface ApiServer {
   /** A client with administrator rights. */
   readonly admin: Client;
   /**
-   * Like `admin`, but exempt from admission webhooks and policies. It is used only to adapt the objects of a restored
-   * backup to this host.
+   * Like `admin`, but exempt from admission webhooks and policies, and may change immutable fields. It is used only to
+   * adapt the objects of a restored backup to this host.
    */
   readonly restoreClient: Client;
   /** Resolves when the default RBAC roles are up to date, or when updating them has failed. */

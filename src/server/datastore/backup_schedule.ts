@@ -56,12 +56,13 @@ const stallTimeoutMs = 20 * 60_000;
 const heartbeatIntervalMs = 10 * 60_000;
 
 /**
- * Returns when the next backup is due, or undefined if none will ever be due.
+ * Returns when the next backup is due, or undefined if the schedule is paused or has no next time.
  *
  * A schedule is identified by its `configuredAt` time, which the state stores as `state.set`. If the two differ, the
  * state is left over from an earlier schedule and is ignored.
  */
 export function dueAt(schedule: BackupSchedule, state: BackupState | undefined, timeZone: string): number | undefined {
+  if (state?.paused !== undefined) return undefined;
   if (state?.set !== schedule.configuredAt) return Date.parse(schedule.configuredAt);
   // `tried` is the time of the last attempt, and is set only if that attempt failed. `last` is the time of the last
   // successful backup. `restored` is set if the cluster has just been restored from a backup.
@@ -119,6 +120,7 @@ class Scheduler {
     const outcome = await this.#runSupervisedAttempt(
       schedule,
       previousState?.set === schedule.configuredAt ? previousState : undefined,
+      startedAt,
     );
     // Record nothing if the schedule was changed or turned off meanwhile, because the state ConfigMap no longer
     // describes the schedule that started this backup.
@@ -144,16 +146,25 @@ class Scheduler {
   async #runSupervisedAttempt(
     schedule: BackupSchedule,
     previousState: BackupState | undefined,
+    startedAt: string,
   ): Promise<ResultOrError | undefined> {
     const options = this.#options;
     const { clock, save = (attempt: BackupAttempt) => runScheduledBackup(options, attempt) } = options;
     const { to } = schedule;
     if (this.#busyDirectories.has(to))
       return { error: new BackupError(`an earlier backup to ${to} is still blocked: check that it responds`) };
+    // Recording the outcome replaces the whole state, which removes these keys.
+    const recordActivity = (data: Readonly<Record<string, string | null>>) =>
+      options.client
+        .patch(configMapKind, scheduleObjectRef, "application/merge-patch+json", { data })
+        .catch(() => undefined);
+    await recordActivity({ running: startedAt, progress: null });
     const attemptAbort = new AbortController();
     const signal = AbortSignal.any([this.#signal, attemptAbort.signal]);
     let lastProgressMs = clock.monotonicMs();
-    const reportProgress = () => {
+    let unrecordedProgress: string | undefined;
+    const reportProgress = (text?: string) => {
+      unrecordedProgress = text ?? unrecordedProgress;
       lastProgressMs = clock.monotonicMs();
     };
     let outcome: ResultOrError | undefined;
@@ -179,10 +190,13 @@ class Scheduler {
         if ((await this.#rereadSchedule(schedule).catch(() => schedule)) === undefined) return undefined;
         if (clock.monotonicMs() - lastProgressMs >= stallTimeoutMs)
           return { error: new BackupError(`${to} did not respond for ${stallTimeoutMs / 60_000} minutes`) };
+        const progress = unrecordedProgress;
+        unrecordedProgress = undefined;
+        if (progress !== undefined) await recordActivity({ progress });
         if (!schedule.volumes || previousState === undefined || lastProgressMs - lastHeartbeatMs < heartbeatIntervalMs)
           continue;
         lastHeartbeatMs = lastProgressMs;
-        await this.#writeState({ ...previousState, active: rfc3339(clock.now()) }).catch(() => undefined);
+        await recordActivity({ active: rfc3339(clock.now()) });
       }
     } finally {
       attemptAbort.abort();

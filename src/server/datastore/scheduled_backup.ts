@@ -38,8 +38,8 @@ export interface BackupAttempt {
   readonly signal: AbortSignal;
   /** The status of the volume backups after the schedule's previous run. */
   readonly previousState?: VolumeState | undefined;
-  /** Call this whenever data was transferred, so that the attempt is not treated as stalled. */
-  readonly reportProgress: () => void;
+  /** Call this whenever data was transferred, so that the attempt is not treated as stalled. Users see `text`. */
+  readonly reportProgress: (text?: string) => void;
   /** The schedule as it is stored now, or undefined if it was changed or turned off. */
   readonly rereadSchedule: () => Promise<BackupSchedule | undefined>;
 }
@@ -79,7 +79,13 @@ export async function runScheduledBackup(
   await checkDestination(client, destination);
   const volumeBackup =
     schedule.volumes && dependencies.prepareVolumes
-      ? await dependencies.prepareVolumes({ schedule, destination, encryption, signal })
+      ? await dependencies.prepareVolumes({
+          schedule,
+          destination,
+          encryption,
+          signal,
+          showProgress: attempt.reportProgress,
+        })
       : undefined;
   const { name } = await saveBackup({
     archive: dependencies.streamArchive(volumeBackup?.hasVolumeData ?? false),

@@ -6,7 +6,7 @@ import type { Destination } from "../../additions/backup/destination.ts";
 import type { Encryption } from "../../additions/backup/encryption.ts";
 import type { BackupSchedule } from "../../additions/backup/schedule.ts";
 import { prepareVolumeBackup, type VolumeBackupOptions } from "../../additions/volumes/backup/prepare_backup.ts";
-import { summariseProblems } from "../../additions/volumes/backup/report.ts";
+import { describeProgress, summariseProblems } from "../../additions/volumes/backup/report.ts";
 import { describeError } from "../../env/log.ts";
 
 export interface ScheduledVolumesOptions extends Pick<VolumeBackupOptions, "client" | "nodeRpc" | "clock" | "random"> {
@@ -14,6 +14,7 @@ export interface ScheduledVolumesOptions extends Pick<VolumeBackupOptions, "clie
   readonly destination: Destination;
   readonly encryption: Encryption;
   readonly signal: AbortSignal;
+  readonly showProgress: (text: string) => void;
 }
 
 /**
@@ -30,7 +31,13 @@ export async function prepareScheduledVolumes(options: ScheduledVolumesOptions) 
   const { schedule, signal } = options;
   const { to, s3, volumes } = schedule;
   const target = { to, s3, memoryLimitBytes: volumes ? volumes.memoryLimitBytes : undefined };
-  const prepared = prepareVolumeBackup({ ...options, target, nodeWaitMs, settings: volumes || {} });
+  const prepared = prepareVolumeBackup({
+    ...options,
+    target,
+    nodeWaitMs,
+    settings: volumes || {},
+    onProgress: (progress) => "finished" in progress || options.showProgress(describeProgress(progress)),
+  });
   const { hasVolumeData = false } = (await prepared.catch(() => undefined)) ?? {};
   return {
     hasVolumeData,

@@ -15,8 +15,9 @@ import { completeClusterRestore } from "../../additions/volumes/restore/cluster_
 import type { Target } from "../../additions/volumes/restore/operations.ts";
 import { serveHostPathRestore } from "../../additions/volumes/restore/paths/host_path_restorer.ts";
 import { findPathUse } from "../../additions/volumes/restore/paths/path_use.ts";
+import { takeOverBackups } from "../../additions/volumes/restore/restored_backup.ts";
 import { serveRestore } from "../../additions/volumes/restore/serve.ts";
-import { applyTakeover, planTakeover } from "../../additions/volumes/restore/takeover.ts";
+import { applyTakeover, planTakeover, withRenames } from "../../additions/volumes/restore/takeover.ts";
 import type { Trash } from "../../additions/volumes/trash/trash.ts";
 import { unknownConditions } from "../../control/nodes/node_lifecycle.ts";
 import { sleep } from "../../env/clock.ts";
@@ -26,9 +27,11 @@ import { childAbortController } from "../../lib/abort.ts";
 import { KubeletRoot } from "../../node/kubelet_root.ts";
 import { isLocalVolumeInUse } from "../../node/volumes/local_storage.ts";
 import { readPathHolds } from "../../node/volumes/path_holds.ts";
+import { formatHexId } from "../../store/membership/members_file.ts";
 import type { ApiServer } from "../api/api_server.ts";
 import type { Config } from "../config/config.ts";
 import type { Lifecycle } from "../lifecycle.ts";
+import type { Datastore } from "../members/membership.ts";
 import type { ServerEnv } from "../server_env.ts";
 import type { VolumeContext } from "./volume_context.ts";
 
@@ -74,11 +77,12 @@ const maxBackupDelayMs = 3_600_000;
  * still lacks its data gets a hold, which keeps pods from using it. The data is then restored in the background. Await
  * this function before starting the controllers and the kubelet.
  *
- * The returned `backupsUnblocked` resolves when the restore ends, or after `maxBackupDelayMs`. Without this delay, an
- * overdue scheduled backup would start at once and find every volume on hold.
+ * The returned `backupsUnblocked` resolves when the restore ends, or after `maxBackupDelayMs`. Without this delay, the
+ * first backup after an adoption would start at once and find every volume on hold.
  */
 export async function resumeClusterRestore(
   { admin: client, restoreClient }: Pick<ApiServer, "admin" | "restoreClient">,
+  { cluster }: Pick<Datastore, "cluster">,
   nodeRpc: NodeRpcClient,
   { dataDir, nodeName }: Config,
   env: ServerEnv,
@@ -96,7 +100,7 @@ export async function resumeClusterRestore(
   if (takeover === undefined) {
     const host = { nodeName, wasNode: (await env.podFiles.kindOf(new KubeletRoot(dataDir).path)) !== undefined };
     const [nodes, objects] = await Promise.all([client.list(nodeKind), readInventoryInput(client)]);
-    takeover = planTakeover(plan, host, nodes.items, objects);
+    takeover = await withRenames(client, plan, planTakeover(plan, host, nodes.items, objects));
     await save({ ...plan, takeover });
   }
   if (!takeover.isApplied) {
@@ -106,12 +110,12 @@ export async function resumeClusterRestore(
       return restoreClient.updateStatus(nodeKind, copy);
     };
     await applyTakeover({ client: restoreClient, clock, log, markUnreachable }, plan, takeover);
-    // Clear the `pods` and `repins` lists, because `applyTakeover` has processed them. `repins` lists the workloads
-    // that are pinned by name to a node that was replaced.
-    takeover = { ...takeover, pods: [], repins: [], isApplied: true };
+    const clusterId = cluster === undefined ? "" : formatHexId(cluster.status().clusterId);
+    await takeOverBackups(restoreClient, plan, { clusterId, nowMs: clock.now() });
+    takeover = { ...takeover, pods: [], repins: [], renames: [], isApplied: true };
     await save({ ...plan, takeover });
   }
-  const options = { client, nodeRpc, clock, log, save };
+  const options = { client, restoreClient, nodeRpc, clock, log, save };
   const completion = completeClusterRestore(options, { ...plan, takeover }, takeover, lifecycle.stopSignal);
   lifecycle.trackTask(
     "restore",

@@ -336,7 +336,7 @@ test("status reports the backup that was restored", () =>
     const { stdout } = await run("status");
     // The expected time comes from the backup's file name. `data.last` would not work, because it records when the
     // backup run started, and simulated time may pass while the run loads its modules.
-    expect(stdout).toContain(`last taken ${parseBackupName(data.file)?.created}`);
+    expect(stdout).toContain(`PAUSED, the last backup was at ${parseBackupName(data.file)?.created}`);
     expect(stdout.match(/, backed up \S+ ago/g)).toHaveLength(4);
   }));
 

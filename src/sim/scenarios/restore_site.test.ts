@@ -178,15 +178,69 @@ test("a restored cluster's first scheduled backup waits until the data is restor
     await wherry("restore /mnt/backups");
     node.restic.commandMs = 10_000;
     await start();
+    await wherry("backup adopt");
     await sim.clock.advance(50_000);
     node.restic.commandMs = 50;
     expect(await waitForFileContents(120_000)).toEqual(allSaved);
     await sim.clock.advance(60_000);
     const { data } = JSON.parse(await wherry("get configmap wherry-backup -n kube-system -o json"));
-    // `unadopted` counts the backups that this schedule must not prune, because another schedule wrote them.
-    expect([data.problem, data.volumeProblem, data.unadopted]).toEqual([undefined, undefined, "1"]);
+    expect([data.problem, data.volumeProblem, data.paused, data.restored]).toEqual(Array(4).fill(undefined));
+    expect((await wherry("backup list /mnt/backups")).match(/\S+\.age/g)).toEqual([data.file]);
     const { items } = JSON.parse(await wherry("volume list -o json"));
     expect(items).toMatchObject([{ lastBackupResult: "good" }, { lastBackupResult: "good" }]);
+  }));
+
+test("a restored cluster writes nothing to the original's destination until it adopts the backups", () =>
+  simulate(1, async (sim) => {
+    const schedule = "backup schedule @daily --to /mnt/backups";
+    const { run, wherry, waitForFileContents, start } = await backUpShopAndReplaceHost(sim, schedule);
+    const archives = async () => (await wherry("backup list /mnt/backups")).match(/\S+\.age/g);
+    expect(await wherry("restore /mnt/backups")).toContain("are paused");
+    await start();
+    await waitForFileContents(120_000);
+    for (const changes of [[], ["backup schedule --keep 3"], ["backup schedule --off", `${schedule}/`]]) {
+      for (const change of changes) await wherry(change);
+      await sim.clock.advance(20_000);
+      expect(await run("status")).toMatchObject({ code: 1, stdout: expect.stringContaining("PAUSED") });
+    }
+    const refused = { code: 1, stderr: expect.stringContaining("wherry backup adopt") };
+    expect(await run("backup now --to /mnt/backups")).toMatchObject(refused);
+    expect(await archives()).toHaveLength(1);
+    await wherry("backup adopt");
+    await sim.clock.advance(40_000);
+    expect(await archives()).toHaveLength(2);
+    expect((await run("status")).stdout).toContain("last taken");
+  }));
+
+test("a restore under another node name changes Jobs and old ReplicaSets too", () =>
+  simulate(1, async (sim) => {
+    const old = await startShop(sim);
+    const containers = [{ name: "step", image: "nginx:1" }];
+    const template = { spec: { restartPolicy: "Never", nodeSelector: { "kubernetes.io/hostname": "n1" }, containers } };
+    const job = { apiVersion: "batch/v1", kind: "Job", metadata: { name: "step" }, spec: { suspend: true, template } };
+    await old.wherry("apply -f -", JSON.stringify(job));
+    await old.wherry("backup now --to /mnt/backups --volumes");
+    old.cutPower();
+    const { wherry, waitForFileContents, start } = createHost(sim, "spare", old.node);
+    await wherry("restore /mnt/backups");
+    await start();
+    expect(await waitForFileContents(120_000)).toEqual(allSaved);
+    expect(await wherry("get jobs,deployments,replicasets,pods -o json")).not.toMatch(/\bn1\b/);
+  }));
+
+test("a restore names the bind mounts and volumes that only an earlier backup has", () =>
+  simulate(1, async (sim) => {
+    const old = await startShop(sim);
+    await old.wherry("backup now --to /mnt/backups --volumes");
+    await old.wherry("delete deployment/db pvc/wal");
+    await sim.clock.advance(10_000);
+    expect(await old.wherry("restore /mnt/backups -n default --in-place --dry-run")).toMatch(/trash has newer data.* wal/);
+    await old.wherry("backup now --to /mnt/backups --volumes");
+    expect(await old.wherry("backup verify /mnt/backups")).toContain("intact");
+    expect(await old.wherry("restore /mnt/backups -n default")).toContain("add --volume wal");
+    old.cutPower();
+    const { wherry } = createHost(sim, "spare", old.node);
+    expect(await wherry("restore /mnt/backups")).toContain(`-n default --volume ${bindMountPath}`);
   }));
 
 test.each(["moved away", "accepted"])(

@@ -113,6 +113,8 @@ export interface BackupsOverview {
   readonly due?: string | undefined;
   /** The time of the last successful scheduled backup. */
   readonly last?: string | undefined;
+  /** The scheduled backup that is in progress. It is not among `backups`. */
+  readonly running?: { readonly since: string; readonly progress?: string | undefined } | undefined;
   /** The reasons why backups are missing or incomplete. */
   readonly problems: readonly string[];
   readonly warnings: readonly string[];

@@ -13,6 +13,8 @@ const SavedVolume = z.object({
   /** The file name of the archive at the destination. */
   backup: z.string(),
   bytes: z.number(),
+  /** The mount point that contained the data on its node. */
+  mountPoint: z.optional(z.string()),
 });
 
 export const VolumeBackupStatus = z.object({

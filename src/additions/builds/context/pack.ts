@@ -101,6 +101,14 @@ export async function* includedEntries({ dockerignoreText, walk }: ContextFiles)
   }
 }
 
+/** Returns the first work directory of a restore that .dockerignore lets into the context. */
+export async function findRestoreData({ dockerignoreText, walk }: ContextFiles): Promise<string | undefined> {
+  const rules = new IgnoreRules(dockerignoreText);
+  for await (const { path } of walk((each) => each === "" || !rules.excludes(each) || rules.mayIncludeBelow(each)))
+    if (`/${path}`.endsWith(`/${restoreDirectoryName}`) && !rules.excludes(path)) return path;
+  return undefined;
+}
+
 async function inputsDigestOf(entries: readonly ContextEntry[], spec: BuildSpec): Promise<string> {
   const digest = new InputsDigest();
   for (const entry of entries) {

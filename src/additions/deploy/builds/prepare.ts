@@ -1,6 +1,6 @@
 /** Reads a service's Dockerfile and secrets, and lists the files of its contexts. */
 import { posix } from "node:path";
-import { type ContextFiles, type PackedContext, packContext } from "../../builds/context/pack.ts";
+import { type ContextFiles, findRestoreData, type PackedContext, packContext } from "../../builds/context/pack.ts";
 import { BuildSpec, buildFailedError } from "../../builds/protocol.ts";
 import type { BuildSecret, ServiceBuild } from "../../compose/service_builds.ts";
 import { isLocalContext } from "../../compose/short_syntax.ts";
@@ -68,6 +68,20 @@ export async function prepareBuild(
     (issue) => `${issue.path.join(".")}: ${issue.code === "invalid_key" ? issue.issues[0]?.message : issue.message}`,
   );
   throw invalidContextError(`invalid build: ${problems.join("; ")}`);
+}
+
+/** Returns the work directory of a restore that `docker build` would read, because only .dockerignore keeps it out. */
+export async function restoreDataSeenByDocker(files: BuildFiles, { build }: Pick<ServiceBuild, "build">) {
+  const ignoreFiles =
+    build.dockerfile_inline === undefined ? [`${await dockerfilePath(files, build)}.dockerignore`] : [];
+  for (const directory of [build.context, ...Object.values(build.additional_contexts ?? {})]) {
+    if ((await files.kindOf(directory)) !== "directory") continue;
+    const path = await findRestoreData(
+      await contextFiles(files, directory, directory === build.context ? ignoreFiles : []),
+    );
+    if (path !== undefined) return posix.join(directory, path);
+  }
+  return undefined;
 }
 
 /** Returns the Dockerfile's path. As in Docker, the default is "Dockerfile", with "dockerfile" as a fallback. */

@@ -20,7 +20,7 @@ import { readReleases, updateReleases } from "./ledger.ts";
 import { appliedReleases } from "./release.ts";
 
 /** The label on a release's Secret. Its value is the app's name. */
-const releaseLabel = "wherry.io/release-of";
+export const releaseLabel = "wherry.io/release-of";
 const [contentKey, logKey, buildLogKey, pendingKey] = ["content.json.gz", "log", "build.log.gz", "pending.json"];
 /** The maximum size of the compressed content. It leaves room for the log within a Secret's limit of 1 MiB. */
 const maxStoredBytes = 1_000_000;
@@ -175,6 +175,20 @@ export async function readContent(api: RestClient, id: DeploymentId, number: num
     return ReleaseContent.parse(JSON.parse(json.toString()));
   } catch {
     return undefined;
+  }
+}
+
+/** Returns a release's Secret with `change` applied to its content. Any other object is returned as it is. */
+export function withChangedContent<T extends object>(secret: T, change: (content: ReleaseContent) => unknown): T {
+  if (fieldOf(secret, "metadata", "labels", releaseLabel) === undefined) return secret;
+  try {
+    const json = gunzipSync(decodeSecretValue(secret, contentKey), { maxOutputLength: maxExpandedBytes }).toString();
+    const changed = JSON.stringify(change(JSON.parse(json)));
+    if (changed === json) return secret;
+    const data = Object.assign({}, fieldOf(secret, "data"), { [contentKey]: gzipSync(changed).toString("base64") });
+    return { ...secret, data };
+  } catch {
+    return secret;
   }
 }
 

@@ -250,6 +250,17 @@ function backupFindings({ backups, servers }: ClusterSnapshot): Finding[] {
       },
     ];
   if (backups.problem === undefined) return [];
+  if (backups.state?.paused)
+    return [
+      {
+        id: "BackupsPaused",
+        severity: "high",
+        finding: `backups to ${backups.state.to} are paused, because this cluster was restored from a backup`,
+        risk: "nothing is backed up until you confirm that this cluster replaces the original. In a drill, turn the schedule off instead",
+        command: "wherry backup adopt",
+        autoFixable: false,
+      },
+    ];
   return [
     {
       id: "BackupFailed",

@@ -24,6 +24,7 @@ export interface ScheduleState {
   readonly last?: string | undefined;
   /** The file name of the last successful backup. */
   readonly file?: string | undefined;
+  readonly paused?: "true" | undefined;
   readonly volumes?: "on" | "off" | undefined;
   readonly bindMounts?: "on" | "off" | undefined;
   readonly volumeProblem?: string | undefined;
@@ -201,6 +202,6 @@ function overdueBaselineMs(
 
 /** When the latest scheduled backup of volumes began, or should have begun. */
 function expectedBackupMs(backups: BackupScheduleStatus): number | undefined {
-  if (typeof backups !== "object" || backups.state?.volumes !== "on") return undefined;
+  if (typeof backups !== "object" || backups.state?.volumes !== "on" || backups.state.paused) return undefined;
   return timeMs(backups.problem === undefined ? backups.state.last : backups.state.due);
 }

@@ -13,7 +13,7 @@ import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { mutableCopy } from "../../../kinds/kind.ts";
 import { isNotFound } from "../../../kinds/meta/status_error.ts";
 import { BackupError } from "../../backup/backup_error.ts";
-import { lostBackupsPhrase } from "../../backup/backup_problem.ts";
+import { lostBackupsPhrase, whyPaused } from "../../backup/backup_problem.ts";
 import type { Destination } from "../../backup/destination.ts";
 import { parseBackupName } from "../../backup/names.ts";
 import {
@@ -55,6 +55,8 @@ const DestinationRecord = z.object({
    * call forgets the missing backups and clears the flag.
    */
   acceptsMissing: z.boolean().optional(),
+  /** True if the destination belongs to the cluster that this one was restored from (adoption.ts). */
+  isPaused: z.boolean().optional(),
   /** The retention policy of the last schedule that wrote to this destination. */
   retention: BackupSchedule.shape.retention,
   /** The volume settings of that schedule. */
@@ -78,6 +80,9 @@ async function readHistory(client: Client) {
     return { object, records: [] };
   }
 }
+
+export const listDestinationRecords = async (client: Client): Promise<DestinationRecord[]> =>
+  (await readHistory(client)).records;
 
 export async function findDestinationRecord(client: Client, to: string): Promise<DestinationRecord | undefined> {
   return (await readHistory(client)).records.find((record) => isSameDestination(record.to, to));
@@ -148,8 +153,8 @@ export interface CheckDestinationOptions {
 }
 
 /**
- * Throws BackupError if the destination has lost the last scheduled archive or the repository. Call this before a
- * backup writes anything: if a disk is not mounted, writing to its empty mount point would fill the root disk.
+ * Throws BackupError if the destination is paused, or has lost the last scheduled archive or the repository. Call this
+ * before a backup writes anything: if a disk is not mounted, writing to its empty mount point would fill the root disk.
  */
 export async function checkDestination(
   client: Client,
@@ -157,6 +162,8 @@ export async function checkDestination(
   { acceptMissing }: CheckDestinationOptions = {},
 ): Promise<void> {
   const to = destination.name;
+  if ((await findDestinationRecord(client, to))?.isPaused)
+    throw new BackupError(`nothing was written, because ${whyPaused(to)}. Otherwise, use another destination`);
   const inspection = await inspectDestination(client, destination);
   const { names, archive, repository, lacksArchive, lacksRepository } = inspection;
   if (acceptMissing === true || inspection.isLossAccepted) {

@@ -21,7 +21,7 @@ import { skipMountsAnnotation } from "../../inventory/host_path_items.ts";
 import { type Pool, snapshotPrefixes } from "../pool/pool.ts";
 import { pathHoldOf } from "../restore/paths/path_hold.ts";
 import type { Freezer } from "./freezer.ts";
-import { assertDataExists, inspectHostPath, type PathEffects, standardExcludes } from "./host_paths.ts";
+import { checkDataExists, inspectHostPath, type PathEffects, standardExcludes } from "./host_paths.ts";
 import { canWriteToJobStorage } from "./job_pods.ts";
 import { discardSnapshots, type JobContext } from "./node_run.ts";
 import type { GroupJob, JobResult, StorageJob } from "./operations.ts";
@@ -54,6 +54,7 @@ const inspectTimeoutMs = 60_000;
 interface Member {
   readonly job: StorageJob;
   readonly directory: string;
+  readonly mountPoint?: string;
   /** The volume's name. Set only if the volume can be read from a pool snapshot. */
   readonly snapshottableVolume?: string | undefined;
   /** The exclude patterns that the node adds to those of the job. */
@@ -106,10 +107,10 @@ export class GroupBackup {
     snapshotIdsToForget.push(...unneededSnapshotIds.filter((id) => !wronglyTaggedIds.includes(id)));
     if (wronglyTaggedIds.length > 0)
       await resticSlot.acquire().then(() => discardSnapshots(this.#context, wronglyTaggedIds));
-    for (const { job, saved, problem, excludes = [] } of this.#members)
+    for (const { job, saved, problem, mountPoint, excludes = [] } of this.#members)
       this.#results.push({
         item: job.item,
-        saved: saved && { ...saved, bytes: saved.totalBytes },
+        saved: saved && { ...saved, bytes: saved.totalBytes, mountPoint },
         problem: saved === undefined || saved.consistency === "inconsistent" ? problem : undefined,
         excludes: [...excludes],
         frozenMs: this.#frozenMs,
@@ -145,13 +146,11 @@ export class GroupBackup {
     await this.#checkUsableOnNode(job);
     if (job.kind === "path") {
       const inspection = await inspectHostPath(this.#effects, job, this.#context.to);
-      return "skipped" in inspection ? inspection : { job, directory: inspection.path, excludes: inspection.excludes };
+      return "skipped" in inspection ? inspection : { ...inspection, job, directory: inspection.path };
     }
     const { volume, path } = job;
-    if (path !== undefined) {
-      await assertDataExists(this.#effects, path, job.mustHaveFiles);
-      return { job, directory: path };
-    }
+    if (path !== undefined)
+      return { job, directory: path, mountPoint: await checkDataExists(this.#effects, path, job) };
     if (!(await pool.hasData(volume))) throw new BackupError(`its data is missing from the pool of node ${nodeName}`);
     const canSnapshot = (await pool.nestedSubvolumes(volume)).length === 0;
     return { job, directory: pool.dataPath(volume), snapshottableVolume: canSnapshot ? volume : undefined };

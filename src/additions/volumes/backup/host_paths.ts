@@ -19,12 +19,12 @@ export interface PathEffects {
   readonly nodeName: string;
   readonly dataDir: string;
   readonly runtime: Pick<ContainerRuntime, "version">;
-  readonly files: Pick<PodFiles, "resolve" | "kindOf" | "list" | "readFile">;
+  readonly files: Pick<PodFiles, "resolve" | "kindOf" | "list" | "readFile" | "isMounted">;
 }
 
 export type InspectedPath =
   /** The resolved path to back up, with the patterns to exclude inside it. */
-  | { readonly path: string; readonly excludes: readonly string[] }
+  | { readonly path: string; readonly excludes: readonly string[]; readonly mountPoint: string }
   /** Why the path is not backed up, such as "it is a socket or a device". */
   | { readonly skipped: string };
 
@@ -53,10 +53,11 @@ export async function inspectHostPath(
   const kind = await files.kindOf(path);
   if (kind !== undefined && kind !== "directory" && kind !== "file")
     return { skipped: `${reasonPrefix} a socket or a device` };
-  await assertDataExists(effects, path, job.mustHaveFiles);
+  const mountPoint = await checkDataExists(effects, path, job);
   const nestedDirectories = [dataDir, dockerRoot, destination].filter((directory) => isBelow(directory, path));
   return {
     path,
+    mountPoint,
     excludes: nestedDirectories.map((directory) => exactExcludePattern(directory.slice(path.length + 1))),
   };
 }
@@ -64,19 +65,34 @@ export async function inspectHostPath(
 /** The exclude patterns for every bind mount and host path. They match only Wherry's own files. */
 export const standardExcludes = [restoreDirectoryName];
 
-/** Throws BackupError if `path` is missing, or if it is empty and `mustHaveFiles` is set. */
-export async function assertDataExists({ files, nodeName }: PathEffects, path: string, mustHaveFiles: boolean) {
+/** Mount points identify a disk better than device numbers, which can change at every boot. */
+async function mountPointOf(files: PathEffects["files"], path: string): Promise<string> {
+  for (let directory = path; directory.length > 1; directory = directory.slice(0, directory.lastIndexOf("/")))
+    if (await files.isMounted(directory)) return directory;
+  return "/";
+}
+
+/**
+ * Returns the mount point that contains `path`. Throws BackupError if the path is missing, or if it has lost both its
+ * data and its disk. A path that is only empty, such as an inbox, is no error.
+ */
+export async function checkDataExists(
+  { files, nodeName }: PathEffects,
+  path: string,
+  { mustHaveFiles, mountPoint: lastMountPoint }: StorageJob,
+): Promise<string> {
   const kind = await files.kindOf(path);
   if (kind === undefined)
     throw new BackupError(`${path} does not exist on node ${nodeName}: mount its disk, or restore it`);
-  if (!mustHaveFiles) return;
+  const mountPoint = await mountPointOf(files, await files.resolve(path));
+  if (!mustHaveFiles || lastMountPoint === undefined || lastMountPoint === mountPoint) return mountPoint;
   const isEmpty =
     kind === "directory"
       ? (await files.list(path)).every((name) => name === restoreDirectoryName)
       : (await files.readFile(path, 1))?.length === 0;
-  if (!isEmpty) return;
-  const advice = kind === "directory" ? "mount its disk, or create a file in it" : "restore it, or write a line to it";
+  if (!isEmpty) return mountPoint;
+  const advice = kind === "directory" ? "create a file in it" : "write a line to it";
   throw new BackupError(
-    `${path} on node ${nodeName} is empty, but had data at the last backup: ${advice} if it is meant to be empty`,
+    `${path} on node ${nodeName} is empty, but had data at the last backup, on the disk at ${lastMountPoint}: mount that disk, or ${advice} if it is meant to be empty`,
   );
 }

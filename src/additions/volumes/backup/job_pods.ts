@@ -22,7 +22,5 @@ export function canWriteToJobStorage(pod: Observed<Pod>, job: StorageJob): boole
       (job.service !== undefined && isSameService(composeService, job.service))
     );
   const overlaps = (path: string) => isWithin(path, job.path) || isWithin(job.path, path);
-  return (
-    namespace === job.namespace && writableMounts(workload).some(({ path }) => !isSystemPath(path) && overlaps(path))
-  );
+  return writableMounts(workload).some(({ path }) => !isSystemPath(path) && overlaps(path));
 }

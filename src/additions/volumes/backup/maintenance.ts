@@ -122,7 +122,11 @@ export async function maintainDestination(
       // `restic prune` is expensive because it rewrites data, so it normally runs once a day, after the integrity
       // check. If integrity checks are off, it runs whenever a snapshot is removed.
       const pruneMode = shouldCheck ? "always" : previousCheck === undefined ? "if-changed" : "never";
-      const { released = [] } = retention.schedule;
+      // The node knows no manifests, and would keep the last snapshot of an ephemeral item.
+      const withEphemeralItems = [...contents.manifests].flatMap(([name, { items }]) =>
+        contents.files.includes(name) && isExpired(name) && items.some(({ isEphemeral }) => isEphemeral) ? name : [],
+      );
+      const released = [...(retention.schedule.released ?? []), ...withEphemeralItems];
       if (intactRepository !== undefined)
         kept.push(
           ...(await forgetExpiredSnapshots(cluster, intactRepository, { isExpired, released, pruneMode }, signal)),

@@ -25,7 +25,9 @@ const ManifestItem = z.object({
   volume: z.string().optional(),
   /** The claim that the volume was bound to. */
   claim: z.object({ name: z.string(), uid: z.string() }).optional(),
-  /** True for a generic ephemeral volume, whose data is meant to be deleted with its pod. */
+  /** The earlier claims whose data `wherry undelete` has given to this one. */
+  formerClaimUids: z.array(z.string()).optional(),
+  /** True if no backup is kept for the item once it is gone: a generic ephemeral volume, or a part of a new copy. */
   isEphemeral: z.boolean().optional(),
   /** The path on the node. */
   path: z.string().optional(),

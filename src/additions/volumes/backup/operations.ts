@@ -42,8 +42,10 @@ const itemFields = { item: z.string(), title: z.string() };
 const storageFields = {
   ...itemFields,
   excludes: z.array(z.string()),
-  /** If true, an empty directory is an error, because it is probably the mount point of a missing disk. */
+  /** If true, an empty directory is an error unless it is still below `mountPoint`. */
   mustHaveFiles: z.boolean(),
+  /** The mount point that contained the data at its last good backup, if that is known. */
+  mountPoint: z.string().optional(),
 };
 
 export const VolumeJob = z.object({
@@ -102,7 +104,13 @@ const JobResult = z.object({
   item: z.string(),
   /** Absent if nothing was saved. */
   saved: z
-    .object({ snapshotId: z.string(), bytes: z.number(), addedBytes: z.number(), consistency: Consistency.optional() })
+    .object({
+      snapshotId: z.string(),
+      bytes: z.number(),
+      addedBytes: z.number(),
+      consistency: Consistency.optional(),
+      mountPoint: z.string().optional(),
+    })
     .optional(),
   /** Why the item failed or is inconsistent. */
   problem: z.string().optional(),

@@ -3,6 +3,7 @@
  * group, which counts as saved only if every member was saved.
  */
 import type { Item } from "../../inventory/item.ts";
+import { originOf } from "../trash/marks.ts";
 import type { ManifestItem } from "./manifest.ts";
 import type { JobResult } from "./operations.ts";
 
@@ -61,6 +62,7 @@ export function manifestItemOf({ item, saved, gap, excludes }: ItemOutcome): Man
     ...{ id, kind, title, namespace, group, node, path, gap },
     volume: volume?.metadata.name,
     claim: claim && { name: claim.metadata.name, uid: claim.metadata.uid },
+    formerClaimUids: volume && originOf(volume)?.keys,
     isEphemeral: isEphemeral(item) || undefined,
     excludes: [...excludes],
     snapshot: saved && { id: saved.snapshotId, bytes: saved.bytes, consistency: saved.consistency },

@@ -5,6 +5,7 @@
 
 import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
+import { copyOfAnnotation } from "../../../kinds/core/service/annotations.ts";
 import { normalizedTag } from "../../../node/images/exchange.ts";
 import type { Encryption } from "../../backup/encryption.ts";
 import { recordLabel } from "../../deploy/record/keys.ts";
@@ -45,6 +46,9 @@ export interface PreparedBackup {
   save(archiveName: string): Promise<VolumeBackupReport>;
 }
 
+/** A copy that lives longer is in real use, so its last backup is kept like any other. */
+const newCopyMs = 7 * 86_400_000;
+
 /**
  * Prepares the volume backup. Call this before creating the archive, so that the archive contains the restic
  * repository's password.
@@ -82,6 +86,10 @@ export async function prepareVolumeBackup(options: VolumeBackupOptions): Promise
     ...{ items, statuses, nodeProblems, hasCapableNode },
     password: hasVolumeData ? password : undefined,
     clusterUid: inventoryInput.namespaces?.find(({ metadata }) => metadata.name === "kube-system")?.metadata.uid ?? "",
+    newCopies: (inventoryInput.namespaces ?? [])
+      .filter(({ metadata }) => metadata.annotations?.[copyOfAnnotation] !== undefined)
+      .filter(({ metadata }) => options.clock.now() - Date.parse(metadata.creationTimestamp) < newCopyMs)
+      .map(({ metadata }) => metadata.name),
     deletedItemIds: Object.keys(statuses).filter(
       (id) => !currentItemIds.has(id) && (areAllImagesKnown || !id.startsWith("image/")),
     ),

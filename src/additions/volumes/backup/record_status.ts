@@ -24,7 +24,7 @@ import {
 import type { ItemOutcome } from "./outcome.ts";
 
 /** The name, time and destination of the backup that is being recorded. */
-export type BackupAttempt = Omit<NonNullable<VolumeBackupStatus["lastGood"]>, "bytes">;
+export type BackupAttempt = Omit<NonNullable<VolumeBackupStatus["lastGood"]>, "bytes" | "mountPoint">;
 
 /** The maximum length of a stored error message, so that the shared ConfigMap stays within its size limit. */
 const maxProblemChars = 600;
@@ -64,7 +64,10 @@ function nextStatus(previousStatus: VolumeBackupStatus | undefined, outcome: Ite
   if (result === undefined || (result === "excluded" && isSame)) return undefined;
   return {
     version: 1,
-    lastGood: result === "good" ? { ...attempt, bytes: saved?.bytes ?? 0 } : previousStatus?.lastGood,
+    lastGood:
+      result === "good"
+        ? { ...attempt, bytes: saved?.bytes ?? 0, mountPoint: saved?.mountPoint }
+        : previousStatus?.lastGood,
     lastAttempt: { time: attempt.time, result, problem },
   } satisfies VolumeBackupStatus;
 }

@@ -235,6 +235,17 @@ test("an expired backup is not kept just because it has the ephemeral volumes of
   expect(destination.keptBeyondPolicy).toEqual([]);
 });
 
+test("an undeleted claim continues the backups of the deleted one", () => {
+  const destination = new SimulatedDestination(keepLast(1));
+  destination.backUp();
+  destination.claimGeneration++;
+  for (const item of destination.manifests.get(destination.backUp())?.items ?? [])
+    item.formerClaimUids = item.claim && [`uid-pv-${item.claim.name}-0`];
+  expect(destination.keptBeyondPolicy).toHaveLength(1);
+  destination.backUp();
+  expect(destination.archives).toHaveLength(1);
+});
+
 test("backups in an older Wherry's format expire once their items have newer backups", () => {
   const destination = new SimulatedDestination(keepLast(1));
   destination.backUp({ format: "earlier" });

@@ -133,17 +133,30 @@ function readBackups(names: readonly string[], contents: DestinationContents): B
   const byBackup = Map.groupBy(snapshots, ({ label }) => label.backup);
   const images = new Set(contents.imagesInUse.map((image) => normalizedTag(image) ?? image));
   const newestManifest = names.map((name) => contents.manifests.get(name)).find((manifest) => manifest !== undefined);
-  const currentClaimUids = new Set(newestManifest?.items.map(({ claim }) => claim?.uid));
-  // Never keep a backup for the sake of an image or ephemeral volume that is no longer in use. Each rollout replaces
-  // these items, so every backup could hold the last copy of one, and none would ever expire.
+  const currentKeys = new Set(newestManifest?.items.map(({ id, claim }) => claim?.uid ?? id));
+  // An undeleted claim continues the history of the deleted one. The newest manifests come last, and so take precedence.
+  const successors = new Map(
+    names
+      .toReversed()
+      .flatMap((name) => contents.manifests.get(name)?.items ?? [])
+      .flatMap((item) => (item.formerClaimUids ?? []).map((uid) => [`${item.id} of ${uid}`, item] as const)),
+  );
+  const asUndeleted = (entry: BackupEntry): BackupEntry => {
+    const successor = successors.get(`${entry.item} of ${entry.claimUid}`);
+    return successor === undefined ? entry : { ...entry, volume: successor.volume, claimUid: successor.claim?.uid };
+  };
+  // Never keep a backup for the sake of an image or ephemeral item that is no longer in use. Each rollout or drill
+  // replaces these items, so every backup could hold the last copy of one, and none would ever expire.
   const isWorthKeeping = ({ item, isEphemeral, claimUid }: BackupEntry) => {
-    if (isEphemeral === true) return currentClaimUids.has(claimUid);
+    if (isEphemeral === true) return currentKeys.has(claimUid ?? item);
     const image = /^image\/([^#]+)/.exec(item)?.[1];
     return image === undefined || images.has(normalizedTag(image) ?? image);
   };
   return names.map((name, index) => {
     const manifest = contents.manifests.get(name);
-    const entries = backupEntriesOf(byBackup.get(name) ?? [], manifest, resolveItemId).filter(isWorthKeeping);
+    const entries = backupEntriesOf(byBackup.get(name) ?? [], manifest, resolveItemId)
+      .map(asUndeleted)
+      .filter(isWorthKeeping);
     // An interrupted backup can have both an inconsistent and a good snapshot of a volume. Sort the good snapshot last,
     // so that it overwrites the other entry.
     const byKey = new Map(

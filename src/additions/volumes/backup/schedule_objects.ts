@@ -124,7 +124,8 @@ export async function setSchedule(
   // `kept` lists the backups that outlive the retention policy, and `due` is the time of the next backup.
   const kept = sameDestinationSchedule && (await findBackupState(client))?.kept;
   const check = await lastIntegrityCheck(client, settings.to);
-  await writeBackupState(client, { ...publicSettingsOf(schedule), ...check, kept, due: configuredAt });
+  const paused = (await findDestinationRecord(client, settings.to))?.isPaused ? "true" : undefined;
+  await writeBackupState(client, { ...publicSettingsOf(schedule), ...check, kept, paused, due: configuredAt });
   await writeSchedule(client, schedule);
   return schedule;
 }

@@ -85,6 +85,7 @@ class TestCluster {
   readonly random = new SeededRandom(1);
   readonly disk = new SimulatedDisk({ random: this.random });
   readonly files = new SimPodFiles();
+  readonly mountPoints = new Set(["/data", "/srv"]);
   readonly symlinks = new Map<string, string>();
   readonly clock = new ManualClock();
   readonly client = new Client(new FakeApi(this.clock, this.random));
@@ -113,6 +114,7 @@ class TestCluster {
         resolve: async (path) => this.symlinks.get(path) ?? path,
         kindOf: async (path) => (path.endsWith("socket") ? "socket" : files.kindOf(path)),
         list: (path) => files.list(path),
+        isMounted: async (path) => this.mountPoints.has(path),
         readFile: (path, limit) => files.readFile(path, limit),
       },
       restic: {
@@ -408,6 +410,7 @@ scenario("each volume that cannot be saved fails with its reason, and the others
       problem: expect.stringContaining(reason),
     });
   await cluster.files.moveDirectory("/data/good/files", "/data/unmounted");
+  cluster.mountPoints.delete("/data");
   await cluster.backUp();
   expect((await cluster.status("good"))?.lastAttempt.problem).toContain("is empty, but had data");
 });
@@ -497,11 +500,35 @@ scenario("backs up bind mounts with their group, and reports the paths that are 
     Object.values(await readItemStatuses(cluster.client)).map((one) => one.lastAttempt.result);
   expect((await readLastResults()).sort()).toEqual(["excluded", "good", "good", "good"]);
   await cluster.files.writeFile("/srv/app.db", new Uint8Array(), 0o644);
+  cluster.mountPoints.delete("/srv");
   await cluster.client.delete(podKind, { namespace: "shop", name: "db-1" }, { gracePeriodSeconds: 0 });
   expect(describeMissingData(await cluster.backUp()).map(({ text }) => text)).toContainEqual(
     expect.stringContaining("is empty, but had data"),
   );
   expect((await readLastResults()).sort()).toEqual(["excluded", "failed", "inconsistent"]);
+});
+
+scenario("a directory that empties is an error only if its disk is gone", async (cluster) => {
+  await cluster.addPod(["/srv/inbox"], {}, { isCompose: true });
+  for (const [isMounted, result] of [
+    [true, "saved"],
+    [false, "failed"],
+  ] as const) {
+    await cluster.files.writeFile("/srv/inbox/scan", new Uint8Array(1), 0o644);
+    await cluster.backUp();
+    await cluster.files.removeTree("/srv/inbox/scan");
+    if (!isMounted) cluster.mountPoints.delete("/srv");
+    expect(overallResultOf(await cluster.backUp())).toBe(result);
+  }
+});
+
+scenario("a path's writers in other namespaces are frozen too", async (cluster) => {
+  await cluster.files.writeFile("/srv/shared/file", new Uint8Array(1), 0o644);
+  await cluster.addPod(["/srv/shared"], {}, { isCompose: true });
+  cluster.containers.length = 0;
+  await cluster.addPod(["/srv/shared"], {}, { namespace: "blog" });
+  await cluster.backUp();
+  expect(cluster.steps).toContain("frozen /srv/shared");
 });
 
 scenario("skips system paths, Wherry's and Docker's directories, and the backup destination", async (cluster) => {

@@ -54,6 +54,8 @@ export interface BackupPlan {
   /** The restic password. Undefined if the backup has no volume data. */
   readonly password: string | undefined;
   readonly clusterUid: string;
+  /** The namespaces that a restore has copied within the last week, such as for a drill. */
+  readonly newCopies: readonly string[];
   readonly problems: readonly string[];
   readonly warnings: readonly string[];
 }
@@ -100,7 +102,7 @@ export class VolumeBackup {
 
   async run(): Promise<VolumeBackupReport> {
     const { client, target, destination, signal } = this.#options;
-    const { password, clusterUid, deletedItemIds } = this.#plan;
+    const { password, clusterUid, deletedItemIds, newCopies } = this.#plan;
     const { backup, time: created } = this.#attempt;
     const itemsByNode = Map.groupBy(
       this.#plan.items.filter((item) => !this.#recordIfSkipped(item)),
@@ -112,7 +114,10 @@ export class VolumeBackup {
     signal.throwIfAborted();
     const items = this.#outcomes.toSorted((a, b) => (a.item.id < b.item.id ? -1 : 1));
     if (repository !== undefined) {
-      const manifest = { version: 1 as const, backup, clusterUid, created, items: items.map(manifestItemOf) };
+      const entries = items
+        .map(manifestItemOf)
+        .map((entry) => (newCopies.includes(entry.namespace ?? "") ? { ...entry, isEphemeral: true } : entry));
+      const manifest = { version: 1 as const, backup, clusterUid, created, items: entries };
       await writeManifest(destination, manifest, repository.password).catch(
         this.#errorHandlerFor("write the manifest"),
       );

@@ -7,6 +7,7 @@ import { daemonSetKind } from "../../../kinds/apps/daemon_set.ts";
 import { deploymentKind } from "../../../kinds/apps/deployment.ts";
 import { statefulSetKind } from "../../../kinds/apps/stateful_set.ts";
 import { cronJobKind } from "../../../kinds/batch/cron_job.ts";
+import { jobKind } from "../../../kinds/batch/job.ts";
 import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
@@ -21,13 +22,14 @@ export async function readInventoryInput(client: Pick<Client, "listAll">, namesp
   const scope = namespace === undefined ? {} : { namespace };
   // List the volumes before the claims. Otherwise the result could include a newly bound volume without its claim.
   const { items: volumes } = await client.listAll(persistentVolumeKind);
-  const [claims, pods, deployments, statefulSets, daemonSets, cronJobs, namespaces] = await Promise.all([
+  const [claims, pods, deployments, statefulSets, daemonSets, cronJobs, jobs, namespaces] = await Promise.all([
     client.listAll(persistentVolumeClaimKind, scope),
     client.listAll(podKind, scope),
     client.listAll(deploymentKind, scope),
     client.listAll(statefulSetKind, scope),
     client.listAll(daemonSetKind, scope),
     client.listAll(cronJobKind, scope),
+    client.listAll(jobKind, scope),
     client.listAll(namespaceKind),
   ]);
   return {
@@ -38,6 +40,7 @@ export async function readInventoryInput(client: Pick<Client, "listAll">, namesp
     statefulSets: statefulSets.items,
     daemonSets: daemonSets.items,
     cronJobs: cronJobs.items,
+    jobs: jobs.items,
     namespaces: namespaces.items,
   };
 }

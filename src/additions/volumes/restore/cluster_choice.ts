@@ -57,7 +57,30 @@ export function chooseClusterData(input: InventoryInput, contents: BackupContent
       }
     }
   }
-  return { volumes, paths, unsaved: unsavedPaths(input, items, paths) };
+  const earlierPaths = (input.namespaces ?? [])
+    .flatMap(({ metadata }) => contents.onlyInEarlierBackups(metadata.name, items))
+    .filter(({ name }) => name.startsWith("/"));
+  return { volumes, paths: onePerPath(paths, volumes), unsaved: unsavedPaths(input, items, paths), earlierPaths };
+}
+
+/**
+ * Each group that mounts a path has its own snapshot of it. The largest group supplies the path, so that it matches the
+ * rest of that group's data.
+ */
+function onePerPath(paths: readonly PendingPath[], volumes: readonly PendingVolume[]): PendingPath[] {
+  const saved = [...paths, ...volumes].filter(({ snapshot }) => snapshot !== undefined);
+  const membersOf = ({ group, snapshot }: PendingPath) =>
+    snapshot ? saved.filter((each) => each.group === group) : [];
+  return [...Map.groupBy(paths, ({ oldNode, path }) => `${oldNode}:${path}`).values()].flatMap((samePath) => {
+    const [chosen, ...others] = samePath.toSorted((a, b) => membersOf(b).length - membersOf(a).length);
+    if (chosen === undefined) return [];
+    const isInChosenGroup = (member: PendingPath | PendingVolume) =>
+      "path" in member && membersOf(chosen).some((each) => "path" in each && each.path === member.path);
+    const warnings = others
+      .filter((other) => !membersOf(other).every(isInChosenGroup))
+      .map(({ namespace }) => `a workload in ${namespace} uses it too, and its other data is from another instant`);
+    return [{ ...chosen, warnings: [...chosen.warnings, ...warnings] }];
+  });
 }
 
 function unsavedPaths(
@@ -72,7 +95,9 @@ function unsavedPaths(
       if (path === undefined || isSystemPath(path)) continue;
       const item = items.find((each) => isHostPath(each) && each.path === path && each.namespace === namespace);
       const isCovered = plannedPaths.some((each) =>
-        item === undefined ? each.snapshot !== undefined && isWithin(path, each.path) : each.id === item.id,
+        item === undefined
+          ? each.snapshot !== undefined && isWithin(path, each.path)
+          : each.id === item.id || (each.path === path && each.oldNode === node),
       );
       if (isCovered || item?.coverage.action === "system") continue;
       const reason = item !== undefined && "reason" in item.coverage ? item.coverage.reason : "it is mounted read-only";

@@ -10,6 +10,7 @@ import { Repository } from "../backup/repository.ts";
 import { TrashEntry } from "../trash/trash.ts";
 import { mappedNode } from "./node_map.ts";
 import { Snapshot } from "./operations.ts";
+import { Rename } from "./renames.ts";
 import { Repin } from "./repin.ts";
 
 const StringMap = z.record(z.string(), z.string());
@@ -75,6 +76,8 @@ export const ClusterPlan = z.object({
   /** The path or URL of the archive. */
   source: z.string(),
   repository: Repository.optional(),
+  /** True if the owner has said that this cluster replaces the original. Otherwise its backups are paused. */
+  replacesOriginal: z.boolean().optional(),
   /** The user's `--map-node` values: the new node name for each old node name. */
   nodeMap: StringMap,
   volumes: z.array(PendingVolume),
@@ -106,6 +109,8 @@ export const ClusterPlan = z.object({
       expected: z.record(z.string(), ExpectedNode).default({}),
       /** The workloads that select a replaced node by name, and must be updated to select its replacement. */
       repins: z.array(Repin).default([]),
+      /** Everything else that names a replaced node. */
+      renames: z.array(Rename).optional(),
       /**
        * The IDs of the paths that cannot be restored because of a collision: two nodes in the backup used the same
        * path, and one node replaces both of them.

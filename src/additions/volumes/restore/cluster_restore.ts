@@ -3,6 +3,7 @@
  * the cluster is already running, and follows the plan file described in cluster_plan.ts. The plan's `takeover` says
  * which of the backup's nodes this server replaces, and which are `expected` to rejoin.
  */
+import type { Client } from "../../../client/client.ts";
 import { sleep } from "../../../env/clock.ts";
 import { describeError, type Log } from "../../../env/log.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
@@ -25,6 +26,8 @@ import { addLabels, replaceDeletedNode } from "./takeover.ts";
 
 export interface ClusterRestoreOptions extends VolumeCluster {
   readonly log: Log;
+  /** The client that may change immutable fields. */
+  readonly restoreClient: Client;
   /** Durably stores the part of the plan that remains to be done. */
   readonly save: (plan: ClusterPlan) => Promise<void>;
 }
@@ -77,7 +80,7 @@ export async function completeClusterRestore(
       // the deleted node's host paths to this server, and blocks pods from using them. Without that block, the deleted
       // node's workloads could start on this server before their data is restored.
       await replaceDeletedNode(
-        context,
+        { client: options.restoreClient, log },
         takeover,
         wanted,
         await takeOverPathsOfDeletedNode(context, groupsIn(plan), wanted),

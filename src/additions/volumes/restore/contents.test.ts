@@ -122,8 +122,11 @@ test("falls back to earlier backups for images that are in use and for dumps of 
   ]);
   const isUsed = imageUsagePredicate(() => [{ spec: { containers: [{ image: "docker.io/library/shop" }] } }]);
   expect(contents.images(isUsed).map((each) => each.snapshot.id)).toEqual(["c", "a"]);
-  expect(contents.findDump("shop/db-b", "dump/shop/db")?.warnings).toEqual([expect.stringContaining(backupOnDay(1))]);
-  expect(contents.findDump("shop/db-b")).toBeUndefined();
+  expect(contents.findDump("shop", "db-b", "dump/shop/db")?.warnings).toEqual([
+    expect.stringContaining(backupOnDay(1)),
+  ]);
+  expect(contents.findDump("shop", "db-b")).toBeUndefined();
+  expect(contents.findDump("shop", "db")?.snapshot.id).toBe("d");
 });
 
 test("matches a Dockerfile VOLUME's PVC by service and path, and gives an extra replica a new slot", () => {

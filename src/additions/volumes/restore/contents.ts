@@ -39,6 +39,13 @@ export interface FormerGroup {
   readonly members: readonly ManifestItem[];
 }
 
+/** A claim or a host path that only an earlier backup has. `name` is a value for `--volume`. */
+export interface EarlierData {
+  readonly namespace: string;
+  readonly name: string;
+  readonly backup: string;
+}
+
 export interface MissingData {
   /**
    * Completes the sentence "The item has no data because ...". If another backup has the data, the text names that
@@ -174,15 +181,22 @@ export class BackupContents {
   }
 
   /**
-   * Returns the newest database dump of the pod "NAMESPACE/NAME". If `itemId` is given, also accepts an earlier
-   * backup's dump of another pod of the same workload.
+   * Returns the newest dump of the pod, workload or Compose service `name`. If `itemId` is given, also accepts an
+   * earlier backup's dump of another pod of the same workload.
    */
-  findDump(pod: string, itemId?: string): ChosenSnapshot | undefined {
-    const saved = this.#snapshots.find(
-      ({ snapshot: { label }, backup }) =>
-        label.kind === "dump" &&
-        (label.pod === pod || (itemId !== undefined && label.item === itemId && backup !== this.#requestedBackup)),
-    );
+  findDump(namespace: string, name: string, itemId?: string): ChosenSnapshot | undefined {
+    const dumps = this.#snapshots.filter(({ snapshot: { label } }) => label.kind === "dump");
+    const workloadName = name.toLowerCase().replaceAll(/[_.]/g, "-");
+    const saved =
+      dumps.find(
+        ({ snapshot: { label }, backup }) =>
+          (label.kind === "dump" && label.pod === `${namespace}/${name}`) ||
+          (itemId !== undefined && label.item === itemId && backup !== this.#requestedBackup),
+      ) ??
+      dumps.find(
+        ({ snapshot: { label } }) =>
+          label.item?.startsWith(`dump/${namespace}/`) && label.item.endsWith(`/${workloadName}`),
+      );
     if (saved === undefined) return undefined;
     this.#throwIfManifestDamaged(saved.backup);
     const { snapshot, backup, time } = saved;
@@ -216,14 +230,27 @@ export class BackupContents {
     })?.backup;
   }
 
-  /** The bind mounts and host paths of the namespace, each with the newest backup that has it. */
-  savedPaths(namespace: string): { readonly path: string; readonly backup: string }[] {
-    const all = this.#snapshots.flatMap(({ snapshot: { label }, backup, time }) =>
-      label.kind === "path" && label.namespace === namespace && this.#namespaceExistedAt(namespace, time)
-        ? [{ path: label.path, backup }]
-        : [],
-    );
-    return [...Map.groupBy(all, ({ path }) => path).values()].flatMap((copies) => copies.slice(0, 1));
+  /**
+   * Lists the namespace's claims and host paths that are not among this backup's `items`, each with the newest backup
+   * that has it. A Compose project that is down has no bind mounts, and after `down -v` no claims.
+   */
+  onlyInEarlierBackups(namespace: string, items: readonly Item[]): EarlierData[] {
+    const found = new Map<string, EarlierData>();
+    for (const saved of this.#snapshots) {
+      const { snapshot, backup, time, entry } = saved;
+      const { label } = snapshot;
+      const [owner, name] =
+        label.kind === "path"
+          ? [label.namespace, label.path]
+          : (label.kind === "volume" && label.claim?.split("/")) || [];
+      if (owner !== namespace || name === undefined || backup === this.#requestedBackup) continue;
+      const id = label.kind === "path" ? name : (label.item ?? name);
+      if (found.has(id) || !this.#namespaceExistedAt(namespace, time) || (entry?.isEphemeral && entry.claim)) continue;
+      const isPresent = (item: Item) =>
+        item.namespace === namespace && (item.path === name || isSameVolume(item, saved) || hasSameId(item, saved));
+      if (!items.some(isPresent)) found.set(id, { namespace, name, backup });
+    }
+    return [...found.values()];
   }
 
   /**

@@ -1,10 +1,11 @@
 /**
  * Rewrites the objects of a namespace that is restored under a new name, so that the copy never writes to the
- * original's storage. These functions do no I/O.
+ * original's storage or takes its connections. These functions do no I/O.
  */
 
 import type { PodSpec } from "../../../kinds/core/pod/spec.ts";
-import { isRecord } from "../../../lib/record.ts";
+import { copyOfAnnotation, networksAnnotation } from "../../../kinds/core/service/annotations.ts";
+import { fieldOf, isRecord } from "../../../lib/record.ts";
 import { type AnyRecord, type RestorableObject, withoutAllocatedAddresses } from "../../backup/restored_objects.ts";
 import { podSpecsOf, withMappedPodSpecs } from "./pod_specs.ts";
 
@@ -99,4 +100,26 @@ export function withoutSharedWrites(original: RestorableObject): CopiedObject {
     copy: object && { plural: original.plural, object },
     warning: `${description}, because it would write to the original's ${sharedLocations.join(", ")}. Give it other storage before you start it`,
   };
+}
+
+/** Marks the copy's Namespace and Compose Services, which takes the Services off the original's networks. */
+export function markedAsCopy({ plural, object }: RestorableObject, from: string): RestorableObject {
+  const metadata = isRecord(object.metadata) ? object.metadata : {};
+  const annotations = isRecord(metadata.annotations) ? metadata.annotations : {};
+  if (plural !== "namespaces" && !(plural === "services" && annotations[networksAnnotation])) return { plural, object };
+  return {
+    plural,
+    object: { ...object, metadata: { ...metadata, annotations: { ...annotations, [copyOfAnnotation]: from } } },
+  };
+}
+
+/** Returns a warning if the copy leaves a network that its Compose file shares with other projects. */
+export function sharedNetworkWarnings(objects: readonly RestorableObject[], namespace: string): string[] {
+  const shared = objects
+    .flatMap(({ object }) => String(fieldOf(object, "metadata", "annotations", networksAnnotation)).split(","))
+    .flatMap((network) => /^shared:(.+)/.exec(network)?.[1] ?? []);
+  if (shared.length === 0) return [];
+  return [
+    `the copy is not on the shared network ${[...new Set(shared)].join(", ")}, so it and other projects do not find each other's services. If it replaces the original, run: wherry annotate services --all -n ${namespace} ${copyOfAnnotation}-`,
+  ];
 }

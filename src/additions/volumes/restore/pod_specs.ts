@@ -2,9 +2,7 @@
 
 import type { PodSpec } from "../../../kinds/core/pod/spec.ts";
 import { isRecord } from "../../../lib/record.ts";
-import type { AnyRecord, RestorableObject } from "../../backup/restored_objects.ts";
-import type { NodeMap } from "./node_map.ts";
-import { repinnedFields } from "./repin.ts";
+import type { AnyRecord } from "../../backup/restored_objects.ts";
 
 export const hostNameLabel = "kubernetes.io/hostname";
 
@@ -28,15 +26,4 @@ export function podSpecsOf(object: AnyRecord): PodSpec[] {
     return spec;
   });
   return specs;
-}
-
-/**
- * Rewrites the node names in the object's pod specs according to `nodeMap`, so that its pods run where their data is
- * restored.
- */
-export function withNodesRemapped({ plural, object }: RestorableObject, nodeMap: NodeMap): RestorableObject {
-  return {
-    plural,
-    object: withMappedPodSpecs(object, (spec) => ({ ...spec, ...repinnedFields(spec, nodeMap) }) as PodSpec),
-  };
 }

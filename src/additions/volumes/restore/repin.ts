@@ -17,6 +17,9 @@ import { mappedNode, type NodeMap } from "./node_map.ts";
 
 type Spec = DeepReadonly<PodSpec>;
 
+/** Returns the node map that applies to a pod spec. */
+export type NodeMapLookup = (spec: Spec) => NodeMap;
+
 const hostnameLabel = "kubernetes.io/hostname";
 
 /** Returns the pod spec fields that must change to apply the node map. Empty if the spec selects no remapped node. */
@@ -25,15 +28,16 @@ export function repinnedFields({ nodeName, nodeSelector, affinity }: Spec, map: 
   const isRemapped = (node: string | undefined): node is string => node !== undefined && remap(node) !== node;
   const selectedNode = nodeSelector?.[hostnameLabel];
   const terms = affinity?.nodeAffinity?.requiredDuringSchedulingIgnoredDuringExecution?.nodeSelectorTerms ?? [];
+  const remapIn = (requirements: (typeof terms)[number]["matchExpressions"], key: string) =>
+    requirements?.map((each) =>
+      each.key === key && each.operator === "In" ? { ...each, values: each.values?.map(remap) } : each,
+    );
   const nodeSelectorTerms = terms.map((term) => ({
     ...term,
-    matchExpressions: term.matchExpressions?.map((each) =>
-      each.key === hostnameLabel && each.operator === "In" ? { ...each, values: each.values?.map(remap) } : each,
-    ),
+    matchExpressions: remapIn(term.matchExpressions, hostnameLabel),
+    matchFields: remapIn(term.matchFields, "metadata.name"),
   }));
-  const isAffinityRemapped = terms
-    .flatMap(({ matchExpressions = [] }) => matchExpressions)
-    .some(({ key, operator, values = [] }) => key === hostnameLabel && operator === "In" && values.some(isRemapped));
+  const isAffinityRemapped = JSON.stringify(nodeSelectorTerms) !== JSON.stringify(terms);
   const required = { requiredDuringSchedulingIgnoredDuringExecution: { nodeSelectorTerms } };
   return {
     ...(isRemapped(nodeName) && { nodeName: remap(nodeName) }),

@@ -7,7 +7,7 @@ import { type InventoryInput, takeInventory } from "../../inventory/inventory.ts
 import type { Item } from "../../inventory/item.ts";
 import type { Repository } from "../backup/repository.ts";
 import type { Snapshot } from "../backup/restic.ts";
-import { BackupContents, type ChosenSnapshot } from "./contents.ts";
+import { BackupContents, type ChosenSnapshot, type EarlierData } from "./contents.ts";
 import type { RestoreContext, RestoreSource } from "./context.ts";
 import { readyNodes } from "./group_node.ts";
 import { isRestorableItem } from "./members.ts";
@@ -89,7 +89,7 @@ export class BackupDataReader {
   earlierBackupFor(namespace: string, claimOrPath: string | undefined, revision?: number): string | undefined {
     const hasNamespace = objectNamesInBackup(this.source.backup, "namespaces", revision).includes(namespace);
     if (hasNamespace && claimOrPath?.startsWith("/"))
-      return this.pathsOnlyInEarlierBackups(namespace, revision).find(({ path }) => path === claimOrPath)?.backup;
+      return this.onlyInEarlierBackups(namespace, revision).find(({ name }) => name === claimOrPath)?.backup;
     const claims =
       hasNamespace && claimOrPath !== undefined ? this.readNamespace(namespace, revision).input.claims : [];
     const isInBackup =
@@ -97,16 +97,9 @@ export class BackupDataReader {
     return isInBackup ? undefined : this.contents.earlierBackupWith(namespace, claimOrPath);
   }
 
-  /**
-   * Lists the namespace's host paths that are in earlier backups but not in this backup. That can happen if a Compose
-   * project was down during this backup.
-   */
-  pathsOnlyInEarlierBackups(
-    namespace: string,
-    revision?: number,
-  ): { readonly path: string; readonly backup: string }[] {
+  onlyInEarlierBackups(namespace: string, revision?: number): EarlierData[] {
     const { items, contents } = this.readNamespace(namespace, revision);
-    return contents.savedPaths(namespace).filter(({ path }) => !items.some((item) => item.path === path));
+    return contents.onlyInEarlierBackups(namespace, items);
   }
 
   /** Lists the entry at `path` in a backed-up volume ("" is its root), and its direct children up to a limit. */
@@ -126,15 +119,15 @@ export class BackupDataReader {
   }
 
   /**
-   * Returns the snapshot with the pod's database dump. Throws if neither this backup nor an earlier backup has a dump
-   * of the pod.
+   * Returns the snapshot with the dump of a pod or a Compose service. Throws if neither this backup nor an earlier
+   * one has it.
    */
   dumpOf(namespace: string, podName: string): ChosenSnapshot {
     const items = objectNamesInBackup(this.source.backup, "namespaces").includes(namespace)
       ? this.readNamespace(namespace).items
       : [];
     const item = items.find(({ kind, workloads }) => kind === "dump" && workloads[0]?.pod?.metadata.name === podName);
-    const dump = this.contents.findDump(`${namespace}/${podName}`, item?.id);
+    const dump = this.contents.findDump(namespace, podName, item?.id);
     if (dump !== undefined) return dump;
     throw new BackupError(
       `${this.source.path} has no dump of the pod ${namespace}/${podName}. It has dumps of: ${this.contents.dumpedPods().join(", ") || "no pod"}`,

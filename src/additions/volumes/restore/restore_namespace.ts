@@ -14,12 +14,13 @@ import { createIfMissing, kindOf } from "../trash/create_objects.ts";
 import { keyOf, metadataOf } from "../trash/undeleted_objects.ts";
 import { imageUsagePredicate, type SavedImage, type SourceBackup } from "./contents.ts";
 import type { RestoreContext } from "./context.ts";
-import { movedToNamespace, withoutSharedWrites } from "./copy.ts";
+import { markedAsCopy, movedToNamespace, sharedNetworkWarnings, withoutSharedWrites } from "./copy.ts";
 import { type BackedUpStorage, NamespaceVolumeRestorer, readVolumeState } from "./namespace_volumes.ts";
+import { newerDataInTrash } from "./newer_in_trash.ts";
+import { withNodeNames } from "./node_names.ts";
 import { loadImage } from "./operations.ts";
 import { type DataRestoreOptions, willBeWritten } from "./plan.ts";
 import { type DataPlan, planDataRestore } from "./plan_data.ts";
-import { withNodesRemapped } from "./pod_specs.ts";
 import { describeHostAndPortConflicts, describeOwnershipChange } from "./present_owners.ts";
 import type { BackupDataReader } from "./restore_data.ts";
 import { getIfExists } from "./restore_volume.ts";
@@ -94,8 +95,14 @@ export async function planNamespaceRestore(
   );
   const preparedObjects = restorableInTarget
     .filter((each) => !(isClaim(each) && supersededClaimNames.includes(nameOf(each))))
-    .map((each) => withNodesRemapped(each, dataPlan?.nodeChooser.replacementNodes ?? {}))
-    .map((each) => ({ label: objectDisplayName(each), ...(isCopy ? withoutSharedWrites(each) : { copy: each }) }));
+    .map(({ plural, object }) => ({
+      plural,
+      object: withNodeNames(object, () => dataPlan?.nodeChooser.replacementNodes ?? {}),
+    }))
+    .map((each) => ({
+      label: objectDisplayName(each),
+      ...(isCopy ? withoutSharedWrites(markedAsCopy(each, sourceNamespace)) : { copy: each }),
+    }));
   const isImageUsed = imageUsagePredicate(() => originals);
   return {
     ...{ namespace, origin, originals, dataPlan },
@@ -107,10 +114,12 @@ export async function planNamespaceRestore(
     images: data?.contents.images(isImageUsed).filter(({ image }) => isImageUsed(image)) ?? [],
     warnings: [
       ...preparedObjects.flatMap(({ label, warning }) => (warning === undefined ? [] : [`${label} ${warning}`])),
-      ...(isCopy ? [] : (data?.pathsOnlyInEarlierBackups(sourceNamespace, revision) ?? [])).map(
-        ({ path, backup }) =>
-          `no workload in this backup uses ${path}, so it is not restored. Its last data is in ${backup}. To restore it, add --volume ${path}`,
+      ...(isCopy ? sharedNetworkWarnings(restorableInTarget, namespace) : []),
+      ...(isCopy ? [] : (data?.onlyInEarlierBackups(sourceNamespace, revision) ?? [])).map(
+        ({ name, backup }) =>
+          `${name.startsWith("/") ? `no workload in this backup uses ${name}` : `this backup has no volume ${name}`}, so it is not restored. Its last data is in ${backup}. To restore it, add --volume ${name}`,
       ),
+      ...(isCopy || dataPlan === undefined ? [] : await newerDataInTrash(context, dataPlan)),
     ],
   };
 }

@@ -1,6 +1,7 @@
 /**
  * After a cluster is restored from a backup, records that backup as the cluster's last successful one. The restored
- * objects do not show this yet, because they were saved before the backup had finished.
+ * objects do not show this yet, because they were saved before the backup had finished. Also decides
+ * whether the cluster continues the original's backups.
  */
 
 import type { Client } from "../../../client/client.ts";
@@ -13,8 +14,9 @@ import {
 } from "../../../wherry_api/storage/volume_backup.ts";
 import { parseBackupName } from "../../backup/names.ts";
 import { scheduleObjectRef } from "../../backup/schedule.ts";
+import { adoptBackups, pauseDestinations, resumeDestinations } from "../backup/adoption.ts";
 import { updateItemStatuses } from "../backup/record_status.ts";
-import { findBackupState } from "../backup/schedule_objects.ts";
+import { findBackupState, findScheduleToReplace } from "../backup/schedule_objects.ts";
 import { lastSegment } from "../move/relocate.ts";
 import type { ClusterPlan, PendingPath, PendingVolume } from "./cluster_plan.ts";
 import { getIfExists } from "./restore_volume.ts";
@@ -69,8 +71,20 @@ async function recordInSchedule(client: Client, { source, repository }: ClusterP
   if (name?.owner === undefined || state === undefined || (state.volumes === "on" && repository === undefined)) return;
   // The keys in the schedule's ConfigMap:
   // - `last`, `file`: the time and file name of the last successful backup.
-  // - `restored`: makes the next backup due at once.
   // - `problem`, `tried`: the error and time of a failed attempt. Setting them to null removes them.
-  const data = { last: name.created, file, restored: "true", problem: null, tried: null };
+  const data = { last: name.created, file, problem: null, tried: null };
   await client.patch(configMapKind, scheduleObjectRef, mergePatch, { data });
+}
+
+/** Pauses the backups, and adopts them if the owner has said that this cluster replaces the original. Safe to repeat. */
+export async function takeOverBackups(
+  client: Client,
+  { source, replacesOriginal }: ClusterPlan,
+  { clusterId, nowMs }: { readonly clusterId: string; readonly nowMs: number },
+): Promise<void> {
+  await pauseDestinations(client, source.slice(0, source.lastIndexOf("/")) || "/");
+  if (!replacesOriginal) return;
+  const schedule = await findScheduleToReplace(client);
+  if (schedule !== undefined) await adoptBackups(client, schedule, { clusterId, files: [], nowMs });
+  await resumeDestinations(client, nowMs);
 }

@@ -8,6 +8,7 @@ import { daemonSetKind } from "../../../kinds/apps/daemon_set.ts";
 import { deploymentKind } from "../../../kinds/apps/deployment.ts";
 import { statefulSetKind } from "../../../kinds/apps/stateful_set.ts";
 import { cronJobKind } from "../../../kinds/batch/cron_job.ts";
+import { jobKind } from "../../../kinds/batch/job.ts";
 import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
@@ -51,6 +52,7 @@ export function inventoryInputOf(objects: readonly BackedUpObject[]): InventoryI
     statefulSets: objectsOfKind(objects, statefulSetKind),
     daemonSets: objectsOfKind(objects, daemonSetKind),
     cronJobs: objectsOfKind(objects, cronJobKind),
+    jobs: objectsOfKind(objects, jobKind),
     namespaces: objectsOfKind(objects, namespaceKind),
   };
 }

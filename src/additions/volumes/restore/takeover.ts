@@ -25,7 +25,8 @@ import { findConflictingPaths } from "./cluster_choice.ts";
 import { type ClusterPlan, type PendingPath, type PendingVolume, successorOf, type Takeover } from "./cluster_plan.ts";
 import { mappedNode, type NodeMap } from "./node_map.ts";
 import { pathHoldOf, releaseCommand, updatePathHold } from "./paths/path_hold.ts";
-import { applyRepin, planRepins, type Repin, repinnedFields } from "./repin.ts";
+import { applyRename, planRenames, type Rename } from "./renames.ts";
+import { applyRepin, type NodeMapLookup, planRepins, type Repin, repinnedFields } from "./repin.ts";
 import { changeVolume, getIfExists, restoreOperationName } from "./restore_volume.ts";
 import { recordRestoredBackup } from "./restored_backup.ts";
 
@@ -107,7 +108,14 @@ export function planTakeover(
   };
 }
 
-type NodeMapLookup = (spec: DeepReadonly<PodSpec>) => NodeMap;
+/** Adds the changes to all other objects that name a replaced node. */
+export async function withRenames(client: Client, { paths }: ClusterPlan, takeover: Takeover): Promise<Takeover> {
+  const { nodeMap, collisions } = takeover;
+  if (Object.entries(nodeMap).every(([from, to]) => from === to)) return takeover;
+  const conflictingPaths = paths.filter(({ id }) => collisions.includes(id));
+  return { ...takeover, renames: await planRenames(client, createNodeMapLookup(nodeMap, conflictingPaths)) };
+}
+
 type Manifest = Takeover["pods"][number];
 
 /**
@@ -220,6 +228,7 @@ export async function applyTakeover(options: TakeoverOptions, plan: ClusterPlan,
   }
   await recordRestoredBackup(client, plan);
   await applyRepins(options, takeover.repins);
+  await applyRenames(options, takeover.renames ?? []);
   const replacedNames = replacedNodes(takeover);
   const { items: pods } = await client.listAll(podKind);
   for (const node of (await client.list(nodeKind)).items) {
@@ -260,6 +269,7 @@ export async function replaceDeletedNode(
   await addLabels(client, nodeName, labels);
   const objects = await readInventoryInput(client);
   await applyRepins(options, planRepins(objects, nodeMapFor));
+  await applyRenames(options, await planRenames(client, nodeMapFor));
   for (const pod of objects.pods ?? [])
     if (pod.spec.nodeName === deletedNode && !hasFinished(pod)) await deletePod(client, pod, 0);
   await createPods(
@@ -290,6 +300,14 @@ async function applyRepins({ client, log }: Pick<TakeoverOptions, "client" | "lo
         log.error("a workload names a node that is gone: edit it", { workload, error: describeError(error) }),
     );
   }
+}
+
+async function applyRenames({ client, log }: Pick<TakeoverOptions, "client" | "log">, renames: readonly Rename[]) {
+  for (const rename of renames)
+    await applyRename(client, rename).catch((error: unknown) => {
+      const object = `${rename.plural}/${rename.namespace}/${rename.name}`;
+      log.error("an object names a node that is gone: edit it", { object, error: describeError(error) });
+    });
 }
 
 async function createPods({ client, log }: Pick<TakeoverOptions, "client" | "log">, manifests: readonly Manifest[]) {

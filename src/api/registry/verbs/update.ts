@@ -10,6 +10,7 @@ import {
   mutate,
   validate,
 } from "../../admission/admission.ts";
+import { restoreIdentity } from "../../admission/matching.ts";
 import { type ApiObject, deepFreeze, draftOf, equalJson, type StoredObject } from "../object.ts";
 import { allocatorFor, type Registry, type RequestScope } from "../registry.ts";
 import { objectKey } from "../storage/keys.ts";
@@ -226,8 +227,10 @@ async function admitAndValidate(
   if (request.part === "main") kind.prepareForUpdate?.(desired, old, registry.clock.now());
   else kind.prepareForStatusUpdate?.(desired, old, registry.clock.now());
   updateGeneration(kind, desired, old);
+  // A cluster restore may change immutable fields, because a Job's template can name a node that is gone.
+  const isRestore = scope.identity === restoreIdentity && request.part === "main";
   const context = {
-    old,
+    old: isRestore ? undefined : old,
     subresource: request.subresource,
     nowMs: registry.clock.now(),
     warnings: isFirstAttempt ? request.warnings : [],

@@ -251,7 +251,7 @@ function statusCommand(cli: Cli, checkOptions: { readonly isFresh: boolean }) {
         };
         isClusterHealthy = isClusterHealthy && backupsProblem === undefined;
         lines.push(
-          `Backups:\t${backupsProblem ?? `${backups.last === undefined ? "none taken yet" : `last taken ${backups.last}`}, destination ${backups.to}`}`,
+          `Backups:\t${backupsProblem ?? `${backups.last === undefined ? (backups.running ? "the first is running" : "none taken yet") : `last taken ${backups.last}`}, destination ${backups.to}`}`,
         );
       }
       // Ignore errors, so that a user without permission to list volumes still sees the other status lines.

@@ -72,7 +72,7 @@ export function define(cli: Cli) {
     .option("--dry-run", "Show which cluster and time each item would come from, and change nothing")
     .option("--new-name <name>", "Restore the namespace, or the claim of --volume, under this name")
     .option("--map-node <old=new>", "Restore the volumes of node OLD onto node NEW; repeatable", commaSeparated)
-    .option("--dump <pod>", "Write the saved output of this pod's dump command to standard output")
+    .option("--dump <pod>", "Write the saved dump of this pod or Compose service to standard output")
     .option("--no-volumes", "Restore only the objects, without volume data and images")
     .option("--allow-empty", "Start a claim or bind mount empty if its data is gone and not in the backup")
     .option(

@@ -1,5 +1,6 @@
 import { Command } from "@commander-js/extra-typings";
 import { BackupError } from "../../../additions/backup/backup_error.ts";
+import { whyPaused } from "../../../additions/backup/backup_problem.ts";
 import {
   type BackupSchedule,
   type BackupState,
@@ -128,6 +129,8 @@ export function define(cli: Cli) {
           "warning: AWS_SESSION_TOKEN is set. Scheduled backups fail when these temporary credentials expire: use a long-lived key",
         );
       if (release !== undefined) await cli.print(`Deleted after the next backup: ${release.join(", ")}`);
+      if ((await findBackupState(client))?.paused)
+        return cli.warn(`warning: backups are paused: ${whyPaused(stored.to)}`);
       const ordinal = previous === undefined ? "first" : "next";
       await cli.print(`The ${ordinal} backup starts within a minute. To check the result, run: wherry backup schedule`);
     });

@@ -1,5 +1,6 @@
 import { Command } from "@commander-js/extra-typings";
 import { readBackup } from "../../backup/destination.ts";
+import { newestBackupIn } from "../../backup/restore_source.ts";
 import { verifyVolumes } from "../../backup/verify_volumes.ts";
 import { memoryLimitOption } from "../../backup/volume_data.ts";
 import type { Cli } from "../../cli.ts";
@@ -10,7 +11,7 @@ import { printable } from "../../output/table.ts";
 export function define(cli: Cli) {
   return new Command()
     .description("Decrypt a backup, verify all of its contents, and print a summary")
-    .argument("<file>", "Backup file: a local path or s3://BUCKET/FILE")
+    .argument("<file>", "Backup file, or the directory or s3://BUCKET/PREFIX whose newest backup is verified")
     .option(
       "--passphrase-file <file>",
       "Decrypt with the passphrase in this file (default: $WHERRY_BACKUP_PASSPHRASE, or a prompt)",
@@ -20,9 +21,10 @@ export function define(cli: Cli) {
     .option("--no-volumes", "Do not read back the volume data")
     .addOption(memoryLimitOption)
     .addHelpText("after", "\nExample:\n  wherry backup verify /mnt/backups/wherry-20261123T120000Z.tar.gz.age")
-    .action(async (file, { volumes, memoryLimit, ...flags }) => {
+    .action(async (source, { volumes, memoryLimit, ...flags }) => {
       if (volumes === false && memoryLimit !== undefined)
         throw new UsageError("--memory-limit has no effect with --no-volumes: remove one of them");
+      const file = await newestBackupIn(cli, source);
       const { manifest, decryption } = await readBackup(cli, file, flags, { versions: "verifyOnly" });
       const volumeResult =
         volumes === false ? undefined : await verifyVolumes(cli, file, manifest, decryption, memoryLimit);

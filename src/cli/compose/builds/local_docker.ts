@@ -2,8 +2,9 @@
 
 import type { BuildSecret, ServiceBuild } from "../../../additions/compose/service_builds.ts";
 import { isLocalContext } from "../../../additions/compose/short_syntax.ts";
-import { servicePrefix } from "../../../additions/deploy/builds/prepare.ts";
+import { restoreDataSeenByDocker, servicePrefix } from "../../../additions/deploy/builds/prepare.ts";
 import { goArchitecture } from "../../../lib/images/platform.ts";
+import { diskBuildFiles } from "../../builds/disk_files.ts";
 import type { Cli } from "../../cli.ts";
 import { type DockerHost, nodeDockerHosts, shellDockerHost } from "../../images/docker_hosts.ts";
 import { inspectDaemon } from "../../images/load_archive.ts";
@@ -80,6 +81,14 @@ export async function buildWithLocalDocker(
   builds: readonly ServiceBuild[],
   isQuiet = false,
 ): Promise<ReadonlyMap<string, PushResult>> {
+  for (const serviceBuild of builds) {
+    // Docker reports an unreadable context itself.
+    const path = await restoreDataSeenByDocker(diskBuildFiles(cli), serviceBuild).catch(() => undefined);
+    if (path !== undefined)
+      throw new Error(
+        `cannot build ${serviceBuild.image}: the local Docker would read ${path}, which has the data that a restore replaced. Add **/.wherry-restore to .dockerignore, or build with --builder cluster`,
+      );
+  }
   const pushResultsByImage = new Map<string, PushResult>();
   const hosts = builds.length === 0 ? [] : await nodeDockerHosts(cli, [], { warnsOfOtherNodes: false });
   const commonFlags = [...(await platformFlags(cli, hosts)), ...(isQuiet ? ["--quiet"] : [])];

@@ -12,7 +12,11 @@ import {
 } from "../../../additions/diagnosis/storage/volume_backup_findings.ts";
 import { type BackupScheduleStatus, backupStateOf } from "../../../additions/diagnosis/storage/volume_protection.ts";
 import { nodeOfVolume } from "../../../additions/inventory/volume_items.ts";
-import { checkDestination, describeLostBackups } from "../../../additions/volumes/backup/destination_history.ts";
+import {
+  checkDestination,
+  describeLostBackups,
+  findDestinationRecord,
+} from "../../../additions/volumes/backup/destination_history.ts";
 import { preflightOperation } from "../../../additions/volumes/backup/operations.ts";
 import { readBackupObjects } from "../../../additions/volumes/backup/read_protection.ts";
 import {
@@ -77,6 +81,8 @@ export async function backupsOverview({ client, clock, destinations }: BackupCon
   const backups = files.toReversed().flatMap(({ name, bytes }) => {
     const { created, owner } = parseBackupName(name) ?? {};
     if (created === undefined) return [];
+    // The archive is written first, so the running backup's archive is no backup yet.
+    if (owner !== undefined && state?.running !== undefined && created >= state.running) return [];
     const hasVolumeData = names.has(keyFileName(name));
     return [
       // A backup's name contains an `owner` ID only if a schedule created the backup. `keptBecause` is set if the
@@ -86,7 +92,17 @@ export async function backupsOverview({ client, clock, destinations }: BackupCon
   });
   const hasLostBackups = lastRunReportedLoss || lossMessage !== undefined;
   const { due, last } = state ?? {};
-  return { schedule: summaryOf(schedule), due, last, problems, warnings, hasVanished: hasLostBackups, backups };
+  const running = state?.running === undefined ? undefined : { since: state.running, progress: state.progress };
+  return {
+    schedule: summaryOf(schedule),
+    due,
+    last,
+    running,
+    problems,
+    warnings,
+    hasVanished: hasLostBackups,
+    backups,
+  };
 }
 
 /**
@@ -131,6 +147,7 @@ export async function changeSchedule(context: BackupContext, request: ScheduleRe
   if (encryption !== undefined) await Array.fromAsync(await encryptBackup(testContent(), encryption));
   if (settings.volumes) await checkRestic(context);
   await context.destinations.runWithTimeout(settings, async (destination) => {
+    if ((await findDestinationRecord(client, to))?.isPaused) return void (await destination.list());
     const mustCreateDirectory = request.createDirectory && s3 === undefined && !(await disk.exists(to));
     if (!acceptMissing)
       await checkDestination(client, mustCreateDirectory ? { ...destination, list: async () => [] } : destination);

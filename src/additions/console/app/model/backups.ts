@@ -5,8 +5,7 @@ import { wherryCommand } from "../../../diagnosis/command_text.ts";
 
 /**
  * Returns the overall status colour of the backups. Until a scheduled backup has succeeded, `last` is undefined and the
- * colour is "info". An entry in `backups` does not prove success, because a backup is listed while its volume data is
- * still being saved.
+ * colour is "info".
  */
 export function backupsTone({ problems, warnings, last, backups }: BackupsOverview) {
   if (problems.length > 0) return "bad";

@@ -24,7 +24,7 @@ export function Backups({ nowMs }: ViewProps) {
   const action = useAction();
   if (overview === undefined)
     return failure === undefined ? <p class="loading">{strings.loading}</p> : <Failure failure={failure} />;
-  const { schedule, due, problems, warnings, backups } = overview;
+  const { schedule, due, running, problems, warnings, backups } = overview;
   const notices = (
     <>
       {[...problems, ...warnings].map((notice, index) => (
@@ -55,7 +55,7 @@ export function Backups({ nowMs }: ViewProps) {
     <>
       <dl class="facts">
         <Stat name={text.state} tone={tone}>
-          {text.states[tone]}
+          {running && tone === "info" ? text.backingUp : text.states[tone]}
         </Stat>
         <Stat name={text.lastBackup}>
           {lastBackupTime === undefined
@@ -85,8 +85,11 @@ export function Backups({ nowMs }: ViewProps) {
       </div>
       <Failure failure={action.failure} />
       {notices}
+      {running && <Notice tone="info">{text.running(localTime(running.since), running.progress)}</Notice>}
       {backups.length > 0 && <BackupTable backups={backups} />}
-      {backups.length === 0 && problems.length === 0 && <Notice tone="info">{text.firstBackupPending}</Notice>}
+      {backups.length === 0 && problems.length === 0 && !running && (
+        <Notice tone="info">{text.firstBackupPending}</Notice>
+      )}
       <ClusterRestore schedule={schedule} />
     </>
   );

@@ -79,6 +79,9 @@ export const strings = {
     withVolumes: "Objects and volumes",
     objectsOnly: "Objects only",
     browseAndRestore: "Browse and restore",
+    backingUp: "Backing up",
+    running: (since: string, progress: string | undefined) =>
+      `A backup has been running since ${since}.${progress === undefined ? "" : ` Saving ${progress}`}`,
     firstBackupPending: "The first backup starts within a minute.",
     keptBecause: (reason: string) => `Kept beyond the policy, because ${reason}.`,
     deleteKeptHint: "To delete a backup that is kept beyond the policy, run:",
