@@ -91,14 +91,24 @@ export interface CopiedObject {
   readonly warning?: string;
 }
 
-/** Stops a workload whose pods would write to the original's storage. Other objects are returned unchanged. */
+/** Such a pod waits for the original's ports, and would take them as soon as the original restarts. */
+const usesHostPorts = ({ hostNetwork, containers }: PodSpec): boolean =>
+  hostNetwork === true || containers.some((container) => container?.ports?.some(({ hostPort }) => hostPort));
+
+/** Stops a workload whose pods would use the original's storage or host ports. Other objects are returned unchanged. */
 export function withoutSharedWrites(original: RestorableObject): CopiedObject {
-  const sharedLocations = [...new Set(podSpecsOf(original.object).flatMap(sharedWritableLocations))];
-  if (sharedLocations.length === 0 || original.plural === "podtemplates") return { copy: original };
+  const specs = podSpecsOf(original.object);
+  const sharedLocations = [...new Set(specs.flatMap(sharedWritableLocations))];
+  if ((sharedLocations.length === 0 && !specs.some(usesHostPorts)) || original.plural === "podtemplates")
+    return { copy: original };
+  const reason =
+    sharedLocations.length === 0
+      ? "take the original's ports on the host. Give it other ports"
+      : `write to the original's ${sharedLocations.join(", ")}. Give it other storage`;
   const { object, description = "is not restored" } = asStoppedWorkload(original) ?? {};
   return {
     copy: object && { plural: original.plural, object },
-    warning: `${description}, because it would write to the original's ${sharedLocations.join(", ")}. Give it other storage before you start it`,
+    warning: `${description}, because it would ${reason} before you start it`,
   };
 }
 
