@@ -135,12 +135,13 @@ export function clusterRecordsOf({
   }
   const projectOf = ({ namespace, labels }: Observed<Service>["metadata"]) =>
     `${namespace}/${labels?.[composeProjectLabel]}`;
+  const allServices = [...services];
   // By project, so that a service that is added to a copy does not resolve the original's names either.
   const copiedProjects = new Set(
-    services.flatMap(({ metadata }) => (metadata.annotations?.[copyOfAnnotation] ? projectOf(metadata) : [])),
+    allServices.flatMap(({ metadata }) => (metadata.annotations?.[copyOfAnnotation] ? projectOf(metadata) : [])),
   );
   const dnsServices: DnsService[] = [];
-  for (const { metadata, spec } of services) {
+  for (const { metadata, spec } of allServices) {
     const { namespace = "", name } = metadata;
     if (spec.type === "ExternalName") {
       const alias = (spec.externalName ?? "").toLowerCase().replace(/\.$/, "");

@@ -130,7 +130,7 @@ test("a copy of data is kept unless a good copy supersedes it or the user reques
 
 const pinnedSpec = podSpec(["/srv/data"], { nodeSelector: { "kubernetes.io/hostname": "n1" } });
 
-test.each([
+test.each<[string, object, Record<string, "save">]>([
   ["a Compose service", { labels: composeLabels }, { "bind-mount/shop/shop/srv/data": "save" }],
   ["another Job", {}, {}],
 ])("the host paths of a finished Job: %s", (_, metadata, expected) => {

@@ -234,7 +234,9 @@ test("a restore names the bind mounts and volumes that only an earlier backup ha
     await old.wherry("backup now --to /mnt/backups --volumes");
     await old.wherry("delete deployment/db pvc/wal");
     await sim.clock.advance(10_000);
-    expect(await old.wherry("restore /mnt/backups -n default --in-place --dry-run")).toMatch(/trash has newer data.* wal/);
+    expect(await old.wherry("restore /mnt/backups -n default --in-place --dry-run")).toMatch(
+      /trash has newer data.* wal/,
+    );
     await old.wherry("backup now --to /mnt/backups --volumes");
     expect(await old.wherry("backup verify /mnt/backups")).toContain("intact");
     expect(await old.wherry("restore /mnt/backups -n default")).toContain("add --volume wal");

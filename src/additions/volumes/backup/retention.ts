@@ -134,7 +134,7 @@ function readBackups(names: readonly string[], contents: DestinationContents): B
   const images = new Set(contents.imagesInUse.map((image) => normalizedTag(image) ?? image));
   const newestManifest = names.map((name) => contents.manifests.get(name)).find((manifest) => manifest !== undefined);
   const currentKeys = new Set(newestManifest?.items.map(({ id, claim }) => claim?.uid ?? id));
-  // An undeleted claim continues the history of the deleted one. The newest manifests come last, and so take precedence.
+  // An undeleted claim continues the history of the deleted one. The newest manifest takes precedence.
   const successors = new Map(
     names
       .toReversed()

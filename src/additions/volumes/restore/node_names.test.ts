@@ -17,6 +17,7 @@ test.each<[string, (node: string) => Record<string, unknown>]>([
     "an applied configuration",
     (node) => annotated("kubectl.kubernetes.io/last-applied-configuration", { spec: templateOn(node) }),
   ],
+  ["a claim", (node) => ({ metadata: { annotations: { "volume.kubernetes.io/selected-node": node } } })],
   ["a stopped service", (node) => annotated("compose.wherry.io/last-images", { containers: [{ node }] })],
   [
     "an app's record",

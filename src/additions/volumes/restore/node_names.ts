@@ -3,6 +3,7 @@
  * rollback would bring the old names back. Pure.
  */
 import type { PodSpec } from "../../../kinds/core/pod/spec.ts";
+import { volumeAnnotations } from "../../../kinds/storage/volume_annotations.ts";
 import { fieldOf, isRecord } from "../../../lib/record.ts";
 import { lastImagesAnnotation } from "../../../wherry_api/deploy/compose_label.ts";
 import type { AnyRecord } from "../../backup/restored_objects.ts";
@@ -49,7 +50,12 @@ export function withNodeNames(original: AnyRecord, nodeMapFor: NodeMapLookup): A
   const object: Record<string, unknown> = Object.assign({}, inPodSpecs(original));
   const { metadata, data } = object;
   if (isRecord(metadata) && isRecord(metadata.annotations)) {
-    const annotations = withChangedJson(metadata.annotations, [lastAppliedAnnotation], inPodSpecs);
+    const annotations = { ...withChangedJson(metadata.annotations, [lastAppliedAnnotation], inPodSpecs) };
+    const selectedNode = mappedNode(
+      nodeMapFor({ containers: [] }),
+      String(annotations[volumeAnnotations.selectedNode]),
+    );
+    if (selectedNode !== undefined) annotations[volumeAnnotations.selectedNode] = selectedNode;
     object.metadata = { ...metadata, annotations: withChangedJson(annotations, [lastImagesAnnotation], inFields) };
   }
   // The data of a ControllerRevision is a part of its StatefulSet or DaemonSet.

@@ -9,6 +9,7 @@ import { statefulSetKind } from "../../../kinds/apps/stateful_set.ts";
 import { cronJobKind } from "../../../kinds/batch/cron_job.ts";
 import { jobKind } from "../../../kinds/batch/job.ts";
 import { configMapKind } from "../../../kinds/core/config_map.ts";
+import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import { podTemplateKind } from "../../../kinds/core/pod_template.ts";
 import { replicationControllerKind } from "../../../kinds/core/replication_controller.ts";
@@ -35,6 +36,7 @@ const sources: readonly Source[] = [
   [jobKind],
   [podTemplateKind],
   [podKind, { fieldSelector: "spec.nodeName=" }],
+  [persistentVolumeClaimKind],
   [configMapKind, { labelSelector: recordLabel }],
   [secretKind, { labelSelector: releaseLabel }],
 ];

@@ -76,7 +76,7 @@ async function recordInSchedule(client: Client, { source, repository }: ClusterP
   await client.patch(configMapKind, scheduleObjectRef, mergePatch, { data });
 }
 
-/** Pauses the backups, and adopts them if the owner has said that this cluster replaces the original. Safe to repeat. */
+/** Pauses the backups, or adopts them if this cluster replaces the original. Safe to repeat. */
 export async function takeOverBackups(
   client: Client,
   { source, replacesOriginal }: ClusterPlan,

@@ -230,7 +230,7 @@ async function admitAndValidate(
   // A cluster restore may change immutable fields, because a Job's template can name a node that is gone.
   const isRestore = scope.identity === restoreIdentity && request.part === "main";
   const context = {
-    old: isRestore ? undefined : old,
+    ...(!isRestore && { old }),
     subresource: request.subresource,
     nowMs: registry.clock.now(),
     warnings: isFirstAttempt ? request.warnings : [],
