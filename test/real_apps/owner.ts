@@ -1,8 +1,8 @@
 import { cp, readFile, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { z } from "zod";
-import type { DockerInNamespace } from "../e2e/support/docker_in_namespace.ts";
 import { executable, root } from "../e2e/support/node_under_test.ts";
+import type { AppHost } from "./app_host.ts";
 
 const Status = z.object({
   apps: z.object({ namespace: z.string(), kind: z.string(), name: z.string(), health: z.string() }).loose().array(),
@@ -12,12 +12,12 @@ const env = { WHERRY_BACKUP_PASSPHRASE: "a passphrase made for the test" };
 /** Works in the app's directory on the server. */
 export class Owner {
   readonly backups: string;
-  readonly #host: DockerInNamespace;
+  readonly #host: AppHost;
   readonly #app: string;
   readonly #directory: string;
   readonly #writtenPaths: string[] = [];
 
-  constructor(host: DockerInNamespace, app: string) {
+  constructor(host: AppHost, app: string) {
     this.backups = join(host.directory, "backups");
     this.#host = host;
     this.#app = app;

@@ -18,7 +18,7 @@ export interface Journey {
 
 const settleMs = 180_000;
 
-async function publish({ app, visitor, content }: Journey, title: string): Promise<string[]> {
+export async function publish({ app, visitor, content }: Journey, title: string): Promise<string[]> {
   const text = `written-${crypto.randomUUID()}`;
   const paths = await app.publish(visitor, title, text);
   for (const path of paths) content.set(path, text);
@@ -26,7 +26,7 @@ async function publish({ app, visitor, content }: Journey, title: string): Promi
 }
 
 /** Does not wait, because a command that reports success promises that the site responds. */
-async function checkSite({ app, visitor, content }: Journey, version: string): Promise<void> {
+export async function checkSite({ app, visitor, content }: Journey, version: string): Promise<void> {
   await visitor.read("/");
   assert.equal(await app.version(visitor), version);
   for (const [path, text] of content) assert((await visitor.read(path)).includes(text), `${path} has lost its content`);

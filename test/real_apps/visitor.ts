@@ -1,5 +1,5 @@
 import { join } from "node:path";
-import type { DockerInNamespace } from "../e2e/support/docker_in_namespace.ts";
+import type { AppHost } from "./app_host.ts";
 
 export interface Page {
   /** 0 if there was no response. */
@@ -10,22 +10,26 @@ export interface Page {
 /** Uses a site through its domain with curl, which keeps cookies and follows redirects as a browser does. */
 export class Visitor {
   readonly origin: string;
-  readonly #host: DockerInNamespace;
+  /** The address that the domain resolves to. */
+  address = "192.0.2.10";
+  readonly #host: AppHost;
   readonly #flags: readonly string[];
 
-  constructor(host: DockerInNamespace, domain: string) {
+  constructor(host: AppHost, domain: string) {
     this.origin = `https://${domain}`;
     this.#host = host;
     const cookies = join(host.directory, "cookies");
     this.#flags = [
       ...["--silent", "--insecure", "--location", "--noproxy", "*", "--max-time", "50"],
-      ...["--resolve", `${domain}:443:192.0.2.10`, "--cookie", cookies, "--cookie-jar", cookies],
+      ...["--cookie", cookies, "--cookie-jar", cookies],
       ...["--referer", `${this.origin}/`, "--write-out", "%{http_code}"],
     ];
   }
 
   async request(path: string, flags: readonly string[] = [], input = ""): Promise<Page> {
-    const { stdout } = await this.#host.client("curl", [...this.#flags, ...flags, this.origin + path], { input });
+    const resolve = ["--resolve", `${new URL(this.origin).host}:443:${this.address}`];
+    const args = [...this.#flags, ...resolve, ...flags, this.origin + path];
+    const { stdout } = await this.#host.client("curl", args, { input });
     return { status: Number(stdout.slice(-3)), body: stdout.slice(0, -3) };
   }
 

@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { cacheDirectory } from "../../../scripts/cache_directory.ts";
 import { installMissing } from "../../../scripts/docker.ts";
 import { isDebian } from "../../../scripts/docker_releases.ts";
-import { type CommandResult, capture, eventually, must } from "./command.ts";
+import { type CommandOptions, type CommandResult, capture, eventually, must } from "./command.ts";
 import type { TestNetwork } from "./docker_in_namespace.ts";
 import { processesInNamespace, procFile } from "./host_processes.ts";
 
@@ -168,8 +168,8 @@ export class SystemdHost {
   }
 
   /** Runs a script as root. */
-  attempt(script: string): Promise<CommandResult> {
-    return capture("nsenter", this.#enter(script), { timeoutMs });
+  attempt(script: string, options: Pick<CommandOptions, "timeoutMs"> = {}): Promise<CommandResult> {
+    return capture("nsenter", this.#enter(script), { timeoutMs, ...options });
   }
 
   /** Resolves to the script's standard output, and rejects if it fails. */
@@ -182,9 +182,12 @@ export class SystemdHost {
     await eventually(`${this.name} to stop`, () => !this.#isRunning, timeoutMs);
   }
 
-  /** Shuts down cleanly, and boots again. The network namespace survives, so its rules and devices are removed. */
-  async reboot(): Promise<void> {
-    await this.#stopWith("RTMIN+4");
+  /**
+   * Shuts down, and boots again. The network namespace survives, so its rules and devices are removed. A power cut
+   * kills every process, but cannot drop unsynced writes, because the kernel goes on.
+   */
+  async reboot({ isPowerCut = false } = {}): Promise<void> {
+    await this.#stopWith(isPowerCut ? "KILL" : "RTMIN+4");
     const devices = "ip -o link | cut -d' ' -f2 | sed 's/[:@].*//' | grep -vx -e lo -e uplink0";
     const reset = `nft flush ruleset; for device in $(${devices}); do ip link del $device || true; done`;
     await must("nsenter", [`--net=/var/run/netns/${this.name}`, "sh", "-ec", reset]);
