@@ -11,8 +11,8 @@ import { disruptPod } from "../disruption/disrupt_pod.ts";
 import { isPodActive, isPodTerminal, type ObservedPod } from "../pod_state.ts";
 
 /**
- * The taints that mark a node as lost. They evict pods only while another node is ready, because otherwise the pods have
- * nowhere to go.
+ * The taints that mark a node as lost. They evict pods only while another node is ready, because otherwise the pods
+ * have nowhere to go.
  */
 const nodeLostTaintKeys: ReadonlySet<string> = new Set([
   "node.kubernetes.io/unreachable",
