@@ -54,6 +54,15 @@ function ingress(annotations: object = {}, portNumber = 80) {
   return { metadata: meta("web", { uid: "i", annotations }), spec: { rules: [{ host: "a.test", http: { paths } }] } };
 }
 const closedPort = (port: number) => [{ namespace: "shop", pod: "web-1-a", port, result: "closed", listening: [] }];
+/** The Services of a Compose service that has these ports, and publishes port 80. */
+const published = (ports: number[]) => [
+  service(),
+  service(
+    { ports: ports.map((port) => ({ port })) },
+    {},
+    { name: "all", annotations: { "wherry.io/all-ports": "true" } },
+  ),
+];
 const twoPorts = { ports: [{ port: 80 }, { port: 9090 }] };
 const ingressesWithTls = [ingress({ "wherry.io/tls": "auto" })];
 const issuedSecrets = [{ metadata: meta("web-tls") }];
@@ -197,6 +206,18 @@ const cases: readonly (readonly [name: string, given: object, state: HealthState
     "WrongPort",
   ],
   ["one closed port of two", { services: [service(twoPorts)], portChecks: closedPort(9090) }, "degraded", "WrongPort"],
+  [
+    "a Compose service's only port, closed",
+    { services: published([80]), portChecks: closedPort(80) },
+    "down",
+    "WrongPort",
+  ],
+  [
+    "a closed published port beside an internal one",
+    { services: published([80, 9090]), portChecks: closedPort(80) },
+    "degraded",
+    "WrongPort",
+  ],
   [
     "a closed port behind an Ingress",
     { services: [service(twoPorts)], ingresses: [ingress()], portChecks: closedPort(80) },

@@ -92,6 +92,16 @@ export function backendProblem(domain: Domain, port: string | number, lookup: Se
   );
 }
 
+/** The request skips logins, but every visitor gets 500 while the service that checks them has no pod. */
+function stoppedLoginService(domain: Domain, { filters = [] }: HttpRoute): Finding | undefined {
+  const login = filters.find((filter) => filter.type === "forwardAuth");
+  if (login === undefined || !("backend" in login)) return undefined;
+  const { endpoints, dnsName } = login.backend;
+  if (endpoints.length > 0 || dnsName !== undefined) return undefined;
+  const reason = `${domainText(domain)} does not reach the app: its login service ${login.authority} has no ready container`;
+  return { result: "unreachable", cause: "closed", reason };
+}
+
 /**
  * Decides whether the route gets a request, and for which path. The request skips access control and NetworkPolicies,
  * so it goes only to pods of the route's own namespace, which the route's editors can reach with port forwarding.
@@ -108,6 +118,8 @@ export function targetFor(
   if (setting === checkOff) return { ...skip(`${checkAnnotation} is "${checkOff}"`), listeners: listeners.slice(0, 1) };
   const settingProblem = setting === undefined ? undefined : checkValueProblem(setting);
   if (settingProblem !== undefined) return skip(`${checkAnnotation} ${settingProblem}`);
+  const loginProblem = stoppedLoginService(domain, served.route);
+  if (loginProblem !== undefined) return { domain, listeners, outcome: loginProblem };
   const { namespace = "", name = "" } = domain.service ?? {};
   const { type, selector = {} } = lookup(namespace, name)?.spec ?? {};
   if (namespace !== domain.route.namespace || type === "ExternalName" || Object.keys(selector).length === 0)

@@ -19,7 +19,7 @@ export const DomainCheckSchema = z.object({
   result: z.enum(["answered", "serverError", "unreachable", "notServed", "notChecked"]),
   /** The status code of the app's response. */
   status: z.number().optional(),
-  /** Set if the result is "unreachable" (the first four) or "notServed". */
+  /** Set if the result is "unreachable" (the first four, or "closed" by a login service) or "notServed". */
   cause: z
     .enum([
       "noPods",

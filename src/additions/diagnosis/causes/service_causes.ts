@@ -20,12 +20,18 @@ export function serviceProblems(input: ReachabilityInput): ReachabilityProblem[]
   const checks = services.map((service) => {
     const [selectorCause] = selectorCauses(input, service);
     const portProblems = selectorCause === undefined ? targetPortProblems(input, service) : [];
-    const works =
-      selectorCause === undefined && portProblems.length < Math.max(1, expectedPorts(service, ingresses).length);
-    return { service, selectorCause, portProblems, works };
+    return { service, selectorCause, portProblems };
   });
-  const impactOf = (isIngressBackend: boolean) =>
-    isIngressBackend || !checks.some(({ works }) => works) ? "down" : "degraded";
+  const closedPorts = new Set(checks.flatMap(({ portProblems }) => portProblems.map(({ closed }) => closed?.port)));
+  const hasWorkingPort = checks.some(({ service, selectorCause, portProblems }) => {
+    if (selectorCause !== undefined) return false;
+    const expectedCount = expectedPorts(service, ingresses).length;
+    if (expectedCount > 0) return portProblems.length < expectedCount;
+    // A Compose service's internal Service lists the ports that its other Service publishes.
+    const { ports = [] } = service.spec;
+    return ports.length === 0 || ports.some(({ port }) => !closedPorts.has(port));
+  });
+  const impactOf = (isIngressBackend: boolean) => (isIngressBackend || !hasWorkingPort ? "down" : "degraded");
   return checks.flatMap(({ service, selectorCause, portProblems }): ReachabilityProblem[] => [
     ...(selectorCause === undefined
       ? []

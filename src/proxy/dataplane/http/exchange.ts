@@ -557,6 +557,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, ConnectCallbacks,
     metrics.receivedBytes += this.#receivedBytes;
     metrics.sentBytes += sentBytes;
     metrics.record(status, durationMs);
-    if (status !== 0 && this.#endpoint !== undefined) metrics.recordForwarded(status, nowMs);
+    // The proxy's own 500 counts too, because it means that the route's login service fails.
+    if (status === 500 || (status !== 0 && this.#endpoint !== undefined)) metrics.recordForwarded(status, nowMs);
   }
 }

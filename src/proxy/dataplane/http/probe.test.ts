@@ -87,6 +87,15 @@ test("a probe reports the visitors' recent requests to the current pods", async 
   expect((await probe()).traffic).toEqual({ requests: 0, failures: 0 });
 });
 
+test.each([
+  [500, 1],
+  [403, 0],
+])("the proxy's own %d counts as %d failed requests", async (status, failures) => {
+  await serve({ filters: [{ type: "answer", status }] });
+  await fixture.fetchText(host, "/");
+  expect((await probe()).traffic).toEqual({ requests: failures, failures });
+});
+
 test("only the answers since probes began to fail are reported", async () => {
   let status = 200;
   await serve({}, (path) => (path === "/" ? status : 200));

@@ -56,8 +56,10 @@ export const gitSource: EntryPoint = {
   },
 };
 
+export const deployCommand = command("deploy", "--timeout 3m", true);
+
 export const entryPoints: readonly EntryPoint[] = [
-  command("deploy", "--timeout 3m", true),
+  deployCommand,
   command("compose up", "--wait --wait-timeout 180", false),
   consoleRoute,
   gitSource,

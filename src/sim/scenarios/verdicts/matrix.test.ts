@@ -5,7 +5,7 @@
 import { describe, expect } from "bun:test";
 import { ownerTlsSecret } from "../../workloads/tenants/certificates.ts";
 import { composeFile, projectDir, type Shop, scenario, service } from "../shop.test_support.ts";
-import { type EntryPoint, entryPoints, gitSource } from "./entry_points.test_support.ts";
+import { deployCommand, type EntryPoint, entryPoints, gitSource } from "./entry_points.test_support.ts";
 import { host, Reports } from "./reports.test_support.ts";
 
 const listen = (status = 200, socket = "0.0.0.0:3000") => `listen ${socket} ${status}`;
@@ -230,3 +230,19 @@ for (const entry of entryPoints)
       expect(reports.alerts).toEqual([]);
     });
   });
+
+scenario("a domain is down while its login service is stopped", async (shop) => {
+  const reports = await Reports.subscribe(shop);
+  const login = service("login", { command: `sim ${listen()}`, expose: [3000] });
+  await expectDeployed(
+    deployCommand,
+    shop,
+    composeFile(service("web", { command: `sim ${listen()}`, labels: route("web", host) }), login),
+  );
+  await annotate(shop, "web", "auth-url=http://login.shop.svc.cluster.local:3000/verify");
+  await shop.cluster.sleep(settleMs);
+  await expectGreen(reports);
+  await shop.mustRun("compose -p shop stop login");
+  await shop.cluster.sleep(alertDeadlineMs);
+  await expectRed(reports, /login service login\.shop/);
+});
