@@ -81,8 +81,15 @@ export async function settingsChangeOf(cli: Cli, parsedFlags: object): Promise<S
     buildArgs: flags.buildArg && Object.fromEntries(flags.buildArg.map((text) => parseBuildArg(cli, text))),
     buildContext: orRemoved(flags.buildContext),
     target: orRemoved(flags.target),
-    volumes: flags.volume && Object.fromEntries(flags.volume.map(parseVolumeText)),
+    volumes: flags.volume && parseVolumes(flags.volume),
   };
+}
+
+function parseVolumes(texts: readonly string[]): Record<string, string | null> {
+  for (const [path, same] of Map.groupBy(new Set(texts), (text) => parseVolumeText(text)[0].replace(/\/$/, "")))
+    if (same.length > 1)
+      throw new UsageError(`--volume ${same.join(" and ")} contradict each other: give one for ${path}`);
+  return Object.fromEntries(texts.map(parseVolumeText));
 }
 
 /** As in `docker build`, a name without a value takes the shell's value. */

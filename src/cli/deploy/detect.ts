@@ -54,6 +54,10 @@ async function readCandidates({ env }: Cli, directory: string, paths: readonly s
   let totalBytes = 0;
   const add = async (path: string) => {
     const bytes = await readUserFile(env.disk, absolutePath(directory, path));
+    if (bytes.length > limits.treeBytes)
+      throw new UsageError(
+        `${path} is larger than ${limits.treeBytes >> 20} MiB, the limit for an app's files. Put large data in an image or a volume, or name other files with -f`,
+      );
     totalBytes += bytes.length;
     tree.set(path, { bytes });
     if (totalBytes > limits.treeBytes || tree.size > limits.files)

@@ -8,7 +8,10 @@ import { readRecord } from "../../additions/deploy/record/store.ts";
 import { appsDeployedFrom, readSettings } from "../../additions/deploy/settings/saved.ts";
 import type { SavedSettings } from "../../additions/deploy/settings/schema.ts";
 import { appKindOf, checkSettings } from "../../additions/deploy/settings/schema.ts";
-import { findPendingSettings } from "../../additions/deploy/settings/stored_definition.ts";
+import {
+  findPendingSettings,
+  readDefinition as readSavedDefinition,
+} from "../../additions/deploy/settings/stored_definition.ts";
 import type { Cli } from "../cli.ts";
 import {
   checkedProjectName,
@@ -110,8 +113,11 @@ async function checkNameIsUnambiguous(
       `nothing was changed, because this directory was deployed as ${earlierApp.name} in the namespace ${earlierApp.namespace}. To update that app, add --name ${earlierApp.name} -n ${earlierApp.namespace}. To deploy it as ${name} too, add --name ${name}`,
     );
   // Do not throw if a Git source manages the app. That case is rejected later, with a more helpful error.
-  const record = await readRecord(api, { type: "compose", name, namespace });
+  const id = { type: "compose", name, namespace } as const;
+  const record = await readRecord(api, id);
   if (record?.owner.type === "source" || !(await projectExists(cli, target))) return;
+  // The Compose commands save no settings, but their releases name the directory.
+  if ((await readSavedDefinition(api, id))?.origin?.directory === directory) return;
   const origin = saved?.directories.length
     ? `from ${printableLines(saved.directories.join(", "))}`
     : "with another command";

@@ -50,7 +50,6 @@ export async function findAppToReconfigure(
   const found = await Promise.all(candidates.map((file) => cli.env.files.kindOf(`${directory}/${file}`)));
   const file = candidates.find((_, at) => found[at] === "file");
   if (file === undefined) return app;
-  if (!canAskAboutHazards(cli)) return undefined;
   // Another checkout has the same directory name, or files that name the app.
   const text = new TextDecoder().decode(await cli.env.disk.readFile(`${directory}/${file}`));
   const ownName = /^name:\s*["']?([\w.-]+)/m.exec(text)?.[1] ?? baseName(directory);
@@ -58,9 +57,14 @@ export async function findAppToReconfigure(
     normalisedProjectName(ownName) === name || known.some((other) => baseName(other) === baseName(directory));
   const others = await appsDeployedFrom(api, directory, cli.flags.namespace);
   if (isCheckout && others.every((other) => other.name === app.name)) return undefined;
-  const warning = `${app.name} was not deployed from this directory, and its ${file} would replace the app's files`;
+  const warning = `${app.name} was not deployed from this directory, whose ${file} replaces the app's files`;
+  const hint = `To change only the settings of ${app.name}, add --saved-files`;
+  if (!canAskAboutHazards(cli)) {
+    await cli.warn(`warning: ${warning}. ${hint}`);
+    return undefined;
+  }
   if (await acceptsHazards(cli, [{ id: "directory", text: warning }])) return undefined;
-  throw new Error(`nothing was changed. To change only the settings of ${app.name}, add --saved-files`);
+  throw new Error(`nothing was changed. ${hint}`);
 }
 
 /** Returns undefined after a dry run. */

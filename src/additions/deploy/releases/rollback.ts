@@ -220,7 +220,8 @@ function skippedNotes(jobs: readonly Manifest[], { omitted }: ReleaseContent): s
   const titles = omitted.slice(0, 10).map(({ title }) => title);
   return [
     ...jobs.map(
-      ({ name }) => `the one-shot step ${name} is not restored, because it would run again. To run it, add --run-jobs`,
+      ({ name }) =>
+        `the one-shot step ${name} is not restored, because it would run again. To run it, roll back with --run-jobs`,
     ),
     ...(titles.length === 0
       ? []

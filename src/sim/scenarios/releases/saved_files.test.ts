@@ -45,7 +45,9 @@ scenario("a script deploys its current directory, unless it asks for the saved f
   expect((await savedRequest(cluster, "blog")).variables).toEqual({ LEVEL: "2" });
   expect(cluster.node.builder.builds).toHaveLength(1);
   await cluster.writeProjectFiles(projectDir, { Dockerfile: dockerfile("RUN true") });
-  expect(await shop.mustRun("deploy --name blog -n shop -e LEVEL=3")).toContain("Deploying blog from Dockerfile");
+  expect(await shop.mustRun("deploy --name blog -n shop -e LEVEL=3")).toMatch(
+    /--saved-files\nDeploying blog from Dockerfile/,
+  );
   expect(cluster.node.builder.builds).toHaveLength(2);
 });
 
@@ -110,7 +112,7 @@ scenario(
     for (const files of ["--saved-files", "."])
       expect(await shop.mustRun(`deploy --name shop ${files} -e LEVEL-`)).toContain("LEVEL has no saved value");
     expect(await shop.levelEnvByService()).toEqual({ web: "default" });
-    for (const flags of ["--host a.test --no-host", "--no-port --port 81", "--probe /a --no-probe"])
+    for (const flags of ["--host a.test --no-host", "--no-port --port 81", "--probe /a --no-probe", "-v a:/d -v b:/d"])
       expect(await shop.run(`deploy ${flags}`)).toMatchObject({
         code: 2,
         stderr: expect.stringContaining("contradict"),
@@ -119,3 +121,19 @@ scenario(
     expect(await shop.mustRun("deploy")).toContain("replaces app.env of release");
   },
 );
+
+scenario("wherry deploy continues what compose up began in the same directory", async (shop, cluster) => {
+  await cluster.writeProjectFiles(projectDir, composeFile(service("web")));
+  await shop.mustRun("compose up -d");
+  await shop.mustRun("deploy");
+});
+
+scenario("a missing build context or an oversized file changes nothing", async (shop, cluster) => {
+  await cluster.writeProjectFiles(projectDir, { Dockerfile: dockerfile(), "large.yaml": "#".repeat(17 << 20) });
+  expect((await shop.run("deploy -f large.yaml")).stderr).toContain("large.yaml is larger than 16 MiB");
+  await cluster.writeProjectFiles(projectDir, { Dockerfile: dockerfile(), "large.yaml": "" });
+  await shop.mustRun("deploy");
+  expect((await shop.run("deploy --build-context nope -e LEVEL=1")).stderr).toContain("is not a directory");
+  expect(await shop.mustRun("deploy")).not.toContain("Kept from");
+  expect(await shop.releaseOutcomes()).toEqual(["1 deployed"]);
+});
