@@ -49,6 +49,8 @@ export interface ApplyResult {
    * failed to start.
    */
   readonly isOk: boolean;
+  /** Like `isOk`, but ignores a service that cannot start if this release has not touched it. */
+  readonly isComplete: boolean;
   /** The errors, which were also reported as events. */
   readonly errors: readonly string[];
   readonly preview: Preview;
@@ -79,7 +81,11 @@ export async function applyBundle(
   };
   try {
     const result = await checkAndExecute({ ...context, report }, bundle, options, recorder);
-    return { ...result, trial: recorder.trial, release: await recorder.finish(result.isOk ? "deployed" : "failed") };
+    return {
+      ...result,
+      trial: recorder.trial,
+      release: await recorder.finish(result.isComplete ? "deployed" : "failed"),
+    };
   } catch (error) {
     recorder.events.push({ type: "error", text: describeError(error) });
     await recorder.finish("unfinished");
@@ -138,6 +144,7 @@ async function checkAndExecute(
             return executePlan(lockedContext, finalCheck, createdNamespaces);
           }),
         );
+  const untouched = withErrorCollection(baseContext);
   if (errors.length === 0) {
     const isComposeProject = bundle.project !== undefined;
     const changedKeys = [...checked.decisions].flatMap(([step, { action }]) =>
@@ -149,8 +156,15 @@ async function checkAndExecute(
     const objectsToCheckForConflicts = [...lastManifestByKey.values()].filter(
       (one) => !(isComposeProject && isLoadBalancerService(one)),
     );
+    const ownKeys = [...changedKeys, ...(recorder?.trial?.workloads ?? []).map(keyOf)];
+    const isOwn = (one: Manifest) => !isComposeWorkloadKind(one.kind) || ownKeys.includes(keyOf(refOf(one)));
+    const started = isComposeProject ? manifestsOf(checked) : [];
     await Promise.all([
-      isComposeProject && reportOutcomes(context, manifestsOf(checked)),
+      reportOutcomes(context, started.filter(isOwn)),
+      reportOutcomes(
+        untouched.context,
+        started.filter((one) => !isOwn(one)),
+      ),
       reportHostAndPortConflicts(context, objectsToCheckForConflicts, (one) => changedKeys.includes(keyOf(refOf(one)))),
     ]);
     if (errors.length === 0) await reportStandbyObstacles(context, checked.observed, [...lastManifestByKey.values()]);
@@ -159,7 +173,8 @@ async function checkAndExecute(
         [...lastManifestByKey.values()].filter(usesRollingUpdate).map((one) => waitForOldPodsToStop(context, one)),
       );
   }
-  return { isOk: errors.length === 0, errors, preview, record };
+  const allErrors = [...errors, ...untouched.errors];
+  return { isOk: allErrors.length === 0, isComplete: errors.length === 0, errors: allErrors, preview, record };
 }
 
 /** Wraps the context so that the text of each reported error is also collected in `errors`. */

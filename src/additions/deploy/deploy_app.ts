@@ -65,7 +65,8 @@ async function build(
 ): Promise<Pick<App, "bundle" | "options">> {
   if (build === undefined) return { bundle, options };
   const built = await build().catch(async (error: unknown) => {
-    if (error instanceof ServiceBuildFailed && error.failure.reason !== "Superseded")
+    // A mistyped path has built nothing, and must not be kept as a pending setting.
+    if (error instanceof ServiceBuildFailed && !["Superseded", "InvalidContext"].includes(error.failure.reason))
       await recordFailedBuild(context, bundle, { ...options.release, buildLog: error.log });
     throw error;
   });
@@ -90,10 +91,10 @@ function prepareTrial({ trial, options }: App, bundle: Bundle) {
     // `conclude` reports the error, unless the apply has thrown one first.
     following.catch(() => undefined);
   };
-  const conclude = async ({ isOk }: ApplyResult): Promise<Conclusion | undefined> => {
-    if (following === undefined && isOk) start(undefined);
+  const conclude = async ({ isComplete }: ApplyResult): Promise<Conclusion | undefined> => {
+    if (following === undefined && isComplete) start(undefined);
     const conclusion = await following;
-    const isIncomplete = trial !== undefined && !isOk && conclusion?.outcome !== "failed";
+    const isIncomplete = trial !== undefined && !isComplete && conclusion?.outcome !== "failed";
     return isIncomplete ? { outcome: "failed", message: "it was not applied completely", logLines: [] } : conclusion;
   };
   return { start, conclude, detach: () => detached.abort() };

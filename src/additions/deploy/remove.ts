@@ -28,7 +28,7 @@ export async function applyRemoval(
   baseContext: DeployContext,
   request: RemovalRequest,
   options: RemovalOptions = {},
-): Promise<ApplyResult> {
+): Promise<Omit<ApplyResult, "isComplete">> {
   const { context, errors } = withErrorCollection(baseContext);
   const { namespace, project: name } = request;
   return withLock(context, name === undefined ? undefined : { namespace, name }, async (lockedContext) => {

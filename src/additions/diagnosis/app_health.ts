@@ -20,6 +20,7 @@ import type { RolloutStatus } from "./observation.ts";
 import {
   containerStatusesOf,
   hasCrashed,
+  isOnLostNode,
   isPodFailing,
   isRateLimitError,
   isReady,
@@ -245,6 +246,7 @@ function podProblem(pod: Observed<Pod>, { nowMs, portChecks }: HealthInput): str
     exitCode === undefined ? "" : ` (it ${exitCode === 0 ? "exited" : "crashed"} with exit code ${exitCode})`;
   if (status !== "Running") return `${status}${exit}`;
   if (isReady(pod)) return `a container restarted recently${exit}`;
+  if (isOnLostNode(pod)) return `its node ${pod.spec.nodeName} is not responding`;
   return (exit === "" ? awaitedPort(pod, portChecks)?.text : undefined) ?? `running, but not ready${exit}`;
 }
 

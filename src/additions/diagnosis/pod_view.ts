@@ -114,3 +114,14 @@ export function eventsOf(
     .filter(({ reason }) => reasons.length === 0 || reasons.includes(reason ?? ""))
     .sort((a, b) => lastSeenMs(b) - lastSeenMs(a));
 }
+
+/**
+ * When a node is lost, the node controller sets the pod's Ready condition to False, but leaves ContainersReady True.
+ * The kubelet itself reports that combination only for pods with readiness gates.
+ */
+export function isOnLostNode(pod: Observed<Pod>): boolean {
+  const areContainersReady = pod.status.conditions?.some(
+    ({ type, status }) => type === "ContainersReady" && status === "True",
+  );
+  return areContainersReady === true && !isReady(pod) && !pod.spec.readinessGates?.length;
+}

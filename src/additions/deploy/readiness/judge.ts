@@ -12,6 +12,7 @@ import { hasProblem } from "../../diagnosis/diagnosis.ts";
 import {
   containerStatusesOf,
   hasCrashed,
+  isOnLostNode,
   isReady,
   isRejected,
   lastTermination,
@@ -111,17 +112,6 @@ function stageOf({ ref, object, rollout, currentPods }: LiveWorkload, hasOldPods
   const wanted = hasReplicas ? desired - replacedCount : 1;
   if (rollout === undefined && readyCount >= wanted) return "ready";
   return pods.some(hasStarted) ? "started" : "pending";
-}
-
-/**
- * When a node is lost, the node controller sets the pod's Ready condition to False, but leaves ContainersReady True.
- * The kubelet itself reports that combination only for pods with readiness gates.
- */
-function isOnLostNode(pod: Observed<Pod>): boolean {
-  const areContainersReady = pod.status.conditions?.some(
-    ({ type, status }) => type === "ContainersReady" && status === "True",
-  );
-  return areContainersReady === true && !isReady(pod) && !pod.spec.readinessGates?.length;
 }
 
 function obstacleOf({ object, health, currentPods = [] }: LiveWorkload): Readiness["obstacle"] {

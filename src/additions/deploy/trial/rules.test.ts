@@ -53,6 +53,12 @@ test.each<[string, number, Row, string]>([
   ["a late crash, seen only after the restart", 80, { pod: { crashedAgo: 16, readyFor: 15 } }, "failed"],
   ["a server that has exited with 0", 45, { pod: { hasCompleted: true } }, "failed"],
   ["an unchanged service that crashes", 60, { pod: { crashedAgo: 0 }, isUnchanged: true }, "passed, another failure"],
+  [
+    "an unchanged service on a lost node",
+    10,
+    { pod: { isNodeLost: true }, isUnchanged: true },
+    "serving, another failure",
+  ],
   ["a domain that refuses connections", 290, { site: domain("unreachable") }, "starting"],
   ["a domain that refuses connections", 300, { site: domain("unreachable") }, "failed"],
   ["a domain that reaches SSH", 45, { site: domain("unreachable", { cause: "notHttp" }) }, "failed"],

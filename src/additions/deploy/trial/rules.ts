@@ -117,7 +117,7 @@ export function judgeTrial(trial: Trial | undefined, observation: Observation, t
   for (const issue of observation.issues) (isWatched(issue.object) ? own : others).push(issue);
   for (const workload of observation.workloads) {
     const { ref: object, health, rollout } = workload;
-    const { stage, failure, stableSinceMs: sinceMs } = readinessOf(workload, nowMs);
+    const { stage, failure, obstacle, stableSinceMs: sinceMs } = readinessOf(workload, nowMs);
     const closedPort = observation.closedPorts.find((one) => keyOf(one.workload) === keyOf(object));
     const issues = isWatched(object) ? own : others;
     if (stage !== "ready" || failure !== undefined) notServing.push(object);
@@ -131,7 +131,9 @@ export function judgeTrial(trial: Trial | undefined, observation: Observation, t
       issues.push(
         failure.type === "final" ? { ...issue, isFinal: true } : isWatched(object) ? failIfLate(issue) : issue,
       );
-    } else if (stage === "pending" || stage === "started") {
+    } else if (obstacle?.isNodeLost && !isWatched(object))
+      issues.push({ object, isFailing: true, message: obstacle.problem });
+    else if (stage === "pending" || stage === "started") {
       const isOverdue = isWatched(object) || (health !== undefined && hasProblem(health.state));
       const issue = { object, isFailing: false, message: health?.reason ?? rollout?.reason ?? "its pods are starting" };
       issues.push(closedPort ? portIssue(closedPort) : isOverdue ? failIfLate(issue) : issue);

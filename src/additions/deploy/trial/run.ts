@@ -188,7 +188,7 @@ class TrialRun {
     if ("obstacle" in outcome) return { conclusion: { ...failure, noRollbackReason: outcome.obstacle } };
     const { result, release } = outcome;
     const request = { ...this.#request, release: result.release, objects: [] };
-    const restored = result.isOk
+    const restored = result.isComplete
       ? await new TrialRun(this.#context, request, this.#options).until("serving")
       : failed(result.errors[0] ?? "");
     const { conclusion, finish } = restored;
@@ -196,8 +196,8 @@ class TrialRun {
       const rolledBackTo = conclusion.outcome === "failed" ? conclusion.rolledBackTo : release;
       return { conclusion: { ...failure, rolledBackTo }, finish };
     }
-    const noRollbackReason = `release ${release} was applied again and failed too: ${conclusion.message}`;
-    return { conclusion: { ...failure, noRollbackReason } };
+    const message = `${failure.message}. Release ${release} was applied again, and failed too: ${conclusion.message}`;
+    return { conclusion: { ...failure, message } };
   }
 }
 

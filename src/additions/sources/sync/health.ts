@@ -112,7 +112,7 @@ async function rollBack(
   const { result, release } = outcome;
   const { changes } = result.preview;
   const message = [
-    result.isOk
+    result.isComplete
       ? `it was rolled back to release ${release}, because ${failure.message}`
       : `${failure.message}, and the rollback to release ${release} failed too:`,
     ...result.errors,

@@ -208,3 +208,16 @@ for (const isNewMigration of [false, true])
         expect((await shop.run("why web -n shop")).stdout).toMatch(/deploy has stopped it.*repeat it/is);
     },
   );
+
+scenario("an unchanged service that cannot start fails the command, but not the release", async (shop, cluster) => {
+  const db = service("db", { deploy: { placement: { constraints: ["node.labels.disk==ssd"] } } });
+  await shop.mustRun("label node --all disk=ssd");
+  expect(await deploy(shop, "1", "", db)).toEndWith("exit code 0");
+  await cluster.sleep(90_000);
+  await shop.mustRun("label node --all disk-");
+  await shop.mustRun("delete pod -n shop -l app.kubernetes.io/name=db");
+  expect(await deploy(shop, "2", "", db)).toMatch(/this deploy did not change db.*exit code 1$/s);
+  await cluster.sleep(120_000);
+  expect(await shop.levelEnvByService()).toEqual({ web: "2" });
+  expect(await shop.releaseOutcomes()).toEqual(["2 deployed", "1 deployed"]);
+});
