@@ -35,6 +35,7 @@ const iptablesTables = new Set(["filter", "mangle", "security", "raw", "nat"]);
  * - Wherry's own chains.
  * - The chains of iptables, which must be changed with that tool.
  * - The temporary chain that firewalld creates during a reload.
+ * - The chains of Docker's nftables backend, which guard only Docker's own networks.
  */
 export function firewallChains(listing: string): FirewallChain[] {
   const chains: FirewallChain[] = [];
@@ -47,17 +48,17 @@ export function firewallChains(listing: string): FirewallChain[] {
     const isHostFirewallChain =
       (family === "inet" || family === "ip" || (family === "ip6" && hook === "input")) &&
       !isIptables &&
-      !/^wherry|^firewalld_policy_drop$/.test(table);
+      !/^wherry|^firewalld_policy_drop$|^docker-bridges$/.test(table);
     if ((hook === "input" || hook === "forward") && isHostFirewallChain) chains.push({ family, table, name, hook });
   }
   return chains;
 }
 
-/**
- * Matches cluster-internal connections that the proxy has forwarded to an endpoint. The proxy sets mark 0x8000 on these
- * connections (see proxy/dataplane/nftables/chains.ts).
- */
-const proxiedMatch = `ct mark & 0x${(0x8000 | Number(externalConnectionMark)).toString(16)} == 0x8000`;
+/** The proxy sets this mark on connections that it forwards to an endpoint (see proxy/dataplane/nftables/chains.ts). */
+export const forwardedMark = "0x8000";
+export const proxiedMask = `0x${(Number(forwardedMark) | Number(externalConnectionMark)).toString(16)}`;
+/** Matches forwarded connections, except those from outside the cluster to a Service IP. */
+const proxiedMatch = `ct mark & ${proxiedMask} == ${forwardedMark}`;
 /** Matches connections that lack `externalConnectionMark`, the mark for clients outside the cluster. */
 const notExternalMatch = `ct mark & ${externalConnectionMark} == 0x0`;
 

@@ -207,6 +207,65 @@ try {
     );
   }
 
+  if (backend.startsWith("iptables")) {
+    const iptables = (...commands: string[]) => shell(nodePid, ...commands.map((args) => `${backend} -w ${args}`));
+    const containerPid = await startInNewNamespace();
+    shell(
+      nodePid,
+      `ip link add docker0 type veth peer name eth0 netns ${containerPid}; ip link set docker0 up`,
+      "ip address add 172.17.0.1/16 dev docker0; nft add table ip docker",
+      "nft 'add chain ip docker in { type nat hook prerouting priority dstnat; }'",
+      "nft add rule ip docker in tcp dport 9090 dnat to 172.17.0.2:8080",
+    );
+    shell(
+      containerPid,
+      "ip link set eth0 up; ip address add 172.17.0.2/16 dev eth0; ip route add default via 172.17.0.1",
+    );
+    // Docker 20.10's chains, with the rules that Wherry 0.2.0 put above the owner's.
+    iptables(
+      "-F FORWARD",
+      ...["USER", "ISOLATION-STAGE-2"].map((name) => `-N DOCKER-${name}`),
+      "-A DOCKER-ISOLATION-STAGE-2 -o docker0 -j DROP",
+      "-A FORWARD -j DOCKER-USER",
+      '-A DOCKER-USER -i wherry0 -m comment --comment "wherry pods" -j ACCEPT',
+      "-A DOCKER-USER -m connmark --mark 0x8000/0x9000 -m comment --comment wherry-proxy -j ACCEPT",
+      "-N owner",
+      "-A DOCKER-USER -j owner",
+      "-A DOCKER-USER -j RETURN",
+    );
+    const restoreAll = async () => {
+      const restored: string[] = [];
+      // Legacy tables are checked on every third call.
+      for (let round = 0; round < 3; round++)
+        restored.push(...(await podNetwork.restore()).restored, ...(await proxy.restore()));
+      return restored;
+    };
+    await restoreAll();
+    assert.deepEqual(await restoreAll(), [], "the rules are stable");
+    const [local, remote, outside]: [Target, Target, Target] = [
+      ["192.0.2.2", 30080],
+      ["192.0.2.2", 30081],
+      ["192.0.2.1", 8080],
+    ];
+    const clusterTargets: Target[] = [
+      ["10.43.0.8", 80],
+      ["10.42.1.5", 8080],
+    ];
+    checkReachability(podPid, [["192.0.2.2", 9090]], [["172.17.0.2", 8080]]);
+    checkReachability(containerPid, [["10.43.0.9", 80]]);
+
+    iptables("-A owner -i up0 -p tcp -m conntrack --ctorigdstport 30080 -j DROP");
+    checkReachability(neighbourPid, [remote], [local]);
+
+    iptables("-R owner 1 -i up0 ! -s 192.0.2.3 -j DROP");
+    checkReachability(neighbourPid, [[local[0], local[1], "192.0.2.3"], ...fromCluster], [local, remote]);
+    checkReachability(podPid, [...clusterTargets, outside]);
+
+    iptables("-R owner 1 -j DROP", "-I owner -i wherry0 -o docker0 -j ACCEPT");
+    checkReachability(podPid, [...clusterTargets, ["172.17.0.2", 8080]], [outside]);
+    iptables("-F owner");
+  }
+
   await proxy.remove();
   await podNetwork.tearDownNode();
   const listings = ["nft list ruleset", "iptables-legacy-save || true", "ip6tables-legacy-save || true"];

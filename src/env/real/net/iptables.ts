@@ -1,5 +1,6 @@
 import { readFile } from "node:fs/promises";
 import { batchInput, run, runOrThrow } from "../host/run_tool.ts";
+import { type ForwardRules, planForwardRules } from "./forward_rules.ts";
 
 /**
  * The name of an iptables binary. On current systems, `iptables` stores its rules in nftables. It cannot see the rules
@@ -28,22 +29,23 @@ export const dumpFilterTable = (tool: IptablesTool) =>
     () => undefined,
   );
 
+const commit = (tool: IptablesTool, commands: readonly string[]) =>
+  runOrThrow(`${tool}-restore`, ["-w", "5", "--noflush"], batchInput(["*filter", ...commands, "COMMIT"]));
+
 export function changeRules(tool: IptablesTool, verb: "-I" | "-D", rules: readonly string[]): Promise<string> {
-  const lines = rules.map((rule) => `${verb} ${rule}`);
-  return runOrThrow(`${tool}-restore`, ["-w", "5", "--noflush"], batchInput(["*filter", ...lines, "COMMIT"]));
+  return commit(
+    tool,
+    rules.map((rule) => `${verb} ${rule}`),
+  );
 }
 
-/**
- * Returns the chain in which Wherry must insert its ACCEPT rules, so that they run before any rule that may block
- * forwarding. Returns undefined if nothing blocks forwarding. `ruleDump` is the output of `iptables-save -t filter`.
- */
-export function chainForAcceptRules(ruleDump: string): "DOCKER-USER" | "FORWARD" | undefined {
-  const foreignRules = ruleDump
-    .split("\n")
-    .filter((line) => line.startsWith("-A FORWARD ") && !/--comment "?wherry/.test(line));
-  // Prefer DOCKER-USER, the chain that Docker reserves for other software. It always runs first, because Docker puts
-  // "-j DOCKER-USER" at the top of FORWARD whenever it starts. The chain may be missing, though: firewalld removes
-  // Docker's chains if it starts after Docker.
-  if (foreignRules[0] === "-A FORWARD -j DOCKER-USER") return "DOCKER-USER";
-  return foreignRules.length > 0 || /^:FORWARD DROP/m.test(ruleDump) ? "FORWARD" : undefined;
+/** Puts the rules in their places, in one transaction. Returns true if any of them was missing. */
+export async function placeForwardRules(tool: IptablesTool, ruleDump: string, rules: ForwardRules): Promise<boolean> {
+  const place = async (dump: string) => {
+    const { commands, addsRules } = planForwardRules(dump, rules);
+    if (commands.length > 0) await commit(tool, commands);
+    return addsRules;
+  };
+  // The commands fail if the chains have changed since the dump, as they do while Docker starts.
+  return place(ruleDump).catch(async () => place((await dumpFilterTable(tool)) ?? ""));
 }

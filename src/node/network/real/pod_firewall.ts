@@ -5,21 +5,17 @@
 
 import { readFileSync } from "node:fs";
 import { run, runOrThrow } from "../../../env/real/host/run_tool.ts";
-import {
-  chainForAcceptRules,
-  changeRules,
-  dumpFilterTable,
-  hasLegacyTables,
-  type IptablesTool,
-  iptablesTools,
-} from "../../../env/real/net/iptables.ts";
+import { bridgesInDockerChains, type ForwardRules } from "../../../env/real/net/forward_rules.ts";
+import { dumpFilterTable, hasLegacyTables, iptablesTools, placeForwardRules } from "../../../env/real/net/iptables.ts";
 import {
   type FirewallConfig,
   firewallComment,
+  forwardedMark,
   hasRulesForPods,
   legacyIptablesMessage,
   manualFixFor,
   planChainChange,
+  proxiedMask,
   publishedPorts,
   scriptForChange,
 } from "../nftables_firewall.ts";
@@ -51,7 +47,7 @@ export interface FirewallOpenResult {
 }
 
 export async function openFirewallsForPods(network: Omit<FirewallConfig, "ipv6Ports">): Promise<FirewallOpenResult> {
-  const result = await openForwardChain();
+  const result = await openForwardChain(network.clusterCidr);
   const { opened, problems } = result;
   if (await areLegacyTablesUnreadable()) problems.push(legacyIptablesMessage);
   const chains = await listChains();
@@ -99,31 +95,43 @@ async function openFirewalldIpv6(ports: readonly number[]): Promise<boolean> {
 
 /**
  * Allows pod traffic in iptables' FORWARD chain. When Docker enables IP forwarding, it sets that chain's policy to
- * DROP, and expects other software to add its accept rules to the DOCKER-USER chain.
+ * DROP.
  */
-export async function openForwardChain(): Promise<FirewallOpenResult> {
+export async function openForwardChain(clusterCidr: string): Promise<FirewallOpenResult> {
   const result = { wasMissing: false, acceptsAllDnat: false };
   for (const tool of await iptablesTools()) {
     const ruleDump = (await dumpFilterTable(tool)) ?? "";
     result.acceptsAllDnat ||= acceptsAllDnat(ruleDump);
-    if (await addForwardRules(tool, ruleDump)) result.wasMissing = true;
+    if (await placeForwardRules(tool, ruleDump, forwardRulesFor(clusterCidr, ruleDump))) result.wasMissing = true;
   }
   const opened = result.wasMissing ? ["rules in the iptables FORWARD chain"] : [];
   return { opened, problems: [], acceptsAllDnat: result.acceptsAllDnat };
 }
 
-/** Returns true if any rule had to be added. */
-async function addForwardRules(tool: IptablesTool, ruleDump: string): Promise<boolean> {
-  const ruleSuffix = `-m comment --comment "${firewallComment}" -j ACCEPT`;
-  const chain = chainForAcceptRules(ruleDump);
-  const matches = [`-i ${bridgeName}`, `-o ${bridgeName} -m connmark --mark 0x0/${externalConnectionMark}`];
-  const wanted = chain === undefined ? [] : matches.map((match) => `${chain} ${match} ${ruleSuffix}`);
-  const missing = wanted.filter((rule) => !ruleDump.includes(`-A ${rule}`));
-  if (missing.length > 0) await changeRules(tool, "-I", missing);
-  // Delete the rules of earlier Wherry versions, which accepted traffic from any source.
-  const outdated = ruleDump.match(new RegExp(`(?<=^-A )\\S+ -o ${bridgeName} ${ruleSuffix}$`, "gm"));
-  if (outdated) await changeRules(tool, "-D", outdated);
-  return missing.length > 0;
+function forwardRulesFor(clusterCidr: string, ruleDump: string): ForwardRules {
+  const rule = (match: string, verdict = "ACCEPT") =>
+    `${match} -m comment --comment "${firewallComment}" -j ${verdict}`;
+  const notExternal = `-m connmark --mark 0x0/${externalConnectionMark}`;
+  const proxied = `-m connmark --mark ${forwardedMark}/${proxiedMask}`;
+  return {
+    comment: firewallComment,
+    // A rule such as Docker's example "-i eth0 ! -s ADDRESS -j DROP" must not cut the nodes' pods off from each other.
+    // Replies need no second verdict. That leaves the owner the connections that enter or leave the cluster.
+    beforeOwner: [
+      rule(`-m conntrack --ctorigdst ${clusterCidr} ${notExternal}`),
+      rule(`-m conntrack --ctorigsrc ${clusterCidr} ${proxied}`),
+      rule(`-o ${bridgeName} -m conntrack --ctdir REPLY ${notExternal}`),
+      rule(`-m conntrack --ctdir REPLY ${proxied}`),
+    ],
+    afterOwner: [
+      // Docker isolates its networks only from each other. Its published ports are DNATed, so they stay reachable.
+      ...bridgesInDockerChains(ruleDump).map((bridge) =>
+        rule(`-i ${bridgeName} -o ${bridge} -m conntrack ! --ctstate RELATED,ESTABLISHED,DNAT`, "DROP"),
+      ),
+      rule(`-i ${bridgeName}`),
+      rule(`-o ${bridgeName} ${notExternal}`),
+    ],
+  };
 }
 
 /**

@@ -1,7 +1,7 @@
 /**
- * The pod network on Linux: one bridge, a veth pair for each pod, one nftables table, two rules in the DOCKER-USER
- * chain, and `unreachable` routes for the cluster and Service CIDRs. Everything is identified by name or comment, and
- * every call is idempotent. Commands run in batches, so attaching a pod spawns only two processes.
+ * The pod network on Linux: one bridge, a veth pair for each pod, one nftables table, accept rules in the host's
+ * firewall, and `unreachable` routes for the cluster and Service CIDRs. Everything is identified by name or comment,
+ * and every call is idempotent. Commands run in batches, so attaching a pod spawns only two processes.
  */
 
 import { readFileSync } from "node:fs";
@@ -95,7 +95,9 @@ class LinuxPodNetwork implements PodNetwork {
       const { directPeerIps: nodes } = this.#routes;
       const natSetup = runOrThrow("nft", ["-f", "-"], natRules(config, nodes, this.#nodeIp));
       const { clusterCidr, serviceCidr } = config;
-      const firewallSetup = ensureSourceFilter({ clusterCidr, serviceCidr, nodes }).then(openForwardChain);
+      const firewallSetup = ensureSourceFilter({ clusterCidr, serviceCidr, nodes }).then(() =>
+        openForwardChain(clusterCidr),
+      );
       await Promise.all([this.#prepareBridge(config), natSetup, this.#applyBridgeRules(config), firewallSetup]);
       await this.#applySysctls();
       this.#nodeConfig = config;

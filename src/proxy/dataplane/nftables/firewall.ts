@@ -5,7 +5,7 @@
  * - A restrictive FORWARD chain (Docker) would drop node port traffic to another node.
  *
  * The rules do not cover connections from outside the cluster to Service IPs, which are marked with
- * `externalClientMark`.
+ * `externalClientMark`. In FORWARD, they come after the owner's rules in DOCKER-USER.
  *
  * Rules are added only to chains that can drop packets. The iptables tool is used instead of nft, because iptables
  * cannot list a table once nft has added a rule to it.
@@ -14,16 +14,17 @@
  * fails.
  */
 import {
-  chainForAcceptRules,
   changeRules,
   dumpFilterTable,
   type IptablesTool,
   ip6tablesTools,
   iptablesTools,
+  placeForwardRules,
 } from "../../../env/real/net/iptables.ts";
 import { externalClientMark, forwardedMark } from "./chains.ts";
 
-const ruleSuffix = "-m comment --comment wherry-proxy -j ACCEPT";
+const comment = "wherry-proxy";
+const ruleSuffix = `-m comment --comment ${comment} -j ACCEPT`;
 const markMask = `0x${(Number(forwardedMark) | Number(externalClientMark)).toString(16)}`;
 /** Accepts both directions of a connection that the kernel forwarded to an endpoint. */
 const forwardedRule = `-m connmark --mark ${forwardedMark}/${markMask} ${ruleSuffix}`;
@@ -34,7 +35,7 @@ const relayedRule = (address: string) =>
 const ownRules = (ruleset: string): string[] => ruleset.match(/(?<=^-A ).*--comment wherry-proxy .*/gm) ?? [];
 
 /**
- * Returns the accept rules that are missing from `ruleset`, each as "CHAIN rule". `ruleset` is the output of
+ * Returns the INPUT rules that are missing from `ruleset`, each as "CHAIN rule". `ruleset` is the output of
  * `iptables-save -t filter`. `address` is the IPv4 address of the userspace proxy, and is omitted for ip6tables.
  */
 function missingRules(ruleset: string, address?: string): string[] {
@@ -43,35 +44,33 @@ function missingRules(ruleset: string, address?: string): string[] {
   const inputMayDrop = lines.some(
     (line) => line.startsWith(":INPUT DROP") || (line.startsWith("-A INPUT ") && !isOurs(line)),
   );
-  const forwardChain = address === undefined ? undefined : chainForAcceptRules(ruleset);
   const inputRules = address === undefined ? [forwardedRule] : [relayedRule(address), forwardedRule];
-  const desiredRules = [
-    ...(inputMayDrop ? inputRules.map((rule) => `INPUT ${rule}`) : []),
-    ...(forwardChain === undefined ? [] : [`${forwardChain} ${forwardedRule}`]),
-  ];
+  const desiredRules = inputMayDrop ? inputRules.map((rule) => `INPUT ${rule}`) : [];
   return desiredRules.filter((rule) => !lines.includes(`-A ${rule}`));
 }
 
-/** Returns the rules from earlier Wherry versions, which accepted any source. */
+/** Returns the INPUT rules from earlier Wherry versions, which accepted any source. */
 function outdatedRules(ruleset: string): string[] {
   return ownRules(ruleset).filter(
-    (rule) => !rule.includes(`/${externalClientMark} `) && !rule.includes(`/${markMask} `),
+    (rule) => rule.startsWith("INPUT ") && !rule.includes(`/${externalClientMark} `) && !rule.includes(`/${markMask} `),
   );
 }
 
 /**
- * Inserts the missing rules at the start of their chains, and deletes outdated rules. Returns a description of each
- * changed chain, for the log.
+ * Inserts the missing rules, and deletes outdated ones. Returns a description of each changed chain, for the log.
  */
 export async function addAcceptRules(address: string, withIpv6: boolean): Promise<string[]> {
   const changes = new Set<string>();
   const addRulesWith = async (tool: IptablesTool, family: string, proxyAddress?: string) => {
     // If the tool is not installed, treat its ruleset as empty.
     const ruleset = (await dumpFilterTable(tool)) ?? "";
+    const forwardRules = { comment, beforeOwner: [], afterOwner: [forwardedRule] };
+    if (proxyAddress !== undefined && (await placeForwardRules(tool, ruleset, forwardRules).catch(() => false)))
+      changes.add(`rule in ${family}' FORWARD`);
     const [missing, outdated] = [missingRules(ruleset, proxyAddress), outdatedRules(ruleset)];
     if (missing.length > 0 && (await changeRules(tool, "-I", missing).catch(() => undefined)) === undefined) return;
     if (outdated.length > 0) await changeRules(tool, "-D", outdated).catch(() => undefined);
-    for (const rule of missing) changes.add(`rule in ${family}' ${rule.split(" ")[0]}`);
+    if (missing.length > 0) changes.add(`rule in ${family}' INPUT`);
   };
   for (const tool of await iptablesTools()) await addRulesWith(tool, "iptables", address);
   if (withIpv6) for (const tool of await ip6tablesTools()) await addRulesWith(tool, "ip6tables");

@@ -42,7 +42,7 @@ try {
   await network.prepareNode(config);
   await network.prepareNode(config);
   assert.equal(
-    run("iptables", "-S", "DOCKER-USER").match(/wherry pods/g)?.length,
+    run("iptables", "-S", "FORWARD").match(/wherry pods/g)?.length,
     2,
     "the accept rules are not duplicated",
   );
