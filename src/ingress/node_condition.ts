@@ -16,6 +16,10 @@ export function portProblem({ metadata, status }: Observed<Node>): string | unde
 /** The advice that follows the list of port problems in the condition's message. */
 export const portAdvice = ": stop that process, or start this node with --disable ingress";
 
+/** The problem of a port that is free, but that the proxy leaves to the host process that had it. */
+export const keptPortProblem = (port: number) =>
+  `port ${port} stays reserved for a few minutes, in case the program that used it is only restarting`;
+
 /**
  * Returns the reason for each port that the node could not open, by port number. The reasons are parsed from the
  * condition's message, which has the same format in all releases.

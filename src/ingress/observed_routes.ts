@@ -56,8 +56,8 @@ export class ObservedRoutes {
   readonly #secretUses = new Map<string, Set<SecretUse>>();
   readonly #configMaps: OnDemandWatcher<ConfigMap>;
   readonly synced: Promise<unknown>;
-  /** Ports 80 and 443 are opened only once there is an Ingress to serve, and stay open from then on. */
-  #hasEverServedIngress = false;
+  /** Ports 80 and 443 are opened only once there is an Ingress to serve. Those that did open stay open after it. */
+  #ingressPorts: readonly number[] = [];
   /**
    * The last known entries in the PortsHeld condition of the `kubernetes` Service. They include `addressPoolEntry` if
    * there is an address pool.
@@ -148,18 +148,22 @@ export class ObservedRoutes {
     return { secret, data: Object.fromEntries([...uses].flatMap((use) => Object.entries(secretDataFor(use, secret)))) };
   }
 
-  /** Computes the ingress proxy's desired state, within the cluster-wide size limit. */
-  desiredProxyState(): {
+  /**
+   * Computes the ingress proxy's desired state, within the cluster-wide size limit. `takenPorts` are those that it
+   * could not open.
+   */
+  desiredProxyState(takenPorts: readonly number[] = []): {
     readonly http: HttpState;
     readonly forwardedPorts: readonly ForwardedPort[];
     readonly translation: Translation;
   } {
     const { ingresses, gateways } = this.routes();
-    this.#hasEverServedIngress ||= ingresses.served.length > 0;
-    const { http } = applySizeLimit(mergedState(ingresses, gateways, this.#hasEverServedIngress), {
-      ingresses,
-      gateways,
-    });
+    this.#ingressPorts =
+      ingresses.served.length > 0 ? [80, 443] : this.#ingressPorts.filter((port) => !takenPorts.includes(port));
+    const merged = mergedState(ingresses, gateways, this.#ingressPorts.length > 0);
+    const wantedPorts = [...this.#ingressPorts, ...gateways.listeners.map(({ port }) => port)];
+    const listeners = merged.listeners.filter(({ port }) => wantedPorts.includes(port));
+    const { http } = applySizeLimit({ ...merged, listeners }, { ingresses, gateways });
     return { http, forwardedPorts: gateways.forwardedPorts, translation: { ingresses, gateways } };
   }
 

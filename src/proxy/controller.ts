@@ -5,6 +5,7 @@ import { type Clock, sleep, type Timer } from "../env/clock.ts";
 import { describeError, type Log } from "../env/log.ts";
 import type { HttpSettings } from "../ingress/http_settings.ts";
 import type { HttpState } from "../ingress/http_state.ts";
+import { unavailablePorts } from "../ingress/node_condition.ts";
 import { ObservedRoutes, type RouteSources } from "../ingress/observed_routes.ts";
 import { applySizeLimit, type Translation } from "../ingress/owners/size_limit.ts";
 import { withSharedCas } from "../ingress/shared_cas.ts";
@@ -17,7 +18,7 @@ import { backoffDelayMs } from "../lib/backoff.ts";
 import { cidrsOverlap, parseIpv4 } from "../lib/ipv4.ts";
 import { heldPortsOf, isKubernetesService } from "../wherry_api/networking/held_ports.ts";
 import type { AppliedRoutes } from "./domain_checker.ts";
-import { portsOfHostProcesses, type RoutedEndpoints, routedEndpoints, withUnavailablePorts } from "./gateway_ports.ts";
+import { portConflictsKey, type RoutedEndpoints, routedEndpoints, withUnavailablePorts } from "./gateway_ports.ts";
 import { computeHostPorts, type HostPorts, hasHostPorts, type RejectedHostPort } from "./host_ports.ts";
 import { type DnsOptions, ObservedDns } from "./observed_dns.ts";
 import { ObservedServices, type ServiceProblem, type ServicesView } from "./observed_services.ts";
@@ -209,8 +210,7 @@ class Controller implements ProxyController {
     });
     this.#nodes.on({
       update: (node, old) => {
-        const [currentPorts, previousPorts] = [node, old].map((version) => String([...portsOfHostProcesses(version)]));
-        if (node.metadata.name === options.nodeName && currentPorts !== previousPorts) notifyChange();
+        if (node.metadata.name === options.nodeName && portConflictsKey(node) !== portConflictsKey(old)) notifyChange();
       },
     });
     nodes?.on({
@@ -341,7 +341,8 @@ class Controller implements ProxyController {
   async #applyState(): Promise<void> {
     const { link, log, serviceCidr, clusterCidr, nodePortRange } = this.#options;
     const changeCount = this.#changeCount;
-    const routes = this.#routes?.desiredProxyState();
+    const node = this.#nodes.get(undefined, this.#options.nodeName ?? "");
+    const routes = this.#routes?.desiredProxyState(node && [...unavailablePorts(node).keys()]);
     this.#setRoutedEndpoints(routedEndpoints(routes?.forwardedPorts ?? [], serviceCidr));
     const services = this.#observedServices.current();
     const hostPorts = await this.#syncHostPorts(services.wildcardListeners);

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { portAdvice } from "../ingress/node_condition.ts";
+import { keptPortProblem, portAdvice } from "../ingress/node_condition.ts";
 import { stored } from "../ingress/objects.test_support.ts";
 import type { Node } from "../kinds/core/node.ts";
 import { hostReportAnnotations } from "../wherry_api/node/host_report.ts";
@@ -27,9 +27,8 @@ test("repeats endpoints in proportion to their backend's weight", () => {
 });
 
 test("marks the ports of Wherry servers and host processes as unavailable", () => {
-  // The node's condition reports conflicts on ports 22, 80 and 8080. Of these, only port 22 stays unavailable:
-  // - Port 80 is always retried by the proxy.
-  // - Port 8080 is free again, according to the host ports in the node's annotations.
+  // The node's condition reports conflicts on ports 22, 80 and 8080. Port 8080 is free again, according to the host
+  // ports in the node's annotations.
   const message = [22, 80, 8080].map((port) => `port ${port} is in use by x (process 1)`).join("; ") + portAdvice;
   const node = stored<Node>({
     metadata: {
@@ -42,7 +41,8 @@ test("marks the ports of Wherry servers and host processes as unavailable", () =
   const servers = { serverPorts: [6443], reservedPorts: new Set(["7443/TCP"]) };
   const markedListeners = withUnavailablePorts({ listeners, certificates: [] }, node, servers).listeners;
   expect(markedListeners.flatMap(({ unavailable }) => unavailable ?? [])).toEqual([
-    "port 22 is in use by x (process 1)",
+    keptPortProblem(22),
+    keptPortProblem(80),
     "port 6443 is in use by the Wherry server",
     "port 7443 is in use by the Wherry server",
   ]);

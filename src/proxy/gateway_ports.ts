@@ -2,7 +2,7 @@
 
 import type { ForwardedPort } from "../ingress/gateway/gateway_routes.ts";
 import type { HttpState } from "../ingress/http_state.ts";
-import { unavailablePorts } from "../ingress/node_condition.ts";
+import { keptPortProblem, unavailablePorts } from "../ingress/node_condition.ts";
 import type { Node } from "../kinds/core/node.ts";
 import type { Observed } from "../kinds/kind.ts";
 import { formatPort } from "../wherry_api/networking/held_ports.ts";
@@ -64,21 +64,18 @@ export function weightedEndpoints(
 }
 
 /**
- * Returns the ports that the proxy could not open because a host process uses them, each with its error message.
- *
- * A port stays in the result until the Node's host report no longer lists it as in use. This stops the proxy from
- * taking the port while the host process is merely restarting. Ports 80 and 443 are excluded, because the proxy should
- * take them as soon as they are free.
+ * Returns the ports that the proxy could not open because a host process uses them. A port stays in the result until
+ * the Node's host report no longer lists it, so the proxy does not take it while that process or the host restarts.
  */
-export function portsOfHostProcesses(node: Observed<Node> | undefined): Map<number, string> {
-  if (node === undefined) return new Map();
+function portsOfHostProcesses(node: Observed<Node> | undefined): number[] {
+  if (node === undefined) return [];
   const reportedPorts = hostReportOf(node)?.ports ?? [];
-  return new Map(
-    [...unavailablePorts(node)].filter(
-      ([port]) => !isIngressPort(port) && reportedPorts.includes(formatPort({ port })),
-    ),
-  );
+  return [...unavailablePorts(node).keys()].filter((port) => reportedPorts.includes(formatPort({ port })));
 }
+
+/** Changes whenever a change of the Node affects which ports the proxy tries to open. */
+export const portConflictsKey = (node: Observed<Node>): string =>
+  `${[...unavailablePorts(node).keys()]} ${portsOfHostProcesses(node)}`;
 
 const isIngressPort = (port: number) => port === 80 || port === 443;
 
@@ -96,8 +93,8 @@ export function withUnavailablePorts(
     const { port } = listener;
     const isServerPort =
       serverPorts.includes(port) || (!isIngressPort(port) && reservedPorts?.has(formatPort({ port })));
-    const whyUnavailable = isServerPort ? `port ${port} is in use by the Wherry server` : hostProcessPorts.get(port);
-    return whyUnavailable === undefined ? listener : { ...listener, unavailable: whyUnavailable };
+    if (isServerPort) return { ...listener, unavailable: `port ${port} is in use by the Wherry server` };
+    return hostProcessPorts.includes(port) ? { ...listener, unavailable: keptPortProblem(port) } : listener;
   });
   return { ...state, listeners };
 }

@@ -53,6 +53,10 @@ test("the node's IngressReady condition reports which HTTP ports are in use by a
     );
     await reportingLink.apply(stateWithHttpPorts(80, 443));
     await clock.runUntil(() => condition() === "True PortTaken", 1000, "one port is served");
+    await reportingLink.apply(stateWithHttpPorts());
+    await clock.runUntil(() => condition() === undefined, 1000, "no route needs the taken port");
+    await reportingLink.apply(stateWithHttpPorts(80, 443));
+    await clock.runUntil(() => condition() === "True PortTaken", 1000, "a route needs it again");
     problemsByPort.clear();
     await clock.runUntil(() => condition() === "True PortsOpen", 60_000, "both are served");
   }));

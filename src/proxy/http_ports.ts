@@ -3,7 +3,7 @@ import type { EventRecorder } from "../client/events.ts";
 import { retryOnConflict } from "../client/retry_on_conflict.ts";
 import { type Clock, rfc3339, sleep } from "../env/clock.ts";
 import { describeError, type Log } from "../env/log.ts";
-import { ingressReadyCondition, portAdvice } from "../ingress/node_condition.ts";
+import { ingressReadyCondition, keptPortProblem, portAdvice } from "../ingress/node_condition.ts";
 import { nodeKind } from "../kinds/core/node.ts";
 import { mutableCopy } from "../kinds/kind.ts";
 import type { HostListeningPort, ProxyLink, ProxyState } from "./state.ts";
@@ -30,17 +30,28 @@ const pollIntervalMs = 30_000;
 export function withHttpPortStatus(link: ProxyLink, options: HttpPortsOptions, signal: AbortSignal): ProxyLink {
   const { log, clock } = options;
   // The ports in the last applied state, joined into a string to detect changes. Empty if there are no ports.
-  let portsKey = "";
-  let lastReportedKey = "";
+  let portsKey: string | undefined;
+  let lastReportedKey: string | undefined;
   let inFlight: Promise<void> | undefined;
   const check = async () => {
-    if (portsKey === "") return;
+    if (portsKey === undefined) return;
+    if (portsKey === "") {
+      if (lastReportedKey !== "") await forgetTakenPorts(options);
+      lastReportedKey = "";
+      return;
+    }
     const { http } = (await link.status?.()) ?? {};
     const listeners = http?.listeners ?? [];
     const problems = listeners.flatMap(({ problem }) => problem ?? []);
     const statusKey = [portsKey, ...problems].join("\n");
     if (statusKey === lastReportedKey) return;
-    await updateCondition(options, problems, problems.length < listeners.length || listeners.length === 0);
+    const isOnlyKept = listeners.every(({ port, problem }) => [undefined, keptPortProblem(port)].includes(problem));
+    await updateCondition(
+      options,
+      problems,
+      isOnlyKept ? "" : portAdvice,
+      problems.length < listeners.length || listeners.length === 0,
+    );
     lastReportedKey = statusKey;
   };
   const tryCheck = () => {
@@ -92,13 +103,26 @@ export function excludingProxyHttpPorts(
   };
 }
 
+/** Removes a condition that reports a conflict, because no route needs the port any more. */
+function forgetTakenPorts({ client, nodeName }: HttpPortsOptions): Promise<void> {
+  return retryOnConflict(async () => {
+    const node = mutableCopy(await client.get(nodeKind, { name: nodeName }));
+    const { conditions = [] } = node.status;
+    node.status.conditions = conditions.filter(
+      ({ type, reason }) => type !== ingressReadyCondition || reason !== "PortTaken",
+    );
+    if (node.status.conditions.length < conditions.length) await client.updateStatus(nodeKind, node);
+  }, Number.POSITIVE_INFINITY);
+}
+
 async function updateCondition(
   { client, events, clock, log, nodeName }: HttpPortsOptions,
   problems: readonly string[],
+  advice: string,
   isServing: boolean,
 ): Promise<void> {
   const message =
-    problems.length === 0 ? "the ports for Ingresses and Gateways are open" : problems.join("; ") + portAdvice;
+    problems.length === 0 ? "the ports for Ingresses and Gateways are open" : problems.join("; ") + advice;
   const reason = problems.length === 0 ? "PortsOpen" : "PortTaken";
   // The kubelet also updates the node's status.
   await retryOnConflict(async () => {

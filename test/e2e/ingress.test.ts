@@ -4,6 +4,7 @@
  */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { type ChildProcess, spawn } from "node:child_process";
+import { once } from "node:events";
 import { cp, mkdtemp, readdir, readFile, rm, symlink, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -61,6 +62,7 @@ async function curl(...args: string[]): Promise<string> {
 }
 const viaIngress = (address: string) =>
   curl("--cacert", join(workDirectory, "shop.crt"), "--resolve", `${hostname}:443:${address}`, `https://${hostname}/`);
+const plain = () => curl("-H", `host: ${hostname}`, `http://${addresses[2]}/`);
 
 /** Starts Bun in a network namespace. */
 function startBun(namespace: string, ...args: string[]) {
@@ -280,10 +282,11 @@ describe("ingress and load balancers", () => {
       await waitForOutput(taken, async () => (await hostAt(0).wherry("status")).stdout);
     });
     expect(failed(lines)).toEqual([]);
-    const plain = () => curl("-H", `host: ${hostname}`, `http://${addresses[2]}/`);
     expect(await plain()).toBe("the machine's own 200");
     portOccupant.kill();
-    await waitForOutput(`for ${client} 200`, plain);
+    // Shorten the time for which the port stays reserved. A later test checks that the proxy takes it.
+    await once(portOccupant, "exit");
+    await kubectl(["annotate", "--overwrite", `node/${hostAt(2).name}`, "wherry.io/taken-ports="]);
   });
 
   test("no request fails in a rolling update", async () => {
@@ -333,6 +336,7 @@ describe("ingress and load balancers", () => {
   test("the Ingress lists every node, and a pod with egress only to ingress-nginx can reach it on each", async () => {
     const listed = () => kubectl(["get", "ingress/shop", "-o=jsonpath={.status.loadBalancer.ingress[*].ip}"]);
     await waitForOutput(addresses.join(" "), listed);
+    await waitForOutput(`for ${client} 200`, plain);
     const to = [{ namespaceSelector: { matchLabels: { "kubernetes.io/metadata.name": "ingress-nginx" } } }];
     const spec = { podSelector: {}, policyTypes: ["Egress"], egress: [{ to }] };
     await kubectl(["create", "--namespace=default", "--validate=false", "-f", "-"], [{ ...policy(), spec }]);

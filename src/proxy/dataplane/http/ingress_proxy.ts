@@ -114,6 +114,7 @@ export class IngressProxy implements HttpServer {
       dependencies,
       keyPairFor: (name) => this.#certificates.forServerName(name),
       ingressTable: (isSecure) => this.#ingressTable(isSecure),
+      keptUntilMs: new Map(),
     };
   }
 

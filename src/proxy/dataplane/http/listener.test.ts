@@ -2,8 +2,10 @@ import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import http2 from "node:http2";
 import net from "node:net";
 import tls from "node:tls";
+import { realClock } from "../../../env/real/clock.ts";
 import { freePort, until } from "../../../env/real/real.test_support.ts";
 import type { HttpState } from "../../../ingress/http_state.ts";
+import { keptPortProblem } from "../../../ingress/node_condition.ts";
 import { address, HttpFixture, requestHttp2 } from "./ingress_proxy.test_support.ts";
 import { createSelfSigned } from "./tls/self_signed.ts";
 
@@ -67,7 +69,14 @@ describe("certificates", () => {
 });
 
 describe("listening ports", () => {
-  test("reports and retries a port that another process holds, while serving the other ports", async () => {
+  test("serves the other ports, and takes another process's port only when it has been free for a while", async () => {
+    let skippedMs = 0;
+    await fixture.close();
+    fixture = new HttpFixture(undefined, {
+      now: () => realClock.now(),
+      monotonicMs: () => realClock.monotonicMs() + skippedMs,
+      schedule: (delayMs, callback) => realClock.schedule(Math.min(delayMs, 1000), callback),
+    });
     const [takenPort, unusedPort] = [await freePort(), await freePort()];
     const otherProcess = Bun.spawn([
       process.execPath,
@@ -92,6 +101,16 @@ describe("listening ports", () => {
     expect(await (await fetch(`http://${address}:${unusedPort}/`)).text()).toBe("served");
     otherProcess.kill();
     await otherProcess.exited;
+    const problemAfterApply = async (change: { unavailable?: string }) => {
+      const changed = listeners.map((listener) =>
+        listener.port === takenPort ? { ...listener, ...change } : listener,
+      );
+      await fixture.ingressProxy.apply({ listeners: changed, certificates: [] }).opened;
+      return fixture.ingressProxy.status.listeners.find(({ port }) => port === takenPort)?.problem;
+    };
+    const kept = keptPortProblem(takenPort);
+    expect([await problemAfterApply({ unavailable: kept }), await problemAfterApply({})]).toEqual([kept, kept]);
+    skippedMs = 30_000;
     await until(() => fixture.ingressProxy.status.listeners.every(({ problem }) => problem === undefined), "the port");
     expect(await (await fetch(`http://${address}:${takenPort}/`)).text()).toBe("served");
   });

@@ -1,5 +1,6 @@
 import { describeError } from "../../../env/log.ts";
 import type { HttpListener } from "../../../ingress/http_state.ts";
+import { keptPortProblem } from "../../../ingress/node_condition.ts";
 import { Http1ClientConnection } from "./edge/client_http1.ts";
 import { Http2ClientConnection } from "./edge/client_http2.ts";
 import { ClientLink, type HttpConnectionOwner, type LinkOwner } from "./edge/client_link.ts";
@@ -27,7 +28,15 @@ export interface ListenerOptions {
   readonly keyPairFor: (serverName: string) => KeyPair;
   /** Returns the route table of port 443 if `isSecure` is true, and of port 80 otherwise. */
   readonly ingressTable: (isSecure: boolean) => RouteTable<LiveRoute> | undefined;
+  /** Until when each port is left to the process that was last seen on it, on the monotonic clock. */
+  readonly keptUntilMs: Map<number, number>;
 }
+
+/**
+ * How long a port is left to a process that has closed it. The control plane extends this (`HttpListener.unavailable`),
+ * but only for a process that it has seen at the node's IP.
+ */
+const keepPortMs = 30_000;
 
 /** During a handover, how often to check whether the next proxy process is listening on the port. */
 const successorPollMs = 50;
@@ -99,7 +108,8 @@ export class Listener implements HttpConnectionOwner, LinkOwner {
 
   async #open(): Promise<void> {
     const { port, address = wildcardAddress, unavailable } = this.#config;
-    if (unavailable !== undefined) {
+    const { keptUntilMs, dependencies } = this.#options;
+    if (unavailable !== undefined && unavailable !== keptPortProblem(port)) {
       this.problem = unavailable;
       return;
     }
@@ -108,6 +118,11 @@ export class Listener implements HttpConnectionOwner, LinkOwner {
     const otherProcesses = port === 0 ? [] : conflictingProcesses(address, port).filter((other) => !isProxy(other));
     if (otherProcesses.length > 0) {
       this.problem = `port ${port} is in use by ${otherProcesses.map(nameOf).join(" and ")}`;
+      keptUntilMs.set(port, dependencies.monotonicMs() + keepPortMs);
+      return;
+    }
+    if (unavailable !== undefined || dependencies.monotonicMs() < (keptUntilMs.get(port) ?? 0)) {
+      this.problem = keptPortProblem(port);
       return;
     }
     try {
