@@ -32,10 +32,10 @@ export class ReplyCache {
     return undefined;
   }
 
-  put(key: string, reply: UpstreamReply, nowMs: number): void {
+  put(key: string, reply: UpstreamReply, nowMs: number, maxSeconds = maxTtlSeconds): void {
     if (reply.ttlSeconds <= 0 || reply.isTruncated) return;
     this.#delete(key);
-    const expiresAtMs = nowMs + 1000 * Math.min(reply.ttlSeconds, maxTtlSeconds);
+    const expiresAtMs = nowMs + 1000 * Math.min(reply.ttlSeconds, maxSeconds);
     this.#entries.set(key, { reply, storedAtMs: nowMs, expiresAtMs });
     this.#bytes += reply.bytes.length;
     for (const oldest of this.#entries.keys()) {

@@ -24,8 +24,8 @@ import { decodeUpstreamReply, encodeForwardedReply, type UpstreamReply } from ".
 export interface ResolverOptions {
   readonly clock: Clock;
   readonly forwarder: Forwarder;
-  /** Returns the host's current DNS servers. */
-  readonly servers: () => readonly ServerAddress[];
+  /** Returns the DNS servers that the host uses for a name. None of them forwards to `ownServers`, if that is known. */
+  readonly servers: (name: string, ownServers: ReadonlySet<ServerAddress>) => readonly ServerAddress[];
 }
 
 /** The maximum message size over TCP, which has a two-byte length prefix. */
@@ -194,9 +194,12 @@ export class Resolver {
     const key = servers === undefined ? questionKey(query) : `${servers.join()} ${questionKey(query)}`;
     const cached = this.#upstreamCache.get(key, clock.monotonicMs());
     if (cached !== undefined) return cached;
-    const upstreams = servers ?? this.#upstreams(this.#staticZone?.serversOf(query.name) ?? [hostServersPlaceholder]);
+    const upstreams =
+      servers ?? this.#upstreams(query.name, this.#staticZone?.serversOf(query.name) ?? [hostServersPlaceholder]);
     return forwarder.forward(key, query, upstreams).then((reply) => {
-      if (reply !== undefined) this.#upstreamCache.put(key, reply, clock.monotonicMs());
+      // A resolver on this host has its own cache, which it flushes if a VPN comes or goes.
+      const isLocal = upstreams[0]?.startsWith("127.") === true;
+      if (reply !== undefined) this.#upstreamCache.put(key, reply, clock.monotonicMs(), isLocal ? 5 : undefined);
       return reply && { reply, ageSeconds: 0 };
     });
   }
@@ -205,9 +208,11 @@ export class Resolver {
    * Expands `servers` to a list of addresses. Omits this server's own addresses, which the host's resolv.conf or a
    * `forward` directive may list.
    */
-  #upstreams(servers: readonly ServerAddress[]): ServerAddress[] {
+  #upstreams(name: string, servers: readonly ServerAddress[]): ServerAddress[] {
     return servers
-      .flatMap((server) => (server === hostServersPlaceholder ? this.#options.servers() : server))
+      .flatMap((server) =>
+        server === hostServersPlaceholder ? this.#options.servers(name, this.#ownAddresses) : server,
+      )
       .filter((server) => !this.#ownAddresses.has(server));
   }
 
@@ -219,7 +224,9 @@ export class Resolver {
     // A rule has rewritten the name. As in CoreDNS, the upstream servers are still those of the original name's zone.
     // If that is the root zone or has no servers, the new name selects the servers instead.
     const servers =
-      this.#staticZone?.forwardedZoneOf(name) === "." ? [] : this.#upstreams(this.#staticZone?.serversOf(name) ?? []);
+      this.#staticZone?.forwardedZoneOf(name) === "."
+        ? []
+        : this.#upstreams(ruleResult.name, this.#staticZone?.serversOf(name) ?? []);
     return andThen(
       this.#resolveRecords(query, ruleResult.name, servers.length > 0 ? servers : undefined, depth),
       ruleResult.restoreReply,

@@ -1,7 +1,7 @@
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { Forwarder, type ServerAddress } from "../../dns/forwarder.ts";
-import { Resolver } from "../../dns/resolver.ts";
+import { Forwarder } from "../../dns/forwarder.ts";
+import { Resolver, type ResolverOptions } from "../../dns/resolver.ts";
 import { type Clock, sleep } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import type { Random } from "../../env/random.ts";
@@ -37,7 +37,7 @@ export interface ProxyProcessOptions {
   readonly random: Random;
   readonly log: Log;
   /** The host's current DNS servers, which resolve names outside the cluster. */
-  readonly dnsServers: () => readonly ServerAddress[];
+  readonly dnsServers: ResolverOptions["servers"];
   /**
    * Aborted on SIGTERM. The proxy then exits immediately, and leaves its rules and state.json for the next proxy
    * process.

@@ -11,10 +11,11 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(directory, { recursive: true, force: true }));
 
-test("DNS servers follow changes to resolv.conf, and systemd-resolved's stub is replaced by its upstreams", async () => {
-  const [resolvConfPath, upstreamConfPath] = [join(directory, "resolv.conf"), join(directory, "upstream.conf")];
+test("DNS servers follow changes to resolv.conf", async () => {
+  const resolvConfPath = join(directory, "resolv.conf");
   const clock = new VirtualClock();
-  const servers = hostDnsServers(clock, [resolvConfPath, upstreamConfPath]);
+  const serversFor = hostDnsServers(clock, [resolvConfPath]);
+  const servers = () => serversFor("example.com", new Set());
   expect(servers()).toEqual([]);
   writeFileSync(
     resolvConfPath,
@@ -24,8 +25,22 @@ test("DNS servers follow changes to resolv.conf, and systemd-resolved's stub is 
   expect(servers()).toEqual([]);
   await clock.advance(1000);
   expect(servers()).toEqual(["192.0.2.1:53", "2001:db8::1:53", "127.0.0.1:53"]);
-  writeFileSync(resolvConfPath, "nameserver 127.0.0.53\noptions edns0 trust-ad\n");
-  writeFileSync(upstreamConfPath, "nameserver 192.0.2.2\nnameserver 192.0.2.3\n");
-  await clock.advance(1000);
-  expect(servers()).toEqual(["192.0.2.2:53", "192.0.2.3:53"]);
+});
+
+test.each([
+  ["a VPN's name", "git.corp.example", "192.0.2.2", ["127.0.0.53"]],
+  ["a name in .local", "git.corp.local", "192.0.2.2", ["127.0.0.53", "192.0.2.2"]],
+  ["a single label", "nas", "192.0.2.2", ["192.0.2.2"]],
+  ["a name that the host maps to itself", "shop.example.com", "192.0.2.2", ["192.0.2.2"]],
+  ["any name, if the stub forwards to the cluster", "example.com", "10.43.0.10 192.0.2.2", ["10.43.0.10", "192.0.2.2"]],
+])("with systemd-resolved, the servers for %s", (_, name, upstream, expected) => {
+  const texts = [
+    "nameserver 127.0.0.53\noptions edns0 trust-ad\n",
+    upstream.replace(/(\S+) ?/g, "nameserver $1\n"),
+    "127.0.1.1\tShop.example.com shop # git.corp.example\n192.0.2.9 git.corp.example\n",
+  ];
+  const paths = texts.map((_, at) => join(directory, String(at)));
+  for (const [at, path] of paths.entries()) writeFileSync(path, texts[at] ?? "");
+  const servers = hostDnsServers(new VirtualClock(), paths)(name, new Set(["10.43.0.10:53"]));
+  expect(servers).toEqual(expected.map((address) => `${address}:53`));
 });

@@ -2,34 +2,62 @@
 import { readFileSync, statSync } from "node:fs";
 import type { Clock } from "../../clock.ts";
 
-const resolvConfPath = "/etc/resolv.conf";
-/** The file in which systemd-resolved lists its upstream servers. */
-const systemdResolvedPath = "/run/systemd/resolve/resolv.conf";
+/** The second file is the one in which systemd-resolved lists its default upstream servers. */
+const defaultPaths = ["/etc/resolv.conf", "/run/systemd/resolve/resolv.conf", "/etc/hosts"];
 const checkIntervalMs = 1000;
 
 /**
- * Returns a function that lists the current servers, such as "192.0.2.53:53". It checks the files for changes at most
- * once a second. systemd-resolved's stub (127.0.0.53) is replaced by its upstream servers, because the stub may forward
- * queries back to Wherry.
+ * Returns a function that lists the current servers for a name, such as "192.0.2.53:53". `ownServers` are the caller's
+ * own addresses. The files are checked for changes at most once a second.
  */
-export function hostDnsServers(clock: Clock, paths = [resolvConfPath, systemdResolvedPath]): () => readonly string[] {
-  let servers: readonly string[] = [];
+export function hostDnsServers(
+  clock: Clock,
+  paths = defaultPaths,
+): (name: string, ownServers: ReadonlySet<string>) => readonly string[] {
+  let files: HostFiles = { configured: [], upstream: [], loopbackNames: new Set() };
   let lastFingerprints = "";
   let lastCheckAtMs = Number.NEGATIVE_INFINITY;
-  return () => {
-    if (clock.monotonicMs() < lastCheckAtMs + checkIntervalMs) return servers;
-    lastCheckAtMs = clock.monotonicMs();
-    const fingerprints = paths.map(fileFingerprint).join();
-    if (fingerprints === lastFingerprints) return servers;
-    lastFingerprints = fingerprints;
-    const [configured = [], upstream = []] = paths.map(serversIn);
-    const isStub = (server: string) => /^127\.0\.0\.5[34]$/.test(server);
-    const effective = configured.some(isStub)
-      ? [...upstream, ...configured.filter((server) => !isStub(server))]
-      : configured;
-    servers = [...new Set(effective)].map((server) => `${server}:53`);
-    return servers;
+  return (name, ownServers) => {
+    if (clock.monotonicMs() >= lastCheckAtMs + checkIntervalMs) {
+      lastCheckAtMs = clock.monotonicMs();
+      const fingerprints = paths.map(fileFingerprint).join();
+      if (fingerprints !== lastFingerprints) files = parseFiles(paths.map(readOrEmpty));
+      lastFingerprints = fingerprints;
+    }
+    return serversFor(name, ownServers, files);
   };
+}
+
+interface HostFiles {
+  readonly configured: readonly string[];
+  readonly upstream: readonly string[];
+  /** The names that /etc/hosts maps to a loopback address, which often include the host's public name. */
+  readonly loopbackNames: ReadonlySet<string>;
+}
+
+function parseFiles([resolvConf = "", upstreamConf = "", hosts = ""]: readonly string[]): HostFiles {
+  const serversIn = (text: string) => [...text.matchAll(/^\s*nameserver\s+(\S+)/gm)].map((match) => `${match[1]}:53`);
+  const loopbackLines = [...hosts.toLowerCase().matchAll(/^[ \t]*(?:127\.\S+|::1)[ \t]+([^#\n]*)/gm)];
+  return {
+    configured: serversIn(resolvConf),
+    upstream: serversIn(upstreamConf),
+    loopbackNames: new Set(loopbackLines.flatMap(([, names = ""]) => names.split(/\s+/))),
+  };
+}
+
+const isStub = (server: string) => /^127\.0\.0\.5[34]:/.test(server);
+
+/** Only systemd-resolved knows which link's servers have a name, so its stub is asked if it can help a pod. */
+function serversFor(name: string, ownServers: ReadonlySet<string>, files: HostFiles): readonly string[] {
+  const { configured, upstream, loopbackNames } = files;
+  if (!configured.some(isStub)) return configured;
+  const direct = [...new Set([...upstream, ...configured.filter((server) => !isStub(server))])];
+  const wouldLoop = upstream.some((server) => ownServers.has(server));
+  // The stub looks for a single label with LLMNR, and a loopback address would lead a pod to itself.
+  if (wouldLoop || (direct.length > 0 && (!name.includes(".") || loopbackNames.has(name)))) return direct;
+  // The stub refuses a name in .local unless a link has its domain. For other names there is no fallback, because the
+  // default servers would deny a VPN's name whenever the VPN is slow.
+  return name.endsWith(".local") ? [...configured.filter(isStub), ...direct] : configured;
 }
 
 function fileFingerprint(path: string): string {
@@ -37,11 +65,11 @@ function fileFingerprint(path: string): string {
   return stat === undefined ? "" : `${stat.ino} ${stat.mtimeMs} ${stat.size}`;
 }
 
-function serversIn(path: string): string[] {
+function readOrEmpty(path: string): string {
   try {
-    return [...readFileSync(path, "utf8").matchAll(/^\s*nameserver\s+(\S+)/gm)].map((match) => match[1] ?? "");
+    return readFileSync(path, "utf8");
   } catch {
     // The file does not exist on this host.
-    return [];
+    return "";
   }
 }

@@ -1,4 +1,5 @@
 import { afterEach, describe, expect, test } from "bun:test";
+import { networkInterfaces } from "node:os";
 import { type Answer, decode, encode, TRUNCATED_RESPONSE } from "dns-packet";
 import { parseOverrideDirectives } from "../../../dns/corefile.ts";
 import { queryOf } from "../../../dns/dns.test_support.ts";
@@ -11,7 +12,7 @@ import { checkDnsState } from "../control/dns_validation.ts";
 import type { Stream, StreamEvents, TcpSockets } from "../relay/stream.ts";
 import { bunTcp } from "../relay/tcp_bun.ts";
 import { nodeTcp } from "../relay/tcp_node.ts";
-import { bunUdp } from "../relay/udp_sockets.ts";
+import { bunUdp, nodeUdp } from "../relay/udp_sockets.ts";
 import { startDnsServer } from "./server.ts";
 import { upstreamExchange } from "./upstream.ts";
 
@@ -22,7 +23,7 @@ afterEach(() => {
   for (const cleanup of cleanups.splice(0)) cleanup();
 });
 
-async function serve(tcp: TcpSockets, exchange: Exchange) {
+async function serve(tcp: TcpSockets, exchange: Exchange, address = "127.0.0.1") {
   const forwarder = new Forwarder({ exchange, clock: realClock, random: realRandom });
   const resolver = new Resolver({ clock: realClock, forwarder, servers: () => ["192.0.2.53:53"] });
   resolver.setRecords(clusterRecords, []);
@@ -43,6 +44,8 @@ const largeUpstream: Exchange = async (_, query, transport) => {
   return encode({ type: "response", id, questions, answers });
 };
 
+const hasIpv6 = networkInterfaces().lo?.some((entry) => entry.address === "::1") === true;
+
 describe.each([
   ["Bun's sockets", bunTcp],
   ["node:net", nodeTcp],
@@ -58,6 +61,18 @@ describe.each([
       decode(Buffer.from(await send("", queryOf("a", "A"), transport, new AbortController().signal)));
     expect(await reply("udp")).toMatchObject({ flag_tc: true, answers: { length: 29 } });
     expect(await reply("tcp")).toMatchObject({ flag_tc: false, answers: { length: 3000 } });
+  });
+
+  test.skipIf(!hasIpv6)("asks a server that has an IPv6 address (needs IPv6 on loopback)", async () => {
+    const { udpPort, tcpPort } = await serve(tcp, largeUpstream, "::1");
+    const exchange = upstreamExchange(tcp === bunTcp ? bunUdp : nodeUdp, tcp);
+    for (const [transport, port] of [
+      ["udp", udpPort],
+      ["tcp", tcpPort],
+    ] as const) {
+      const reply = await exchange(`::1:${port}`, queryOf("a", "A"), transport, new AbortController().signal);
+      expect(decode(Buffer.from(reply)).answers).not.toBeEmpty();
+    }
   });
 });
 

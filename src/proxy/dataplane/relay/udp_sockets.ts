@@ -24,6 +24,8 @@ export interface UdpSockets {
   connect(endpoint: EndpointAddress, events: UdpEvents): Promise<UdpSocket>;
 }
 
+const isIpv6 = (address: string) => address.includes(":");
+
 export const bunUdp: UdpSockets = {
   async bind(address, port, events) {
     const socket = await Bun.udpSocket({
@@ -44,6 +46,7 @@ export const bunUdp: UdpSockets = {
 
   async connect(endpoint, events) {
     const socket = await Bun.udpSocket({
+      hostname: isIpv6(endpoint.address) ? "::" : "0.0.0.0",
       connect: { hostname: endpoint.address, port: endpoint.port },
       socket: {
         data: (_socket, datagram) => events.message(datagram, endpoint),
@@ -71,16 +74,16 @@ function trySend(send: () => boolean, events: UdpEvents): boolean {
   }
 }
 
-async function dgramSocket(events: UdpEvents) {
+async function dgramSocket(address: string, events: UdpEvents) {
   const { createSocket } = await import("node:dgram");
-  const socket = createSocket("udp4");
+  const socket = createSocket(isIpv6(address) ? "udp6" : "udp4");
   socket.on("message", (datagram, { address, port }) => events.message(datagram, { address, port }));
   return socket;
 }
 
 export const nodeUdp: UdpSockets = {
   async bind(address, port, events) {
-    const socket = await dgramSocket(events);
+    const socket = await dgramSocket(address, events);
     await new Promise<void>((resolve, reject) => {
       socket.once("error", reject);
       socket.bind(port, address, () => {
@@ -101,7 +104,7 @@ export const nodeUdp: UdpSockets = {
   },
 
   async connect(endpoint, events) {
-    const socket = await dgramSocket(events);
+    const socket = await dgramSocket(endpoint.address, events);
     await new Promise<void>((resolve, reject) => {
       socket.once("error", reject);
       socket.connect(endpoint.port, endpoint.address, () => {
